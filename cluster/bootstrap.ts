@@ -29,7 +29,7 @@ function parseIntegerFlag(name: string, text: string, min: number, max: number):
   const value = Number(text);
   if (text !== '' && Number.isInteger(value) && value >= min && value <= max) return value;
   throw new CommandError(
-    `--${name}: ${JSON.stringify(text)} is not allowed. Use a whole number from ${min} to ${max}.`,
+    `--${name}: ${JSON.stringify(text)} is not valid. Use an integer from ${min} to ${max}.`,
   );
 }
 
@@ -75,7 +75,7 @@ async function runCells(
   try {
     const outcome = await Promise.race([cells.start().then(() => 'serving' as const), stopRequested]);
     if (outcome === 'serving') {
-      process.stdout.write(`\n${cells.description}\n\nAll cells are ready. Ctrl-C stops them and keeps the data.\n\n`);
+      process.stdout.write(`\n${cells.description}\n\nAll cells are ready. Press Ctrl-C to stop them. The data is kept.\n\n`);
       await stopRequested;
     }
   } finally {
@@ -89,49 +89,49 @@ async function main(): Promise<void> {
   const flags = await yargs(process.argv.slice(2))
     .scriptName('cluster/bootstrap')
     .usage(
-      '$0 [options]\n\nStarts a cluster of three to five nodes on this machine, and runs it until Ctrl-C. Environment variables are settings for all nodes, for example QUORATE_RETENTION=7d; docs/configuration.md lists them.',
+      '$0 [options]\n\nStarts a cluster of three to five nodes on this machine, and runs it until Ctrl-C. Environment variables such as QUORATE_RETENTION=7d apply to all nodes. See docs/configuration.md.',
     )
     .options({
       nodes: {
         type: 'string',
         requiresArg: true,
-        description: 'Number of nodes of a new cluster, 3 to 5. A cluster that is there has the nodes that it has',
+        description: 'Number of nodes in a new cluster, 3 to 5. An existing cluster keeps its members',
         defaultDescription: '3',
       },
       mode: {
         choices: modes,
         requiresArg: true,
         description:
-          'What an acknowledged export means in a new cluster. cp: a majority of the nodes has the spans on disk; ap: one node has them, and the others get them soon',
+          'Replication mode of a new cluster. cp acknowledges spans once a quorum has them on disk; ap acknowledges once one node has them, and replicates in the background',
         defaultDescription: 'cp',
       },
       data: {
         type: 'string',
         default: 'data',
         requiresArg: true,
-        description: 'Directory for the data. Node n1 uses the folder n1 in it, and so on',
+        description: 'Data directory. Each node uses a subdirectory named after its ID',
       },
       tls: {
         type: 'boolean',
-        description: 'Makes certificates in DATA/certificates. All ports then take only TLS',
+        description: 'Generates certificates in DATA/certificates and requires TLS on all ports',
       },
       'base-port': {
         type: 'string',
         default: '4317',
         requiresArg: true,
         description:
-          'First port. Node n1 uses it for gRPC, the next one for HTTP and the one after that for the other nodes; n2 begins 10 higher, and so on',
+          'First port. Node n1 uses it for gRPC, and the next two for HTTP and peer traffic. Each additional node adds 10 to these ports',
       },
       cells: {
         type: 'string',
         requiresArg: true,
         description:
-          'Starts several clusters, 2 to 5, and a gateway that makes them look like one (docs/cells.md). The gateway has the first ports. Each cluster can also have a single node: --nodes 1',
+          'Starts 2 to 5 clusters (cells) behind one gateway, which listens on the first ports. Use --nodes 1 for single-node cells. See docs/cells.md',
       },
       docker: {
         type: 'boolean',
         description:
-          'Runs three nodes and Prometheus in containers. It takes no other options: cluster/compose.yaml has the settings',
+          'Runs three nodes and Prometheus in containers, as configured in cluster/compose.yaml. Cannot be combined with other options',
       },
     } as const)
     .parserConfiguration({ 'camel-case-expansion': false, 'parse-numbers': false, 'duplicate-arguments-array': false })
@@ -140,12 +140,12 @@ async function main(): Promise<void> {
     .parseAsync();
   if (flags.docker === true) {
     if (process.argv.length > 3)
-      throw new CommandError('--docker takes no other options. Change the settings in cluster/compose.yaml.');
+      throw new CommandError('--docker cannot be combined with other options. Change the settings in cluster/compose.yaml.');
     return runContainers();
   }
   if (flags.cells !== undefined) {
     if (flags.tls === true || flags.mode !== undefined)
-      throw new CommandError('--cells does not work with --tls and --mode. Leave them out.');
+      throw new CommandError('--cells cannot be combined with --tls or --mode.');
     return runCells(parseIntegerFlag('cells', flags.cells, 2, 5), flags);
   }
   const nodeCount = flags.nodes === undefined ? null : parseIntegerFlag('nodes', flags.nodes, 3, 5);
@@ -165,7 +165,7 @@ async function main(): Promise<void> {
     }),
     formatReadyMessage: async (cluster) => `${formatNodeTable(cluster.nodes)}
 
-The cluster is ready. Ctrl-C stops it and keeps the data.
+The cluster is ready. Press Ctrl-C to stop it. The data is kept.
 
 ${await formatQuickStart(cluster, accessFlags)}${formatTrustInstructions(certificateDir, cluster)}`,
   });

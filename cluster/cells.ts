@@ -41,7 +41,7 @@ export class LocalCells {
     onLine,
   }: LocalCellsOptions): Promise<LocalCells> {
     const reportExit = (id: string, exitStatus: string): void =>
-      void process.stdout.write(`${id} stopped by itself (${exitStatus}). All others go on.\n`);
+      void process.stdout.write(`${id} exited unexpectedly (${exitStatus}). Other processes are left running.\n`);
     const clusters = await Promise.all(
       nodeIdsByCell.map((ids, index) =>
         LocalCluster.prepare({
@@ -99,9 +99,9 @@ export class LocalCells {
     const { http, grpc } = this.gateway;
     return `${formatTable(['CELL', 'ID', 'API', 'PROCESS', 'DATA'], rows)}
 
-The gateway makes them look like one: send to ${http}/v1/traces or http://${grpc}, and open ${http}/
-To kill cell c1 whole: kill -9 ${(this.clusters[0]?.nodes ?? []).map(({ process: child }) => child?.pid).join(' ')}
-To let c1 take no more exports, give it the state "read" in ${this.#cellsFile}`;
+The gateway serves all cells as one store. Send spans to ${http}/v1/traces or http://${grpc}, and open ${http}/
+To kill all nodes in cell c1: kill -9 ${(this.clusters[0]?.nodes ?? []).map(({ process: child }) => child?.pid).join(' ')}
+To stop sending exports to c1, set its state to "read" in ${this.#cellsFile}`;
   }
 }
 

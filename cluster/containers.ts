@@ -11,7 +11,7 @@ function findComposeCommand(): [string, ...string[]] {
   if (tryCommand('docker', 'compose', 'version')) return ['docker', 'compose'];
   if (tryCommand('docker-compose', 'version')) return ['docker-compose'];
   throw new CommandError(
-    '--docker needs Docker Compose. Install it (on Debian: docker-compose), or leave out --docker to run the nodes as processes.',
+    '--docker requires Docker Compose. Install it (on Debian: docker-compose), or omit --docker to run the nodes as processes.',
   );
 }
 
@@ -19,14 +19,14 @@ function findComposeCommand(): [string, ...string[]] {
 export async function runContainers(): Promise<void> {
   if (!tryCommand('docker', 'info'))
     throw new CommandError(
-      'No Docker engine answers. Start Docker (`docker info` says what is wrong), or leave out --docker to run the nodes as processes.',
+      'Cannot connect to the Docker daemon. Start Docker (run `docker info` for details), or omit --docker to run the nodes as processes.',
     );
   const image = process.env['QUORATE_IMAGE'] ?? 'quorate';
   if (!tryCommand('docker', 'image', 'inspect', image))
-    throw new CommandError(`There is no image ${image}. Run \`make image\` first.`);
+    throw new CommandError(`Image ${image} was not found. Run \`make image\` first.`);
   const [command, ...args] = findComposeCommand();
   process.stdout.write(
-    'Soon, the web UI is at http://127.0.0.1:4318/, and Prometheus at http://127.0.0.1:9090/. Ctrl-C stops all, and keeps the data.\n',
+    'The web UI will be at http://127.0.0.1:4318/ and Prometheus at http://127.0.0.1:9090/. Press Ctrl-C to stop the containers. The data is kept.\n',
   );
   const compose = spawn(command, [...args, '--file', join(import.meta.dirname, 'compose.yaml'), 'up'], {
     stdio: 'inherit',
@@ -40,5 +40,5 @@ export async function runContainers(): Promise<void> {
       compose.kill('SIGINT');
     });
   const [code] = (await once(compose, 'exit')) as [number | null];
-  if (code !== 0 && !isStopRequested) throw new CommandError('Docker Compose failed. Its last lines say why.');
+  if (code !== 0 && !isStopRequested) throw new CommandError('Docker Compose failed. See its output above.');
 }

@@ -33,7 +33,7 @@ export async function runDev({ sample, nodes, mode, data, basePort, host }: DevC
     accessSync(data, constants.W_OK);
   } catch (error) {
     throw new CommandError(
-      `${data} cannot be used for data (${(error as Error).message}). Choose another folder with --data.`,
+      `Cannot use ${data} as the data directory (${(error as Error).message}). Choose another directory with --data.`,
     );
   }
   const layout = await resolveClusterLayout(data, nodes, basePort);
@@ -48,7 +48,7 @@ export async function runDev({ sample, nodes, mode, data, basePort, host }: DevC
     },
     shouldRestartKilledNodes: true,
     formatReadyMessage: async (cluster) =>
-      `${nodeCountPhrases[nodeCount] ?? `${nodeCount} nodes are`} running. Press Ctrl-C to stop. The traces stay in ${data}.
+      `${nodeCountPhrases[nodeCount] ?? `${nodeCount} nodes are`} running. Press Ctrl-C to stop. Traces are stored in ${data}.
 
 ${await formatQuickStart(cluster)}`,
     ...(sample && { onReady: startSampleLoad }),

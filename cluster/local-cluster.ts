@@ -121,7 +121,7 @@ export class LocalCluster {
   /** Throws if there is no node with this ID. */
   node(id: string): LocalNode {
     const matchingNode = this.nodes.find((node) => node.id === id);
-    if (matchingNode === undefined) throw new Error(`there is no node ${id}`);
+    if (matchingNode === undefined) throw new Error(`unknown node ${id}`);
     return matchingNode;
   }
 

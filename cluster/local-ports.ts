@@ -29,7 +29,7 @@ async function reserveRange(): Promise<number> {
     const firstPort = portRanges.first + portRanges.size * ((firstRangeIndex + attempt) % portRanges.count);
     if (await tryListen(firstPort, true)) return firstPort;
   }
-  throw new Error(`Other programs hold all ports from ${portRanges.first} on. Stop some of them.`);
+  throw new Error(`no free port range at or above ${portRanges.first}: stop some of the programs that use these ports`);
 }
 
 /** Whether listening on the port succeeds. With `keepListening`, the port stays bound until this program exits. */
@@ -56,7 +56,7 @@ export async function allocatePort(): Promise<number> {
     const port = firstPort + lastOffset;
     if (await tryListen(port)) return port;
   }
-  throw new Error(`All local ports from ${firstPort} to ${firstPort + portRanges.size - 1} are taken.`);
+  throw new Error(`all local ports from ${firstPort} to ${firstPort + portRanges.size - 1} are in use`);
 }
 
 export async function allocateNodePorts(nodeCount: number): Promise<NodePorts[]> {

@@ -88,7 +88,7 @@ export abstract class LocalProcess<Options extends LocalProcessOptions = LocalPr
 
   /** Starts the process without waiting for readiness. */
   spawn(): void {
-    if (this.#process !== null) throw new Error(`${this.id} is running already.`);
+    if (this.#process !== null) throw new Error(`${this.id} is already running`);
     const [command = '', ...commandArgs] = [...(this.options.wrapper ?? []), this.program, ...this.args];
     // Use a separate process group, so that Ctrl-C in a terminal reaches only the parent.
     const child = spawn(command, commandArgs, {
@@ -124,9 +124,9 @@ export abstract class LocalProcess<Options extends LocalProcessOptions = LocalPr
     for (;;) {
       if (await this.isReady(Math.min(2_000, timeoutMs))) return;
       if (earlyExitStatus !== undefined)
-        throw new Error(this.#appendLastLines(`${this.id} stopped before it was ready (${earlyExitStatus})`));
+        throw new Error(this.#appendLastLines(`${this.id} exited before it was ready (${earlyExitStatus})`));
       if (performance.now() > deadlineMs) {
-        throw new Error(this.#appendLastLines(`${this.id} was not ready after ${timeoutMs / 1_000} s`));
+        throw new Error(this.#appendLastLines(`${this.id} was not ready after ${timeoutMs / 1_000}s`));
       }
       await delay(readyPollIntervalMs);
     }
@@ -155,7 +155,7 @@ export abstract class LocalProcess<Options extends LocalProcessOptions = LocalPr
       };
       this.#lineWaiters.add(waiter);
       void this.#exited.then((exitStatus) =>
-        reject(new Error(this.#appendLastLines(`${this.id} ended (${exitStatus}) without "${text}"`))),
+        reject(new Error(this.#appendLastLines(`${this.id} exited (${exitStatus}) without logging "${text}"`))),
       );
     });
   }
@@ -225,8 +225,8 @@ export abstract class LocalProcess<Options extends LocalProcessOptions = LocalPr
   }
 
   #appendLastLines(message: string): string {
-    if (this.#lastLines.length === 0) return `${message}; it wrote nothing.`;
-    return `${message}; its last lines:\n${this.#lastLines.map((line) => `  ${line}`).join('\n')}`;
+    if (this.#lastLines.length === 0) return `${message}; it produced no output`;
+    return `${message}; last log lines:\n${this.#lastLines.map((line) => `  ${line}`).join('\n')}`;
   }
 }
 

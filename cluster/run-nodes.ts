@@ -28,8 +28,8 @@ export function printLine(id: string, line: string): void {
 
 function reportUnexpectedExit(node: LocalNode, exitStatus: string): void {
   const lines = node.lastLines.slice(-5).map((line) => `  ${prettify(line)}\n`);
-  const lastLinesText = lines.length === 0 ? '' : ` Its last lines:\n${lines.join('')}`.trimEnd();
-  process.stdout.write(`${node.id} stopped by itself (${exitStatus}). The other nodes go on.${lastLinesText}\n`);
+  const lastLinesText = lines.length === 0 ? '' : ` Last log lines:\n${lines.join('')}`.trimEnd();
+  process.stdout.write(`${node.id} exited unexpectedly (${exitStatus}). Other nodes are left running.${lastLinesText}\n`);
 }
 
 /** Settings that differ between nodes. The cluster sets them, so they are not inherited from the environment. */
@@ -62,7 +62,7 @@ export async function resolveClusterLayout(
     for (const [purpose, port] of Object.entries<number>({ ...ports })) {
       if (!(await isPortTaken(port))) continue;
       throw new CommandError(
-        `Port ${port} (${purpose} of ${ids[index]}) is in use by another program. Stop that program, or choose another --base-port.`,
+        `Port ${port} (${ids[index]} ${purpose}) is in use by another program. Stop that program, or choose another --base-port.`,
       );
     }
   }
@@ -74,7 +74,7 @@ export async function readMembers(dataDir: string, nodeCount: number | null): Pr
   const directories = await readDataDirectories(dataDir).catch((error: unknown) => {
     if (!(error instanceof DiskError && error.code === 'locked')) throw error;
     throw new CommandError(
-      `A node is running on the data in ${dataDir}. Press Ctrl-C where that cluster runs, or choose another --data and --base-port.`,
+      `${dataDir} is in use by a running node. Stop that cluster first, or choose another --data and --base-port.`,
     );
   });
   const members = deriveMembers(directories);
@@ -82,18 +82,18 @@ export async function readMembers(dataDir: string, nodeCount: number | null): Pr
   const { ids, idsWithData } = members;
   if (nodeCount !== null && nodeCount !== ids.length)
     throw new CommandError(
-      `${dataDir} holds a cluster of ${ids.length} (${ids.join(', ')}). Leave out --nodes to start it, or choose another --data. ${getManualPagePath('members')} explains how to add and remove nodes.`,
+      `${dataDir} already contains a ${ids.length}-node cluster (${ids.join(', ')}). Omit --nodes to start it, or choose another --data. ${getManualPagePath('members')} explains how to add and remove nodes.`,
     );
   if (idsWithData.length > 0) return members;
   throw new CommandError(
-    `${dataDir} holds no data of the members of its cluster (${ids.join(', ')}). Put their directories back, or choose another --data.`,
+    `${dataDir} contains no data for any cluster member (${ids.join(', ')}). Restore their directories, or choose another --data.`,
   );
 }
 
 /** Resolves at the first Ctrl-C, SIGTERM or SIGHUP. A second signal calls `killAll`, and exits the process. */
 export async function waitForStopRequest(killAll: () => void): Promise<'stop-requested'> {
   await waitForSignal(killAll);
-  process.stdout.write('All nodes are stopping. Press Ctrl-C again to end them at once.\n');
+  process.stdout.write('Stopping all nodes. Press Ctrl-C again to kill them immediately.\n');
   return 'stop-requested';
 }
 
@@ -101,10 +101,10 @@ export async function waitForStopRequest(killAll: () => void): Promise<'stop-req
  * Reports when a node that started without its data has recovered it from the other nodes, which may take a long time.
  */
 async function reportWhenRecovered(node: LocalNode): Promise<void> {
-  process.stdout.write(`The data of ${node.id} is missing. ${node.id} gets it back from the other nodes.\n`);
+  process.stdout.write(`${node.id} has no data and is recovering it from the other nodes.\n`);
   try {
     await node.waitUntilReady(Infinity);
-    process.stdout.write(`${node.id} has its data back.\n`);
+    process.stdout.write(`${node.id} has recovered its data.\n`);
   } catch {
     // The node exited before it was ready, which `onUnexpectedExit` reports.
   }
@@ -112,7 +112,7 @@ async function reportWhenRecovered(node: LocalNode): Promise<void> {
 
 /** Restarts a killed node, so that the user can safely kill the next one. */
 async function restartKilledNode(node: LocalNode, cluster: LocalCluster, isShuttingDown: () => boolean): Promise<void> {
-  process.stdout.write(`${node.id} starts again in ${restartDelaySeconds} s.\n`);
+  process.stdout.write(`Restarting ${node.id} in ${restartDelaySeconds}s.\n`);
   await delay(restartDelaySeconds * 1_000);
   if (isShuttingDown()) return;
   try {
@@ -122,7 +122,7 @@ async function restartKilledNode(node: LocalNode, cluster: LocalCluster, isShutt
     return;
   }
   const killCommand = await getKillLeaderCommand(cluster);
-  process.stdout.write(`${node.id} is back.${killCommand === null ? '' : ` The leader now:  ${killCommand}`}\n`);
+  process.stdout.write(`${node.id} is back.${killCommand === null ? '' : ` To kill the current leader:  ${killCommand}`}\n`);
 }
 
 export interface RunNodesOptions extends Pick<LocalClusterOptions, 'environment' | 'listenHost'> {

@@ -60,7 +60,7 @@ export async function formatQuickStart(cluster: LocalCluster, accessFlags = ''):
     ['Find', `${programName} trace search${urlFlag}${accessFlags}`],
     ...(killCommand === null
       ? []
-      : [['Break it', `${killCommand}   # the leader. Nothing that was acknowledged is lost`]]),
+      : [['Break it', `${killCommand}   # kills the leader; no acknowledged span is lost`]]),
   ];
   return lines.map(([name = '', text = '']) => `  ${name.padEnd(10)}${text}`).join('\n');
 }
@@ -86,11 +86,11 @@ export function formatLostQuorumInstructions(
 ): string {
   const nodes = idsWithData.map((id) => cluster.node(id));
   const addresses = cluster.nodes.map(({ id, peer }) => `${id}=${peer}`).join(',');
-  return `The cluster cannot take spans: the data of ${idsWithoutData.join(' and ')} is missing, and ${idsWithData.join(' and ')} alone cannot decide.
+  return `The cluster cannot accept spans: data is missing for ${idsWithoutData.join(' and ')}, and ${idsWithData.join(' and ')} alone cannot form a quorum.
 
-- If the missing directories can be found, press Ctrl-C, put them back, and run this command again.
-- If they are lost for good, press Ctrl-C, and go on with the data that is left (${getManualPagePath('recover')}):
+- If you still have the missing directories, press Ctrl-C, restore them, and run this command again.
+- If they are permanently lost, press Ctrl-C and recover from the remaining data (${getManualPagePath('recover')}):
   ${programName} recover --data ${nodes.map(({ data }) => data).join(',')} --cluster ${addresses}
-- Until then, traces can be read:
+- In the meantime, you can still read traces:
   ${programName} trace get TRACE_ID --consistency stale --url ${nodes[0]?.http}`;
 }

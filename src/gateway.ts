@@ -151,7 +151,7 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
       },
       unconfirmedWriteError: new QuorateError(
         'unavailable',
-        'no member confirmed the spans in time: send them again later',
+        'timed out waiting for a member to acknowledge the spans: retry later',
       ),
       getScopedReadApi: (services, { principal, signal }) => {
         const headers = getUpstreamCredentials(principal, token);
@@ -175,7 +175,7 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
     for (const file of watchedFiles) file.startWatching();
     logger.info(
       { http: formatAddress(http), grpc: formatAddress(grpc), members: config.members?.join(',') ?? config.cells },
-      'this gateway has started',
+      'gateway started',
     );
     return {
       http,

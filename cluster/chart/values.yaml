@@ -13,11 +13,11 @@ settings:
 # The name of a Secret with files for the settings, such as `auth: /secret/auth.json`.
 secret: ''
 
-# More variables for members and gateways, in the format of a container's `env` and `envFrom`. Use them for bucket credentials and proxies.
+# Additional environment variables for members and gateways, in the format of a container's `env` and `envFrom`. Use them for bucket credentials and proxies.
 env: []
 envFrom: []
 
-# More volumes for members and gateways, such as a shared directory for the archive, or a CA certificate.
+# Additional volumes for members and gateways, such as a shared directory for the archive, or a CA certificate.
 volumes: []
 volumeMounts: []
 
@@ -28,7 +28,7 @@ serviceAccount:
   name: ''
   # For example `eks.amazonaws.com/role-arn`, for a bucket without static keys.
   annotations: {}
-  # Mounts the token and ca.crt of Kubernetes in members and gateways. Sign-in for service accounts needs them.
+  # Mounts the Kubernetes service account token and ca.crt in members and gateways. Sign-in for service accounts needs them.
   automountToken: false
 
 # These apply to the pods of both members and gateways.
@@ -64,7 +64,7 @@ gateways: 0
 # The flags of `quorate gateway`. Gateways also inherit `auth`, `oidc`, `cors-origins` and the request limits from `settings`.
 gatewaySettings: {}
 
-# TLS for clients and between the members. It needs cert-manager and its CSI driver.
+# TLS for clients and between the members. Requires cert-manager and its CSI driver.
 tls: false
 
 # Metrics and alerts, for the Prometheus operator.

@@ -19,7 +19,7 @@ spec:
       # The 5 minutes of `preStop`, and 30 s for the node to transfer leadership and stop.
       terminationGracePeriodSeconds: 330
       automountServiceAccountToken: false
-      # Otherwise Kubernetes sets variables such as QUORATE_PORT, which look like settings of Quorate.
+      # Otherwise Kubernetes sets variables such as QUORATE_PORT, which look like Quorate settings.
       enableServiceLinks: false
       securityContext:
         runAsNonRoot: true

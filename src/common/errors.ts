@@ -93,7 +93,7 @@ export const badRequest = (message: string, options: QuorateErrorOptions = {}): 
  * Creates the error for a state that only a bug in Quorate can cause. Its message asks the operator to report the bug.
  */
 export function createBugError(description: string): Error {
-  return new Error(`${description}. This is a bug in Quorate: please report it, with the log of this node.`);
+  return new Error(`${description}. This is a bug in Quorate: please report it and include the log from this node.`);
 }
 
 export function toError(thrown: unknown): Error {

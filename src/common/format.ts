@@ -34,12 +34,12 @@ export const minBaselineCalls = 20;
 
 /**
  * Formats the percentile rank of a duration, rounded down so that it is never overstated. Example:
- * `slower than 98 % of 4,987 such calls in that hour`
+ * `slower than 98% of 4,987 similar calls in that hour`
  */
 export function formatPercentileRank(shorterCount: number, totalCount: number): string {
   const perMille = Math.floor((1_000 * shorterCount) / Math.max(1, totalCount));
   const percent = perMille >= 990 ? perMille / 10 : Math.floor(perMille / 10);
-  return `slower than ${percent} % of ${formatCount(totalCount)} such calls in that hour`;
+  return `slower than ${percent}% of ${formatCount(totalCount)} similar calls in that hour`;
 }
 
 function formatTwoUnits(value: number, unitSize: number, largeUnit: string, smallUnit: string): string {
@@ -51,7 +51,7 @@ function formatTwoUnits(value: number, unitSize: number, largeUnit: string, smal
 export function formatCountAccuracy(accuracy: CountAccuracy): string {
   if (accuracy === 'all') return '';
   if ('atLeast' in accuracy) return `between ${accuracy.atLeast} and ${accuracy.atMost} spans`;
-  return accuracy.share === 1 ? '' : `estimated from ${Math.max(0.1, 100 * accuracy.share).toFixed(1)} % of the spans`;
+  return accuracy.share === 1 ? '' : `estimated from ${Math.max(0.1, 100 * accuracy.share).toFixed(1)}% of the spans`;
 }
 
 /** Examples: `$1,204`, `$3.12`, `$0.0042` */

@@ -94,7 +94,7 @@ export const limits = {
   translatedBytesMax: 5 * MiB,
   /** Maximum length of a search query, in characters. */
   queryCharactersMax: 16_384,
-  /** Maximum length of a query that a response suggests, which must fit into a URL. */
+  /** Maximum length of a query that a response suggests, which must fit in a URL. */
   suggestedQueryCharactersMax: 2_048,
   /** Maximum nesting depth of brackets in a search query. */
   queryDepthMax: 32,
@@ -585,37 +585,37 @@ export const defaultFreeSpaceThreshold: FreeSpaceThreshold = {
 function assertOrdered(condition: boolean, message: string): void {
   if (condition) return;
   throw new Error(
-    `Quorate cannot start: two limits in src/common/limits.ts contradict each other: ${message}. Correct them.`,
+    `inconsistent limits in src/common/limits.ts: ${message}`,
   );
 }
 assertOrdered(
   limits.heartbeatTicks * 3 <= limits.electionTicksMin,
-  'the shortest election timeout must last three heartbeats or more',
+  'the minimum election timeout must be at least three heartbeats',
 );
 assertOrdered(
   limits.electionTicksMin < limits.electionTicksMax,
-  'the longest election timeout must be longer than the shortest',
+  'the maximum election timeout must exceed the minimum',
 );
 assertOrdered(
   limits.electionTicksMax * limits.tickMs * 3 < limits.leaderlessMs,
-  'clients must not notice an election, nor a second try',
+  'leaderlessMs must allow for an election and its retries',
 );
-assertOrdered(limits.leaderlessMs < limits.writeDeadlineMs, 'a missing leader must be told before the deadline');
+assertOrdered(limits.leaderlessMs < limits.writeDeadlineMs, 'a missing leader must be reported before the write deadline');
 assertOrdered(
   limits.requestBytesMax * 1.5 <= limits.admissionBytesMax,
   'admissionBytesMax must have room for the largest request, as JSON and as protobuf',
 );
 assertOrdered(
   limits.electionTicksMin * limits.tickMs * 2 < limits.handOverMs,
-  'a leader that stops must have time to try a second successor',
+  'handOverMs must allow a stopping leader to try a second transfer target',
 );
 assertOrdered(
   limits.lookupReadsAtOnce + 6 <= limits.threadPoolSize,
-  'lookups must leave six threads of the pool to the log, the hard state, the scrub and the index',
+  'lookups must leave six pool threads for the log, hard state, scrub and index',
 );
 assertOrdered(
   limits.queueWaitMsMax * 4 < limits.writeDeadlineMs,
-  'an export that was accepted must have time to be committed',
+  'an accepted export must have time to commit before the write deadline',
 );
 assertOrdered(limits.returnMsMin < limits.returnMsMax, 'returnMsMin must be below returnMsMax');
 assertOrdered(
@@ -626,36 +626,36 @@ assertOrdered(
   limits.requestTimeoutMs < limits.idleTimeoutMs,
   'a connection with a slow request must not count as idle',
 );
-assertOrdered(limits.valueBytesMax < limits.spanBytesMax, 'the largest attribute value must fit into a span');
+assertOrdered(limits.valueBytesMax < limits.spanBytesMax, 'the largest attribute value must fit in a span');
 assertOrdered(
   limits.spanBytesMax + limits.blockRawBytesTarget < limits.blockBytesMax,
-  'a full block and one more span must fit into a block',
+  'a full block and one more span must fit in a block',
 );
 assertOrdered(
   2 * limits.spanBytesMax < limits.blockBytesMax,
-  'the largest span must fit into a block together with the largest resource and scope',
+  'the largest span must fit in a block together with the largest resource and scope',
 );
-assertOrdered(limits.blockBytesMax < limits.frameBytesMax, 'a block must fit into a message');
-assertOrdered(limits.frameBytesMax < limits.bulkQueueBytesMax, 'a message must fit into a queue');
+assertOrdered(limits.blockBytesMax < limits.frameBytesMax, 'a block must fit in a message');
+assertOrdered(limits.frameBytesMax < limits.bulkQueueBytesMax, 'a message must fit in a queue');
 assertOrdered(limits.pingMs * 2 < limits.controlSilenceMs, 'one lost ping must not close a connection');
 assertOrdered(
   limits.writeDeadlineMs < limits.stopPatienceMs,
-  'a node that stops must wait until the exports in progress are answered',
+  'a stopping node must wait for in-flight exports to complete',
 );
 assertOrdered(
   (limits.memberSilenceMs + limits.memberAnswerMs) * 2 < limits.writeDeadlineMs,
-  'an export must have time for a second member',
+  'the write deadline must allow a retry on a second member',
 );
-assertOrdered(limits.cellPatienceMs * 2 < limits.writeDeadlineMs, 'an export must have time for a second cell');
+assertOrdered(limits.cellPatienceMs * 2 < limits.writeDeadlineMs, 'the write deadline must allow a retry on a second cell');
 assertOrdered(
   (limits.memberConnectionsMax + limits.memberStreamsMax + 1) * 2 <= limits.connectionsPerSourceMax,
   'two gateways at one address must be able to connect to the same node',
 );
-assertOrdered(limits.forwardRetryMs * 4 < limits.writeDeadlineMs, 'a lost forward must be retried inside the deadline');
-assertOrdered(limits.spaceLowBytesMin < limits.spaceLowBytesMax, 'the least mark must be below the highest');
+assertOrdered(limits.forwardRetryMs * 4 < limits.writeDeadlineMs, 'a lost forwarded export must be retried before the write deadline');
+assertOrdered(limits.spaceLowBytesMin < limits.spaceLowBytesMax, 'spaceLowBytesMin must be below spaceLowBytesMax');
 assertOrdered(
   limits.spaceReserveBytes < limits.spaceLowBytesMin,
-  'a node must refuse exports before its disk is down to the reserve',
+  'a node must reject exports before free space falls to the reserve',
 );
 assertOrdered(
   limits.spaceReserveBytes <= limits.ballastBytes,
@@ -667,14 +667,14 @@ assertOrdered(
 );
 assertOrdered(
   limits.repairRetryMs * limits.votersMax < limits.readDeadlineMs,
-  'a lookup must have time to ask every node for a damaged entry',
+  'a lookup must have time to request a corrupt entry from every node',
 );
 assertOrdered(
   limits.repairsAtOnce * limits.blockBytesMax < limits.bulkQueueBytesMax,
-  'the entries sent to a node for its repairs must fit into a queue',
+  'in-flight repair entries must fit in a queue',
 );
-assertOrdered(limits.indexExpiredWindows > 0, 'indexExpiredWindows must be 1 or more');
+assertOrdered(limits.indexExpiredWindows > 0, 'indexExpiredWindows must be at least 1');
 assertOrdered(
   limits.indexCleanKeys > 0 && limits.indexCleanWindows > 0,
-  'indexCleanKeys and indexCleanWindows must be 1 or more',
+  'indexCleanKeys and indexCleanWindows must be at least 1',
 );

@@ -34,7 +34,7 @@ export function parseKeepRules(text: string): ArchiveConfig['keep'] | InvalidVal
   return areValid && areDistinct
     ? rules
     : new InvalidValue(
-        'does not say how long traces are kept. Use SERVICE=AGE,... in whole days, for example payment=400d,*=30d',
+        'is not a valid list of retention rules. Use SERVICE=AGE,... in whole days, for example payment=400d,*=30d',
       );
 }
 
@@ -46,6 +46,6 @@ export function parseArchiveLocation(text: string): string | InvalidValue {
       'must not contain credentials. Use s3://BUCKET/PREFIX, and set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY',
     );
   return text === '' || /^[a-z\d]+:\/\//i.test(text)
-    ? new InvalidValue('is no place for an archive. Use a directory, or a bucket such as s3://traces/quorate')
+    ? new InvalidValue('is not a valid archive location. Use a directory, or a bucket such as s3://traces/quorate')
     : resolve(text);
 }

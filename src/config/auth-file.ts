@@ -54,14 +54,14 @@ function decodeAuthFile(value: unknown): AuthFile {
   ) => {
     const clients = new Map<string, Identity>();
     const entries = expectList(file[listName] ?? [], listName);
-    if (entries.length > maxClients) throw new ConfigError(`there are more than ${maxClients} ${listName}`);
+    if (entries.length > maxClients) throw new ConfigError(`too many entries in "${listName}": the limit is ${maxClients}`);
     for (const [index, item] of entries.entries()) {
       const path = `${listName}[${index}]`;
       const entry = expectObject(item, path, [credentialKey, ...clientKeys]);
       const client = parseIdentity(entry, path);
       const credential = parseCredential(entry[credentialKey], `${path}.${credentialKey}`);
       if (clients.has(credential))
-        throw new ConfigError(`${path} has the same ${credentialKey} as an entry before it: remove one of them`);
+        throw new ConfigError(`${path} has the same ${credentialKey} as an earlier entry: remove one of them`);
       clients.set(credential, client);
       addByteLimit(byteLimits, { name: client.name, limit: parseByteLimit(entry, path), path });
     }
@@ -73,7 +73,7 @@ function decodeAuthFile(value: unknown): AuthFile {
   const userRules = parseUserRules(file['people'] ?? []);
   // Reject a file without clients, which may be one that an editor has only partly written.
   if (tokens.size + certificates.size + userRules.length + anonymous.roles.size === 0)
-    throw new ConfigError('the file lets nobody in: give it a token');
+    throw new ConfigError('the file grants no access: add at least one token');
   return { tokens, certificates, anonymous, userRules, byteLimits };
 }
 
@@ -87,16 +87,16 @@ function parseTokenHash(value: unknown, path: string): string {
   // Allow the file name that `sha256sum` prints after the hash.
   const [, hash] = /^\s*(?:sha256:)?([\da-f]{64})(?:\s.*)?$/is.exec(typeof value === 'string' ? value : '') ?? [];
   if (hash !== undefined) return hash.toLowerCase();
-  throw new ConfigError(`${path} is not a SHA-256 hash in hex: \`quorate token create\` makes a token and its entry`);
+  throw new ConfigError(`${path} must be a hex-encoded SHA-256 hash: run \`quorate token create\` to generate a token and its entry`);
 }
 
 function parseSan(value: unknown, path: string): string {
   if (typeof value === 'string' && value !== '') return value;
-  throw new ConfigError(`${path} must be a name in the certificate, such as "otel.mesh" or "spiffe://mesh/otel"`);
+  throw new ConfigError(`${path} must be a name from the client certificate, such as "otel.mesh" or "spiffe://mesh/otel"`);
 }
 
 /** Completes an error message that starts with an invalid client name. */
-export const invalidClientNameMessage = `must be 1 to 63 letters, digits, dots, dashes or underscores, and not "${anonymousName}"`;
+export const invalidClientNameMessage = `must be 1 to 63 letters, digits, dots, dashes or underscores, and must not be "${anonymousName}"`;
 
 export const isClientName = (name: unknown): name is string =>
   typeof name === 'string' && /^[\w.-]{1,63}$/.test(name) && name !== anonymousName;
@@ -107,14 +107,14 @@ function parseByteLimit(entry: Readonly<Record<string, unknown>>, path: string):
     if (value === undefined) return null;
     const bytes = typeof value === 'string' || typeof value === 'number' ? parseBytes(String(value)) : null;
     if (typeof bytes !== 'number')
-      throw new ConfigError(`${path}.${key} must be text such as "10MB", and "1MB" or more`);
+      throw new ConfigError(`${path}.${key} must be a size of at least 1MB, written as a string such as "10MB"`);
     return bytes;
   };
   const bytesPerSecond = readBytes('bytesPerSecond');
   const burstBytes = readBytes('burstBytes');
   if (bytesPerSecond !== null)
     return { bytesPerSecond, burstBytes: burstBytes ?? bytesPerSecond * defaultBurstSeconds };
-  if (burstBytes !== null) throw new ConfigError(`${path} has burstBytes without bytesPerSecond: give both`);
+  if (burstBytes !== null) throw new ConfigError(`${path} sets burstBytes, which requires bytesPerSecond`);
   return null;
 }
 
@@ -127,7 +127,7 @@ function addByteLimit(
   const { bytesPerSecond, burstBytes } = limits.get(name) ?? limit;
   if (bytesPerSecond !== limit.bytesPerSecond || burstBytes !== limit.burstBytes)
     throw new ConfigError(
-      `${path} has another limit than an entry before it with the same name: give it to one of them`,
+      `${path} has a different rate limit from an earlier entry with the same name: set the limit on only one of them`,
     );
   limits.set(name, limit);
 }

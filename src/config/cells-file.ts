@@ -36,13 +36,13 @@ function decodeCells(value: unknown): readonly CellConfig[] {
   for (const [index, { name, urls }] of cells.entries())
     for (const earlier of cells.slice(0, index)) {
       if (earlier.name === name)
-        throw new ConfigError(`cells[${index}] has the same name as a cell before it: rename one`);
+        throw new ConfigError(`cells[${index}] has the same name as an earlier cell: rename one of them`);
       if (earlier.urls.some((url) => urls.includes(url)))
-        throw new ConfigError(`cells[${index}] has an address that a cell before it has, too: remove one of them`);
+        throw new ConfigError(`cells[${index}] shares a URL with an earlier cell: list each node in only one cell`);
     }
   // Reject a file without a writable cell, which may be one that an editor has only partly written.
   if (!cells.some(({ state }) => state === 'write'))
-    throw new ConfigError(`no cell takes exports: give one the state "write", for example ${example}`);
+    throw new ConfigError(`no cell accepts exports: set at least one state to "write", for example ${example}`);
   return cells;
 }
 
@@ -50,7 +50,7 @@ function parseCell(value: unknown, path: string): CellConfig {
   const { name, state, urls, weight } = expectObject(value, path, ['name', 'state', 'urls', 'weight']);
   if (typeof name !== 'string' || !/^[\w.-]{1,63}$/.test(name) || reservedNames.includes(name))
     throw new ConfigError(
-      `${path}.name must be 1 to 63 letters, digits, dots, dashes or underscores, and none of ${reservedNames.join(', ')}`,
+      `${path}.name must be 1 to 63 letters, digits, dots, dashes or underscores, and must not be one of ${reservedNames.join(', ')}`,
     );
   const parsedState = cellStates.find((candidate) => candidate === String(state).trim().toLowerCase());
   if (parsedState === undefined) throw new ConfigError(`${path}.state must be one of ${cellStates.join(', ')}`);
@@ -59,7 +59,7 @@ function parseCell(value: unknown, path: string): CellConfig {
   );
   const validUrls = addresses.filter((url) => typeof url === 'string');
   if (validUrls.length === 0 || validUrls.length < addresses.length)
-    throw new ConfigError(`${path}.urls must be HTTP addresses of nodes, such as ["http://10.0.0.1:4318"]`);
+    throw new ConfigError(`${path}.urls must be a list of node URLs, such as ["http://10.0.0.1:4318"]`);
   if (weight === undefined) return { name, state: parsedState, urls: validUrls };
   if (typeof weight !== 'number' || !(weight >= weightRange.min && weight <= weightRange.max))
     throw new ConfigError(

@@ -35,7 +35,7 @@ function registerTable<const Table extends Settings>(settings: Table): Table {
 export const connectionSettings = registerTable({
   url: {
     placeholder: 'URL',
-    description: 'HTTP address of any node of the cluster.',
+    description: 'URL of any node in the cluster.',
     parse: parseUrl,
     default: 'http://127.0.0.1:4318',
   },
@@ -55,44 +55,44 @@ export const traceGetSettings = registerTable({
   consistency: {
     placeholder: 'linearizable|stale',
     description:
-      '`linearizable`: the answer has every acknowledged span. `stale`: it has what this one node knows, which also works without a leader.',
+      'Read consistency. `linearizable` includes every acknowledged span. `stale` reads the local data of one node, and works without a leader.',
     parse: (text) => parseChoice(text, ['linearizable', 'stale'] as const),
     default: '<linearizable in mode cp, stale in mode ap>',
   },
   format: {
     placeholder: 'tree|json',
-    description: '`tree`: for people. `json`: OTLP JSON, for programs.',
+    description: 'Output format: `tree` for a readable span tree, or `json` for OTLP JSON.',
     parse: (text) => parseChoice(text, ['tree', 'json'] as const),
     default: 'tree',
   },
-  json: { ...jsonSetting, description: 'The same as `--format json`.' },
+  json: { ...jsonSetting, description: 'Shorthand for `--format json`.' },
 });
 
 /** Settings of `quorate trace search`. */
 export const searchSettings = registerTable({
   limit: {
     placeholder: 'NUMBER',
-    description: 'How many traces are shown at a time.',
+    description: 'Maximum number of traces to show.',
     parse: (text) => parseCount(text, { min: 1, max: 1_000_000 }),
     default: '20',
   },
   by: {
     placeholder: 'KEY',
     description:
-      'Counts the matching spans of the last hour by the values of an attribute, or of service, version, operation, to, kind or status.',
+      'Groups the matching spans from the last hour by an attribute, or by `service`, `version`, `operation`, `to`, `kind` or `status`, and counts each group.',
     parse: (text) =>
-      text.trim() === '' ? new InvalidValue('names nothing. Use service, or an attribute such as tenant.id') : text,
+      text.trim() === '' ? new InvalidValue('is empty. Use a field such as service, or an attribute such as tenant.id') : text,
     default: '<none>',
   },
   sort: {
     placeholder: groupOrderNames.join('|'),
-    description: 'The measure by which the groups of --by are sorted, highest first.',
+    description: 'Sorts the --by groups by this measure, highest first.',
     parse: (text) => parseChoice(text, groupOrderNames),
     default: 'calls',
   },
   all: {
     placeholder: '',
-    description: 'Shows all traces that match, whatever --limit says.',
+    description: 'Shows all matching traces, ignoring --limit.',
     parse: createBooleanParser('all'),
     default: 'false',
   },
@@ -108,17 +108,17 @@ export const searchSettings = registerTable({
   },
   from: {
     placeholder: 'TIME',
-    description: 'Only traces after this time: an age such as 1h, or a time such as "2026-12-21 13:52".',
+    description: 'Start of the time range: an age such as 1h, or a timestamp such as "2026-12-21 13:52".',
     parse: parseTime,
     default: '<the oldest trace>',
   },
   to: {
     placeholder: 'TIME',
-    description: 'Only traces before this time.',
+    description: 'End of the time range, in the same format as --from.',
     parse: parseTime,
     default: '<the newest trace>',
   },
-  json: { ...jsonSetting, description: 'Prints one JSON object for each trace, each on its own line.' },
+  json: { ...jsonSetting, description: 'Prints one JSON object per trace, one per line.' },
   ...connectionSettings,
   consistency: traceGetSettings.consistency,
 });
@@ -137,7 +137,7 @@ export const deleteSettings = registerTable({
       'Deletes all traces that match a search query, for example user.id=4711. See search.md for the syntax.',
     parse: (text) =>
       text.trim() === ''
-        ? new InvalidValue('is empty, and would match every trace. Use for example user.id=4711')
+        ? new InvalidValue('is empty and would match every trace. Specify a query, for example user.id=4711')
         : text,
     default: '<none>',
   },
@@ -151,12 +151,12 @@ export const deleteSettings = registerTable({
   confirm: {
     placeholder: 'NUMBER',
     description:
-      'Deletes without a prompt if this is the number of matching traces, for use in scripts. Without this flag, the command asks for confirmation.',
+      'Skips the confirmation prompt if exactly this many traces match. Intended for scripts.',
     parse: (text) => parseCount(text, { min: 1, max: limits.deletionTracesMax }),
     default: '<none>',
   },
-  from: { ...searchSettings.from, description: 'With --where, only traces after this time.' },
-  to: { ...searchSettings.to, description: 'With --where, only traces before this time.' },
+  from: { ...searchSettings.from, description: 'With --where, deletes only traces after this time: an age such as 1h, or a timestamp.' },
+  to: { ...searchSettings.to, description: 'With --where, deletes only traces before this time: an age such as 1h, or a timestamp.' },
   ...connectionSettings,
 });
 
@@ -164,7 +164,7 @@ export const deleteSettings = registerTable({
 export const deletionsSettings = registerTable({
   export: {
     placeholder: 'FILE',
-    description: 'Writes the ids of all deleted traces to a file, for `quorate restore --deletions`.',
+    description: 'Writes the IDs of all deleted traces to a file, for `quorate restore --deletions`.',
     parse: parseFile,
     default: '<no file>',
   },
@@ -189,7 +189,7 @@ export const removeMemberSettings = registerTable({
   ...connectionSettings,
   force: {
     placeholder: '',
-    description: 'Removes the member even if only its disk has some spans (mode ap). They are lost.',
+    description: 'Removes the member even if it holds the only copy of some spans (`ap` mode). Those spans are lost.',
     parse: createBooleanParser('force'),
     default: 'false',
   },
@@ -199,9 +199,9 @@ export const removeMemberSettings = registerTable({
 export const transferSettings = registerTable({
   to: {
     placeholder: 'ID',
-    description: 'The node that becomes the leader.',
+    description: 'Node to transfer leadership to.',
     parse: parseNodeId,
-    default: '<the voter that has most of the log>',
+    default: '<the most up-to-date voter>',
   },
   ...connectionSettings,
 });
@@ -209,16 +209,16 @@ export const transferSettings = registerTable({
 /** Settings of `quorate cluster ok-to-stop`. */
 export const okToStopSettings = registerTable({
   ...connectionSettings,
-  url: { ...connectionSettings.url, description: 'HTTP address of the node that is to stop.' },
+  url: { ...connectionSettings.url, description: 'URL of the node to be stopped.' },
   wait: {
     placeholder: 'AGE',
-    description: 'How long to wait until it is safe to stop the node. The command fails after this time.',
+    description: 'How long to wait for the node to become safe to stop. The command fails if this timeout expires.',
     parse: parseDurationMs,
     default: '5m',
   },
   all: {
     placeholder: '',
-    description: 'Lets all nodes stop, to shut down the whole cluster.',
+    description: 'Allows all nodes to stop, for a full cluster shutdown.',
     parse: createBooleanParser('all'),
     default: 'false',
   },
@@ -233,7 +233,7 @@ const maintenanceSettings = registerTable({
   },
   url: {
     placeholder: 'URL',
-    description: 'HTTP address of any node of a running cluster. Its nodes are compared.',
+    description: 'URL of any node in a running cluster. Compares the data on all of its nodes.',
     parse: parseUrl,
     default: '<none>',
   },
@@ -246,7 +246,7 @@ export const verifySettings = registerTable({
   ...maintenanceSettings,
   'skip-archive': {
     placeholder: '',
-    description: 'With --url, only compares the nodes. Otherwise every archive file is downloaded and verified.',
+    description: 'With --url, skips the archive and only compares the nodes. By default, every archive file is downloaded and verified.',
     parse: createBooleanParser('skip-archive'),
     default: 'false',
   },
@@ -261,31 +261,31 @@ export const reindexSettings = registerTable({
 export const exportSettings = registerTable({
   ...reindexSettings,
   ...connectionSettings,
-  url: { ...connectionSettings.url, description: 'HTTP address of the node that gets the spans.' },
+  url: { ...connectionSettings.url, description: 'URL of the node to send the spans to.' },
 });
 
 /** Settings of `quorate import`. */
 export const importSettings = registerTable({
   from: {
     placeholder: 'URL',
-    description: 'Address of a running Jaeger, Tempo, Zipkin or Quorate. Its traces are taken, in place of files.',
+    description: 'URL of a running Jaeger, Tempo, Zipkin or Quorate server to import traces from, instead of files.',
     parse: parseUrl,
     default: '<none>',
   },
   'from-headers': {
     placeholder: 'FILE',
-    description: 'File with headers for --from, one in each line, for example `X-Scope-OrgID: shop`.',
+    description: 'File containing HTTP headers for requests to --from, one per line, for example `X-Scope-OrgID: shop`.',
     parse: (text) => resolve(text),
     default: '<none>',
   },
   last: {
     placeholder: 'AGE',
-    description: 'How far back the traces of --from go.',
+    description: 'How far back to import traces with --from, for example 24h or 7d.',
     parse: parseDurationMs,
     default: '30d',
   },
   ...connectionSettings,
-  url: { ...connectionSettings.url, description: 'HTTP address of the node that gets the spans.' },
+  url: { ...connectionSettings.url, description: 'URL of the node to send the spans to.' },
 });
 
 /** Settings of `quorate recover`. */
@@ -293,7 +293,7 @@ export const recoverSettings = registerTable({
   data: {
     placeholder: 'DIR,...',
     description:
-      'Data directories of stopped nodes of the cluster, with commas between them. Give all that are left, or copies of them.',
+      'Comma-separated data directories of the stopped nodes. List every surviving directory, or a copy of it.',
     parse: (text) => {
       const directories = text.split(',');
       return directories.includes('')
@@ -304,25 +304,25 @@ export const recoverSettings = registerTable({
   },
   keep: {
     placeholder: 'ID',
-    description: 'The node whose data is kept.',
+    description: 'Node whose data to keep.',
     parse: parseNodeId,
     default: '<the node with the longest log>',
   },
   cluster: {
     ...nodeSettings.cluster,
     description:
-      'Addresses of all voters, as `quorate start` had them. The command makes sure that none of them still runs.',
+      'Addresses of all voters, as passed to `quorate start`. Used to check that none of them is still running.',
     default: '<the addresses in the log>',
   },
   'accept-loss': {
     placeholder: '',
-    description: 'Keeps the data of --keep although another node has more. The difference is lost.',
+    description: 'Keeps the data of the --keep node even if another node has more. The additional data is lost.',
     parse: createBooleanParser('accept-loss'),
     default: 'false',
   },
   yes: {
     placeholder: '',
-    description: 'Changes the data directory. Without --yes the command only shows what it would do.',
+    description: 'Modifies the data directory. Without --yes, the command is a dry run.',
     parse: createBooleanParser('yes'),
     default: 'false',
   },
@@ -332,7 +332,7 @@ export const recoverSettings = registerTable({
 export const archiveChangeSettings = registerTable({
   yes: {
     placeholder: '',
-    description: 'Applies the change. Without --yes the command only shows what it would do.',
+    description: 'Applies the change. Without --yes, the command is a dry run.',
     parse: createBooleanParser('yes'),
     default: 'false',
   },
@@ -361,15 +361,15 @@ export const takeOverSettings = registerTable({
 const ticketSetting = {
   placeholder: 'TICKET',
   parse: (text: string) =>
-    text.trim() === '' ? new InvalidValue('is empty. Give for example "case 12"') : text.trim(),
+    text.trim() === '' ? new InvalidValue('is empty. Specify a ticket, for example "case 12"') : text.trim(),
 };
 
 /** Settings of `quorate archive accept`. */
 export const archiveAcceptSettings = registerTable({
   ticket: {
     ...ticketSetting,
-    description: 'Why the file is accepted, for example "case 12". It is written to the audit log.',
-    requiredHint: 'TICKET, why the file is accepted',
+    description: 'Ticket or reason for accepting the file, for example "case 12". Recorded in the audit log.',
+    requiredHint: 'TICKET, the reason for accepting the file',
   },
   lost: {
     placeholder: '',
@@ -384,8 +384,8 @@ export const archiveAcceptSettings = registerTable({
 export const holdSettings = registerTable({
   ticket: {
     ...ticketSetting,
-    description: 'Why the trace is held, for example "case 12".',
-    requiredHint: 'TICKET, why the trace is held',
+    description: 'Ticket or reason for the legal hold, for example "case 12".',
+    requiredHint: 'TICKET, the reason for the legal hold',
   },
   ...connectionSettings,
 });
@@ -394,7 +394,7 @@ export const holdSettings = registerTable({
 export const releaseSettings = registerTable({
   ticket: {
     ...ticketSetting,
-    description: 'The hold that ends, if the trace is held for several tickets.',
+    description: 'Ticket of the legal hold to release. Required if the trace has several holds.',
     default: '<none>',
   },
   ...connectionSettings,
@@ -402,7 +402,7 @@ export const releaseSettings = registerTable({
 
 /** Settings of `quorate trace holds`. */
 export const holdsSettings = registerTable({
-  json: { ...jsonSetting, description: 'Prints one JSON object for each hold, each on its own line.' },
+  json: { ...jsonSetting, description: 'Prints one JSON object per legal hold, one per line.' },
   ...connectionSettings,
 });
 
@@ -410,9 +410,9 @@ export const holdsSettings = registerTable({
 export const proofSettings = registerTable({
   checkpoint: {
     placeholder: 'FILE',
-    description: 'Lines that `quorate checkpoint` has printed. The auditor keeps them.',
+    description: 'File containing the output of `quorate checkpoint`, as kept by the auditor.',
     parse: parseFile,
-    requiredHint: 'FILE, with the checkpoints of the auditor',
+    requiredHint: 'FILE, the checkpoints kept by the auditor',
   },
 });
 
@@ -420,9 +420,9 @@ export const proofSettings = registerTable({
 export const backupSettings = registerTable({
   to: {
     placeholder: 'DIR',
-    description: 'Directory of the backup. If it holds an earlier backup, only new data is added.',
+    description: 'Backup directory. If it contains an earlier backup, only new data is added.',
     parse: parseDirectory,
-    requiredHint: 'DIR, the directory of the backup',
+    requiredHint: 'DIR, the backup directory',
   },
   ...connectionSettings,
 });
@@ -431,9 +431,9 @@ export const backupSettings = registerTable({
 export const archiveWriteSettings = registerTable({
   to: {
     placeholder: 'DIR|s3://BUCKET/PREFIX',
-    description: 'Place of the archive. If it has earlier files, only new spans are added.',
+    description: 'Archive location. If it already contains archive files, only new spans are added.',
     parse: parseArchiveLocation,
-    requiredHint: 'DIR or s3://BUCKET/PREFIX, the place of the archive',
+    requiredHint: 'DIR or s3://BUCKET/PREFIX, the archive location',
   },
   ...connectionSettings,
 });
@@ -442,32 +442,32 @@ export const archiveWriteSettings = registerTable({
 export const restoreSettings = registerTable({
   from: {
     placeholder: 'DIR',
-    description: 'Directory of the backup.',
+    description: 'Backup directory.',
     parse: parseDirectory,
-    requiredHint: 'DIR, the directory of the backup',
+    requiredHint: 'DIR, the backup directory',
   },
   data: {
     ...nodeSettings.data,
-    description: 'New data directory. It must be empty, or not exist yet.',
-    requiredHint: 'DIR, the data directory that is made',
+    description: 'Data directory to restore into. It must be empty or not exist yet.',
+    requiredHint: 'DIR, the data directory to create',
   },
   id: {
     placeholder: 'ID',
-    description: 'The node that the data directory is for. The other nodes join it with empty directories.',
+    description: 'ID of the node that will use the restored data. The other nodes join it with empty data directories.',
     parse: parseNodeId,
     default: 'n1',
   },
   until: {
     placeholder: 'TIME|INDEX',
     description:
-      'Restores the cluster as it was then: an age such as 2h, a time such as "2026-12-21 13:52", or the index of a log entry.',
+      'Point in time to restore to: an age such as 2h, a timestamp such as "2026-12-21 13:52", or a log index.',
     parse: (text): { readonly index: number } | { readonly timeMs: number } | InvalidValue => {
       if (/^\d{1,15}$/.test(text)) return { index: Number(text) };
       const time = parseTime(text);
       const isNs = typeof time === 'string' && /^\d+$/.test(time);
       const timeMs = isNs ? Number(time) / 1e6 : typeof time === 'string' ? Date.parse(time) : Number.NaN;
       return Number.isNaN(timeMs)
-        ? new InvalidValue('is neither a time nor an index. Use 2h, "2026-12-21 13:52", or the index of a log entry')
+        ? new InvalidValue('is not a valid time or log index. Use an age such as 2h, a timestamp such as "2026-12-21 13:52", or a log index')
         : { timeMs };
     },
     default: '<the end of the backup>',
@@ -475,13 +475,13 @@ export const restoreSettings = registerTable({
   deletions: {
     placeholder: 'FILE',
     description:
-      'Traces that were deleted after the backup, from `quorate deletions --export FILE`. They are not restored.',
+      'File from `quorate deletions --export FILE`. The traces it lists are not restored, even if they were deleted after the backup was taken.',
     parse: parseFile,
-    default: '<those that the backup knows>',
+    default: '<the deletions recorded in the backup>',
   },
   'accept-loss': {
     placeholder: '',
-    description: 'Restores although the backup lacks the list of legal holds. The holds must then be placed again.',
+    description: 'Restores even if the list of legal holds is missing from the backup. You must then place the holds again.',
     parse: createBooleanParser('accept-loss'),
     default: 'false',
   },
@@ -491,15 +491,15 @@ export const restoreSettings = registerTable({
 export const tokenSettings = registerTable({
   roles: {
     placeholder: 'ROLE,...',
-    description: `What the token allows: ${allRoles.join(', ')}.`,
+    description: `Comma-separated roles to grant: ${allRoles.join(', ')}.`,
     parse: (text) => {
       const roles = text.split(',').map((name) => allRoles.find((role) => role === name.trim()));
       const validRoles = roles.filter((role) => role !== undefined);
       return validRoles.length === roles.length
         ? validRoles
-        : new InvalidValue(`is not ROLE,ROLE,... Use some of ${allRoles.join(', ')}`);
+        : new InvalidValue(`is not a valid list of roles. Use one or more of ${allRoles.join(', ')}`);
     },
-    requiredHint: `ROLE,... with some of ${allRoles.join(', ')}`,
+    requiredHint: `ROLE,... with one or more of ${allRoles.join(', ')}`,
   },
 });
 
@@ -508,24 +508,24 @@ export const certificateSettings = registerTable({
   ca: {
     placeholder: 'DIR',
     description:
-      'Directory of the authority (CA), which signs all certificates. It is made if it does not exist. Each node and client gets a directory in it.',
+      'Directory of the CA that signs the certificates. It is created if it does not exist. Each node and client gets its own subdirectory.',
     parse: parseDirectory,
-    requiredHint: 'DIR, the directory of the authority. It is made if it does not exist',
+    requiredHint: 'DIR, the CA directory, which is created if it does not exist',
   },
   node: {
     placeholder: 'ID=HOST,...',
-    description: 'The nodes, and the hosts at which clients reach them. The value of --cluster works, too.',
+    description: 'Node IDs and the hosts that clients use to reach them. Also accepts the value of --cluster.',
     parse: parseNodeHosts,
     default: '<none>',
   },
   client: {
     placeholder: 'NAME,...',
-    description: 'Clients that get a certificate, for --client-certificates, for example collector.',
+    description: 'Names of clients to issue certificates for, for example collector. Used with --client-certificates.',
     parse: (text) => {
       const names = text.split(',').map((name) => name.trim());
       return names.every(isNodeId)
         ? names
-        : new InvalidValue('is not NAME,NAME,... Use letters, digits, dots and dashes');
+        : new InvalidValue('is not a valid list of names. Use comma-separated names made of letters, digits, dots and dashes');
     },
     default: '<none>',
   },
@@ -566,7 +566,7 @@ export function readCommandSettings<Table extends Settings>(
   const { values } = readSettings(settings, { ...sources, readFile: () => '{}' });
   const resolved = Object.entries(settings).map(([name, { requiredHint, parse, default: text = '<none>' }]) => {
     if (values[name] === undefined && requiredHint !== undefined)
-      throw new ConfigError(`--${name} is missing. Give --${name} ${requiredHint}.`);
+      throw new ConfigError(`--${name} is required. Specify --${name} ${requiredHint}.`);
     return [name, values[name] ?? (text.startsWith('<') ? null : parse(text))];
   });
   return Object.fromEntries(resolved) as ResolvedSettings<Table>;

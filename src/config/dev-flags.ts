@@ -11,31 +11,31 @@ const maxBasePort = 65_535 - 50;
 export const devSettings = {
   sample: {
     placeholder: '',
-    description: 'Sends traces of a small shop, so that there is something to look at.',
+    description: 'Generates sample traces from a simulated online shop.',
     parse: createBooleanParser('sample'),
     default: 'false',
   },
   nodes: {
     placeholder: '1|3|5',
-    description: 'Number of nodes of a new cluster.',
+    description: 'Number of nodes in a new cluster.',
     parse: (text) => parseChoice(text, ['1', '3', '5'] as const),
     default: '<3>',
   },
   mode: {
     placeholder: modes.join('|'),
     description:
-      'What an acknowledged export means in a new cluster. `cp`: a majority of the nodes has the spans on disk. `ap`: one node has them, and the others get them soon.',
+      'Replication mode of a new cluster. `cp` acknowledges spans once a quorum has them on disk. `ap` acknowledges once one node has them, and replicates in the background.',
     parse: (text) => parseChoice(text, modes),
     default: '<cp>',
   },
   data: {
     ...nodeSettings.data,
-    description: 'Directory for the data. Each node has its own folder in it.',
+    description: 'Data directory. Each node uses its own subdirectory.',
     default: '<~/.local/state/quorate/dev>',
   },
   'base-port': {
     placeholder: 'PORT',
-    description: 'The port for gRPC. HTTP has the next one. The other nodes begin 10 and 20 higher.',
+    description: 'gRPC port of the first node. HTTP uses the next port. Each additional node adds 10 to these ports.',
     parse: (text) => parseCount(text, { min: 1, max: maxBasePort }),
     default: '4317',
   },
@@ -67,7 +67,7 @@ export function readDevConfig({ flags, environment }: Omit<SettingSources, 'read
   const { HOME: home } = environment;
   const stateHome = environment['XDG_STATE_HOME'] || (home && join(home, '.local/state'));
   if (flags['data'] === undefined && !stateHome)
-    throw new ConfigError('--data is missing, and HOME is not set. Give --data DIR.');
+    throw new ConfigError('--data is required because HOME is not set. Specify --data DIR.');
   const http = readSettings({ http: nodeSettings.http }, { flags: {}, environment, readFile: () => '' }).values.http;
   return {
     sample,

@@ -9,7 +9,7 @@ import { InvalidValue } from './settings.ts';
 export function parseChoice<Choice extends string>(text: string, choices: readonly Choice[]): Choice | InvalidValue {
   return (
     choices.find((choice) => choice === text.toLowerCase()) ??
-    new InvalidValue(`is not allowed. Use one of ${choices.join(', ')}`)
+    new InvalidValue(`is not valid. Use one of ${choices.join(', ')}`)
   );
 }
 
@@ -26,7 +26,7 @@ export function createBooleanParser(name: string): (text: string) => boolean | I
     if (trueWords.includes(word)) return true;
     return falseWords.includes(word)
       ? false
-      : new InvalidValue(`is not allowed. Use --${name} alone, or with true or false`);
+      : new InvalidValue(`is not a boolean. Use --${name} on its own, or set it to true or false`);
   };
 }
 
@@ -34,7 +34,7 @@ export function parseNodeId(text: string): string | InvalidValue {
   return isNodeId(text)
     ? text
     : new InvalidValue(
-        'is not a node id. Use at most 63 letters, digits, dots, dashes and underscores, for example n1',
+        'is not a valid node ID. Use at most 63 letters, digits, dots, dashes and underscores, for example n1',
       );
 }
 
@@ -47,7 +47,7 @@ export function parseCount(text: string, { min, max }: NumberRange): number | In
   const value = /^\d{1,12}$/.test(text) ? Number(text) : Number.NaN;
   return value >= min && value <= max
     ? value
-    : new InvalidValue(`is not allowed. Use a whole number from ${min} to ${max}`);
+    : new InvalidValue(`is not valid. Use an integer from ${min} to ${max}`);
 }
 
 const unitPrefixes = ['', 'k', 'm', 'g', 't', 'p'];
@@ -62,7 +62,7 @@ function parseByteQuantity(text: string): number | InvalidValue {
   // `20G` is decimal in Kubernetes, but binary in Docker.
   if (prefix !== '' && binaryMarker === '' && byteSuffix === undefined) {
     const [decimal, binary] = ['B', 'iB'].map((suffix) => number + prefix.toUpperCase() + suffix);
-    return new InvalidValue(`can mean ${decimal} or ${binary}. Write one of them`);
+    return new InvalidValue(`is ambiguous. Use ${decimal} or ${binary}`);
   }
   if (number === '' || (prefix === '' && binaryMarker !== '')) return Number.NaN;
   return Math.round(Number(number) * (binaryMarker === '' ? 1000 : 1024) ** unitPrefixes.indexOf(prefix.toLowerCase()));
@@ -72,7 +72,7 @@ function parseByteQuantity(text: string): number | InvalidValue {
 export function parseSize(text: string, { min, max }: NumberRange): number | InvalidValue {
   const value = parseByteQuantity(text);
   if (value instanceof InvalidValue || (value >= min && value <= max)) return value;
-  return new InvalidValue(`is not a size. Use ${formatSize(min)} to ${formatSize(max)}, for example 4MiB`);
+  return new InvalidValue(`is not a valid size. Use ${formatSize(min)} to ${formatSize(max)}, for example 4MiB`);
 }
 
 /** The inverse of `parseSize`. */
@@ -110,7 +110,7 @@ export function parseDurationMs(text: string): number | InvalidValue {
   const durationMs = Math.round(partsMs.reduce((sum, partMs) => sum + partMs, 0));
   return durationMs > 0 && durationMs <= maxDurationMs && durationMs % 1_000 === 0
     ? durationMs
-    : new InvalidValue('is not an age. Use 1s to 36500d, for example 7d, 36h, 90m or 45s');
+    : new InvalidValue('is not a valid duration. Use 1s to 36500d, for example 7d, 36h, 90m or 45s');
 }
 
 /**
@@ -132,7 +132,7 @@ export function parseTime(text: string): string | InvalidValue {
     .replace(',', '.');
   const timeMs = Date.parse(`${day}T${timeOfDay}${offset}`);
   return Number.isNaN(timeMs)
-    ? new InvalidValue('is not a time. Use an age, for example 90m, or a time, for example "2026-12-21 13:52"')
+    ? new InvalidValue('is not a valid time. Use an age such as 90m, or a timestamp such as "2026-12-21 13:52"')
     : new Date(timeMs).toISOString();
 }
 
@@ -158,7 +158,7 @@ export function parseBytes(text: string): number | InvalidValue {
   const bytes = parseByteQuantity(text);
   return bytes instanceof InvalidValue || (bytes >= minStorageBytes && bytes <= maxStorageBytes)
     ? bytes
-    : new InvalidValue('is not a number of bytes. Use 1MB to 1000TB, for example 50GB, 500MB or 2GiB');
+    : new InvalidValue('is not a valid size. Use 1MB to 1000TB, for example 50GB, 500MB or 2GiB');
 }
 
 /**
@@ -170,10 +170,10 @@ export function parseFreeSpace(text: string): FreeSpaceThreshold | InvalidValue 
   if (percent !== null && percent <= 50) return { percent, bytes: Number.POSITIVE_INFINITY };
   const bytes = parseBytes(text);
   if (typeof bytes === 'number') return { percent: 50, bytes };
-  return bytes.reason.startsWith('can mean')
+  return bytes.reason.startsWith('is ambiguous')
     ? bytes
     : new InvalidValue(
-        'is not an amount of free space. Use 0% to 50% of the disk, or bytes, for example 500MB or 2GiB',
+        'is not a valid amount of free space. Use 0% to 50% of the disk, or a size such as 500MB or 2GiB',
       );
 }
 
@@ -186,15 +186,15 @@ function formatInLargestUnit(value: number, units: readonly (readonly [name: str
 }
 
 export function parseAddress(text: string): Address | InvalidValue {
-  return parseHostPort(text) ?? new InvalidValue('is not an address. Use HOST:PORT, for example 127.0.0.1:4318');
+  return parseHostPort(text) ?? new InvalidValue('is not a valid address. Use HOST:PORT, for example 127.0.0.1:4318');
 }
 
 export function parseHost(text: string): string | InvalidValue {
   const host = parseHostPort(/:.*:/.test(text) ? `[${text}]:1` : `${text}:1`)?.host;
   if (host === undefined)
-    return new InvalidValue('is not a host. Use a name or an address without a port, for example 10.0.0.1');
+    return new InvalidValue('is not a valid host. Use a hostname or IP address without a port, for example 10.0.0.1');
   return isWildcard(host)
-    ? new InvalidValue('is only for listening. Use a name or an address where others reach this node')
+    ? new InvalidValue('is a wildcard address. Use a hostname or IP address at which this node can be reached')
     : host;
 }
 
@@ -206,7 +206,7 @@ export const splitList = (text: string): string[] => text.split(/[\s,;]+/).filte
 
 export function parseCluster(text: string): ReadonlyMap<string, Address> | InvalidValue {
   const syntaxError =
-    'is not a list of nodes. Use ID=HOST:PORT,..., for example n1=127.0.0.1:4319,n2=127.0.0.1:4329,n3=127.0.0.1:4339';
+    'is not a valid list of nodes. Use ID=HOST:PORT,..., for example n1=127.0.0.1:4319,n2=127.0.0.1:4329,n3=127.0.0.1:4339';
   const members = new Map<string, Address>();
   const addresses = new Set<string>();
   for (const part of splitList(text)) {
@@ -222,7 +222,7 @@ export function parseCluster(text: string): ReadonlyMap<string, Address> | Inval
     }
     if (members.has(id)) return new InvalidValue(`lists ${id} twice. List each node once`);
     if (addresses.has(address))
-      return new InvalidValue(`gives the address ${address} to two nodes. Each node needs its own`);
+      return new InvalidValue(`assigns the address ${address} to two nodes. Each node needs a unique address`);
     members.set(id, parsed);
     addresses.add(address);
   }
@@ -230,11 +230,11 @@ export function parseCluster(text: string): ReadonlyMap<string, Address> | Inval
   const wildcardMember = [...members].find(([, { host }]) => members.size > 1 && isWildcard(host));
   if (wildcardMember !== undefined)
     return new InvalidValue(
-      `gives ${wildcardMember[0]} the host ${wildcardMember[1].host}, where no other node reaches it. Use its name or address`,
+      `assigns the wildcard address ${wildcardMember[1].host} to ${wildcardMember[0]}. Use a hostname or IP address that the other nodes can reach`,
     );
   if (members.size > limits.votersMax) {
     return new InvalidValue(
-      `lists ${members.size} nodes, and a cluster has at most ${limits.votersMax}. Use three or five`,
+      `lists ${members.size} nodes, but the maximum is ${limits.votersMax}. Use three or five`,
     );
   }
   return members;
@@ -251,11 +251,11 @@ export function parseNodeHosts(text: string): ReadonlyMap<string, readonly strin
     const host = parseHostPort(address)?.host ?? parseHost(address);
     if (parseNodeId(id) instanceof InvalidValue || host instanceof InvalidValue || extra.length > 0)
       return new InvalidValue(
-        'is not a list of nodes. Use ID=HOST,..., for example n1=10.0.0.1,n2=10.0.0.2,n3=10.0.0.3',
+        'is not a valid list of nodes. Use ID=HOST,..., for example n1=10.0.0.1,n2=10.0.0.2,n3=10.0.0.3',
       );
     hosts.set(id, [...(hosts.get(id) ?? []), host]);
   }
-  return hosts.size > 0 ? hosts : new InvalidValue('is not a list of nodes. Use ID=HOST,..., for example n1=10.0.0.1');
+  return hosts.size > 0 ? hosts : new InvalidValue('is not a valid list of nodes. Use ID=HOST,..., for example n1=10.0.0.1');
 }
 
 /** Parses attribute names. `user.*` matches all names that start with `user.`. */
@@ -264,7 +264,7 @@ export function parseAttributeNames(text: string): readonly string[] | InvalidVa
   return names.every((name) => /^[^*]+\*?$/.test(name))
     ? names
     : new InvalidValue(
-        'is not KEY,KEY,... Use names of attributes, or beginnings with `*`, for example user.email,card.*',
+        'is not a valid list of attribute keys. Use comma-separated keys or prefixes ending in `*`, for example user.email,card.*',
       );
 }
 
@@ -274,7 +274,7 @@ export function parseOrigins(text: string): readonly string[] | InvalidValue {
   const validOrigins = origins.filter((origin) => origin !== null);
   return validOrigins.length === origins.length && validOrigins.length > 0
     ? validOrigins
-    : new InvalidValue('is not ORIGIN,ORIGIN,... or *, for example https://shop.example,http://localhost:8080');
+    : new InvalidValue('is not a valid list of origins. Use * or comma-separated origins, for example https://shop.example,http://localhost:8080');
 }
 
 function parseOrigin(text: string): string | null {
@@ -288,7 +288,7 @@ export function parseUrl(input: string): string | InvalidValue {
   // Also accept HOST:PORT, as the node flags do.
   const [host = ''] = input.split('/');
   const text = parseHostPort(host) === null ? input : `http://${input}`;
-  const invalidUrlError = new InvalidValue('is not an HTTP address. Use for example http://127.0.0.1:4318');
+  const invalidUrlError = new InvalidValue('is not a valid URL. Use an HTTP or HTTPS URL, for example http://127.0.0.1:4318');
   if (!URL.canParse(text)) return invalidUrlError;
   const { protocol } = new URL(text);
   return protocol === 'http:' || protocol === 'https:' ? text.replace(/\/+$/, '') : invalidUrlError;
@@ -296,7 +296,7 @@ export function parseUrl(input: string): string | InvalidValue {
 
 /** Compiles a glob that matches whole names, in which `*` matches any characters. */
 export function parsePattern(text: string): RegExp | InvalidValue {
-  if (!/[^*]/.test(text)) return new InvalidValue('is not a pattern. Use for example spiffe://mesh/*/quorate');
+  if (!/[^*]/.test(text)) return new InvalidValue('is not a valid pattern. Use a name with optional wildcards, for example spiffe://mesh/*/quorate');
   return new RegExp(
     `^${text
       .split('*')

@@ -54,7 +54,7 @@ function parseUrls(text: string): readonly string[] | InvalidValue {
     validUrls.every((url) => new URL(url).pathname === '/')
     ? [...new Set(validUrls)]
     : new InvalidValue(
-        'is not URL,URL,... Use HTTP addresses of nodes, for example http://10.0.0.1:4318,http://10.0.0.2:4318',
+        'is not a valid list of URLs. Use comma-separated node URLs, for example http://10.0.0.1:4318,http://10.0.0.2:4318',
       );
 }
 
@@ -62,7 +62,7 @@ const { http, grpc, tls, auth } = nodeSettings;
 
 const createSignalUrlSetting = (signal: string, example: string) => ({
   placeholder: 'URL',
-  description: `OTLP/HTTP endpoint that gets ${signal}, for example ${example}. Without this flag, the gateway refuses ${signal}.`,
+  description: `OTLP/HTTP endpoint to forward ${signal} to, for example ${example}. Without this flag, the gateway rejects ${signal}.`,
   parse: parseUrl,
   default: '<none>',
 });
@@ -77,12 +77,12 @@ function parseHeaders(text: string): Headers | InvalidValue {
   } catch {
     // A value has an invalid percent-encoding.
   }
-  return new InvalidValue('is not NAME=VALUE,... Write %25 for %, %2C for a comma, and %20 for a space');
+  return new InvalidValue('is not a valid list of headers. Use NAME=VALUE,... and encode % as %25, a comma as %2C and a space as %20');
 }
 
 const createSignalHeadersSetting = (signal: string) => ({
   placeholder: 'NAME=VALUE,...',
-  description: `Headers for --${signal}-to, as in OTEL_EXPORTER_OTLP_HEADERS.`,
+  description: `HTTP headers for requests to --${signal}-to, in the format of OTEL_EXPORTER_OTLP_HEADERS.`,
   parse: parseHeaders,
   default: '<none>',
 });
@@ -90,9 +90,9 @@ const createSignalHeadersSetting = (signal: string) => ({
 export const gatewaySettings = {
   members: {
     placeholder: 'URL,...',
-    description: 'HTTP addresses of nodes, for example http://10.0.0.1:4318,http://10.0.0.2:4318. Two are enough.',
+    description: 'Node URLs, for example http://10.0.0.1:4318,http://10.0.0.2:4318. Two are enough, because the gateway discovers the other members.',
     parse: parseUrls,
-    default: '<required, or --cells>',
+    default: '<required, unless --cells is given>',
   },
   cells: {
     placeholder: 'FILE',
@@ -107,9 +107,9 @@ export const gatewaySettings = {
   'logs-headers': createSignalHeadersSetting('logs'),
   http: {
     ...http,
-    description: 'Where the gateway listens for OTLP/HTTP, the web UI and the API. `localhost` is 127.0.0.1 and ::1.',
+    description: 'Listen address for OTLP/HTTP, the web UI and the API. `localhost` binds both 127.0.0.1 and ::1.',
   },
-  grpc: { ...grpc, description: 'Where the gateway listens for OTLP/gRPC.' },
+  grpc: { ...grpc, description: 'Listen address for OTLP/gRPC.' },
   tls,
   'tls-mode': nodeSettings['tls-mode'],
   'client-certificates': nodeSettings['client-certificates'],
@@ -118,14 +118,14 @@ export const gatewaySettings = {
   auth: {
     ...auth,
     description:
-      'JSON file with tokens and roles of clients, as on the nodes. Without it, the nodes alone check each client.',
+      'JSON file that defines client tokens and roles, in the same format as on the nodes. Without it, the gateway leaves authentication to the nodes.',
   },
   oidc: nodeSettings.oidc,
   ...credentialSettings,
   'token-file': {
     ...credentialSettings['token-file'],
     description:
-      'File with the token of this gateway, for nodes with --auth. It needs the roles write and read. Only a gateway with --auth sends spans in its own name.',
+      'File containing the token that the gateway presents to nodes that use --auth. It needs the write and read roles. Exports use this token only if the gateway also has --auth.',
   },
   'log-level': nodeSettings['log-level'],
   'request-bytes-max': nodeSettings['request-bytes-max'],
@@ -137,7 +137,7 @@ export const gatewaySettings = {
   'spans-per-request-max': {
     ...nodeSettings['spans-per-request-max'],
     description:
-      'Spans of one request while spans are routed to cells by trace ID. Further spans are rejected. Use the same value as on the nodes.',
+      'Maximum number of spans per request when routing to cells by trace ID. Excess spans are rejected. Use the same value as on the nodes.',
   },
 } as const satisfies Record<string, Setting<unknown>>;
 
@@ -148,11 +148,11 @@ export function readGatewayConfig(sources: SettingSources): GatewayConfig {
   rejectOidcWithoutAuth(values);
   if (members === null && cells === null)
     throw new ConfigError(
-      `--members is missing. Give --members http://HOST:4318 with the address of a node, or set ${toVariableName('members')}.`,
+      `--members is required. Specify the URL of a node with --members http://HOST:4318, or set ${toVariableName('members')}.`,
     );
   if (members !== null && cells !== null)
     throw new ConfigError(
-      '--members and --cells are both given. Keep --members for one cluster, or --cells for several.',
+      '--members and --cells are mutually exclusive. Use --members for one cluster, or --cells for several.',
     );
   const getAddress = (name: 'http' | 'grpc'): Address =>
     values[name] ?? assertParsed(nodeSettings[name].parse(nodeSettings[name].default));

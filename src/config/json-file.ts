@@ -15,7 +15,7 @@ export function parseJsonFile<Value>(text: string, decode: (value: unknown) => V
   try {
     json = readJson(text);
   } catch (error) {
-    throw new ConfigError(`the file is not JSON at ${(error as Error).message}`);
+    throw new ConfigError(`JSON syntax error at ${(error as Error).message}`);
   }
   try {
     return decode(json.value);
@@ -30,12 +30,12 @@ export function parseJsonFile<Value>(text: string, decode: (value: unknown) => V
 /** Requires an object that has only the allowed keys. `path` locates the value in error messages. */
 export function expectObject(value: unknown, path: string, allowedKeys: readonly string[]): Record<string, unknown> {
   if (typeof value !== 'object' || value === null || Array.isArray(value))
-    throw new ConfigError(`${path} must be an object with ${allowedKeys.join(', ')}`);
+    throw new ConfigError(`${path} must be an object: valid keys are ${allowedKeys.join(', ')}`);
   for (const key of Object.keys(value)) {
     if (allowedKeys.includes(key)) continue;
     const nearest = findNearestName(key, allowedKeys);
     throw new ConfigError(
-      `${path} has an unknown key: ${nearest === undefined ? `the keys are ${allowedKeys.join(', ')}` : `did you mean "${nearest}"?`}`,
+      `${path} has an unknown key: ${nearest === undefined ? `valid keys are ${allowedKeys.join(', ')}` : `did you mean "${nearest}"?`}`,
     );
   }
   return value as Record<string, unknown>;

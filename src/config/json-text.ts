@@ -59,7 +59,7 @@ class LenientJsonParser {
     if (first === '') throw this.#createError('the file is empty');
     if (!/["{[]/.test(first)) throw this.#createError('the file must begin with "{"');
     const value = this.#parseValue('');
-    if (this.#peek() !== '') throw this.#createError('remove what follows the last bracket');
+    if (this.#peek() !== '') throw this.#createError('unexpected text after the closing bracket');
     return value;
   }
 
@@ -76,9 +76,9 @@ class LenientJsonParser {
   #parseMember(path: string): [string, unknown] {
     this.#peek();
     const token = this.#match(stringPattern);
-    if (token === null) throw this.#createUnexpectedTokenError('name');
+    if (token === null) throw this.#createUnexpectedTokenError('key');
     const name = JSON.parse(token) as string;
-    if (this.#peek() !== ':') throw this.#createError('write a colon after the name', this.#tokenEnd);
+    if (this.#peek() !== ':') throw this.#createError('expected a colon after the key', this.#tokenEnd);
     this.#advance();
     return [name, this.#parseValue(path === '' ? name : `${path}.${name}`)];
   }
@@ -91,30 +91,30 @@ class LenientJsonParser {
       const next = this.#peek();
       if (next === ',') this.#advance();
       else if (next === '')
-        throw this.#createError(`the file ends too early: write "${closingBracket}" at its end`, this.#tokenEnd);
-      else if (next !== closingBracket) throw this.#createError('write a comma at the end', this.#tokenEnd);
+        throw this.#createError(`unexpected end of file: expected "${closingBracket}"`, this.#tokenEnd);
+      else if (next !== closingBracket) throw this.#createError('expected a comma after the value', this.#tokenEnd);
     }
     this.#advance();
     return items;
   }
 
   /** Explains why the input at the cursor is not a valid value or member name. */
-  #createUnexpectedTokenError(expected: 'value' | 'name'): SyntaxError {
+  #createUnexpectedTokenError(expected: 'value' | 'key'): SyntaxError {
     const rest = this.#text.slice(this.#offset, this.#offset + 2);
-    if (rest === '') return this.#createError('the file ends too early', this.#tokenEnd);
+    if (rest === '') return this.#createError('unexpected end of file', this.#tokenEnd);
     if (rest.startsWith('"')) {
       this.#match(openStringPattern);
       return this.#createError(
         this.#text[this.#offset] === '\\'
-          ? `write \\\\ for each backslash in the ${expected}`
-          : `write a double quote at the end of the ${expected}`,
+          ? `invalid escape sequence in the ${expected}: write each backslash as \\\\`
+          : `unterminated ${expected}: add the closing double quote`,
       );
     }
     if (/^['\u2018-\u201F\u00AB`]/.test(rest))
-      return this.#createError(`put the ${expected} in straight double quotes, as in "id"`);
-    if (/^[,:}\]=]/.test(rest)) return this.#createError(`a ${expected} is missing`);
-    if (/^(?:[Tt]r|[Ff]a|[Nn]u)/i.test(rest)) return this.#createError('write true, false and null in small letters');
-    return this.#createError(`put the ${expected} in double quotes`);
+      return this.#createError(`the ${expected} must be in straight double quotes, as in "id"`);
+    if (/^[,:}\]=]/.test(rest)) return this.#createError(`expected a ${expected}`);
+    if (/^(?:[Tt]r|[Ff]a|[Nn]u)/i.test(rest)) return this.#createError('true, false and null must be lowercase');
+    return this.#createError(`the ${expected} must be in double quotes`);
   }
 
   #createError(hint: string, offset = this.#offset): SyntaxError {

@@ -25,89 +25,89 @@ export const limitSettings = {
   'request-bytes-max': createSizeLimitSetting(
     'requestBytesMax',
     { min: 64 * KiB, max: 512 * MiB },
-    'Size of one request, before and after decompression. At most two thirds of --admission-bytes-max.',
+    'Maximum request size, both before and after decompression. Must not exceed two thirds of --admission-bytes-max.',
   ),
   'inflation-ratio-max': createCountLimitSetting(
     'inflationRatioMax',
     { min: 2, max: 10_000 },
-    'How many times its own size a compressed request may grow. Up to 1 MiB is always allowed.',
+    'Maximum decompression ratio of a request. Requests that decompress to 1 MiB or less are always allowed.',
   ),
   'admission-bytes-max': createSizeLimitSetting(
     'admissionBytesMax',
     { min: MiB, max: 4096 * MiB },
-    'Memory for all requests in progress. Further requests are answered 503.',
+    'Memory budget for all requests in progress. Requests beyond it are rejected with status 503.',
   ),
   'headers-timeout-ms': createCountLimitSetting(
     'headersTimeoutMs',
     { min: 100, max: 600_000 },
-    'The headers of a request must arrive within this many milliseconds.',
+    'Timeout for receiving the request headers, in milliseconds.',
   ),
   'request-timeout-ms': createCountLimitSetting(
     'requestTimeoutMs',
     { min: 100, max: 600_000 },
-    'A whole request must arrive within this many milliseconds.',
+    'Timeout for receiving an entire request, in milliseconds.',
   ),
   'connections-per-source-max': createCountLimitSetting(
     'connectionsPerSourceMax',
     { min: 1, max: 65_536 },
-    'Connections from one remote address, for HTTP and gRPC separately.',
+    'Maximum number of connections per remote address, counted separately for HTTP and gRPC.',
   ),
   'span-bytes-max': createSizeLimitSetting(
     'spanBytesMax',
     { min: KiB, max: limits.spanBytesMax },
-    'Size of one span, and of its resource and scope together. Larger spans are rejected.',
+    'Maximum size of a span. The same limit applies to its resource and scope combined. Larger spans are rejected.',
   ),
   'any-value-depth-max': createCountLimitSetting(
     'anyValueDepthMax',
     { min: 1, max: 100 },
-    'Nesting of lists and maps in an attribute value.',
+    'Maximum nesting depth of arrays and maps in an attribute value.',
   ),
   'attributes-max': createCountLimitSetting(
     'attributesMax',
     { min: 1, max: 1_000_000 },
-    'Attributes of one span, event, link, resource or scope.',
+    'Maximum number of attributes per span, event, link, resource or scope.',
   ),
-  'events-max': createCountLimitSetting('eventsMax', { min: 0, max: 1_000_000 }, 'Events of one span.'),
-  'links-max': createCountLimitSetting('linksMax', { min: 0, max: 1_000_000 }, 'Links of one span.'),
+  'events-max': createCountLimitSetting('eventsMax', { min: 0, max: 1_000_000 }, 'Maximum number of events per span.'),
+  'links-max': createCountLimitSetting('linksMax', { min: 0, max: 1_000_000 }, 'Maximum number of links per span.'),
   'fields-max': createCountLimitSetting(
     'fieldsMax',
     { min: 100, max: 10_000_000 },
-    'Protobuf fields of one span, resource or scope, with nested ones.',
+    'Maximum number of protobuf fields per span, resource or scope, including nested fields.',
   ),
   'key-bytes-max': createSizeLimitSetting(
     'keyBytesMax',
     { min: 128, max: limits.spanBytesMax },
-    'Length of an attribute key.',
+    'Maximum size of an attribute key.',
   ),
   'value-bytes-max': createSizeLimitSetting(
     'valueBytesMax',
     { min: 128, max: limits.spanBytesMax },
-    'Size of an attribute value in protobuf.',
+    'Maximum size of a protobuf-encoded attribute value.',
   ),
   'shared-ratio-max': createCountLimitSetting(
     'sharedRatioMax',
     { min: 1, max: 10_000 },
-    'Each scope is stored with a copy of its resource. All copies together may have this many times the size of the request.',
+    'Maximum total size of the resources in a request, as a multiple of the request size. A resource is stored, and counted, once for each of its scopes.',
   ),
   'spans-per-request-max': createCountLimitSetting(
     'spansPerRequestMax',
     { min: 1, max: 10_000_000 },
-    'Spans of one request. Further spans are rejected.',
+    'Maximum number of spans per request. Excess spans are rejected.',
   ),
   'lookup-blocks-max': createCountLimitSetting(
     'lookupBlocksMax',
     { min: 1, max: 100_000 },
-    'Blocks of the log that one answer to a lookup reads. The rest of the trace is on further pages.',
+    'Maximum number of log blocks read for one page of a trace lookup. Larger traces are paginated.',
   ),
   'lookup-bytes-max': createSizeLimitSetting(
     'lookupBytesMax',
     { min: 64 * KiB, max: 256 * MiB },
-    'Size of the spans in one answer to a lookup.',
+    'Maximum size of the spans in one page of a trace lookup.',
   ),
   'scrub-bytes-per-second': createSizeLimitSetting(
     'scrubBytesPerSecond',
     { min: 0, max: 1024 * MiB },
-    'How much of its log the node reads in a second to find and repair damage. 0 turns this off.',
+    'Bytes per second that the background scrub reads from the log to detect and repair corruption. 0 disables the scrub.',
   ),
 } as const satisfies Settings;
 
@@ -117,13 +117,13 @@ export function resolveLimits(values: Partial<Record<string, unknown>>): ClientL
   const resolved = Object.fromEntries(settableLimits.map((name) => [name, getValue(name)])) as ClientLimits;
   if (resolved.requestBytesMax * 1.5 > resolved.admissionBytesMax) {
     throw new ConfigError(
-      `--request-bytes-max: ${formatSize(resolved.requestBytesMax)} is more than two thirds of --admission-bytes-max ` +
-        `${formatSize(resolved.admissionBytesMax)}. Lower the first or raise the second.`,
+      `--request-bytes-max: ${formatSize(resolved.requestBytesMax)} exceeds two thirds of --admission-bytes-max ` +
+        `${formatSize(resolved.admissionBytesMax)}. Lower the former or raise the latter.`,
     );
   }
   if (resolved.headersTimeoutMs > resolved.requestTimeoutMs) {
     throw new ConfigError(
-      `--headers-timeout-ms: ${resolved.headersTimeoutMs} is more than --request-timeout-ms ${resolved.requestTimeoutMs}. Lower the first or raise the second.`,
+      `--headers-timeout-ms: ${resolved.headersTimeoutMs} exceeds --request-timeout-ms ${resolved.requestTimeoutMs}. Lower the former or raise the latter.`,
     );
   }
   return resolved;

@@ -24,7 +24,7 @@ function parseServers(text: string): Servers | InvalidValue {
   // because a password with special characters makes the URL invalid.
   if (text.includes('@'))
     throw new ConfigError(
-      '--nats holds a user, password or token, which others could read in the list of processes. Write USER:PASSWORD into a file, and use --nats-credentials FILE.',
+      '--nats must not contain credentials, because other users could see them in the process list. Put USER:PASSWORD or the token in a file and use --nats-credentials FILE.',
     );
   const urls = text
     .split(',')
@@ -33,7 +33,7 @@ function parseServers(text: string): Servers | InvalidValue {
   const isServerUrl = (url: URL | null): boolean =>
     url !== null && /^(?:nats|tls):$/.test(url.protocol) && url.hostname !== '' && /^\/?$/.test(url.pathname);
   if (!urls.every(isServerUrl))
-    return new InvalidValue('is not the URL of a NATS server. Use for example nats://10.0.0.9:4222');
+    return new InvalidValue('is not a valid NATS URL. Use nats://HOST:PORT or tls://HOST:PORT, for example nats://10.0.0.9:4222');
   const validUrls = urls.filter((url) => url !== null);
   return {
     servers: validUrls.map(({ hostname, port }) => `${hostname}:${port || defaultPort}`),
@@ -44,31 +44,31 @@ function parseServers(text: string): Servers | InvalidValue {
 const parseSubject = (text: string): string | InvalidValue =>
   /^[^\s.*>]+(?:\.[^\s.*>]+)*$/.test(text)
     ? text
-    : new InvalidValue('is not the subject of a message. Use words with dots between them, without * and >');
+    : new InvalidValue('is not a valid NATS subject. Use dot-separated tokens without the wildcards * and >');
 
 export const natsSettings = {
   nats: {
     placeholder: 'URL,...',
     description:
-      'Publishes events about new spans to NATS JetStream, for example nats://10.0.0.9:4222, or tls://. See events.md. Give all nodes the same --nats flags.',
+      'URL of a NATS JetStream server to publish events about new spans to, for example nats://10.0.0.9:4222. Use tls:// for TLS. Use the same --nats flags on all nodes. See events.md.',
     parse: parseServers,
     default: '<none>',
   },
   'nats-subject': {
     placeholder: 'SUBJECT',
-    description: 'Subject of these events. A JetStream stream must have it. Each cluster needs its own.',
+    description: 'NATS subject to publish events on. It must belong to a JetStream stream, and be unique to this cluster.',
     parse: parseSubject,
     default: 'quorate.events.committed',
   },
   'nats-credentials': {
     placeholder: 'FILE',
-    description: 'File with USER:PASSWORD or a token for NATS, or its .creds file.',
-    parse: (text) => (text === '' ? new InvalidValue('is not a file. Use the path of a file') : resolve(text)),
+    description: 'File containing NATS credentials: USER:PASSWORD, a token, or the contents of a .creds file.',
+    parse: (text) => (text === '' ? new InvalidValue('is empty. Specify a file path') : resolve(text)),
     default: '<none>',
   },
   'nats-ingest': {
     placeholder: 'SUBJECT',
-    description: 'Takes exports from the JetStream stream with this subject, for example otel.spans.',
+    description: 'Ingests OTLP exports from the JetStream stream with this subject, for example otel.spans.',
     parse: parseSubject,
     default: '<none>',
   },
@@ -87,6 +87,6 @@ export function resolveNatsConfig(values: SettingValues<typeof natsSettings>): N
   const orphanFlag = Object.entries({ subject, credentials, ingest }).find(([, value]) => value !== undefined);
   if (orphanFlag === undefined) return null;
   throw new ConfigError(
-    `--nats is missing. With --nats-${orphanFlag[0]}, give --nats URL, for example nats://10.0.0.9:4222.`,
+    `--nats-${orphanFlag[0]} requires --nats. Specify --nats URL, for example nats://10.0.0.9:4222.`,
   );
 }

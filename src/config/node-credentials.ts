@@ -7,19 +7,19 @@ import { parseDirectory } from './tls-flags.ts';
 export const credentialSettings = {
   'token-file': {
     placeholder: 'FILE',
-    description: 'File with a token, for nodes with --auth.',
+    description: 'File containing a bearer token, for nodes that use --auth.',
     parse: parseFile,
     default: '<none>',
   },
   'ca-file': {
     placeholder: 'FILE',
-    description: 'File with the authority (CA) that signed the certificates of the nodes, for nodes with --tls.',
+    description: 'PEM file containing the CA certificate used to verify nodes that use --tls.',
     parse: parseFile,
-    default: '<the public authorities>',
+    default: '<the public CAs>',
   },
   certificate: {
     placeholder: 'DIR',
-    description: 'Directory with a certificate (tls.crt, tls.key), for nodes with --client-certificates.',
+    description: 'Directory containing a client certificate (tls.crt and tls.key), for nodes that use --client-certificates.',
     parse: parseDirectory,
     default: '<none>',
   },
@@ -43,21 +43,21 @@ export function readNodeCredentials({ flags, environment, readFile }: SettingSou
       return readFile(file).trim();
     } catch (error) {
       throw new ConfigError(
-        `--${name}: the file ${file} cannot be read (${(error as Error).message}). Give the path of a file that this user can read.`,
+        `--${name}: failed to read ${file} (${(error as Error).message}). Check the path and its permissions.`,
       );
     }
   };
   const token = tokenFile === undefined ? null : readText('token-file', tokenFile);
   if (token !== null && !/^[\w.~+/-]+=*$/.test(token))
     throw new ConfigError(
-      `--token-file: the file ${tokenFile} does not hold one token and nothing else. Write the token there alone, without quotes.`,
+      `--token-file: ${tokenFile} must contain exactly one token, without quotes or other text.`,
     );
   /** Reads a file and checks that it is PEM, because Windows exports certificates as DER by default. */
   const readPem = (name: string, file: string): string => {
     const text = readText(name, file);
     if (text.includes('-----BEGIN ')) return text;
     throw new ConfigError(
-      `--${name}: the file ${file} is not PEM, which begins with -----BEGIN. Give a PEM file: \`openssl x509 -inform der -in FILE\` makes one from a binary certificate.`,
+      `--${name}: ${file} is not a PEM file (it has no -----BEGIN line). To convert a DER certificate, run \`openssl x509 -inform der -in FILE\`.`,
     );
   };
   const readCertificateFile = (name: string): string => readPem('certificate', join(certificateDir ?? '', name));

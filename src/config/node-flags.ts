@@ -108,42 +108,42 @@ type Tool = (typeof tools)[number];
 /** `defaultPort` is the port that the tool itself uses, and appears only in the help text. */
 function createToolPortSetting(name: string, defaultPort: number) {
   const parse = (text: string): number | InvalidValue => parseCount(text, { min: 1, max: 65_535 });
-  const description = `Serves the API of ${name} here, too, without \`/${name.toLowerCase()}\`. ${name} itself uses ${defaultPort}.`;
+  const description = `Additional port that serves the ${name} API without the \`/${name.toLowerCase()}\` path prefix. The standard ${name} port is ${defaultPort}.`;
   return { placeholder: 'PORT', description, parse, default: '<none>' };
 }
 
 export const parseFile = (text: string): string | InvalidValue =>
-  text === '' ? new InvalidValue('is not a file. Use the path of a file') : resolve(text);
+  text === '' ? new InvalidValue('is empty. Specify a file path') : resolve(text);
 
 const bootstrapSettings = {
   id: {
     placeholder: 'ID',
-    description: 'Name of this node, for example n1. Each node has its own name, and keeps it.',
+    description: 'ID of this node, for example n1. It must be unique in the cluster and cannot be changed later.',
     parse: parseNodeId,
   },
   data: {
     placeholder: 'DIR',
-    description: 'Directory for the data of this node alone, for example ./data/n1. The node creates it.',
+    description: 'Data directory, for example ./data/n1. It is created if it does not exist, and must not be shared with another node.',
     parse: parseDirectory,
   },
   cluster: {
     placeholder: 'ID=HOST:PORT,...',
     description:
-      'All nodes of a new cluster, each with the address where the other nodes reach it. Give every node the same list. Use three or five nodes.',
+      'Initial members of a new cluster, with their peer addresses. Use the same list on every node. Three or five nodes are recommended.',
     parse: parseCluster,
     default: '<required, unless --join is given>',
   },
   join: {
     placeholder: 'HOST:PORT',
     description:
-      'Joins a running cluster: the address of any of its nodes, as in their --cluster. The new node then waits for `quorate cluster add`.',
+      'Joins a running cluster through the peer address of any member. The new node then waits to be added with `quorate cluster add`.',
     parse: parseAddress,
     default: '<none>',
   },
   mode: {
     placeholder: modes.join('|'),
     description:
-      'When a new cluster acknowledges spans. `cp`: a majority of the nodes has them on disk. `ap`: one node has them. See modes.md. An existing cluster keeps its mode.',
+      'Replication mode of a new cluster. `cp` acknowledges spans once a quorum has them on disk, and `ap` once one node has them. An existing cluster keeps its mode. See modes.md.',
     parse: (text) => parseChoice(text, modes),
     default: 'cp',
   },
@@ -153,27 +153,27 @@ const addressSettings = {
   http: {
     placeholder: 'HOST:PORT',
     description:
-      'Where this node listens for OTLP/HTTP, the web UI, lookups and commands. `localhost` is 127.0.0.1 and ::1.',
+      'Listen address for OTLP/HTTP, the web UI and the API. `localhost` binds both 127.0.0.1 and ::1.',
     parse: parseAddress,
     default: 'localhost:4318',
   },
   grpc: {
     placeholder: 'HOST:PORT',
-    description: 'Where this node listens for OTLP/gRPC.',
+    description: 'Listen address for OTLP/gRPC.',
     parse: parseAddress,
     default: 'localhost:4317',
   },
   peer: {
     placeholder: 'HOST:PORT',
     description:
-      'Where this node listens for the other nodes. A host name stands for all interfaces. With --join, it is required: the address where the others reach this node.',
+      'Listen address for traffic from other nodes. A hostname binds all interfaces. Required with --join, where it is also the address that the other nodes connect to.',
     parse: parseAddress,
     default: '<the port in --cluster, on all interfaces unless the address there is loopback>',
   },
   advertise: {
     placeholder: 'HOST',
     description:
-      'Host where clients and commands reach this node, for example n1.example.com. With --join, the other nodes use it, too.',
+      'Host that clients and the CLI use to reach this node, for example n1.example.com. With --join, the other nodes also use it.',
     parse: parseHost,
     default: '<the host in --cluster or --peer>',
   },
@@ -182,13 +182,13 @@ const addressSettings = {
 const clientSettings = {
   'cors-origins': {
     placeholder: 'ORIGIN,...|*',
-    description: 'Web pages that may send and read spans, for example https://shop.example. `*`: all pages.',
+    description: 'Browser origins that may send and read spans (CORS), for example https://shop.example. `*` allows all origins.',
     parse: parseOrigins,
     default: '<none>',
   },
   'max-connection-age': {
     placeholder: 'AGE',
-    description: 'Clients are asked to connect again after about this time, so that new nodes get their share.',
+    description: 'Approximate maximum age of a client connection. Clients then reconnect, which spreads the load to new nodes.',
     parse: parseDurationMs,
     default: '5m',
   },
@@ -198,7 +198,7 @@ const authSettings = {
   auth: {
     placeholder: 'FILE',
     description:
-      'JSON file with the tokens and roles of clients. Changes are reloaded automatically. Without this file, every client has full access. See security.md.',
+      'JSON file that defines client tokens and roles. Changes are reloaded automatically. Without this file, every client has full access. See security.md.',
     parse: parseFile,
     default: '<none>',
   },
@@ -212,7 +212,7 @@ const authSettings = {
   audit: {
     placeholder: 'FILE',
     description:
-      'File for the audit log: one JSON line for each read of spans, each change to the cluster and each rejected request. Without this flag, these lines go to the main log.',
+      'Audit log file, with one JSON line for each span read, cluster change and rejected request. Without this flag, these lines go to the main log.',
     parse: parseFile,
     default: '<none>',
   },
@@ -222,26 +222,26 @@ const redactionSettings = {
   redact: {
     placeholder: 'KEY,...',
     description:
-      'Attributes that are not stored, for example user.email,http.request.header.*. Give all nodes the same --redact flags.',
+      'Attributes to remove before spans are stored, for example user.email,http.request.header.*. Use the same --redact flags on all nodes.',
     parse: parseAttributeNames,
     default: '<none>',
   },
   'redact-hash': {
     placeholder: 'KEY,...',
-    description: 'Attributes whose values are replaced by a hash. Equal values stay equal. Needs --redact-key-file.',
+    description: 'Attributes whose values are replaced with a keyed hash. Equal values produce equal hashes. Requires --redact-key-file.',
     parse: parseAttributeNames,
     default: '<none>',
   },
   'redact-key-file': {
     placeholder: 'FILE',
     description:
-      'Secret key for --redact-hash, the same on all nodes: 32 characters or more, for example from `openssl rand -hex 32`.',
+      'File containing the secret key for --redact-hash: at least 32 characters, for example from `openssl rand -hex 32`. Use the same key on all nodes.',
     parse: parseFile,
     default: '<none>',
   },
   'redact-cards': {
     placeholder: '',
-    description: 'Masks payment card numbers in all texts.',
+    description: 'Masks payment card numbers in all strings before spans are stored.',
     parse: createBooleanParser('redact-cards'),
     default: 'false',
   },
@@ -263,13 +263,13 @@ const redactionSettings = {
 const storageSettings = {
   retention: {
     placeholder: 'AGE',
-    description: 'How long spans are kept, for example 7d or 90m, on all nodes alike.',
+    description: 'How long spans are kept, for example 7d or 90m. Use the same value on all nodes.',
     parse: parseDurationMs,
     default: '<forever>',
   },
   'retention-bytes': {
     placeholder: 'BYTES',
-    description: 'Size of the log above which the oldest spans expire, for example 50GB, on all nodes alike.',
+    description: 'Log size above which the oldest spans expire, for example 50GB. Use the same value on all nodes.',
     parse: parseBytes,
     default: '<no limit>',
   },
@@ -304,13 +304,13 @@ const storageSettings = {
   duckdb: {
     placeholder: 'FILE',
     description:
-      'Path of a DuckDB executable to search the archive with. All packages except that of npm include DuckDB, and do not need this flag.',
+      'Path to the DuckDB executable used for archive searches. All packages except the npm package bundle DuckDB.',
     parse: parseFile,
-    default: '<the bundled one, or on the PATH>',
+    default: '<the bundled DuckDB, or duckdb on the PATH>',
   },
   'free-space-min': {
     placeholder: 'PERCENT|BYTES',
-    description: 'The node refuses exports while less of its disk is free, for example 5%. 64MiB are always kept free.',
+    description: 'Minimum free disk space, for example 5% or 2GiB. Below it, the node rejects exports. At least 64MiB is always kept free.',
     parse: parseFreeSpace,
     default: '<5%, but at most 2GiB>',
   },
@@ -320,11 +320,11 @@ const telemetrySettings = {
   'self-traces': {
     placeholder: 'self|URL',
     description:
-      'Makes spans of the lookups, searches, slow exports and cluster changes of this node, at most ten a second. `self`: stored here, as the service `quorate`. URL: sent there by OTLP/HTTP.',
+      'Traces the lookups, searches, slow exports and cluster changes on this node, at up to ten per second. `self` stores the spans in this cluster under the service name `quorate`. A URL sends them to that OTLP/HTTP endpoint.',
     parse: (text) => {
       const url = text === 'self' ? text : parseUrl(text);
       return url instanceof InvalidValue
-        ? new InvalidValue('is neither self nor an HTTP address. Use for example self or http://127.0.0.1:4318')
+        ? new InvalidValue('is not valid. Use self, or an OTLP/HTTP URL such as http://127.0.0.1:4318')
         : url;
     },
     default: '<none>',
@@ -403,14 +403,14 @@ export const startSettings = { ...nodeSettings, config: configFileSetting };
 
 /** The groups in which `quorate start --help` and docs/configuration.md show these flags. */
 export const flagGroups: Readonly<Record<string, readonly string[]>> = {
-  'To start a node': listFlagNames(bootstrapSettings, { config: configFileSetting }),
+  'Starting a node': listFlagNames(bootstrapSettings, { config: configFileSetting }),
   Addresses: listFlagNames(addressSettings, clientSettings),
   Storage: listFlagNames(storageSettings),
   Security: listFlagNames(tlsSettings, authSettings),
   'Sensitive data': listFlagNames(redactionSettings),
   'Logs and metrics': listFlagNames(loggingSettings, telemetrySettings),
-  'Other tools': listFlagNames(toolPortSettings, natsSettings),
-  'Limits (the defaults suit nearly everybody)': listFlagNames(limitSettings),
+  'Integrations': listFlagNames(toolPortSettings, natsSettings),
+  'Limits (the defaults rarely need changing)': listFlagNames(limitSettings),
 };
 
 function listFlagNames(...tables: readonly Settings[]): string[] {
@@ -425,29 +425,29 @@ export function readNodeConfig(sources: SettingSources): { config: NodeConfig; w
     const value = values[name];
     if (value !== undefined) return value as Exclude<typeof value, undefined>;
     const { placeholder } = nodeSettings[name];
-    throw new ConfigError(`--${name} is missing. Give --${name} ${placeholder} or set ${toVariableName(name)}.`);
+    throw new ConfigError(`--${name} is required. Specify --${name} ${placeholder} or set ${toVariableName(name)}.`);
   };
   const id = getRequired('id');
   const data = getRequired('data');
   const { cluster, join = null } = values;
   if (cluster === undefined && join === null) {
     throw new ConfigError(
-      `--cluster is missing. For a new cluster, give --cluster ${nodeSettings.cluster.placeholder} or set ${toVariableName('cluster')}, the same on every node. To add this node to a running cluster, give --join HOST:PORT instead.`,
+      `--cluster or --join is required. To start a new cluster, specify the same --cluster ${nodeSettings.cluster.placeholder} (or ${toVariableName('cluster')}) on every node. To add this node to a running cluster, specify --join HOST:PORT.`,
     );
   }
   if (cluster !== undefined && join !== null)
     throw new ConfigError(
-      '--cluster and --join are both given. Give --cluster alone to start a new cluster, or --join alone to add this node to a running cluster.',
+      '--cluster and --join are mutually exclusive. Use --cluster to start a new cluster, or --join to add this node to a running cluster.',
     );
   const selfAddress = cluster?.get(id) ?? values.peer;
   if (cluster === undefined && selfAddress === undefined) {
     throw new ConfigError(
-      '--peer is missing. With --join, give --peer HOST:PORT, the address where the other nodes reach this node.',
+      '--join requires --peer. Specify --peer HOST:PORT, the address at which the other nodes can reach this node.',
     );
   }
   if (selfAddress === undefined || (cluster !== undefined && !cluster.has(id))) {
     throw new ConfigError(
-      `--id: ${JSON.stringify(id)}${origins['id'] ?? ''} is not in --cluster, which lists ${[...(cluster?.keys() ?? [])].join(', ')}. Give the id of one of these nodes, or use --join instead of --cluster to add a new node to a running cluster.`,
+      `--id: ${JSON.stringify(id)}${origins['id'] ?? ''} is not in --cluster, which lists ${[...(cluster?.keys() ?? [])].join(', ')}. Specify one of these IDs, or use --join instead of --cluster to add a new node to a running cluster.`,
     );
   }
   const http = values.http ?? assertParsed(parseAddress(nodeSettings.http.default));
@@ -474,28 +474,28 @@ export function readNodeConfig(sources: SettingSources): { config: NodeConfig; w
   if (values.auth === undefined && values['client-certificates'] !== 'required' && exposedListeners.length > 0) {
     const flags = exposedListeners.map(([name, address]) => `--${name} ${formatAddress(address)}`).join(' and ');
     warnings.push(
-      `Everybody who reaches ${flags} may read all spans, write, and change the cluster. Use --auth FILE to change that (${getManualPagePath('security')}).`,
+      `Anyone who can reach ${flags} can read and write all spans and reconfigure the cluster. Use --auth FILE to require authentication (${getManualPagePath('security')}).`,
     );
   }
   const hasClientSecurity = values.auth !== undefined || values.tls !== undefined;
   if (hasClientSecurity && values['peer-tls'] === undefined && !isLoopback(peer.host)) {
     warnings.push(
-      `Everybody who reaches --peer ${formatAddress(peer)} can pass for a node, and so read and write all spans. Use --peer-tls DIR to prevent that (${getManualPagePath('security')}).`,
+      `Anyone who can reach --peer ${formatAddress(peer)} can impersonate a node, and read and write all spans. Use --peer-tls DIR to authenticate peers (${getManualPagePath('security')}).`,
     );
   }
   const clusterSize = cluster?.size ?? 0;
   if (clusterSize !== 1 && isLoopback(http.host) && !isLoopback(advertised.http.host)) {
     warnings.push(
-      `Only this machine reaches --http ${formatAddress(http)}, so \`quorate cluster status\` and \`quorate verify\` on other machines get no answer from ${id}. Use --http 0.0.0.0:${http.port} to change that.`,
+      `--http ${formatAddress(http)} accepts only local connections, so \`quorate cluster status\` and \`quorate verify\` cannot reach ${id} from other machines. Use --http 0.0.0.0:${http.port} to accept remote connections.`,
     );
   }
   if (clusterSize > 0 && clusterSize % 2 === 0) {
     warnings.push(
-      `A cluster of ${clusterSize} nodes survives no more failures than one of ${clusterSize - 1}. Use ${clusterSize - 1} or ${clusterSize + 1} nodes.`,
+      `A cluster of ${clusterSize} nodes tolerates no more failures than one of ${clusterSize - 1}. Use ${clusterSize - 1} or ${clusterSize + 1} nodes.`,
     );
   } else if (clusterSize === 1) {
     warnings.push(
-      'A cluster of one node loses its spans when its disk fails. Use three nodes for spans that you want to keep.',
+      'A single-node cluster loses its spans if the disk fails. Use three nodes for data that you need to keep.',
     );
   }
   const config = {
@@ -550,7 +550,7 @@ function resolveArchiveConfig({
   }).filter(([, value]) => value !== undefined);
   const [[orphanFlag] = []] = orphanFlags;
   if (orphanFlag === undefined) return null;
-  throw new ConfigError(`--archive is missing. ${orphanFlag} has no effect without it: give --archive, too.`);
+  throw new ConfigError(`${orphanFlag} requires --archive. Specify --archive with a directory or an S3 bucket.`);
 }
 
 /**
@@ -566,7 +566,7 @@ export function rejectOidcWithoutAuth({
 }): void {
   if (oidc !== undefined && auth === undefined)
     throw new ConfigError(
-      `--oidc needs --auth FILE, whose "people" say who may do what (${getManualPagePath('sign-in')}).`,
+      `--oidc requires --auth FILE, whose "people" list assigns roles to users (${getManualPagePath('sign-in')}).`,
     );
 }
 
@@ -584,25 +584,25 @@ function resolveRedactionRules(
   const file = values['redact-key-file'];
   if (keep.length > 0 && !prompts)
     throw new ConfigError(
-      '--redact-keep requires --redact-prompts: it lists attributes that this flag does not remove.',
+      '--redact-keep requires --redact-prompts: it lists the attributes that --redact-prompts keeps.',
     );
   if (remove.length + hash.length === 0 && !cards && !prompts) return null;
   if (hash.length === 0) return { remove, hash, hashKey: new Uint8Array(0), cards, prompts, keep };
   if (file === undefined)
     throw new ConfigError(
-      '--redact-key-file is missing. --redact-hash needs a secret key: give --redact-key-file FILE, the same key on all nodes.',
+      '--redact-hash requires --redact-key-file. Specify a file containing a secret key, and use the same key on all nodes.',
     );
   let key: string;
   try {
     key = readFile(file).trim();
   } catch (error) {
     throw new ConfigError(
-      `--redact-key-file: the file ${file} cannot be read (${(error as Error).message}). Give the path of a file that this user can read.`,
+      `--redact-key-file: failed to read ${file} (${(error as Error).message}). Check the path and its permissions.`,
     );
   }
   if (key.length < minHashKeyLength || key.includes('\uFFFD'))
     throw new ConfigError(
-      `--redact-key-file: the file ${file} does not hold ${minHashKeyLength} characters of text or more. Make a key, for example with \`openssl rand -hex 32\`.`,
+      `--redact-key-file: ${file} must contain at least ${minHashKeyLength} characters of text. Generate a key with \`openssl rand -hex 32\`.`,
     );
   return { remove, hash, hashKey: new TextEncoder().encode(key), cards, prompts, keep };
 }
@@ -622,7 +622,7 @@ function resolveAdvertisedAddresses(
   const peer = isJoining && host !== undefined ? { host, port: selfAddress.port } : selfAddress;
   if (isJoining && isWildcard(peer.host)) {
     throw new ConfigError(
-      `--advertise is missing. The other nodes cannot reach this node at ${peer.host}: give --advertise HOST, its name or address.`,
+      `--advertise is required because the other nodes cannot reach this node at ${peer.host}. Specify its hostname or IP address with --advertise HOST.`,
     );
   }
   const isReachable = !isWildcard(http.host) && (!isLoopback(http.host) || isLoopback(peer.host));
@@ -639,7 +639,7 @@ export function rejectPortConflicts(listenAddresses: Readonly<Record<string, Add
     );
     if (conflict !== undefined && port !== 0) {
       throw new ConfigError(
-        `--${conflict.name} and --${name} both listen at port ${port}; give each a port of its own.`,
+        `--${conflict.name} and --${name} both use port ${port}. Choose a different port for each.`,
       );
     }
     boundAddresses.push({ name, address });

@@ -54,13 +54,13 @@ function decodeOidcFile(value: unknown): OidcFile {
   const file = expectObject(value, 'the file', [...signInKeys, 'issuers']);
   const signIn = signInKeys.some((key) => file[key] !== undefined) ? parseSignIn(file) : null;
   const entries = expectList(file['issuers'] ?? null, 'issuers');
-  if (entries.length === 0) throw new ConfigError('issuers is empty: give the address of an identity provider');
+  if (entries.length === 0) throw new ConfigError('issuers is empty: add at least one identity provider');
   const issuers = entries.map((item, index) => {
     const path = `issuers[${index}]`;
     return parseIssuer(expectObject(item, path, issuerKeys), path, index === 0 && signIn !== null);
   });
   if (new Set(issuers.map(({ issuer }) => issuer)).size < issuers.length)
-    throw new ConfigError('issuers names one issuer twice: remove one of them');
+    throw new ConfigError('issuers lists the same issuer twice: remove the duplicate');
   return { issuers, signIn };
 }
 
@@ -69,13 +69,13 @@ function parseSignIn(file: Readonly<Record<string, unknown>>): SignInConfig {
   const requireString = (key: string, example: string): string => {
     const value = readString(key);
     if (value === null)
-      throw new ConfigError(`${key} is missing, without which nobody can sign in: give it, such as ${example}`);
+      throw new ConfigError(`${key} is required for sign-in, for example ${example}`);
     return value;
   };
   const session = readString('session');
   const sessionMs = session === null ? null : parseDurationMs(session);
   if (sessionMs !== null && typeof sessionMs !== 'number')
-    throw new ConfigError('session must be an age, such as "8h"');
+    throw new ConfigError('session must be a duration, such as "8h"');
   const clientAuth = clientAuthMethods.find((method) => method === readString('clientAuth')) ?? null;
   if (clientAuth !== readString('clientAuth'))
     throw new ConfigError(`clientAuth must be ${clientAuthMethods.join(' or ')}`);
@@ -93,15 +93,15 @@ function parseSignIn(file: Readonly<Record<string, unknown>>): SignInConfig {
 function parseIssuer(entry: Readonly<Record<string, unknown>>, path: string, isForSignIn: boolean): IssuerConfig {
   const readString = createStringReader(entry, `${path}.`);
   const issuer = readString('issuer');
-  if (issuer === null) throw new ConfigError(`${path} needs an issuer, such as "https://login.example.com"`);
+  if (issuer === null) throw new ConfigError(`${path} must specify an issuer URL, such as "https://login.example.com"`);
   const audience = entry['audience'] === undefined ? [] : expectList(entry['audience'], `${path}.audience`);
   // Without an audience, tokens issued for any other application would be accepted.
   const isMissing = audience.length === 0 && !isForSignIn;
   if (isMissing || !audience.every((name) => typeof name === 'string' && name !== ''))
-    throw new ConfigError(`${path}.audience must say for whom tokens are made, such as "quorate"`);
+    throw new ConfigError(`${path}.audience must specify the expected token audience, such as "quorate"`);
   if (audience.includes('account'))
     throw new ConfigError(
-      `${path}.audience cannot be "account", which Keycloak writes into the tokens of all its programs: add a mapper *Audience* there, and name its audience here`,
+      `${path}.audience must not be "account", which Keycloak adds to the tokens of every client: add an Audience mapper in Keycloak and use its audience instead`,
     );
   const { idTokens = false } = entry;
   if (typeof idTokens !== 'boolean') throw new ConfigError(`${path}.idTokens must be true or false`);
@@ -123,12 +123,12 @@ const createStringReader =
     const value = entry[key];
     if (value === undefined) return null;
     if (typeof value === 'string' && value !== '') return value;
-    throw new ConfigError(`${prefix}${key} must be a text`);
+    throw new ConfigError(`${prefix}${key} must be a non-empty string`);
   };
 
 function expectAbsolutePath<Path extends string | null>(file: Path, location: string): Path {
   if (file !== null && !isAbsolute(file))
-    throw new ConfigError(`${location} must be a whole path, such as "/etc/quorate/${location.replace(/.*\./, '')}"`);
+    throw new ConfigError(`${location} must be an absolute path, such as "/etc/quorate/${location.replace(/.*\./, '')}"`);
   return file;
 }
 
@@ -143,6 +143,6 @@ function expectHttpsUrl(text: string, path: string): string {
     url.username !== '' ||
     (url.protocol !== 'https:' && !isLocal)
   )
-    throw new ConfigError(`${path} must be an address with https://, such as "https://login.example.com"`);
+    throw new ConfigError(`${path} must be an https:// URL, such as "https://login.example.com"`);
   return text;
 }

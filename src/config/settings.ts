@@ -103,7 +103,7 @@ export function readSettings<Table extends Settings>(
       const text = jsonToSettingText(value, table[name]?.placeholder ?? '');
       if (text === undefined)
         throw new ConfigError(
-          `--${name}: ${JSON.stringify(value)} (from ${location}) is not ${table[name]?.placeholder}. Put the value in double quotes.`,
+          `--${name}: ${JSON.stringify(value)} (from ${location}) has the wrong type. Use a string in double quotes.`,
         );
       if (text !== null) rawValues.set(name, { text, origin: ` (from ${location})` });
     }
@@ -126,7 +126,7 @@ export function readSettings<Table extends Settings>(
   for (const [name, { text, origin }] of rawValues) {
     const setting = table[name];
     if (setting === undefined)
-      throw new Error(`The setting ${name} has no row in src/config/. This is a bug in Quorate: please report it.`);
+      throw new Error(`setting ${name} is not defined in src/config/. This is a bug in Quorate: please report it.`);
     values[name] = assertParsed(setting.parse(text), `--${name}`, text, origin);
     origins[name] = origin;
   }
@@ -152,12 +152,12 @@ function readVariable(environment: SettingSources['environment'], name: string):
 export function describeFileError(error: unknown): string {
   const { code, message } = error as NodeJS.ErrnoException;
   if (code !== undefined) return `cannot be read (${code})`;
-  return `is invalid (${error instanceof SyntaxError ? `the file is not JSON at ${message}` : message})`;
+  return `is invalid (${error instanceof SyntaxError ? `JSON syntax error at ${message}` : message})`;
 }
 
 /** Creates the error for a configuration file that prevents startup. */
 export const createInvalidFileError = (flag: string, path: string, cause: unknown): ConfigError =>
-  new ConfigError(`--${flag}: ${path} ${describeFileError(cause)}. Correct it, and start again.`, { cause });
+  new ConfigError(`--${flag}: ${path} ${describeFileError(cause)}. Fix the file and try again.`, { cause });
 
 function readConfigFile(
   file: string,
@@ -191,9 +191,9 @@ function rejectUnknownSettings(
     const nearest = findNearestName(name, knownNames);
     const hint =
       nearest === undefined
-        ? `The settings are ${knownNames.map(format).join(', ')}.`
+        ? `Valid settings are ${knownNames.map(format).join(', ')}.`
         : `Did you mean ${format(nearest)}?`;
-    throw new ConfigError(`${format(name)}${origin} is not a setting of this command. ${hint}`);
+    throw new ConfigError(`${format(name)}${origin} is not a valid setting for this command. ${hint}`);
   }
 }
 
@@ -211,7 +211,7 @@ export function describeUnknownVariables(variableNames: readonly string[], setti
   );
   return unknownNames.map((name) => {
     const nearest = findNearestName(name, knownNames);
-    return `${name} is not a setting and has no effect.${nearest === undefined ? '' : ` Did you mean ${nearest}?`}`;
+    return `${name} is not a known setting and is ignored.${nearest === undefined ? '' : ` Did you mean ${nearest}?`}`;
   });
 }
 

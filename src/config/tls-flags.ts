@@ -29,48 +29,48 @@ export interface PeerTlsConfig {
 }
 
 export const parseDirectory = (text: string): string | InvalidValue =>
-  text === '' ? new InvalidValue('is not a directory. Use for example ./data/n1') : resolve(text);
+  text === '' ? new InvalidValue('is empty. Specify a directory, for example ./data/n1') : resolve(text);
 
 export const tlsSettings = {
   tls: {
     placeholder: 'DIR',
     description:
-      'Takes only TLS at --http and --grpc. The directory holds tls.crt, tls.key and, for --client-certificates, ca.crt. New files count without a restart.',
+      'Enables TLS on --http and --grpc. The directory must contain tls.crt and tls.key, plus ca.crt if --client-certificates is set. Certificates are reloaded automatically.',
     parse: parseDirectory,
     default: '<none>',
   },
   'tls-mode': {
     placeholder: tlsModes.join('|'),
     description:
-      '`require`: all clients must use TLS. `prefer`: clients without TLS get in, too. Use `prefer` only while you change clients to TLS.',
+      'Whether clients must use TLS. `require` rejects plaintext connections. `prefer` accepts both, and is intended only for migrating clients to TLS.',
     parse: (text) => parseChoice(text, tlsModes),
     default: 'require',
   },
   'client-certificates': {
     placeholder: clientCertificateModes.join('|'),
     description:
-      'Whether clients show a certificate, which ca.crt must have signed. `optional`: they may. `required`: clients without a certificate only get probes and the files of the web UI.',
+      'Whether clients must present a certificate signed by ca.crt. With `optional`, they may. With `required`, clients without one can access only the health probes and the static files of the web UI.',
     parse: (text) => parseChoice(text, clientCertificateModes),
     default: 'none',
   },
   'peer-tls': {
     placeholder: 'DIR',
     description:
-      'The nodes speak TLS 1.3 with one another. The directory holds tls.crt, which names the --id of this node, tls.key, and ca.crt, the only authority that is trusted. New files count without a restart.',
+      'Enables mutual TLS 1.3 between nodes. The directory must contain tls.crt (issued for the --id of this node), tls.key and ca.crt (the only trusted CA). Certificates are reloaded automatically.',
     parse: parseDirectory,
     default: '<none>',
   },
   'peer-tls-mode': {
     placeholder: tlsModes.join('|'),
     description:
-      '`require`: all nodes must use --peer-tls. `prefer`: nodes without it may connect, too. Use `prefer` only while you change a running cluster to TLS.',
+      'Whether peers must use TLS. `require` rejects nodes without --peer-tls. `prefer` accepts them, and is intended only for migrating a running cluster to TLS.',
     parse: (text) => parseChoice(text, tlsModes),
     default: 'require',
   },
   'peer-san': {
     placeholder: 'PATTERN',
     description:
-      'Also accepts nodes whose certificate has a name like this in place of their --id, for example spiffe://mesh/*/quorate. `*` stands for any text. Any node can use such a certificate.',
+      'Also accepts peer certificates with a name that matches this pattern instead of the node ID, for example spiffe://mesh/*/quorate. `*` matches any text. Such a certificate is valid for any node.',
     parse: parsePattern,
     default: '<none>',
   },
@@ -106,6 +106,6 @@ function rejectOrphanFlags(
   const orphanFlag = dependentFlags.find((name) => values[name] !== undefined);
   if (orphanFlag !== undefined)
     throw new ConfigError(
-      `--${requiredFlag} is missing. With --${orphanFlag}, give --${requiredFlag} DIR, the directory with the certificates of this node.`,
+      `--${orphanFlag} requires --${requiredFlag}. Specify --${requiredFlag} DIR, the directory containing the certificates for this node.`,
     );
 }

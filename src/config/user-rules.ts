@@ -23,7 +23,7 @@ const maxRules = 1_000;
 /** Throws ConfigError. */
 export function parseUserRules(value: unknown): readonly UserRule[] {
   const entries = expectList(value, 'people');
-  if (entries.length > maxRules) throw new ConfigError(`there are more than ${maxRules} people`);
+  if (entries.length > maxRules) throw new ConfigError(`too many entries in "people": the limit is ${maxRules}`);
   return entries.map((item, index) => {
     const path = `people[${index}]`;
     const entry = expectObject(item, path, ['person', 'group', 'claims', 'issuer', 'roles', 'services']);
@@ -34,16 +34,16 @@ export function parseUserRules(value: unknown): readonly UserRule[] {
     const claims = parseClaims(entry['claims'] ?? {}, `${path}.claims`);
     // A rule without conditions would match every user of the issuer, such as every Google account.
     if (names === null && groups === null && claims.size === 0)
-      throw new ConfigError(`${path} says nothing of who it is for: give it a person, a group or claims`);
+      throw new ConfigError(`${path} must specify "person", "group" or "claims"`);
     const issuer = entry['issuer'] ?? null;
-    if (issuer !== null && typeof issuer !== 'string') throw new ConfigError(`${path}.issuer must be a text`);
+    if (issuer !== null && typeof issuer !== 'string') throw new ConfigError(`${path}.issuer must be a string`);
     return { issuer, names, groups, claims, ...parsePermissions(entry, path) };
   });
 }
 
 function parseClaims(value: unknown, path: string): ReadonlyMap<string, ReadonlySet<string>> {
   if (typeof value !== 'object' || value === null || Array.isArray(value))
-    throw new ConfigError(`${path} must be an object with claims and their values, such as { "department": "shop" }`);
+    throw new ConfigError(`${path} must be an object that maps claims to values, such as { "department": "shop" }`);
   return new Map(Object.entries(value).map(([name, claimValues]) => [name, parseStringSet(claimValues, path)]));
 }
 
@@ -51,6 +51,6 @@ function parseStringSet(value: unknown, path: string): ReadonlySet<string> {
   const list = expectList(value, path);
   const values = list.filter((item) => typeof item === 'string' && item !== '');
   if (values.length === 0 || values.length < list.length)
-    throw new ConfigError(`${path} must be a text or a list of texts`);
+    throw new ConfigError(`${path} must be a string or a list of strings`);
   return new Set(values as string[]);
 }

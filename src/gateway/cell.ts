@@ -244,7 +244,7 @@ export class Cell {
   #createUnavailableError(): QuorateError {
     return new QuorateError(
       'unavailable',
-      'no member of the cluster answers this gateway in time: check that the members run, and the addresses that the gateway has',
+      'no cluster member responded to the gateway in time: check that the nodes are running and that --members or --cells has the correct URLs',
     );
   }
 }

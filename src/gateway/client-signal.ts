@@ -6,7 +6,7 @@ import { QuorateError } from '../common/errors.ts';
 /** Aborted when the client's connection closes, with an error that is not treated as a gateway failure. */
 export function createDisconnectSignal({ raw }: FastifyReply): AbortSignal {
   const controller = new AbortController();
-  raw.once('close', () => controller.abort(new QuorateError('unavailable', 'the client has left')));
+  raw.once('close', () => controller.abort(new QuorateError('unavailable', 'the client disconnected')));
   return controller.signal;
 }
 
@@ -16,6 +16,6 @@ export function createDisconnectSignal({ raw }: FastifyReply): AbortSignal {
  */
 export function createCancelSignal(reply: FastifyReply): AbortSignal {
   const controller = new AbortController();
-  onCancel(reply, () => controller.abort(new QuorateError('unavailable', 'the client has left')));
+  onCancel(reply, () => controller.abort(new QuorateError('unavailable', 'the client disconnected')));
   return controller.signal;
 }

@@ -18,7 +18,7 @@ export function createGatewayAuthorizer(authorizer: Authorizer, userResolver: Us
       // A gateway that is listed among its own members would forward requests to itself forever.
       if (gatewayHeaderValue !== undefined)
         throw badRequest(
-          'this is a gateway, and a gateway names it as a member: give --members the addresses of nodes',
+          'a gateway cannot be a member of another gateway, or of itself: --members must list node URLs',
         );
       const result = authorizer.authorize(request, role);
       const withCredentials = (principal: Principal): Principal => {
@@ -42,6 +42,6 @@ export function getUpstreamCredentials(
   if (services === null) return { authorization: `Bearer ${gatewayToken}` };
   throw new QuorateError(
     'forbidden',
-    'this client may read only some services. Behind a gateway, it needs a token for that: send it as "Authorization: Bearer TOKEN"',
+    'a client that is restricted to specific services must use a token to read through a gateway: send "Authorization: Bearer TOKEN"',
   );
 }

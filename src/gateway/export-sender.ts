@@ -109,7 +109,7 @@ export class ExportSender {
       const body = await buffer(response.body).catch(() => {
         controller.signal.throwIfAborted();
         // The member may have stored the spans, but only a complete response is an acknowledgement.
-        throw new QuorateError('unavailable', 'the answer of a node broke off: send the request again');
+        throw new QuorateError('unavailable', 'the response from the node was truncated: retry the request');
       });
       const usesGatewayToken = authorization === undefined && token !== null;
       // Return a retryable error: the client is not at fault, and would drop its spans after a 401 or 403.
@@ -130,12 +130,12 @@ export class ExportSender {
 const createGatewayTokenError = (): QuorateError =>
   new QuorateError(
     'unavailable',
-    'the nodes refuse the token of this gateway: give --token-file with a token that has the roles write and read',
+    'the nodes rejected the gateway token: set --token-file to a token with the write and read roles',
   );
 const createNotANodeError = (): QuorateError =>
   new QuorateError(
     'unavailable',
-    'what answered at the address of a node is no node of Quorate, so nothing is stored: check --members or --cells',
+    'the upstream server is not a Quorate node, so no spans were stored: check --members or --cells',
   );
 const createTimeoutError = (): QuorateError =>
-  new QuorateError('unavailable', 'no member confirmed the spans in time: send them again later');
+  new QuorateError('unavailable', 'timed out waiting for a member to acknowledge the spans: retry later');

@@ -17,7 +17,7 @@ export async function localRoutes(
     const ready = cells.all.some((cell) => cell.isReachable);
     const notReadyReason = ready
       ? null
-      : 'no member answers this gateway: check that the members run, and the addresses that the gateway has';
+      : 'no cluster member is reachable from this gateway: check that the nodes are running and that --members or --cells has the correct URLs';
     return { ready, waiting: notReadyReason };
   });
 
@@ -37,18 +37,18 @@ function registerCellMetrics(cells: CellPool, { metrics }: Pick<ServerOptions, '
   metrics.registerLabeledGauge(
     'member',
     'quorate_gateway_member_answers',
-    '1 while the member answers this gateway, 0 while requests go only to the others.',
+    '1 if the member is responding to this gateway, 0 if requests are being routed to other members.',
     createMemberCollector(({ isDown }) => (isDown ? 0 : 1)),
   );
   metrics.registerLabeledGauge(
     'member',
     'quorate_gateway_requests_in_flight',
-    'Requests that this gateway has sent to the member, and whose answer has not ended.',
+    'Number of in-flight requests from this gateway to the member.',
     createMemberCollector(({ inFlightCount }) => inFlightCount),
   );
   metrics.registerCounter(
     'quorate_gateway_second_tries_total',
-    'Requests that this gateway sent to a second member, because the first one failed.',
+    'Total number of requests retried on a second member after the first one failed.',
     () => cells.all.reduce((sum, cell) => sum + cell.retryCount, 0),
   );
 }

@@ -170,7 +170,7 @@ export class Member {
     if (this.#streamCount >= limits.memberStreamsMax)
       throw new QuorateError(
         'overloaded',
-        'too many clients of this gateway read events or follow traces: try again later, or ask a node',
+        'too many event or live trace streams are open on this gateway: retry later, or connect directly to a node',
       );
     this.#streamCount += 1;
     return () => (this.#streamCount -= 1);
@@ -197,7 +197,7 @@ export class Member {
         onResponseStart: (_, status, responseHeaders) => void (statusAndHeaders = { status, headers: responseHeaders }),
         onResponseData: (controller, chunk) => {
           bodyBytes += chunk.length;
-          if (bodyBytes > limits.socketRefusalBytesMax) controller.abort(new Error('this is no answer to a WebSocket'));
+          if (bodyBytes > limits.socketRefusalBytesMax) controller.abort(new Error('invalid response to the WebSocket handshake'));
           else body.push(chunk);
         },
         onResponseEnd: () => {
@@ -242,7 +242,7 @@ export class Member {
   async #runProbe(): Promise<number> {
     const { access, clock, logger, onStatus } = this.#options;
     const controller = new AbortController();
-    const cancelTimer = clock.after(limits.memberAnswerMs, () => controller.abort(new Error('no answer in time')));
+    const cancelTimer = clock.after(limits.memberAnswerMs, () => controller.abort(new Error('health probe timed out')));
     const authorization = access.token === null ? {} : { authorization: `Bearer ${access.token}` };
     try {
       const { statusCode, body } = await this.#pools.probes.request({
@@ -253,12 +253,12 @@ export class Member {
       });
       const text = await body.text();
       const isDenied = statusCode === 401 || statusCode === 403;
-      if (statusCode !== 200 && !isDenied) throw new Error(`it answered ${statusCode} to GET ${statusPath}`);
-      if (this.#isDown) logger.info({ member: this.url }, 'a member answers again, and gets requests');
+      if (statusCode !== 200 && !isDenied) throw new Error(`GET ${statusPath} returned status ${statusCode}`);
+      if (this.#isDown) logger.info({ member: this.url }, 'member is reachable again');
       if (isDenied && !this.#hasResponded)
         logger.warn(
           { member: this.url },
-          'a member does not tell this gateway how it is, nor which other members there are: give --token-file with a token that has the role read',
+          'member rejected the status request, so health checks and member discovery are limited: set --token-file to a token with the read role',
         );
       this.#isDown = false;
       this.#hasResponded = true;
@@ -284,7 +284,7 @@ export class Member {
     if (this.#hasResponded || this.#options.isConfigured)
       this.#options.logger.warn(
         { member: this.url, reason },
-        'a member does not answer: requests go to the others until it does',
+        'member is unreachable; routing requests to other members',
       );
   }
 

@@ -111,7 +111,7 @@ export class SignalProxy {
     if (this.#inFlightCount >= limits.otherSignalsMax)
       throw new QuorateError(
         'overloaded',
-        `${baseUrl} is too slow for the ${signal} that come in: send them again later`,
+        `${baseUrl} cannot keep up with incoming ${signal}: retry later`,
       );
     this.#inFlightCount += 1;
     try {
@@ -129,7 +129,7 @@ export class SignalProxy {
       this.#inFlightCount -= 1;
       throw new QuorateError(
         'unavailable',
-        `${baseUrl} does not answer, where this gateway sends ${signal}: send them again later, and check --${signal}-to`,
+        `failed to forward ${signal}, because ${baseUrl} is not responding: retry later, or check --${signal}-to`,
       );
     }
   }

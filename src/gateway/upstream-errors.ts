@@ -28,7 +28,7 @@ export function toNodeError({ status, headers }: Omit<MemberResponse, 'body'>, b
   const busyReason = headers[busyHeader];
   return new QuorateError(
     busyReason === undefined ? (codesByStatus[status] ?? 'unavailable') : 'overloaded',
-    parseErrorMessage(body) || `the export was answered with ${status}`,
+    parseErrorMessage(body) || `the export failed with status ${status}`,
     { retryAfterSeconds: parseRetryAfter(headers), client: busyReason === 'client' ? 'the client' : null },
   );
 }
@@ -41,7 +41,7 @@ export function toEndpointError({ status, headers }: Omit<MemberResponse, 'body'
   const permanentCode = codesByStatus[status] ?? (status >= 500 ? 'internal' : 'bad-request');
   return new QuorateError(
     isTransientStatus(status) ? 'unavailable' : permanentCode,
-    parseErrorMessage(body, headers['content-type']) || `the endpoint behind this gateway answered with ${status}`,
+    parseErrorMessage(body, headers['content-type']) || `the upstream endpoint returned status ${status}`,
     { retryAfterSeconds: parseRetryAfter(headers) },
   );
 }

@@ -9,7 +9,7 @@ const signals = new Map([
 ]);
 
 export function formatNoSpansMessage({ hint, ignoredKey }: Pick<DecodedExport, 'hint' | 'ignoredKey'>): string {
-  return `the request held no spans, so nothing was stored: ${hint ?? suggestFix(ignoredKey)}`;
+  return `the request contained no spans, so nothing was stored: ${hint ?? suggestFix(ignoredKey)}`;
 }
 
 function suggestFix(ignoredKey: string | null): string {
@@ -18,5 +18,5 @@ function suggestFix(ignoredKey: string | null): string {
   const signal = signals.get(ignoredKey);
   return signal === undefined
     ? `${JSON.stringify(ignoredKey)} was ignored; ${suggestion}`
-    : `it held ${signal}, and Quorate stores traces only. Send ${signal} elsewhere`;
+    : `it contained ${signal}, but Quorate stores only traces; send ${signal} to another backend`;
 }

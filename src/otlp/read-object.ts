@@ -51,7 +51,7 @@ function readInto(
   skipTag: number,
   depth: number,
 ): void {
-  if (depth > maxDepth) throw new WireError(`messages are nested deeper than ${maxDepth}`, reader.offset);
+  if (depth > maxDepth) throw new WireError(`message nesting exceeds ${maxDepth} levels`, reader.offset);
   const { byTag, numbers } = getFieldTable(message);
   while (reader.offset < reader.end) {
     const tag = reader.readTag();
@@ -59,7 +59,7 @@ function readInto(
     if (tag === skipTag || !field) {
       if (!field && numbers.has(tag >>> 3))
         throw new WireError(
-          `field ${tag >>> 3} has wire type ${tag & 7}, which the schema does not allow`,
+          `field ${tag >>> 3} has unexpected wire type ${tag & 7}`,
           reader.offset,
         );
       reader.skip(tag);
@@ -128,7 +128,7 @@ function readScalar(field: FieldSchema, reader: WireReader): JsonValue {
     case 'message':
       break;
   }
-  throw createBugError(`The field ${field.name} is a message, not a single value`);
+  throw createBugError(`field ${field.name} is a message, not a scalar`);
 }
 
 function readBuffer(reader: WireReader): Buffer {

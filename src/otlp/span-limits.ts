@@ -71,19 +71,19 @@ export type SpanRejectionReason = (typeof spanRejectionReasons)[number];
 export const limitMessages: Readonly<
   Record<Exclude<SpanRejectionReason, 'trace-id' | 'span-id' | 'deleted'>, (limits: SpanLimits) => string>
 > = {
-  'span-bytes': ({ spanBytesMax }) => `a span must have at most ${spanBytesMax} bytes`,
-  'shared-bytes': ({ spanBytesMax }) => `its resource and scope must have at most ${spanBytesMax} bytes`,
+  'span-bytes': ({ spanBytesMax }) => `span size must be at most ${spanBytesMax} bytes`,
+  'shared-bytes': ({ spanBytesMax }) => `the combined resource and scope size must be at most ${spanBytesMax} bytes`,
   'shared-ratio': ({ sharedRatioMax }) =>
-    `the resources of a request, repeated for each of their scopes, must have at most ${sharedRatioMax} times the bytes of the request: send fewer scopes`,
-  depth: ({ anyValueDepthMax }) => `attribute values must not be nested deeper than ${anyValueDepthMax}`,
+    `the total resource size, counted once per scope, must be at most ${sharedRatioMax} times the request size: send fewer scopes`,
+  depth: ({ anyValueDepthMax }) => `attribute values must be nested at most ${anyValueDepthMax} levels deep`,
   attributes: ({ attributesMax }) =>
     `a span, event, link, resource or scope must have at most ${attributesMax} attributes`,
   events: ({ eventsMax }) => `a span must have at most ${eventsMax} events`,
   links: ({ linksMax }) => `a span must have at most ${linksMax} links`,
   fields: ({ fieldsMax }) =>
-    `a span, its resource and its scope must each have at most ${fieldsMax} fields at all depths`,
-  'key-bytes': ({ keyBytesMax }) => `the key of an attribute must have at most ${keyBytesMax} bytes`,
-  'value-bytes': ({ valueBytesMax }) => `the value of an attribute must have at most ${valueBytesMax} bytes`,
+    `a span, its resource and its scope must each have at most ${fieldsMax} fields, including nested fields`,
+  'key-bytes': ({ keyBytesMax }) => `attribute keys must be at most ${keyBytesMax} bytes`,
+  'value-bytes': ({ valueBytesMax }) => `attribute values must be at most ${valueBytesMax} bytes`,
   'spans-per-request': ({ spansPerRequestMax }) =>
     `a request must have at most ${spansPerRequestMax} spans: send smaller batches`,
 };

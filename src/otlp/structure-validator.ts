@@ -52,7 +52,7 @@ export function getTagTable(message: MessageSchema): TagTable {
   for (const field of message.fields) {
     const tag = makeTag(field.number, getWireType(field));
     if (tag >= tagTableSize)
-      throw createBugError(`The field ${field.name} has a number too large for the table of tags`);
+      throw createBugError(`the number of field ${field.name} is too large for the tag table`);
     actions.fill(actionWrongType, field.number * 8, field.number * 8 + 8);
     actions[tag] = chooseAction(field.message, tag);
     children[tag] = field.message && getTagTable(field.message);
@@ -100,7 +100,7 @@ export class StructureValidator {
   constructor(bytes: Uint8Array, limits: SpanLimits) {
     if (limits.anyValueDepthMax > maxSupportedDepth)
       throw createBugError(
-        `The nesting of values can be checked up to ${maxSupportedDepth}, not up to ${limits.anyValueDepthMax}`,
+        `anyValueDepthMax must be at most ${maxSupportedDepth}, got ${limits.anyValueDepthMax}`,
       );
     this.#bytes = bytes;
     this.#limits = limits;
@@ -229,7 +229,7 @@ function readField(reader: WireReader, table: TagTable): TagTable | null {
       reader.end = reader.readLength() + reader.offset;
       return table.children[tag] ?? null;
     case actionWrongType:
-      throw new WireError(`field ${tag >>> 3} has wire type ${tag & 7}, which the schema does not allow`, start);
+      throw new WireError(`field ${tag >>> 3} has unexpected wire type ${tag & 7}`, start);
     default:
       reader.skip(tag);
       return null;

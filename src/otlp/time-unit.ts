@@ -23,7 +23,7 @@ export function checkTimeUnit({ spanCount, spans }: WalkedExport): string | null
       ({ perSecond }) => value >= plausibleSeconds.min * perSecond && value < plausibleSeconds.max * perSecond,
     );
     if (unit !== undefined)
-      return `spans were stored with start times in 1970, which ${unit.description}: OTLP expects nanoseconds, and Zipkin microseconds`;
+      return `spans were stored with start times in 1970, which ${unit.description}: OTLP expects nanoseconds, and Zipkin expects microseconds`;
   }
   return null;
 }

@@ -2,7 +2,7 @@
 
 /** The error message for an invalid trace ID, to be appended to the input. */
 export const invalidTraceIdMessage =
-  'is not a trace id: give up to 32 hex digits, for example 4bf92f3577b34da6a3ce929d0e0e4736';
+  'is not a valid trace ID: expected up to 32 hex digits, for example 4bf92f3577b34da6a3ce929d0e0e4736';
 
 /** `00-<trace id>-<span id>-<flags>`, the W3C header. */
 const traceparentPattern = /^[0-9a-f]{2}-([0-9a-f]{32})-[0-9a-f]{16}-[0-9a-f]{2}$/;

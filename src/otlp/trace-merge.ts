@@ -51,7 +51,7 @@ export function* collectSpans(
   for (const message of messages) {
     // The spans were validated on ingest, possibly under higher limits, so a read must not apply the current ones.
     const { spanCount, rejected, scopes, spans } = yield* walkExport(message, noSpanLimits);
-    if (rejected.count > 0) throw createBugError(`A stored span cannot be read: ${rejected.firstMessage}`);
+    if (rejected.count > 0) throw createBugError(`failed to decode a stored span: ${rejected.firstMessage}`);
     const slice = collection.addSlice(message);
     const bytes = collection.slices[slice] as Buffer;
     const isScopeVisible = scopes.map((scope) => isVisible(scope));
@@ -309,6 +309,6 @@ export function* mergeSpans(collection: SpanCollection): Generator<void, Uint8Ar
       }
     }
   }
-  if (offset !== totalSize) throw createBugError(`A merged trace took ${offset} bytes instead of ${totalSize}`);
+  if (offset !== totalSize) throw createBugError(`merged trace has ${offset} bytes, expected ${totalSize}`);
   return traces;
 }

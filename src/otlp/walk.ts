@@ -137,7 +137,7 @@ class ExportWalker {
         yield* this.#walkResourceSpans();
         reader.end = outerEnd;
       } else if (tag >>> 3 === 1)
-        throw new WireError(`field 1 has wire type ${tag & 7}, which the schema does not allow`, reader.offset);
+        throw new WireError(`field 1 has unexpected wire type ${tag & 7}`, reader.offset);
       else reader.skip(tag);
       if (this.#shouldYield()) yield;
     }
@@ -331,19 +331,19 @@ class ExportWalker {
     const { traceIdOffset, traceIdLength, spanIdLength } = this.#scanner;
     switch (reason) {
       case 'trace-id':
-        if (traceIdLength === traceIdBytes) return 'trace id must not be all zero';
-        return `trace id must be ${traceIdBytes} bytes, not ${traceIdLength}`;
+        if (traceIdLength === traceIdBytes) return 'trace ID must not be all zeros';
+        return `trace ID must be ${traceIdBytes} bytes, got ${traceIdLength}`;
       case 'span-id':
-        if (spanIdLength === spanIdBytes) return 'span id must not be all zero';
-        return `span id must be ${spanIdBytes} bytes, not ${spanIdLength}`;
+        if (spanIdLength === spanIdBytes) return 'span ID must not be all zeros';
+        return `span ID must be ${spanIdBytes} bytes, got ${spanIdLength}`;
       case 'deleted': {
         const { bytes } = this.#reader;
         const traceId = Buffer.from(bytes.buffer, bytes.byteOffset + traceIdOffset, traceIdBytes).toString('hex');
-        return `trace ${traceId} was deleted, so its spans are not stored any more`;
+        return `trace ${traceId} was deleted, so its spans are no longer accepted`;
       }
       default: {
         const message = limitMessages[reason](this.#limits);
-        return isShared && reason !== 'shared-bytes' ? `in its resource or scope ${message}` : message;
+        return isShared && reason !== 'shared-bytes' ? `in its resource or scope, ${message}` : message;
       }
     }
   }
@@ -357,7 +357,7 @@ class ExportWalker {
     const maxEnvelopes = 2 * this.#limits.spansPerRequestMax;
     if (this.#envelopeCount > maxEnvelopes)
       throw new WireError(
-        `the request has more than ${maxEnvelopes} resources and scopes, send smaller batches`,
+        `the request has more than ${maxEnvelopes} resources and scopes: send smaller batches`,
         this.#reader.offset,
       );
   }

@@ -54,7 +54,7 @@ export class WireReader {
 
   constructor(bytes: Uint8Array, offset = 0, end = bytes.length) {
     if (!(offset >= 0 && offset <= end && end <= bytes.length))
-      throw new RangeError(`not a range of ${bytes.length} bytes: ${offset}..${end}`);
+      throw new RangeError(`range ${offset}..${end} is out of bounds for ${bytes.length} bytes`);
     this.bytes = bytes;
     this.offset = offset;
     this.end = end;
@@ -66,8 +66,8 @@ export class WireReader {
   readTag(): number {
     const start = this.offset;
     const tag = this.#readVarint32();
-    if (tag < 8) throw new WireError('a field has number 0', start);
-    if ((tag & 7) > 5) throw new WireError(`wire type ${tag & 7} does not exist`, start);
+    if (tag < 8) throw new WireError('invalid field number 0', start);
+    if ((tag & 7) > 5) throw new WireError(`invalid wire type ${tag & 7}`, start);
     return tag;
   }
 
@@ -76,7 +76,7 @@ export class WireReader {
     const start = this.offset;
     const length = this.#readVarint32();
     if (length > this.end - this.offset)
-      throw new WireError(`a length of ${length} reaches past the end of its message`, start);
+      throw new WireError(`length ${length} extends past the end of the message`, start);
     return length;
   }
 
@@ -127,7 +127,7 @@ export class WireReader {
   /** Skips `count` bytes. */
   advance(count: number): void {
     if (count > this.end - this.offset)
-      throw new WireError(`a value of ${count} bytes reaches past the end of its message`, this.offset);
+      throw new WireError(`${count}-byte value extends past the end of the message`, this.offset);
     this.offset += count;
   }
 
@@ -150,7 +150,7 @@ export class WireReader {
       case wireTypes.groupStart:
         return this.#skipGroup(tag);
       default:
-        throw new WireError(`group ${tag >>> 3} ends without having begun`, this.offset);
+        throw new WireError(`unmatched end of group ${tag >>> 3}`, this.offset);
     }
   }
 
@@ -164,7 +164,7 @@ export class WireReader {
       const innerTag = this.readTag();
       if ((innerTag & 7) === wireTypes.groupStart) {
         if (openGroups.length === maxGroupDepth)
-          throw new WireError(`groups are nested deeper than ${maxGroupDepth}`, this.offset);
+          throw new WireError(`group nesting exceeds ${maxGroupDepth} levels`, this.offset);
         openGroups.push(innerTag);
       } else if (innerTag - 1 === openGroups.at(-1)) openGroups.pop();
       else this.skip(innerTag);
@@ -194,14 +194,14 @@ export class WireReader {
       if (value > maxUint32) break;
       return value;
     }
-    throw new WireError('a tag or length is longer than 32 bits', start);
+    throw new WireError('tag or length exceeds 32 bits', start);
   }
 
   #nextVarintByte(start: number, index: number): number {
-    if (this.offset >= this.end) throw new WireError('a varint is cut off', start);
+    if (this.offset >= this.end) throw new WireError('truncated varint', start);
     const byte = this.bytes[this.offset] as number;
     // The tenth byte holds only bit 63.
-    if (index === maxVarintBytes - 1 && byte > 1) throw new WireError('a varint is longer than 64 bits', start);
+    if (index === maxVarintBytes - 1 && byte > 1) throw new WireError('varint exceeds 64 bits', start);
     this.offset += 1;
     return byte;
   }

@@ -233,7 +233,7 @@ async function listRollupWindows(log: PinnedLog, time: TimeRangeNs, options: Rea
   // After the deadline the client has already received an error, so further reads would only waste work.
   const readBeforeDeadline = async <Result>(read: () => Promise<Result>): Promise<Result> => {
     if (clock.monotonicMs() < deadlineMs) return read();
-    throw new QuorateError('unavailable', 'this node could not count so many spans in time: ask for a shorter time');
+    throw new QuorateError('unavailable', 'query timed out while counting spans: narrow the time range');
   };
   const hourlyRollupsByRef = new Map<object, HourlyRollups | null>();
   // Hourly rollups that include deleted traces are unusable for all windows of the hour.

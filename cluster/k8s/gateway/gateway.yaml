@@ -13,7 +13,7 @@ spec:
       labels: { app.kubernetes.io/name: quorate-gateway }
     spec:
       automountServiceAccountToken: false
-      # Otherwise Kubernetes sets variables such as QUORATE_PORT, which look like settings of Quorate.
+      # Otherwise Kubernetes sets variables such as QUORATE_PORT, which look like Quorate settings.
       enableServiceLinks: false
       securityContext:
         runAsNonRoot: true

@@ -21,7 +21,7 @@ export function serveMetrics(
   register();
   metrics.registerGauge(
     'quorate_admitted_bytes',
-    `Bytes of memory reserved for exports in progress; at --admission-bytes-max the ${serverKind} refuses more with 503.`,
+    `Memory reserved for exports in progress, in bytes. At --admission-bytes-max, the ${serverKind} rejects new exports with status 503.`,
     () => ingestPipeline.admittedBytes,
   );
   // Concurrent scrapes share one rendering, which takes several milliseconds.

@@ -9,110 +9,110 @@ import type { StatusOptions } from '../api-options.ts';
 export function registerNodeMetrics({ archive, clock, cluster, loopDelay, metrics }: StatusOptions): void {
   metrics.registerAll({
     quorate_disk_free_bytes: [
-      'Free bytes on the disk that holds --data, without the ballast file.',
+      'Free space on the data disk in bytes, not counting the ballast file.',
       () => cluster.health.disk.freeBytes,
     ],
-    quorate_disk_total_bytes: ['Size in bytes of the disk that holds --data.', () => cluster.health.disk.totalBytes],
+    quorate_disk_total_bytes: ['Total size of the data disk in bytes.', () => cluster.health.disk.totalBytes],
     quorate_disk_low_mark_bytes: [
-      'The node refuses exports while fewer bytes than this are free on its disk.',
+      'Free space threshold in bytes, below which the node rejects exports.',
       () => cluster.health.disk.lowMarkBytes,
     ],
     quorate_disk_ballast_bytes: [
-      'Size in bytes of the ballast, a file that the node deletes when its disk is too full to start.',
+      'Size of the ballast file in bytes. The node deletes this file if the disk is too full for it to start.',
       () => cluster.health.disk.ballastBytes,
     ],
     quorate_disk_space_level: [
-      '0: enough disk space. 1: low, the node refuses exports. 2: nearly full, the node also stores no spans from other nodes. Free disk space at 1 or 2.',
+      'Disk space level: 0 is normal, 1 is low (exports are rejected), and 2 is nearly full (spans replicated from other nodes are also rejected).',
       () => spaceLevels.indexOf(cluster.health.disk.level),
     ],
   });
   metrics.registerHistogram(
     'quorate_log_sync_duration_seconds',
-    'Seconds that each synced write of the log to disk took.',
+    'Duration of synced log writes in seconds.',
     () => cluster.latencyHistograms?.syncs ?? null,
   );
   metrics.registerHistogram(
     'quorate_log_queue_duration_seconds',
-    'Seconds that each write of the log waited for the write before it.',
+    'Time that log writes spent queued behind the previous write, in seconds.',
     () => cluster.latencyHistograms?.queues ?? null,
   );
   // Kept for dashboards built for Quorate 0.2. Unlike the histograms above, these cannot be aggregated across nodes.
   for (const percentile of ['50', '99'] as const) {
     metrics.registerGauge(
       `quorate_log_sync_p${percentile}_seconds`,
-      `Seconds that a synced write of the log took, percentile ${percentile} of the last ten seconds; 0 when nothing was written.`,
+      `p${percentile} duration of synced log writes over the last 10 seconds, in seconds. 0 if there were no writes.`,
       () => (cluster.health.logWrites?.[`syncP${percentile}Ms`] ?? 0) / 1_000,
     );
     metrics.registerGauge(
       `quorate_log_queue_p${percentile}_seconds`,
-      `Seconds that a write of the log waited for the write before it, percentile ${percentile} of the last ten seconds; 0 when nothing was written.`,
+      `p${percentile} queue time of log writes over the last 10 seconds, in seconds. 0 if there were no writes.`,
       () => (cluster.health.logWrites?.[`queueP${percentile}Ms`] ?? 0) / 1_000,
     );
   }
   metrics.registerHistogram(
     'quorate_commit_duration_seconds',
-    'Seconds until each block of spans that this node built was on the disks of a majority, and could be looked up here.',
+    'Time for a span block proposed by this node to be committed by a quorum and become readable on this node, in seconds.',
     () => cluster.latencyHistograms?.commits ?? null,
   );
   metrics.registerAll({
     quorate_log_writes_total: [
-      'Synced writes of the log to disk since the node started.',
+      'Total number of synced log writes.',
       () => cluster.health.logWriteCount,
     ],
     quorate_exports_queued: [
-      'Exports received that are not yet packed into a block of the log.',
+      'Number of exports waiting to be packed into a log block.',
       () => cluster.health.queues.exports,
     ],
     quorate_blocks_in_flight: [
-      'Blocks of spans that this node sent to the log and that are not yet committed.',
+      'Number of span blocks proposed by this node that are not yet committed.',
       () => cluster.health.queues.blocks,
     ],
     quorate_log_staged_bytes: [
-      'Bytes of log entries that wait to be written to the disk of this node.',
+      'Bytes of log entries waiting to be written to disk.',
       () => cluster.health.queues.logBytes,
     ],
     quorate_uncopied_spans: [
-      'Acknowledged spans that are on the disk of this node alone. 0 in mode cp.',
+      'Number of acknowledged spans stored only on this node. Always 0 in cp mode.',
       () => cluster.unreplicated.spans,
     ],
     quorate_uncopied_bytes: [
-      'Bytes of acknowledged spans that are on the disk of this node alone.',
+      'Bytes of acknowledged spans stored only on this node.',
       () => cluster.unreplicated.bytes,
     ],
     quorate_uncopied_seconds: [
-      'Age in seconds of the oldest acknowledged span that is on the disk of this node alone; 0: there is none.',
+      'Age of the oldest acknowledged span stored only on this node, in seconds. 0 if there is none.',
       () => cluster.unreplicated.ageMs / 1_000,
     ],
     quorate_retention_age_seconds: [
-      '--retention of this node, in seconds; 0: spans do not expire by age.',
+      'Configured --retention in seconds. 0 if spans do not expire by age.',
       () => (cluster.status.retention.ageMs ?? 0) / 1_000,
     ],
     quorate_retention_bytes: [
-      '--retention-bytes of this node; 0: spans do not expire by size.',
+      'Configured --retention-bytes. 0 if spans do not expire by size.',
       () => cluster.status.retention.bytes ?? 0,
     ],
     quorate_log_trimmed_index: [
-      'Index of the newest log entry that has expired; 0: none has.',
+      'Index of the newest expired log entry. 0 if no entry has expired.',
       () => cluster.status.retention.trimmedTo,
     ],
     quorate_log_trimmed_timestamp_seconds: [
-      'Unix time, in seconds, at which the newest expired log entry was written; 0: none has expired.',
+      'Unix time at which the newest expired log entry was written. 0 if no entry has expired.',
       () => (cluster.status.retention.trimmedToMs ?? 0) / 1_000,
     ],
     quorate_archive_lag_seconds: [
-      'Seconds for which the oldest file that is due has not been archived; 0: none is due. Only the leader reports it.',
+      'Time by which the next archive file is overdue, in seconds. 0 if no file is due. Reported only by the leader.',
       () => (archive.status?.lagMs ?? 0) / 1_000,
     ],
     quorate_archive_faulty_files: [
-      'Archive files and filters that this node has found corrupt, truncated, missing, unreadable or in cold storage. `quorate archive` names them.',
+      'Number of archive files and filters that this node found to be corrupt, truncated, missing, unreadable or in cold storage. Run `quorate archive` to list them.',
       () => archive.status?.faultyFiles ?? 0,
     ],
     quorate_archive_versions_remain: [
-      '1 if old versions of the archive files that this node deleted last may remain in the bucket. `quorate archive` explains why.',
+      '1 if the bucket may still contain old versions of the archive files that this node most recently deleted. Run `quorate archive` for details.',
       () => (archive.status?.versionsWarning == null ? 0 : 1),
     ],
     quorate_clock_alarm: [
-      '1 while the clock of this node is wrong or cannot be compared with the other voters; `quorate cluster status` says what to do.',
+      '1 if the clock on this node is skewed or cannot be compared with those of the other voters. Run `quorate cluster status` for details.',
       () => (cluster.status.clockAlarm === null ? 0 : 1),
     ],
   });
@@ -121,25 +121,25 @@ export function registerNodeMetrics({ archive, clock, cluster, loopDelay, metric
   metrics.registerLabeledGauge(
     'member',
     'quorate_member_match_index',
-    'Index of the last log entry that each member has on disk. Only the leader reports it.',
+    'Index of the last log entry persisted by each member. Reported only by the leader.',
     createCollectorByMember((member) => member.matchIndex),
   );
   metrics.registerLabeledGauge(
     'member',
     'quorate_member_lag_seconds',
-    'Seconds since each member last had every committed entry; 0: it has them now. Only the leader reports it.',
+    'Time since each member last had all committed entries, in seconds. 0 if it is up to date. Reported only by the leader.',
     createCollectorByMember((member) => (member.lagMs === null ? null : member.lagMs / 1_000)),
   );
   metrics.registerLabeledGauge(
     'member',
     'quorate_member_learner',
-    '1 for a learner: a new member that becomes a voter by itself once it has caught up.',
+    '1 if the member is a learner. A learner is promoted to voter automatically once it has caught up.',
     createCollectorByMember((member) => (member.learner ? 1 : 0)),
   );
   metrics.registerLabeledGauge(
     'why',
     'quorate_last_hand_over_timestamp_seconds',
-    'Unix time, in seconds, at which a leader last handed over to another node, by reason; 0: the last one had another reason.',
+    'Unix time of the last leadership transfer, by reason. 0 for all reasons other than that of the last transfer.',
     () => {
       const lastTransfer = cluster.status.lastHandOver;
       const transferredAtMs = lastTransfer === null ? 0 : clock.nowMs() - (clock.monotonicMs() - lastTransfer.atMs);
@@ -150,49 +150,49 @@ export function registerNodeMetrics({ archive, clock, cluster, loopDelay, metric
   );
   metrics.registerAll({
     quorate_event_loop_delay_p99_seconds: [
-      'Seconds by which the event loop of the node was late, 99th percentile since the last scrape.',
+      'p99 event loop delay since the last scrape, in seconds.',
       () => loopDelay.takeP99Ms() / 1_000,
     ],
-    quorate_term: ['Raft term of this node. It grows with every election.', () => cluster.status.replica?.term ?? 0],
+    quorate_term: ['Current Raft term.', () => cluster.status.replica?.term ?? 0],
     quorate_is_leader: [
-      '1 on the leader, 0 on every other node.',
+      '1 if this node is the leader, 0 otherwise.',
       () => (cluster.status.replica?.role === 'leader' ? 1 : 0),
     ],
     quorate_commit_index: [
-      'Index of the last log entry that this node knows to be committed, that is, on the disks of a majority of the voters.',
+      'Raft commit index on this node: the last log entry known to be persisted by a quorum.',
       () => cluster.status.replica?.commit ?? 0,
     ],
     quorate_applied_index: [
-      'Index of the last log entry whose spans can be looked up on this node.',
+      'Index of the last log entry applied on this node. Spans up to this entry are readable.',
       () => cluster.status.replica?.applied ?? 0,
     ],
     quorate_ready: [
-      '1 while the node can take exports and answer lookups; 0: `quorate cluster status` says what it waits for.',
+      '1 if the node is ready to serve exports and lookups. If 0, run `quorate cluster status` for the reason.',
       () => (cluster.status.ready ? 1 : 0),
     ],
     quorate_recovering: [
-      '1 while the node gets back log entries that its disk lost. It cannot become the leader until it has them.',
+      '1 while the node is recovering log entries lost from its disk. It cannot become leader until recovery completes.',
       () => (cluster.status.replica?.lostTail == null ? 0 : 1),
     ],
     quorate_log_entries_damaged: [
-      'Damaged log entries that this node has found and not yet repaired. It repairs them from the other nodes by itself.',
+      'Number of corrupt log entries awaiting automatic repair from other nodes.',
       () => cluster.logRepairs.damaged,
     ],
     quorate_log_entries_repaired_total: [
-      'Damaged log entries that this node has repaired from another node.',
+      'Total number of corrupt log entries repaired from other nodes.',
       () => cluster.logRepairs.repaired,
     ],
     quorate_scrub_entries_total: [
-      'Log entries that the scrub has read. The scrub reads the log in the background to find damage.',
+      'Total number of log entries read by the scrub, the background check for corruption.',
       () => cluster.scrubStatus?.entries ?? 0,
     ],
-    quorate_scrub_bytes_total: ['Bytes of log entries that the scrub has read.', () => cluster.scrubStatus?.bytes ?? 0],
+    quorate_scrub_bytes_total: ['Total bytes of log entries read by the scrub.', () => cluster.scrubStatus?.bytes ?? 0],
     quorate_scrub_findings_total: [
-      'Faults that the scrub has found: damaged log entries, and blocks missing from the index. The node repairs both by itself.',
+      'Total number of corrupt log entries and unindexed blocks found by the scrub. Both are repaired automatically.',
       () => cluster.scrubStatus?.findings ?? 0,
     ],
     quorate_scrub_last_pass_timestamp_seconds: [
-      'Unix time, in seconds, at which the scrub last reached the end of the log; 0: not yet since the node started.',
+      'Unix time at which the scrub last completed a pass over the log. 0 if no pass has completed since startup.',
       () => (cluster.scrubStatus?.lastPassMs ?? 0) / 1_000,
     ],
   });

@@ -69,17 +69,17 @@ export class ServerMetrics {
   readonly #spansRejected = this.#createCounter(
     ['reason'],
     'quorate_otlp_spans_rejected_total',
-    'Spans rejected and not stored, by reason. The client was told in partial_success.',
+    'Spans rejected and not stored, by reason. Reported to the client in partial_success.',
   );
   readonly #emptyExports = this.#createCounter(
     ['protocol'],
     'quorate_otlp_exports_without_spans_total',
-    'Export requests that held data but no spans. The log of the node names the client and the likely mistake.',
+    'Export requests that contained data but no spans. The log identifies the client and the likely cause.',
   );
   readonly #limitHits = this.#createCounter(
     ['limit'],
     'quorate_limits_met_total',
-    'Requests and connections refused because of a limit, by limit. docs/limits.md explains each limit.',
+    'Requests and connections rejected for exceeding a limit, by limit. See docs/limits.md.',
   );
   readonly #connections = new Gauge({
     name: 'quorate_connections',
@@ -100,12 +100,12 @@ export class ServerMetrics {
     for (const registry of [this.registry, this.#exemplarRegistry])
       registerHistogram(registry, {
         name: httpDurationMetric,
-        help: 'Seconds from the headers of a request over HTTP to the end of its answer, by method, route and status.',
+        help: 'Duration of HTTP requests in seconds, from the request headers to the end of the response, by method, route and status.',
         read: () => this.#httpRequests.series,
       });
     registerHistogram(this.registry, {
       name: 'rpc_server_call_duration_seconds',
-      help: 'Seconds from the start of an export over gRPC to its answer, by method and status.',
+      help: 'Duration of gRPC exports in seconds, by method and status.',
       read: () => this.#grpcCalls.series,
     });
   }

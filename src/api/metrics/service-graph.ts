@@ -272,22 +272,22 @@ export class ServiceGraph implements LogConsumer {
         }));
       });
     addCounter('traces_spanmetrics_calls_total', 'Spans, by service, name, kind and status.', this.#spanDurations);
-    addHistogram('traces_spanmetrics_latency', 'Seconds that spans took.', this.#spanDurations);
+    addHistogram('traces_spanmetrics_latency', 'Span duration in seconds.', this.#spanDurations);
     addCounter('traces_service_graph_request_total', 'Calls from one service to another.', this.#serverDurations);
-    addCounter('traces_service_graph_request_failed_total', 'Those that failed on either side.', this.#failedCalls);
+    addCounter('traces_service_graph_request_failed_total', 'Calls from one service to another that failed on the client or the server.', this.#failedCalls);
     addHistogram(
       'traces_service_graph_request_server_seconds',
-      'Seconds that calls took where they were served.',
+      'Server-side duration of calls between services, in seconds.',
       this.#serverDurations,
     );
     addHistogram(
       'traces_service_graph_request_client_seconds',
-      'Seconds that calls took where they were made.',
+      'Client-side duration of calls between services, in seconds.',
       this.#clientDurations,
     );
     metrics.registerCounter(
       'quorate_service_graph_skipped_blocks_total',
-      'Blocks of spans that are not in the service graph, because this node was too busy to count them.',
+      'Span blocks omitted from the service graph because this node was overloaded.',
       () => this.#skippedBlockCount,
     );
   }

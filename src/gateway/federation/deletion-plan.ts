@@ -38,7 +38,7 @@ export class DeletionPlan {
   /** Rejects if any cell fails, because that cell could have a hold on any trace. */
   static async load(admin: CellAdmin, executor: Pick<Executor, 'run'>): Promise<DeletionPlan> {
     const states = await admin.runOnAllOrThrow(
-      'nothing was deleted, because not every cell could be checked for holds',
+      'nothing was deleted, because not every cell could be checked for legal holds',
       async (cell) => {
         const { holds } = await fetchHolds(cell);
         const path = '/api/v1/deletions/traces?consistency=linearizable';
@@ -76,7 +76,7 @@ export class DeletionPlan {
     );
     return [...Map.groupBy(heldTraces, ({ cell }) => cell)].map(([cell, group]) => {
       const holds = this.#selectHolds(new Set(group.map(({ traceId }) => traceId)));
-      const message = `An earlier deletion cannot be completed: ${formatHolds(holds)}. The first deletion after the release completes it.`;
+      const message = `An earlier deletion cannot be completed: ${formatHolds(holds)}. It will be completed by the first deletion after the hold is released.`;
       return { ...createGap('cell', [cell], message), cell };
     });
   }
@@ -88,7 +88,7 @@ export class DeletionPlan {
   resolveRequest(clientRequest: CellDeletionRequest): CellDeletionRequest {
     const [latestDeletion] = this.#unfinishedDeletions;
     const isEmpty = clientRequest.traceIds.length === 0;
-    if (isEmpty && latestDeletion === undefined) throw badRequest('the body must be trace IDs of 16 bytes each');
+    if (isEmpty && latestDeletion === undefined) throw badRequest('the request body must be a sequence of 16-byte trace IDs');
     const request =
       latestDeletion !== undefined && this.#isResumptionRequest(clientRequest, latestDeletion)
         ? {
@@ -103,7 +103,7 @@ export class DeletionPlan {
     if (blockingHolds.length === 0) return request;
     throw new QuorateError(
       'conflict',
-      `nothing was deleted: ${formatHolds(blockingHolds)}. Use \`quorate trace release\` first, or narrow the condition`,
+      `nothing was deleted: ${formatHolds(blockingHolds)}. Run \`quorate trace release\` first, or narrow the query`,
     );
   }
 

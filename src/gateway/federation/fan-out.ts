@@ -189,7 +189,7 @@ export class CellFanOut {
     { accept = 'application/json', signal = this.#client?.signal }: OpenOptions = {},
   ): Promise<{ readonly headers: IncomingHttpHeaders; readonly body: Readable }> {
     const cell = this.#cells.find((target) => target.name === cellName);
-    if (cell === undefined) throw new QuorateError('unavailable', `there is no cell ${cellName} any more`);
+    if (cell === undefined) throw new QuorateError('unavailable', `cell ${cellName} is no longer configured`);
     const { status, headers, body } = await cell.request({
       kind: 'read',
       method: 'GET',
@@ -290,7 +290,7 @@ export function parseCellError(cell: string, status: number, body: string): Quor
   const errorCode = typeof code === 'string' && isErrorCode(code) ? code : toErrorCode(status);
   return new QuorateError(
     errorCode,
-    typeof message === 'string' && message !== '' ? message : `${cell} gave no reason`,
+    typeof message === 'string' && message !== '' ? message : `${cell} returned an error without a message`,
     {
       details,
     },
@@ -314,7 +314,7 @@ function parseErrorFields(body: string): Readonly<Record<string, unknown>> {
 export const createCellUnavailableError = (cell: string, { message }: Error): QuorateError =>
   new QuorateError(
     'unavailable',
-    `cell ${cell} does not answer, and may have a part of what you ask for: retry, or ask with consistency=stale for what the other cells have (${message})`,
+    `cell ${cell} is unavailable and may hold part of the result: retry, or use consistency=stale for partial results from the other cells (${message})`,
   );
 
 /** Formats a time for a query parameter. Nodes recognize nanoseconds by a length of at least 17 digits. */

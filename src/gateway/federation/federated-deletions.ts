@@ -58,7 +58,7 @@ export function createFederatedDeletions({ cells, clock, executor, token }: Fede
     async *find({ query, time }, client, signal) {
       if (!hasOnlySpanConditions(query.traces))
         throw badRequest(
-          'this gateway has several clusters, and each would judge this condition by its own spans: use one that a single span can meet, such as user.id=4711',
+          'cannot delete by a trace-level condition across cells, because each cell sees only its own spans: use a condition on a single span, such as user.id=4711',
         );
       const admin = createAdmin(client);
       const plan = await DeletionPlan.load(admin, executor);
@@ -112,7 +112,7 @@ export function createFederatedDeletions({ cells, clock, executor, token }: Fede
       }
       const [firstResult] = results;
       if (firstResult === undefined)
-        throw new QuorateError('unavailable', 'this gateway has no cells now: retry later');
+        throw new QuorateError('unavailable', 'this gateway currently has no cells: retry later');
       return {
         ...firstResult,
         nodes: results.flatMap(({ nodes }) => nodes),

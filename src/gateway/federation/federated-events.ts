@@ -336,7 +336,7 @@ function parseCursors(cursor: string | string[] | undefined, cellNames: readonly
     const [, cell, id] = /^([\w.-]{1,63}):([\w-]{1,40})$/.exec(part) ?? [];
     if (cell === undefined || id === undefined)
       throw badRequest(
-        'after is not the id of an event: give the id of the last one that you have from this gateway, or 0 for all events that are left',
+        '"after" is not a valid event ID: use the ID of the last event received from this gateway, or 0 for all retained events',
       );
     if (cursors.has(cell)) cursors.set(cell, id);
   }
@@ -355,7 +355,7 @@ function translateExpiredError(error: unknown, cell: string, cursors: EventCurso
   const combinedCursor = formatCursors(new Map([...cursors, [cell, String(oldestEventId)]]));
   return new QuorateError(
     'expired',
-    `some of the events after this id have expired in cell ${cell}: to go on with the oldest event that is left, ask with ?after=${combinedCursor}`,
+    `some events after this ID have expired in cell ${cell}: use ?after=${combinedCursor} to resume from the oldest retained event`,
     { details: { oldest: combinedCursor } },
   );
 }

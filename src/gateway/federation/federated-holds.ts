@@ -34,7 +34,7 @@ export async function listHolds(admin: CellAdmin): Promise<HoldList<FederatedHol
   const { results, failures } = await admin.runOnCells(fetchHolds);
   const holds = mergeHolds(results);
   const allFailures = [...failures, ...admin.goneFailures];
-  if (allFailures.length > 0) throw createCellsError('the list of holds is incomplete', allFailures, { holds });
+  if (allFailures.length > 0) throw createCellsError('the list of legal holds is incomplete', allFailures, { holds });
   return { holds };
 }
 
@@ -48,7 +48,7 @@ export async function placeHold(
     if (allFailures.length > 0) throw createCellsError(`no hold on trace ${body.traceId} was confirmed`, allFailures);
     throw new QuorateError(
       'not-found',
-      `no cell stores a span of trace ${body.traceId}: check the trace ID; the trace may also have expired`,
+      `trace ${body.traceId} was not found in any cell: the ID may be wrong, or the trace may have expired`,
     );
   }
 

@@ -80,6 +80,6 @@ function parseCounts({ cell, headers, body }: CellResponse): CellCounts {
   if (headers['content-type'] === cellCountsContentType) return decodeCellCounts(body);
   throw new QuorateError(
     'unavailable',
-    `a node of cell ${cell} has an earlier version, without metrics for gateways: upgrade it`,
+    `a node in cell ${cell} runs an older version that does not support metrics queries through a gateway: upgrade it`,
   );
 }

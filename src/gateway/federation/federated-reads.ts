@@ -30,7 +30,7 @@ export function createFederationOptions(
   options: Omit<FederationOptions, 'searchSemaphore' | 'largeLookupSemaphore' | 'calleeResolver'>,
 ): FederationOptions {
   const { clock } = options;
-  const timeoutMessage = 'too many searches are running on this gateway: retry later, or ask another one';
+  const timeoutMessage = 'too many searches are running on this gateway: retry later, or use another gateway';
   return {
     ...options,
     searchSemaphore: new Semaphore({ clock, permits: limits.searchesAtOnce, timeoutMessage }),
@@ -94,6 +94,6 @@ function decodePageCursors(cursor: PageCursor | null): PageCursors | null {
   try {
     return new Map(JSON.parse(Buffer.from(cursor.origin ?? '', 'base64url').toString()) as [string, string][]);
   } catch {
-    throw badRequest('after is not the start of a page: take it from the Link header of the page before');
+    throw badRequest('"after" is not a valid page cursor: use the one in the Link header of the previous page');
   }
 }

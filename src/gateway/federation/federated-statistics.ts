@@ -130,7 +130,7 @@ export function createFederatedStatistics(
       runAggregation(consistency, async (fanOut) => {
         const q = formatQuery({ traces: query, lastMs: null });
         const results = await fetchForSteps<HistogramResult>(fanOut, '/api/v1/traces/histogram', steps, { q });
-        if (results.length === 0) throw createBugError('A gateway has no cells');
+        if (results.length === 0) throw createBugError('the gateway has no cells');
         const { fromMs, stepMs } = steps;
         return { fromMs, stepMs, ...mergeSpanHistograms(results) };
       }),

@@ -11,6 +11,6 @@ export async function forwardToCell(cells: readonly Cell[], request: CellRequest
   if (cell !== undefined) return cell.request(request);
   const names = cells.map((candidate) => candidate.name).join(', ');
   throw badRequest(
-    `this gateway has several clusters: ask a node of the one that you mean, or add ?cell=NAME, where NAME is one of ${names}`,
+    `this request applies to a single cell: send it directly to a node, or add ?cell=NAME, where NAME is one of ${names}`,
   );
 }

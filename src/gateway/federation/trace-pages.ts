@@ -98,7 +98,7 @@ export async function readAllPages(
     for (let cursors: PageCursors | null = null; cursors === null || cursors.size > 0;) {
       const page: TracePage = await readTracePage(fanOut, traceId, cursors, snapshotIndexes);
       if (isArchiveRequired && page.lacksArchive && page.skippedFiles === undefined)
-        throw new QuorateError('unavailable', 'the archive of a cell does not answer: retry later');
+        throw new QuorateError('unavailable', 'the archive is unavailable in one of the cells: retry later');
       slices.push(...page.slices);
       if (isArchiveRequired) skippedFiles.push(...(page.skippedFiles ?? []));
       cursors = page.nextCursors;

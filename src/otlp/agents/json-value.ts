@@ -32,7 +32,7 @@ const quoteLongInteger = (token: string): string =>
   /^-?\d{16,100}$/.test(token) ? JSON.stringify(bigIntMarker + token) : token;
 
 function hasLongInteger(json: unknown, depth: number): boolean {
-  if (depth > maxDepth) throw new RangeError('nested too deep');
+  if (depth > maxDepth) throw new RangeError('JSON value is nested too deeply');
   if (typeof json === 'number') return Number.isInteger(json) && !Number.isSafeInteger(json);
   if (typeof json !== 'object' || json === null) return false;
   return Object.values(json).some((child) => hasLongInteger(child, depth + 1));

@@ -267,7 +267,7 @@ class JsonExportDecoder {
       case 'double':
         return this.#decodeDouble(field, keepDefault);
       case 'message':
-        throw createBugError(`The JSON field ${field.schema.name} is a message, not a single value`);
+        throw createBugError(`JSON field ${field.schema.name} is a message, not a scalar`);
     }
   }
 
@@ -286,7 +286,7 @@ class JsonExportDecoder {
     else if (byte === ascii.quote) reader.readString();
     else {
       reader.skipValue();
-      this.#reportHint('must be a string, so it is left out');
+      this.#reportHint('must be a string, so it is ignored');
       if (keepDefault) this.#writer.putBytes(tag, reader.text, 0, 0);
       return;
     }
@@ -303,7 +303,7 @@ class JsonExportDecoder {
 
   #decodeId(message: JsonMessage, field: JsonField): void {
     const reader = this.#reader;
-    if (reader.peek() !== ascii.quote) return this.#rejectValue('must be a string of hex digits');
+    if (reader.peek() !== ascii.quote) return this.#rejectValue('must be a hex string');
     reader.readString();
     const { text, textStart, textEnd } = reader;
     if (!isHex(text, textStart, textEnd)) return this.#reportInvalidHex(message, field);
@@ -317,13 +317,13 @@ class JsonExportDecoder {
   #reportInvalidHex(message: JsonMessage, { schema: { name } }: JsonField): void {
     // The walker rejects a span that lacks its own IDs. A parent or link ID, however, must not vanish silently from an
     // accepted span.
-    if (message.schema !== span || name === 'parentSpanId') return this.#reportError('must be a string of hex digits');
-    this.#reportHint(`must be ${name === 'traceId' ? 32 : 16} hex digits; ids are not base64 in OTLP JSON`);
+    if (message.schema !== span || name === 'parentSpanId') return this.#reportError('must be a hex string');
+    this.#reportHint(`must be ${name === 'traceId' ? 32 : 16} hex digits; OTLP JSON encodes IDs as hex, not base64`);
   }
 
   #decodeBase64({ tag }: JsonField, keepDefault: boolean): void {
     const reader = this.#reader;
-    const description = 'must be a string in base64';
+    const description = 'must be a base64 string';
     if (reader.peek() !== ascii.quote) return this.#rejectValue(description);
     reader.readString();
     const { text, textStart } = reader;
@@ -359,7 +359,7 @@ class JsonExportDecoder {
   #readUint32(): boolean {
     const integer = this.#integer;
     if (this.#readInteger() && integer.high === 0 && !(integer.isNegative && !integer.isZero)) return true;
-    this.#reportHint('must be an integer from 0 to 4294967295, so it is left out');
+    this.#reportHint('must be an integer from 0 to 4294967295, so it is ignored');
     return false;
   }
 
@@ -382,7 +382,7 @@ class JsonExportDecoder {
       integer.toTwosComplement();
       return true;
     }
-    this.#reportHint('must be an integer from -2147483648 to 2147483647, so it is left out');
+    this.#reportHint('must be an integer from -2147483648 to 2147483647, so it is ignored');
     return false;
   }
 
@@ -468,7 +468,7 @@ class JsonExportDecoder {
   #reportOneofConflict({ fields }: JsonMessage, presentFields: number): void {
     const names = new Set(fields.filter(({ bit }) => (presentFields & bit) !== 0).map(({ schema }) => schema.name));
     const [first, second] = names;
-    this.#reportError(`must hold one value, not both ${first} and ${second}`);
+    this.#reportError(`must contain exactly one value, not both ${first} and ${second}`);
   }
 
   #reportHint(description: string): void {
@@ -478,7 +478,7 @@ class JsonExportDecoder {
   /** Some exporters, for example Rust's, write null for NaN and the infinities, so the original value is lost. */
   #reportNullDouble(): void {
     const description =
-      'null is not a number, so an empty value is stored: OTLP JSON has "NaN", "Infinity" and "-Infinity"';
+      'null is not a number, so an empty value is stored: use "NaN", "Infinity" or "-Infinity" for non-finite values';
     this.#report({ isError: false, description, path: ['doubleValue'] });
   }
 

@@ -47,7 +47,7 @@ export function getJsonMessage(schema: MessageSchema): JsonMessage {
     // both.
     const snakeName = field.name.replaceAll(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
     if (snakeName.length > maxFieldNameBytes)
-      throw createBugError(`The field ${field.name} does not fit into the table of JSON names`);
+      throw createBugError(`field name ${field.name} is too long for the JSON name table`);
     if (snakeName !== field.name) fields.push({ ...entry, quotedName: Buffer.from(`"${snakeName}"`) });
   }
   return message;

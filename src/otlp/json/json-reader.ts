@@ -80,7 +80,7 @@ export class JsonReader {
 
   /** @throws JsonError when the bytes are not UTF-8. */
   constructor(bytes: Uint8Array) {
-    if (!isUtf8(bytes)) throw new JsonError('the request body is not UTF-8');
+    if (!isUtf8(bytes)) throw new JsonError('the request body is not valid UTF-8');
     this.#bytes = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
     if (this.#startsWith(byteOrderMark)) this.#offset = byteOrderMark.length;
   }
@@ -194,7 +194,7 @@ export class JsonReader {
 
   /** @throws JsonError if anything but whitespace remains. */
   finish(): void {
-    if (this.peek() !== 0 || this.#offset < this.#bytes.length) throw this.#createSyntaxError('the end');
+    if (this.peek() !== 0 || this.#offset < this.#bytes.length) throw this.#createSyntaxError('no more data');
   }
 
   #pushLevel(depth: number, isObject: boolean): void {
@@ -275,11 +275,11 @@ export class JsonReader {
       if (byte === ascii.backslash) offset += this.#measureEscape(offset);
       else if (byte < space) {
         this.#offset = offset;
-        throw this.#createSyntaxError('a control character as an escape');
+        throw this.#createSyntaxError('an escape sequence instead of a control character');
       } else offset += 1;
     }
     this.#offset = bytes.length;
-    throw this.#createSyntaxError('the end of a string');
+    throw this.#createSyntaxError('a closing quote');
   }
 
   #measureEscape(offset: number): number {
@@ -293,7 +293,7 @@ export class JsonReader {
       if (digitCount === 4) return longEscapeBytes;
     }
     this.#offset = offset;
-    throw this.#createSyntaxError('an escape that JSON has');
+    throw this.#createSyntaxError('a valid escape sequence');
   }
 
   /** Unescapes a validated string into the scratch buffer. The result is never longer than the input. */
@@ -355,8 +355,8 @@ export class JsonReader {
   }
 
   #createSyntaxError(expected: string): JsonError {
-    const location = this.#offset < this.#bytes.length ? `at byte ${this.#offset}` : 'where the body ends';
-    return new JsonError(`the request body is not JSON: ${expected} is missing ${location}`);
+    const location = this.#offset < this.#bytes.length ? `at byte ${this.#offset}` : 'at the end of the body';
+    return new JsonError(`the request body is not valid JSON: expected ${expected} ${location}`);
   }
 }
 

@@ -97,9 +97,9 @@ export const foreignOperators: ReadonlyMap<string, string> = new Map(
   }),
 );
 
-const andHint = { fix: '', message: 'Conditions side by side must all hold: leave it out.' };
-const orHint = { fix: 'or ', message: 'Write `or`.' };
-const notHint = { fix: '-', message: 'Write a minus directly before the condition.' };
+const andHint = { fix: '', message: 'Adjacent conditions must all match, so you can remove it.' };
+const orHint = { fix: 'or ', message: 'Use `or`.' };
+const notHint = { fix: '-', message: 'To negate a condition, put `-` directly before it.' };
 export const foreignKeywords = new Map(
   Object.entries({
     and: andHint,

@@ -27,12 +27,12 @@ export function tokenizeQuery(source: QuerySource): QueryToken[] {
     if (kind === ')' || kind === '}') {
       const opener = openBrackets.pop();
       if (opener === undefined)
-        throw new ParseError(punctuation, `\`${kind}\` closes nothing: leave it out.`, [
+        throw new ParseError(punctuation, `Unmatched \`${kind}\`. Remove it.`, [
           source.removeRange(punctuation),
         ]);
       const closer = closingBrackets[opener.kind];
       if (kind !== closer)
-        throw new ParseError(punctuation, `Write \`${closer}\` before \`${kind}\`.`, [
+        throw new ParseError(punctuation, `Expected \`${closer}\` before \`${kind}\`.`, [
           source.replaceRange({ start, end: start }, closer),
         ]);
     }
@@ -42,7 +42,7 @@ export function tokenizeQuery(source: QuerySource): QueryToken[] {
       const end = tokens.at(-2)?.end ?? start;
       throw new ParseError(
         punctuation,
-        'Braces cannot stand inside braces. Close the first ones before, or use parentheses.',
+        'Braces cannot be nested. Close the outer braces first, or use parentheses.',
         [tokens.at(-2)?.kind === '{' ? source.removeRange(punctuation) : source.replaceRange({ start: end, end }, '}')],
       );
     }
@@ -50,13 +50,13 @@ export function tokenizeQuery(source: QuerySource): QueryToken[] {
     if (openBrackets.length > limits.queryDepthMax)
       throw new ParseError(
         punctuation,
-        `Brackets can be ${limits.queryDepthMax} deep in each other. Leave out some of them.`,
+        `Brackets can be nested at most ${limits.queryDepthMax} levels deep.`,
       );
   }
   const unclosed = openBrackets.at(-1);
   if (unclosed !== undefined) {
     const closer = closingBrackets[unclosed.kind];
-    throw new ParseError(unclosed, `This bracket is not closed. Write \`${closer}\` where it ends.`, [
+    throw new ParseError(unclosed, `Unclosed bracket. Add the matching \`${closer}\`.`, [
       source.text.trimEnd() + closer,
     ]);
   }

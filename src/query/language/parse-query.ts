@@ -90,7 +90,7 @@ export function parseQuery(text: string): Query {
 }
 
 const untranslatableMessage =
-  'This is a query of another tool, and this search has no such condition. Grafana can ask it in TraceQL: see docs/grafana.md.';
+  'This query uses the syntax of another tool and has no equivalent here. You can run TraceQL queries from Grafana: see docs/grafana.md.';
 
 interface Compound<Condition> {
   readonly kind: 'and' | 'or';
@@ -108,7 +108,7 @@ class QueryParser {
     if (text.length > limits.queryCharactersMax)
       throw new ParseError(
         { start: limits.queryCharactersMax, end: text.length },
-        `A query may have ${limits.queryCharactersMax} characters. Write a shorter one.`,
+        `The query is too long. The limit is ${limits.queryCharactersMax} characters.`,
       );
     this.#tokens = tokenizeQuery(this.#source);
   }
@@ -116,7 +116,7 @@ class QueryParser {
   parse(): Query {
     const [lookbackToken, duplicateToken] = this.#extractTopLevel('last');
     if (duplicateToken !== undefined)
-      throw new ParseError(duplicateToken, 'Write `last:` only once.', [this.#source.removeRange(duplicateToken)]);
+      throw new ParseError(duplicateToken, '`last:` can appear only once.', [this.#source.removeRange(duplicateToken)]);
     const { minPatternBytes } = this.#source;
     const ast = { traces: this.#parseTraces(), lastMs: lookbackToken?.ms ?? null };
     return minPatternBytes === Infinity ? ast : { ...ast, patternBytes: minPatternBytes };
@@ -171,7 +171,7 @@ class QueryParser {
         return this.#consumeCloser({ kind: 'none', spans: this.#parseGroup() });
       case '-':
         if (this.#isAt('{'))
-          throw new ParseError(token, 'Write `!{...}` for traces without such a span.', [
+          throw new ParseError(token, 'Use `!{...}` to find traces that have no matching span.', [
             this.#source.replaceRange(token, '!'),
           ]);
         if (this.#isAt('traces')) throw this.#createNegatedTraceError(token);
@@ -190,12 +190,12 @@ class QueryParser {
         return this.#consumeCloser(this.#parseOperands(this.#parseSpanOperand));
       case '-':
         if (this.#isAt('-'))
-          throw new ParseError(token, 'Two minuses cancel each other: leave both out.', [
+          throw new ParseError(token, 'Double negation has no effect. Remove both minus signs.', [
             this.#source.removeRange({ start: token.start, end: this.#consume().end }),
           ]);
         if (this.#isAt('traces')) throw this.#createNegatedTraceError(token);
         if (this.#isAt('or', ')', '}', 'end'))
-          throw new ParseError(token, 'A condition is missing after the minus.', [this.#source.removeRange(token)]);
+          throw new ParseError(token, 'Expected a condition after `-`.', [this.#source.removeRange(token)]);
         return { kind: 'not', operands: this.#parseSpanOperand() };
       default:
         throw token.kind === 'last' ? this.#createNestedLastError(token) : this.#createMixedLevelsError(token);
@@ -214,7 +214,7 @@ class QueryParser {
 
   #consume(): QueryToken {
     const token = this.#tokens[this.#position++];
-    if (token === undefined) throw new Error('the query was read past its end');
+    if (token === undefined) throw new Error('read past the end of the query');
     return token;
   }
 
@@ -231,17 +231,17 @@ class QueryParser {
     const token = this.#consume();
     const previous = this.#tokens[this.#position - 2];
     if (previous?.kind === '(' && token.kind === ')')
-      throw new ParseError({ start: previous.start, end: token.end }, 'These parentheses are empty: leave them out.', [
+      throw new ParseError({ start: previous.start, end: token.end }, 'Empty parentheses. Remove them.', [
         this.#source.removeRange({ start: previous.start, end: token.end }),
       ]);
     const orToken = token.kind === 'or' || previous === undefined ? token : previous;
-    throw new ParseError(orToken, 'A condition is missing beside `or`.', [this.#source.removeRange(orToken)]);
+    throw new ParseError(orToken, 'Expected a condition on both sides of `or`.', [this.#source.removeRange(orToken)]);
   }
 
   #createNegatedTraceError(minus: SourceRange): ParseError {
     return new ParseError(
       minus,
-      'A minus cannot stand before `trace`. Write the opposite, for example `trace<=2s` for not `trace>2s`.',
+      '`trace` conditions cannot be negated. Invert the comparison instead, for example `trace<=2s` for the opposite of `trace>2s`.',
     );
   }
 
@@ -249,7 +249,7 @@ class QueryParser {
     const text = this.#source.text.slice(lookbackToken.start, lookbackToken.end);
     return new ParseError(
       lookbackToken,
-      `\`last:\` is for the whole query. Write ${quoteForMessage(text)} outside all brackets.`,
+      `\`last:\` applies to the whole query. Move ${quoteForMessage(text)} outside all brackets.`,
       [`${this.#source.removeRange(lookbackToken)} ${text}`],
     );
   }
@@ -259,7 +259,7 @@ class QueryParser {
     const text = quoteForMessage(this.#source.text.slice(token.start, token.end));
     return new ParseError(
       token,
-      `${text} cannot stand here. Put all conditions about spans into braces, and \`trace\` outside: \`{service:checkout error} trace>2s\`.`,
+      `${text} is not allowed here. Put span conditions inside braces and \`trace\` conditions outside them: \`{service:checkout error} trace>2s\`.`,
       [this.#suggestBraces()],
     );
   }

@@ -26,14 +26,14 @@ export function compilePattern(pattern: string): Pattern {
   const listPattern = compileList(pattern);
   if (listPattern !== null) return listPattern;
   if (estimateExpandedSize(pattern) > limits.patternSizeMax)
-    throw new PatternError('This pattern is too large. Make it shorter, or use smaller numbers in `{...}`.');
+    throw new PatternError('The regular expression is too large. Shorten it, or use smaller repetition counts in `{...}`.');
   let compiled: RE2JS;
   try {
     compiled = RE2JS.compile(pattern);
   } catch (error) {
     const reason = error instanceof Error ? error.message.replace('error parsing regexp: ', '') : String(error);
     throw new PatternError(
-      `RE2 cannot read this pattern: ${reason}. Correct it, or put the text into quotes if it is not a pattern.`,
+      `Invalid regular expression (RE2 syntax): ${reason}. To match literal text, put it in quotes.`,
     );
   }
   return {

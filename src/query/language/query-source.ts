@@ -72,7 +72,7 @@ export class QuerySource {
       const isPrefix = this.text[quoted.end] === '*';
       const end = quoted.end + (isPrefix ? 1 : 0);
       if (/[^\s)}]/.test(this.text.charAt(end)))
-        throw new ParseError({ start: end, end: end + 1 }, 'After a text in quotes, write a space.', [
+        throw new ParseError({ start: end, end: end + 1 }, 'Expected a space after the closing quote.', [
           this.replaceRange({ start: end, end }, ' '),
         ]);
       return { ...quoted, end, kind: isPrefix ? 'prefix' : 'text' };
@@ -83,7 +83,7 @@ export class QuerySource {
       const whitespace = this.match(/\s*/y, start);
       throw new ParseError(
         { start: termStart, end: start },
-        `A value is missing after ${quoteForMessage(term)}. Write it without a space.`,
+        `Expected a value directly after ${quoteForMessage(term)}, with no space.`,
         [...(whitespace.text === '' || whitespace.end === this.text.length ? [] : [this.replaceRange(whitespace, '')])],
       );
     }
@@ -93,7 +93,7 @@ export class QuerySource {
       const fix = `(${items.map((item) => `${term}${item}`).join(' or ')})`;
       throw new ParseError(
         { start, end: Math.max(end, list.end) },
-        `A value cannot be a list. Write ${quoteForMessage(term)} again for each value, with \`or\`. A text that begins with \`(\` needs quotes.`,
+        `Lists are not supported. Repeat ${quoteForMessage(term)} for each value and join the conditions with \`or\`. Quote a value that starts with \`(\`.`,
         list.text === '' ? [] : [this.replaceRange({ start: termStart, end: list.end }, fix)],
       );
     }
@@ -110,7 +110,7 @@ export class QuerySource {
       const separatorRange = { start: start + separator.index, end: start + separator.index + separator[0].length };
       throw new ParseError(
         separatorRange,
-        `Leave ${quoteForMessage(separator[0])} out between conditions, or put the text into quotes.`,
+        `Unexpected ${quoteForMessage(separator[0])}. Separate conditions with spaces, or quote the value.`,
         [
           this.replaceRange(separatorRange, separator[0].length > 1 ? ` ${separator[0]} ` : ''),
           this.replaceRange(bareValue, quoteQueryString(text)),
@@ -121,13 +121,13 @@ export class QuerySource {
     if (text.startsWith('/^'))
       throw new ParseError(
         bareValue,
-        'The pattern does not end. Write a slash at its end, and `\\/` for a slash inside it.',
+        'Unterminated regular expression. End it with `/`, and write a literal slash as `\\/`.',
         [`${this.text.trimEnd()}/`, this.replaceRange({ start: end, end }, '/')],
       );
     if (starIndex === -1) return { ...bareValue, kind: 'text', text };
     if (starIndex === text.length - 1) return { ...bareValue, kind: 'prefix', text: text.slice(0, -1) };
     const pattern = text.split('*').map((part) => part.replaceAll(/[\\^$.+?()[\]{}|/]/g, String.raw`\$&`));
-    throw new ParseError(bareValue, 'A star works only at the end. Write a pattern, or put the text into quotes.', [
+    throw new ParseError(bareValue, 'The `*` wildcard is allowed only at the end of a value. Use a regular expression, or quote the value.', [
       this.replaceRange(bareValue, `/^${pattern.join('.*')}$/`),
     ]);
   }
@@ -156,7 +156,7 @@ export class QuerySource {
     if (this.#patternCharacters > limits.patternCharactersMax)
       throw new ParseError(
         value,
-        `The patterns of a query may have ${limits.patternCharactersMax} characters together. Write shorter ones.`,
+        `The regular expressions in this query are too long. The combined limit is ${limits.patternCharactersMax} characters.`,
       );
     let maxBytes = this.#validPatterns.get(value.text);
     try {
@@ -181,7 +181,7 @@ export class QuerySource {
       const curlyQuoteIndex = this.text.slice(start).search(/[\u2018-\u201f]/);
       throw new ParseError(
         { start, end: this.text.length },
-        `The quote does not end. Write \`${quoteMark}\` at the end of the text.`,
+        `Unterminated string. Add the closing \`${quoteMark}\`.`,
         [
           ...(curlyQuoteIndex === -1
             ? []
@@ -194,7 +194,7 @@ export class QuerySource {
     if (unknownEscape !== undefined) {
       const fix = raw.replaceAll(/\\(.)/gs, (pair, character: string) => (escapes.has(character) ? pair : `\\${pair}`));
       const escapeStart = start + unknownEscape.index;
-      throw new ParseError({ start: escapeStart, end: escapeStart + 2 }, 'In quotes, write a backslash as `\\\\`.', [
+      throw new ParseError({ start: escapeStart, end: escapeStart + 2 }, 'Invalid escape sequence. Inside quotes, write a backslash as `\\\\`.', [
         this.replaceRange({ start, end }, fix),
       ]);
     }

@@ -148,7 +148,7 @@ export class TermParser {
     const nearestName = /^(agent|ai|model)$/i.test(name) ? 'assistant' : findNearestName(name, speakers);
     throw new ParseError(
       key,
-      `${quoteForMessage(name)} says nothing. Write ${speakers.map((candidate) => `\`said.${candidate}:\``).join(' or ')}, or \`said:\` for all.`,
+      `Unknown speaker ${quoteForMessage(name)}. Use ${speakers.map((candidate) => `\`said.${candidate}:\``).join(' or ')}, or \`said:\` for any speaker.`,
       [this.#source.replaceRange(key, nearestName === undefined ? 'said' : `said.${nearestName}`)],
     );
   }
@@ -160,7 +160,7 @@ export class TermParser {
       const isPath = !/[\\^$.*+?()[\]{}|]/.test(text);
       throw new ParseError(
         value,
-        `\`${key.text}:\` takes no pattern. Put a text with slashes into quotes. For a pattern in any attribute, write \`*=/.../\`.`,
+        `\`${key.text}:\` does not support regular expressions. Quote text that contains slashes. To match a regular expression against any attribute, use \`*=/.../\`.`,
         [
           isPath
             ? this.#source.replaceRange(value, quoteQueryString(`/${text}/`))
@@ -170,7 +170,7 @@ export class TermParser {
     }
     throw new ParseError(
       value,
-      `\`${key.text}:\` finds a text anywhere in a span, also inside of words. Write the text without a star.`,
+      `\`${key.text}:\` already matches substrings anywhere in a span. Remove the \`*\`.`,
       text === '' ? [] : [this.#source.replaceRange(value, quoteQueryString(text))],
     );
   }
@@ -181,7 +181,7 @@ export class TermParser {
     const word = flag === null ? null : `${flag ? '' : '-'}${field}`;
     return new ParseError(
       range,
-      `\`${field}\` stands alone, without a value. An attribute of this name needs quotes: \`"${field}"=...\`.`,
+      `\`${field}\` does not take a value. To match an attribute with this name, quote it: \`"${field}"=...\`.`,
       [this.#source.replaceRange(word === null ? key : range, word ?? quoteQueryString(field))],
     );
   }
@@ -234,14 +234,14 @@ export class TermParser {
     const whitespace = this.#source.match(/\s*/y, word.end);
     const foreignHint = foreignKeywords.get(word.text);
     if (foreignHint !== undefined)
-      throw new ParseError(range, `${quoteForMessage(word.text)} is not used here. ${foreignHint.message}`, [
+      throw new ParseError(range, `${quoteForMessage(word.text)} is not supported. ${foreignHint.message}`, [
         this.#source.replaceRange({ start: word.start, end: whitespace.end }, foreignHint.fix),
       ]);
     const traceId = /^([\da-f]{2}-)?[\da-f]{32}(-|$)/i.test(word.text) ? extractTraceId(word.text) : null;
     if (traceId !== null)
       throw new ParseError(
         range,
-        `This is a trace id, which needs no search. \`quorate trace get ${traceId}\` shows the trace.`,
+        `This looks like a trace ID. Run \`quorate trace get ${traceId}\` to show the trace.`,
         [this.#source.replaceRange(word, `trace:${traceId}`)],
       );
     const fixes: string[] = [];
@@ -263,7 +263,7 @@ export class TermParser {
     fixes.push(this.#source.replaceRange(word, `${field}${word.isQuoted ? quoteQueryString(word.text) : word.text}`));
     throw new ParseError(
       range,
-      `${quoteForMessage(word.text)} alone is not a condition. Say what it belongs to, as in \`service:checkout\`, or look in all attributes, as in \`*=4711\`. Text with spaces needs quotes.`,
+      `${quoteForMessage(word.text)} is not a condition on its own. Specify a field, as in \`service:checkout\`, search span text, as in \`text:timeout\`, or match any attribute, as in \`*=4711\`. Quote values that contain spaces.`,
       fixes,
     );
   }
@@ -285,7 +285,7 @@ export class TermParser {
     const patternText = `${nativeOperator}/${pattern?.text.replaceAll('/', String.raw`\/`)}/`;
     return new ParseError(
       operator,
-      `\`${operator.text}\` is not used here. Write \`${nativeOperator}\`${pattern === null ? '' : ', and the pattern as `/.../`'}.`,
+      `\`${operator.text}\` is not supported. Use \`${nativeOperator}\`${pattern === null ? '' : ' with a regular expression written as `/.../`'}.`,
       [
         withQuotedKey ??
           (pattern === null
@@ -305,7 +305,7 @@ export class TermParser {
     const range = { start: key.end, end: value.start };
     throw new ParseError(
       range,
-      `\`${operator}\` does not work ${key.text === '' ? 'with the duration of a span' : `with \`${key.text}\``}. Write ${allowed.map((candidate) => `\`${candidate}\``).join(' or ')}.`,
+      `\`${operator}\` cannot be used ${key.text === '' ? 'with a span duration' : `with \`${key.text}\``}. Use ${allowed.map((candidate) => `\`${candidate}\``).join(' or ')}.`,
       [this.#source.replaceRange(range, allowed[0])],
     );
   }
@@ -322,7 +322,7 @@ export class TermParser {
     const nearestName = /^fail/i.test(word) ? 'error' : findNearestName(word, allowed);
     throw new ParseError(
       value,
-      `${quoteForMessage(value.text)} is not a ${key.text}. Write ${allowed.slice(0, -1).join(', ')} or ${allowed.at(-1)}. An attribute of this name needs quotes: \`"${key.text}"=...\`.`,
+      `${quoteForMessage(value.text)} is not a valid ${key.text}. Use ${allowed.slice(0, -1).join(', ')} or ${allowed.at(-1)}. To match an attribute with this name, quote it: \`"${key.text}"=...\`.`,
       key.text === 'status' && /^[1-5]\d\d$/.test(value.text)
         ? [this.#source.replaceRange({ start: key.start, end: value.end }, formatHttpStatusQuery(value.text))]
         : nearestName === undefined
@@ -351,7 +351,7 @@ export class TermParser {
     if (operator === ':') {
       throw new ParseError(
         key,
-        `There is no field ${quoteForMessage(key.text)}. The fields are service, operation, kind, status, version, to and text, and for AI agents tool, model, agent, conversation and said. Write an attribute with \`=\`.`,
+        `Unknown field ${quoteForMessage(key.text)}. Valid fields are \`service\`, \`operation\`, \`kind\`, \`status\`, \`version\`, \`to\` and \`text\`, plus \`tool\`, \`model\`, \`agent\`, \`conversation\` and \`said\` for AI agents. To match an attribute, use \`=\`.`,
         this.#suggestFieldFixes(rawTerm),
       );
     }
@@ -359,7 +359,7 @@ export class TermParser {
     if (!isAnyKey && !key.isQuoted && key.text.includes('*'))
       throw new ParseError(
         key,
-        'The name of an attribute cannot have a star. Write the whole name, or a star alone for any attribute.',
+        'Attribute names cannot contain wildcards. Use the full name, or `*` on its own to match any attribute.',
       );
     const buildCondition = (test: ValueTest): SpanCondition => ({
       kind: 'attribute',
@@ -370,7 +370,7 @@ export class TermParser {
     if (isAnyKey && checkedOperator === '!=')
       throw new ParseError(
         rawTerm,
-        'Nearly all spans have some other value. Write a minus for spans without this one.',
+        'This would match almost every span. Use `-*=` to find spans that do not have this value.',
         [this.#source.replaceRange({ start: key.start, end: value.start }, '-*=')],
       );
     if (checkedOperator === '=') return buildCondition(toValueTest(value));
@@ -382,7 +382,7 @@ export class TermParser {
         operands: [buildCondition({ kind: 'exists' }), { kind: 'not', operands: buildCondition(toValueTest(value)) }],
       };
     const rawKey = this.#source.text.slice(key.start, key.end);
-    throw new ParseError(rawTerm, `No attribute meets this. Write \`-${rawKey}=*\` for spans without the attribute.`, [
+    throw new ParseError(rawTerm, `This condition can never match. Use \`-${rawKey}=*\` to find spans without the attribute.`, [
       this.#source.replaceRange(rawTerm, `-${rawKey}=*`),
     ]);
   }
@@ -394,7 +394,7 @@ export class TermParser {
       return Number.isSafeInteger(number) ? number + 0 : (parseCanonicalInteger(value.text) ?? number);
     throw new ParseError(
       value,
-      `An attribute is compared with a number, such as 5 or 0.25. The duration of a span has no name: \`>200ms\`.`,
+      'Expected a number, such as 5 or 0.25. To filter by span duration, omit the name, as in `>200ms`.',
       [value.isQuoted ? this.#source.replaceRange(value, value.text) : this.#source.replaceRange(key, '')],
     );
   }
@@ -408,7 +408,7 @@ export class TermParser {
     this.#expectOperator(rawTerm, [':', '=']);
     const lastMs = Number(this.#parseDurationNs(rawTerm.value, 'h') / 1_000_000n);
     if (lastMs > 0 && lastMs <= maxLookbackMs) return lastMs;
-    throw new ParseError(rawTerm.value, '`last:` takes 1ms to 36500d, for example `last:1h`.');
+    throw new ParseError(rawTerm.value, '`last:` must be between 1ms and 36500d, for example `last:1h`.');
   }
 
   /** Parses a duration such as `1m30s` or `1.5s`. Fractions of a nanosecond are truncated. */
@@ -417,7 +417,7 @@ export class TermParser {
     if (value.kind !== 'text' || !/^\d/.test(value.text))
       throw new ParseError(
         value,
-        `${quoteForMessage(value.text)} is not a duration. Write a number and a unit, as in 200ms or 1m30s.`,
+        `${quoteForMessage(value.text)} is not a valid duration. Use a number and a unit, as in 200ms or 1m30s.`,
       );
     for (const [part, whole = '', fraction = '', unit = ''] of value.text.matchAll(/(\d+)(?:\.(\d+))?(\D*)/g)) {
       const unitNs = durationUnits.get(unit);
@@ -427,7 +427,7 @@ export class TermParser {
         const number = part.slice(0, part.length - unit.length);
         throw new ParseError(
           value,
-          `${quoteForMessage(value.text)} ${unit === '' ? 'has no unit' : `has an unknown unit, ${quoteForMessage(unit)}`}. The units are ns, us, ms, s, m, h, d and w.`,
+          `${quoteForMessage(value.text)} ${unit === '' ? 'has no unit' : `has an unknown unit, ${quoteForMessage(unit)}`}. Valid units are ns, us, ms, s, m, h, d and w.`,
           [
             ...(unit === '' ? [this.#source.removeRange({ start: value.end, end: value.end })] : []),
             this.#source.replaceRange(value, value.text.replace(part, `${number}${unit === '' ? defaultUnit : word}`)),

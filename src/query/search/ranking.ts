@@ -79,7 +79,7 @@ export function restoreDrivingPredicate(
     if (traces.kind === 'some') return traces.spans;
     if (traces.kind === 'or') return { kind: 'or', operands: traces.operands.map(resolve) };
     const chosenOperand = getRankedOperands(traces)[remainingIndexes.shift() ?? -1];
-    if (chosenOperand === undefined) throw new RangeError('the query has no such driver');
+    if (chosenOperand === undefined) throw new RangeError('driver index is out of range for this query');
     return resolve(chosenOperand);
   };
   return { spans: resolve(condition), operandIndexes };

@@ -88,7 +88,7 @@ function readToken(
     const [raw] = match;
     if (raw.startsWith('"') && raw.includes('\n'))
       throw new TraceqlError(
-        'a line break in a text must be written as \\n, or the text must stand in backticks',
+        'unescaped line break in a string (use \\n or a backtick string)',
         offset,
       );
     return toConstantToken('string', unquoteString(raw, offset), match);
@@ -112,7 +112,7 @@ function readToken(
     const first = query.charAt(offset);
     const isUnterminated = first === '"' || first === '`';
     throw new TraceqlError(
-      isUnterminated ? `a text needs a second ${first} at its end` : `unexpected ${JSON.stringify(first)}`,
+      isUnterminated ? `unterminated string (missing closing ${first})` : `unexpected ${JSON.stringify(first)}`,
       offset,
     );
   }
@@ -148,7 +148,7 @@ export function unquoteString(raw: string, offset: number): string {
       if (character !== undefined) return character;
       // Grafana's regex format escapes punctuation for the pattern, but not for the quotes around it.
       if (/[.*+?^$|()[\]{}-]/.test(letter)) return sequence;
-      throw new TraceqlError(`${sequence} has no meaning in a text in quotes: write a backslash as \\\\`, offset);
+      throw new TraceqlError(`invalid escape sequence ${sequence} (write a backslash as \\\\)`, offset);
     },
   );
 }

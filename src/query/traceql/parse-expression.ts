@@ -135,7 +135,7 @@ export class ExpressionParser {
   protected parseNested<Result>(parse: () => Result): Result {
     this.#depth += 1;
     if (this.#depth > limits.queryDepthMax)
-      this.fail(`brackets can be ${limits.queryDepthMax} deep in each other: leave out some of them`);
+      this.fail(`brackets are nested more than ${limits.queryDepthMax} levels deep`);
     const result = parse();
     this.#depth -= 1;
     return result;
@@ -145,7 +145,7 @@ export class ExpressionParser {
     const token = this.token;
     const operand = this.parseOperand();
     if (operand.kind === 'attribute' || operand.kind === 'intrinsic') return operand;
-    return this.fail('expected the name of an attribute, for example span.user', token);
+    return this.fail('expected an attribute name such as span.user', token);
   }
 
   protected parseExpression(minPrecedence: number): Expression {
@@ -169,7 +169,7 @@ export class ExpressionParser {
       case 'attribute': {
         const { level, name } = token;
         return level === 'parent'
-          ? this.fail('parent is not supported: ask with { ... } > { ... }', token)
+          ? this.fail('the parent scope is not supported (use { ... } > { ... } instead)', token)
           : { kind: 'attribute', level, name, type: 'any' };
       }
       case 'word':
@@ -177,7 +177,7 @@ export class ExpressionParser {
       case 'symbol':
         return this.#parseUnary(token);
       default:
-        return this.fail('unexpected end of the query', token);
+        return this.fail('unexpected end of query', token);
     }
   }
 
@@ -190,7 +190,7 @@ export class ExpressionParser {
       }
       case '-': {
         const operand = this.parseNested(() => this.parseExpression(minusPrecedence));
-        if (!isNumericType(operand.type)) return this.fail('only a number can be negative', token);
+        if (!isNumericType(operand.type)) return this.fail('unary minus requires a number', token);
         if (operand.kind === 'constant') return { ...operand, value: -(operand.value as number) };
         return { kind: 'minus', operand, type: operand.type };
       }
@@ -198,11 +198,11 @@ export class ExpressionParser {
         const operand = this.parseNested(() => this.parseExpression(notPrecedence));
         return isBooleanType(operand.type)
           ? { kind: 'not', operand, type: 'bool' }
-          : this.fail('! needs a condition', token);
+          : this.fail('! requires a boolean operand', token);
       }
       case '{':
         return this.fail(
-          'several values stand in quotes, as "a|b": write a variable of Grafana as "${NAME:pipe}"',
+          'multiple values must be in one quoted string such as "a|b" (for a Grafana variable, use "${NAME:pipe}")',
           token,
         );
       default:
@@ -223,7 +223,7 @@ export class ExpressionParser {
       return { kind: 'intrinsic', name: intrinsicName, type: intrinsics[intrinsicName] };
     }
     return this.fail(
-      `unknown name ${word}: write a text in quotes, and an attribute with a dot, for example .${word}`,
+      `unknown identifier ${word} (quote a string, or write an attribute as .${word})`,
       token,
     );
   }
@@ -235,9 +235,9 @@ export class ExpressionParser {
       left.type === right.type ||
       [left, right].some(({ type }) => type === 'any') ||
       (isNumericType(left.type) && isNumericType(right.type));
-    if (!areCompatible) this.fail(`${symbol} needs two values of the same type`, token);
+    if (!areCompatible) this.fail(`${symbol} requires operands of the same type`, token);
     const requireTypes = (isAllowed: (type: ValueType) => boolean): void => {
-      if (!isAllowed(left.type) || !isAllowed(right.type)) this.fail(`${symbol} is not for these types`, token);
+      if (!isAllowed(left.type) || !isAllowed(right.type)) this.fail(`${symbol} is not supported for these types`, token);
     };
     if (symbol === '&&' || symbol === '||') {
       requireTypes(isBooleanType);
@@ -267,21 +267,21 @@ export class ExpressionParser {
     right: Expression,
   ): Expression {
     const operand = left.type === 'nil' ? right : left;
-    if (token.symbol !== '=' && token.symbol !== '!=') return this.fail(`${token.symbol} is not for nil`, token);
+    if (token.symbol !== '=' && token.symbol !== '!=') return this.fail(`${token.symbol} cannot be used with nil`, token);
     const alwaysExists =
       operand.kind === 'intrinsic' ||
       (operand.kind === 'attribute' && operand.level === 'resource' && operand.name === 'service.name');
-    if (token.symbol === '=' && alwaysExists) this.fail('this is never nil: every span has it', token);
+    if (token.symbol === '=' && alwaysExists) this.fail('this field exists on every span and cannot be nil', token);
     return { kind: token.symbol === '=' ? 'missing' : 'exists', operand, type: 'bool' };
   }
 
   #buildMatch(operand: Expression, token: Extract<TraceqlToken, { kind: 'symbol' }>, pattern: Expression): Expression {
     if (pattern.kind !== 'constant' || typeof pattern.value !== 'string')
-      return this.fail(`${token.symbol} needs a pattern in quotes`, token);
+      return this.fail(`${token.symbol} requires a quoted regular expression`, token);
     this.#patternCharacters += computeAnchoredPatternCost(pattern.value);
     if (this.#patternCharacters > limits.patternCharactersMax)
       this.fail(
-        `all patterns together have at most ${limits.patternCharactersMax} characters: make them shorter`,
+        `regular expressions exceed the combined limit of ${limits.patternCharactersMax} characters`,
         token,
       );
     try {
@@ -307,7 +307,7 @@ export class ExpressionParser {
           : widenType(left, right);
     if (left.kind === 'constant' && right.kind === 'constant') {
       const value = applyArithmetic(left.value, operator, right.value);
-      return value === undefined ? this.fail('this divides by zero') : { kind: 'constant', value, type };
+      return value === undefined ? this.fail('division by zero') : { kind: 'constant', value, type };
     }
     return { kind: 'arithmetic', operator, left, right, type };
   }

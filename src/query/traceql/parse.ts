@@ -38,7 +38,7 @@ const relationPrecedence = 2;
 /** Throws a TraceqlError. An empty query selects all spans. */
 export function parseTraceql(text: string): TraceqlQuery {
   if (text.length > limits.queryCharactersMax)
-    throw new TraceqlError(`a query has at most ${limits.queryCharactersMax} characters: make it shorter`, text.length);
+    throw new TraceqlError(`query exceeds the limit of ${limits.queryCharactersMax} characters`, text.length);
   return new TraceqlParser(text.trim() === '' ? '{}' : text).parseQuery();
 }
 
@@ -47,7 +47,7 @@ class TraceqlParser extends ExpressionParser {
 
   parseQuery(): TraceqlQuery {
     const parsed = this.#isCalculation() ? this.#parseCalculation(0) : this.#parsePipeline();
-    if (typeof parsed !== 'object') return this.fail('a number is no query: add a metric such as ({} | rate())');
+    if (typeof parsed !== 'object') return this.fail('expected a metric such as ({} | rate()), found only a number');
     const { spans } = parsed;
     let { metric } = parsed;
     let isMostRecent = false;
@@ -63,7 +63,7 @@ class TraceqlParser extends ExpressionParser {
           // Other hints only tune Tempo's execution, and are ignored.
           if (hint === 'most_recent') isMostRecent = isTrue;
           if (hint === 'extrapolate' && isTrue && metric !== null)
-            metric = withExtrapolation(metric) ?? this.fail('extrapolate is not for compare()', token);
+            metric = withExtrapolation(metric) ?? this.fail('extrapolate cannot be used with compare()', token);
         }),
       );
     }
@@ -113,7 +113,7 @@ class TraceqlParser extends ExpressionParser {
       const operator = token.symbol as ArithmeticOperator;
       const right = this.#parseCalculation(precedence);
       if (typeof left !== 'object' && typeof right !== 'object')
-        left = applyArithmetic(left, operator, right) ?? this.fail('this divides by zero', token);
+        left = applyArithmetic(left, operator, right) ?? this.fail('division by zero', token);
       else left = { spans: allSpans, metric: { kind: 'calculation', operator, left, right, seriesFilters: [] } };
     }
     const seriesFilters = minPrecedence === 0 && typeof left === 'object' ? this.#parseSeriesFilters() : [];
@@ -129,7 +129,7 @@ class TraceqlParser extends ExpressionParser {
     return this.parseParenthesized(() => {
       if (this.#isCalculation()) return this.#parseCalculation(0);
       this.#metricCount += 1;
-      if (this.#metricCount > maxMetrics) this.fail(`a query can have ${maxMetrics} metrics: leave out some of them`);
+      if (this.#metricCount > maxMetrics) this.fail(`query exceeds the limit of ${maxMetrics} metrics`);
       const { spans, metric } = this.#parsePipeline();
       if (metric === null || metric.kind === 'compare')
         return this.fail('expected a metric in parentheses, for example ({} | rate())', token);
@@ -141,7 +141,7 @@ class TraceqlParser extends ExpressionParser {
     const token = this.consumeToken();
     if (token.kind === 'symbol' && token.symbol === '-') {
       const operand = this.parseNested(() => this.#parseMetricOperand());
-      return typeof operand === 'object' ? this.fail('only a number can be negative', token) : -operand;
+      return typeof operand === 'object' ? this.fail('unary minus requires a number', token) : -operand;
     }
     const value =
       token.kind === 'word' ? this.parseKeyword(token.word, token) : token.kind === 'constant' && token.constant;
@@ -165,12 +165,12 @@ class TraceqlParser extends ExpressionParser {
       return { selection: filter.expression, numbers: integers };
     });
     const [maxValues = defaultCompareValues, startNs = 0n, endNs = 0n, ...extraArguments] = numbers;
-    if (maxValues < 1n) this.fail('compare() needs a number of values from 1 on', token);
+    if (maxValues < 1n) this.fail('the number of values in compare() must be at least 1', token);
     if (numbers.length === 2 || extraArguments.length > 0)
       this.fail('compare() takes a filter, a number of values, and the start and end of the selection', token);
     const isAnyTime = startNs === 0n && endNs === 0n;
     if (!isAnyTime && (startNs < 1n || endNs <= startNs))
-      this.fail('the selection must start before it ends, both in nanoseconds since 1970', token);
+      this.fail('the selection start must be before its end (both in Unix nanoseconds)', token);
     return {
       kind: 'compare',
       selection,
@@ -183,7 +183,7 @@ class TraceqlParser extends ExpressionParser {
     const token = this.token;
     const value = this.parseExpression(comparePrecedence);
     if (value.kind === 'constant' && value.type === 'int') return value.value as bigint;
-    return this.fail('expected a whole number', token);
+    return this.fail('expected an integer', token);
   }
 
   /** Returns null if the next stage is not a metric. */
@@ -203,8 +203,8 @@ class TraceqlParser extends ExpressionParser {
       return { measuredField: field, quantiles: numbers };
     });
     if ((kind === 'quantile_over_time') !== quantiles.length > 0)
-      this.fail(`${kind} ${quantiles.length > 0 ? 'takes no numbers' : 'needs a number from 0 to 1'}`, token);
-    if (quantiles.some((quantile) => quantile > 1)) this.fail('a quantile is a number from 0 to 1', token);
+      this.fail(`${kind} ${quantiles.length > 0 ? 'does not take a quantile' : 'requires a quantile between 0 and 1'}`, token);
+    if (quantiles.some((quantile) => quantile > 1)) this.fail('a quantile must be between 0 and 1', token);
     let groupByFields: TraceqlField[] = [];
     if (this.isWord('by')) {
       this.consumeToken();
@@ -232,7 +232,7 @@ class TraceqlParser extends ExpressionParser {
         const kind = this.expectWord();
         if (kind !== 'topk' && kind !== 'bottomk') this.fail(`${kind} cannot follow a metric`, token);
         const count = this.parseParenthesized(() => this.#parseNumber());
-        if (!Number.isInteger(count) || count < 1) this.fail(`${kind} needs a number from 1 on`, token);
+        if (!Number.isInteger(count) || count < 1) this.fail(`${kind} requires a positive integer`, token);
         seriesFilters.push({ kind, count });
       } else return seriesFilters;
     }
@@ -273,10 +273,10 @@ class TraceqlParser extends ExpressionParser {
   #parseAggregate(fn: 'count' | 'avg' | 'min' | 'max' | 'sum'): Stage {
     const token = this.token;
     const expression = this.parseParenthesized(() => (fn === 'count' ? null : this.#parseFieldExpression()));
-    if (expression !== null && !isNumericType(expression.type)) this.fail(`${fn}() needs a number`, token);
+    if (expression !== null && !isNumericType(expression.type)) this.fail(`${fn}() requires a numeric argument`, token);
     const operatorToken = this.consumeToken();
     if (operatorToken.kind !== 'symbol' || !compareOperators.includes(operatorToken.symbol))
-      return this.fail(`compare ${fn}() with a number, for example ${fn}() > 1`, operatorToken);
+      return this.fail(`${fn}() must be compared with a number (for example, ${fn}() > 1)`, operatorToken);
     const valueToken = this.token;
     const value = this.parseExpression(comparePrecedence);
     if (value.kind !== 'constant' || !isNumericType(value.type)) return this.fail('expected a number', valueToken);
@@ -292,7 +292,7 @@ class TraceqlParser extends ExpressionParser {
   #parseFieldExpression(): Expression {
     const token = this.token;
     const expression = this.parseExpression(0);
-    return listFields(expression).length > 0 ? expression : this.fail('this says nothing about a span', token);
+    return listFields(expression).length > 0 ? expression : this.fail('the expression must reference a span field', token);
   }
 
   /** Parses filters and the spanset operators between them. */
@@ -316,7 +316,7 @@ class TraceqlParser extends ExpressionParser {
   #parseGroup(): Stage {
     const token = this.token;
     const { spans, metric } = this.parseParenthesized(() => this.#parsePipeline());
-    return metric === null ? spans : this.fail('a metric cannot stand among spans', token);
+    return metric === null ? spans : this.fail('a metric cannot be used in a spanset expression', token);
   }
 
   #parseFilter(): Filter {
@@ -328,7 +328,7 @@ class TraceqlParser extends ExpressionParser {
     this.expectSymbol('}');
     return isBooleanType(expression.type)
       ? { kind: 'filter', expression }
-      : this.fail('expected a condition in the braces', token);
+      : this.fail('expected a condition inside the braces', token);
   }
 }
 
