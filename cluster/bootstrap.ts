@@ -28,9 +28,7 @@ import { formatQuickStart, formatNodeTable, formatTrustInstructions } from './st
 function parseIntegerFlag(name: string, text: string, min: number, max: number): number {
   const value = Number(text);
   if (text !== '' && Number.isInteger(value) && value >= min && value <= max) return value;
-  throw new CommandError(
-    `--${name}: ${JSON.stringify(text)} is not valid. Use an integer from ${min} to ${max}.`,
-  );
+  throw new CommandError(`--${name}: ${JSON.stringify(text)} is not valid. Use an integer from ${min} to ${max}.`);
 }
 
 /**
@@ -75,7 +73,9 @@ async function runCells(
   try {
     const outcome = await Promise.race([cells.start().then(() => 'serving' as const), stopRequested]);
     if (outcome === 'serving') {
-      process.stdout.write(`\n${cells.description}\n\nAll cells are ready. Press Ctrl-C to stop them. The data is kept.\n\n`);
+      process.stdout.write(
+        `\n${cells.description}\n\nAll cells are ready. Press Ctrl-C to stop them. The data is kept.\n\n`,
+      );
       await stopRequested;
     }
   } finally {
@@ -140,7 +140,9 @@ async function main(): Promise<void> {
     .parseAsync();
   if (flags.docker === true) {
     if (process.argv.length > 3)
-      throw new CommandError('--docker cannot be combined with other options. Change the settings in cluster/compose.yaml.');
+      throw new CommandError(
+        '--docker cannot be combined with other options. Change the settings in cluster/compose.yaml.',
+      );
     return runContainers();
   }
   if (flags.cells !== undefined) {

@@ -29,7 +29,9 @@ export function printLine(id: string, line: string): void {
 function reportUnexpectedExit(node: LocalNode, exitStatus: string): void {
   const lines = node.lastLines.slice(-5).map((line) => `  ${prettify(line)}\n`);
   const lastLinesText = lines.length === 0 ? '' : ` Last log lines:\n${lines.join('')}`.trimEnd();
-  process.stdout.write(`${node.id} exited unexpectedly (${exitStatus}). Other nodes are left running.${lastLinesText}\n`);
+  process.stdout.write(
+    `${node.id} exited unexpectedly (${exitStatus}). Other nodes are left running.${lastLinesText}\n`,
+  );
 }
 
 /** Settings that differ between nodes. The cluster sets them, so they are not inherited from the environment. */
@@ -122,7 +124,9 @@ async function restartKilledNode(node: LocalNode, cluster: LocalCluster, isShutt
     return;
   }
   const killCommand = await getKillLeaderCommand(cluster);
-  process.stdout.write(`${node.id} is back.${killCommand === null ? '' : ` To kill the current leader:  ${killCommand}`}\n`);
+  process.stdout.write(
+    `${node.id} is back.${killCommand === null ? '' : ` To kill the current leader:  ${killCommand}`}\n`,
+  );
 }
 
 export interface RunNodesOptions extends Pick<LocalClusterOptions, 'environment' | 'listenHost'> {

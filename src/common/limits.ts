@@ -584,9 +584,7 @@ export const defaultFreeSpaceThreshold: FreeSpaceThreshold = {
 
 function assertOrdered(condition: boolean, message: string): void {
   if (condition) return;
-  throw new Error(
-    `inconsistent limits in src/common/limits.ts: ${message}`,
-  );
+  throw new Error(`inconsistent limits in src/common/limits.ts: ${message}`);
 }
 assertOrdered(
   limits.heartbeatTicks * 3 <= limits.electionTicksMin,
@@ -600,7 +598,10 @@ assertOrdered(
   limits.electionTicksMax * limits.tickMs * 3 < limits.leaderlessMs,
   'leaderlessMs must allow for an election and its retries',
 );
-assertOrdered(limits.leaderlessMs < limits.writeDeadlineMs, 'a missing leader must be reported before the write deadline');
+assertOrdered(
+  limits.leaderlessMs < limits.writeDeadlineMs,
+  'a missing leader must be reported before the write deadline',
+);
 assertOrdered(
   limits.requestBytesMax * 1.5 <= limits.admissionBytesMax,
   'admissionBytesMax must have room for the largest request, as JSON and as protobuf',
@@ -646,12 +647,18 @@ assertOrdered(
   (limits.memberSilenceMs + limits.memberAnswerMs) * 2 < limits.writeDeadlineMs,
   'the write deadline must allow a retry on a second member',
 );
-assertOrdered(limits.cellPatienceMs * 2 < limits.writeDeadlineMs, 'the write deadline must allow a retry on a second cell');
+assertOrdered(
+  limits.cellPatienceMs * 2 < limits.writeDeadlineMs,
+  'the write deadline must allow a retry on a second cell',
+);
 assertOrdered(
   (limits.memberConnectionsMax + limits.memberStreamsMax + 1) * 2 <= limits.connectionsPerSourceMax,
   'two gateways at one address must be able to connect to the same node',
 );
-assertOrdered(limits.forwardRetryMs * 4 < limits.writeDeadlineMs, 'a lost forwarded export must be retried before the write deadline');
+assertOrdered(
+  limits.forwardRetryMs * 4 < limits.writeDeadlineMs,
+  'a lost forwarded export must be retried before the write deadline',
+);
 assertOrdered(limits.spaceLowBytesMin < limits.spaceLowBytesMax, 'spaceLowBytesMin must be below spaceLowBytesMax');
 assertOrdered(
   limits.spaceReserveBytes < limits.spaceLowBytesMin,

@@ -54,7 +54,8 @@ function decodeAuthFile(value: unknown): AuthFile {
   ) => {
     const clients = new Map<string, Identity>();
     const entries = expectList(file[listName] ?? [], listName);
-    if (entries.length > maxClients) throw new ConfigError(`too many entries in "${listName}": the limit is ${maxClients}`);
+    if (entries.length > maxClients)
+      throw new ConfigError(`too many entries in "${listName}": the limit is ${maxClients}`);
     for (const [index, item] of entries.entries()) {
       const path = `${listName}[${index}]`;
       const entry = expectObject(item, path, [credentialKey, ...clientKeys]);
@@ -87,12 +88,16 @@ function parseTokenHash(value: unknown, path: string): string {
   // Allow the file name that `sha256sum` prints after the hash.
   const [, hash] = /^\s*(?:sha256:)?([\da-f]{64})(?:\s.*)?$/is.exec(typeof value === 'string' ? value : '') ?? [];
   if (hash !== undefined) return hash.toLowerCase();
-  throw new ConfigError(`${path} must be a hex-encoded SHA-256 hash: run \`quorate token create\` to generate a token and its entry`);
+  throw new ConfigError(
+    `${path} must be a hex-encoded SHA-256 hash: run \`quorate token create\` to generate a token and its entry`,
+  );
 }
 
 function parseSan(value: unknown, path: string): string {
   if (typeof value === 'string' && value !== '') return value;
-  throw new ConfigError(`${path} must be a name from the client certificate, such as "otel.mesh" or "spiffe://mesh/otel"`);
+  throw new ConfigError(
+    `${path} must be a name from the client certificate, such as "otel.mesh" or "spiffe://mesh/otel"`,
+  );
 }
 
 /** Completes an error message that starts with an invalid client name. */

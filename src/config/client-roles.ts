@@ -23,9 +23,10 @@ export function parsePermissions(entry: Readonly<Record<string, unknown>>, path:
   const list = expectList(services, `${path}.services`);
   const names = list.filter((service) => typeof service === 'string');
   if (names.length === 0 || names.length < list.length)
-    throw new ConfigError(`${path}.services must be a list of service names such as ["cart"]: omit it to allow all services`);
-  if (!grantedRoles.has('read'))
-    throw new ConfigError(`${path} sets "services", which requires the read role`);
+    throw new ConfigError(
+      `${path}.services must be a list of service names such as ["cart"]: omit it to allow all services`,
+    );
+  if (!grantedRoles.has('read')) throw new ConfigError(`${path} sets "services", which requires the read role`);
   return { roles: grantedRoles, services: new Set(names) };
 }
 
@@ -35,6 +36,7 @@ export function parseRoles(value: unknown, path: string): ReadonlySet<GrantedRol
     typeof item === 'string' ? item.split(',') : [item],
   );
   const grantedRoles = names.map((item) => roles.find((role) => role === String(item).trim().toLowerCase()));
-  if (grantedRoles.includes(undefined)) throw new ConfigError(`${path} contains an unknown role: valid roles are ${roles.join(', ')}`);
+  if (grantedRoles.includes(undefined))
+    throw new ConfigError(`${path} contains an unknown role: valid roles are ${roles.join(', ')}`);
   return new Set(grantedRoles.filter((role) => role !== undefined));
 }

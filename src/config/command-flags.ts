@@ -81,7 +81,9 @@ export const searchSettings = registerTable({
     description:
       'Groups the matching spans from the last hour by an attribute, or by `service`, `version`, `operation`, `to`, `kind` or `status`, and counts each group.',
     parse: (text) =>
-      text.trim() === '' ? new InvalidValue('is empty. Use a field such as service, or an attribute such as tenant.id') : text,
+      text.trim() === ''
+        ? new InvalidValue('is empty. Use a field such as service, or an attribute such as tenant.id')
+        : text,
     default: '<none>',
   },
   sort: {
@@ -150,13 +152,18 @@ export const deleteSettings = registerTable({
   },
   confirm: {
     placeholder: 'NUMBER',
-    description:
-      'Skips the confirmation prompt if exactly this many traces match. Intended for scripts.',
+    description: 'Skips the confirmation prompt if exactly this many traces match. Intended for scripts.',
     parse: (text) => parseCount(text, { min: 1, max: limits.deletionTracesMax }),
     default: '<none>',
   },
-  from: { ...searchSettings.from, description: 'With --where, deletes only traces after this time: an age such as 1h, or a timestamp.' },
-  to: { ...searchSettings.to, description: 'With --where, deletes only traces before this time: an age such as 1h, or a timestamp.' },
+  from: {
+    ...searchSettings.from,
+    description: 'With --where, deletes only traces after this time: an age such as 1h, or a timestamp.',
+  },
+  to: {
+    ...searchSettings.to,
+    description: 'With --where, deletes only traces before this time: an age such as 1h, or a timestamp.',
+  },
   ...connectionSettings,
 });
 
@@ -246,7 +253,8 @@ export const verifySettings = registerTable({
   ...maintenanceSettings,
   'skip-archive': {
     placeholder: '',
-    description: 'With --url, skips the archive and only compares the nodes. By default, every archive file is downloaded and verified.',
+    description:
+      'With --url, skips the archive and only compares the nodes. By default, every archive file is downloaded and verified.',
     parse: createBooleanParser('skip-archive'),
     default: 'false',
   },
@@ -274,7 +282,8 @@ export const importSettings = registerTable({
   },
   'from-headers': {
     placeholder: 'FILE',
-    description: 'File containing HTTP headers for requests to --from, one per line, for example `X-Scope-OrgID: shop`.',
+    description:
+      'File containing HTTP headers for requests to --from, one per line, for example `X-Scope-OrgID: shop`.',
     parse: (text) => resolve(text),
     default: '<none>',
   },
@@ -467,7 +476,9 @@ export const restoreSettings = registerTable({
       const isNs = typeof time === 'string' && /^\d+$/.test(time);
       const timeMs = isNs ? Number(time) / 1e6 : typeof time === 'string' ? Date.parse(time) : Number.NaN;
       return Number.isNaN(timeMs)
-        ? new InvalidValue('is not a valid time or log index. Use an age such as 2h, a timestamp such as "2026-12-21 13:52", or a log index')
+        ? new InvalidValue(
+            'is not a valid time or log index. Use an age such as 2h, a timestamp such as "2026-12-21 13:52", or a log index',
+          )
         : { timeMs };
     },
     default: '<the end of the backup>',
@@ -481,7 +492,8 @@ export const restoreSettings = registerTable({
   },
   'accept-loss': {
     placeholder: '',
-    description: 'Restores even if the list of legal holds is missing from the backup. You must then place the holds again.',
+    description:
+      'Restores even if the list of legal holds is missing from the backup. You must then place the holds again.',
     parse: createBooleanParser('accept-loss'),
     default: 'false',
   },
@@ -525,7 +537,9 @@ export const certificateSettings = registerTable({
       const names = text.split(',').map((name) => name.trim());
       return names.every(isNodeId)
         ? names
-        : new InvalidValue('is not a valid list of names. Use comma-separated names made of letters, digits, dots and dashes');
+        : new InvalidValue(
+            'is not a valid list of names. Use comma-separated names made of letters, digits, dots and dashes',
+          );
     },
     default: '<none>',
   },

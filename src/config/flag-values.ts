@@ -45,9 +45,7 @@ export interface NumberRange {
 
 export function parseCount(text: string, { min, max }: NumberRange): number | InvalidValue {
   const value = /^\d{1,12}$/.test(text) ? Number(text) : Number.NaN;
-  return value >= min && value <= max
-    ? value
-    : new InvalidValue(`is not valid. Use an integer from ${min} to ${max}`);
+  return value >= min && value <= max ? value : new InvalidValue(`is not valid. Use an integer from ${min} to ${max}`);
 }
 
 const unitPrefixes = ['', 'k', 'm', 'g', 't', 'p'];
@@ -233,9 +231,7 @@ export function parseCluster(text: string): ReadonlyMap<string, Address> | Inval
       `assigns the wildcard address ${wildcardMember[1].host} to ${wildcardMember[0]}. Use a hostname or IP address that the other nodes can reach`,
     );
   if (members.size > limits.votersMax) {
-    return new InvalidValue(
-      `lists ${members.size} nodes, but the maximum is ${limits.votersMax}. Use three or five`,
-    );
+    return new InvalidValue(`lists ${members.size} nodes, but the maximum is ${limits.votersMax}. Use three or five`);
   }
   return members;
 }
@@ -255,7 +251,9 @@ export function parseNodeHosts(text: string): ReadonlyMap<string, readonly strin
       );
     hosts.set(id, [...(hosts.get(id) ?? []), host]);
   }
-  return hosts.size > 0 ? hosts : new InvalidValue('is not a valid list of nodes. Use ID=HOST,..., for example n1=10.0.0.1');
+  return hosts.size > 0
+    ? hosts
+    : new InvalidValue('is not a valid list of nodes. Use ID=HOST,..., for example n1=10.0.0.1');
 }
 
 /** Parses attribute names. `user.*` matches all names that start with `user.`. */
@@ -274,7 +272,9 @@ export function parseOrigins(text: string): readonly string[] | InvalidValue {
   const validOrigins = origins.filter((origin) => origin !== null);
   return validOrigins.length === origins.length && validOrigins.length > 0
     ? validOrigins
-    : new InvalidValue('is not a valid list of origins. Use * or comma-separated origins, for example https://shop.example,http://localhost:8080');
+    : new InvalidValue(
+        'is not a valid list of origins. Use * or comma-separated origins, for example https://shop.example,http://localhost:8080',
+      );
 }
 
 function parseOrigin(text: string): string | null {
@@ -288,7 +288,9 @@ export function parseUrl(input: string): string | InvalidValue {
   // Also accept HOST:PORT, as the node flags do.
   const [host = ''] = input.split('/');
   const text = parseHostPort(host) === null ? input : `http://${input}`;
-  const invalidUrlError = new InvalidValue('is not a valid URL. Use an HTTP or HTTPS URL, for example http://127.0.0.1:4318');
+  const invalidUrlError = new InvalidValue(
+    'is not a valid URL. Use an HTTP or HTTPS URL, for example http://127.0.0.1:4318',
+  );
   if (!URL.canParse(text)) return invalidUrlError;
   const { protocol } = new URL(text);
   return protocol === 'http:' || protocol === 'https:' ? text.replace(/\/+$/, '') : invalidUrlError;
@@ -296,7 +298,10 @@ export function parseUrl(input: string): string | InvalidValue {
 
 /** Compiles a glob that matches whole names, in which `*` matches any characters. */
 export function parsePattern(text: string): RegExp | InvalidValue {
-  if (!/[^*]/.test(text)) return new InvalidValue('is not a valid pattern. Use a name with optional wildcards, for example spiffe://mesh/*/quorate');
+  if (!/[^*]/.test(text))
+    return new InvalidValue(
+      'is not a valid pattern. Use a name with optional wildcards, for example spiffe://mesh/*/quorate',
+    );
   return new RegExp(
     `^${text
       .split('*')

@@ -77,7 +77,9 @@ function parseHeaders(text: string): Headers | InvalidValue {
   } catch {
     // A value has an invalid percent-encoding.
   }
-  return new InvalidValue('is not a valid list of headers. Use NAME=VALUE,... and encode % as %25, a comma as %2C and a space as %20');
+  return new InvalidValue(
+    'is not a valid list of headers. Use NAME=VALUE,... and encode % as %25, a comma as %2C and a space as %20',
+  );
 }
 
 const createSignalHeadersSetting = (signal: string) => ({
@@ -90,7 +92,8 @@ const createSignalHeadersSetting = (signal: string) => ({
 export const gatewaySettings = {
   members: {
     placeholder: 'URL,...',
-    description: 'Node URLs, for example http://10.0.0.1:4318,http://10.0.0.2:4318. Two are enough, because the gateway discovers the other members.',
+    description:
+      'Node URLs, for example http://10.0.0.1:4318,http://10.0.0.2:4318. Two are enough, because the gateway discovers the other members.',
     parse: parseUrls,
     default: '<required, unless --cells is given>',
   },

@@ -33,7 +33,9 @@ function parseServers(text: string): Servers | InvalidValue {
   const isServerUrl = (url: URL | null): boolean =>
     url !== null && /^(?:nats|tls):$/.test(url.protocol) && url.hostname !== '' && /^\/?$/.test(url.pathname);
   if (!urls.every(isServerUrl))
-    return new InvalidValue('is not a valid NATS URL. Use nats://HOST:PORT or tls://HOST:PORT, for example nats://10.0.0.9:4222');
+    return new InvalidValue(
+      'is not a valid NATS URL. Use nats://HOST:PORT or tls://HOST:PORT, for example nats://10.0.0.9:4222',
+    );
   const validUrls = urls.filter((url) => url !== null);
   return {
     servers: validUrls.map(({ hostname, port }) => `${hostname}:${port || defaultPort}`),
@@ -56,7 +58,8 @@ export const natsSettings = {
   },
   'nats-subject': {
     placeholder: 'SUBJECT',
-    description: 'NATS subject to publish events on. It must belong to a JetStream stream, and be unique to this cluster.',
+    description:
+      'NATS subject to publish events on. It must belong to a JetStream stream, and be unique to this cluster.',
     parse: parseSubject,
     default: 'quorate.events.committed',
   },

@@ -19,7 +19,8 @@ export const credentialSettings = {
   },
   certificate: {
     placeholder: 'DIR',
-    description: 'Directory containing a client certificate (tls.crt and tls.key), for nodes that use --client-certificates.',
+    description:
+      'Directory containing a client certificate (tls.crt and tls.key), for nodes that use --client-certificates.',
     parse: parseDirectory,
     default: '<none>',
   },
@@ -49,9 +50,7 @@ export function readNodeCredentials({ flags, environment, readFile }: SettingSou
   };
   const token = tokenFile === undefined ? null : readText('token-file', tokenFile);
   if (token !== null && !/^[\w.~+/-]+=*$/.test(token))
-    throw new ConfigError(
-      `--token-file: ${tokenFile} must contain exactly one token, without quotes or other text.`,
-    );
+    throw new ConfigError(`--token-file: ${tokenFile} must contain exactly one token, without quotes or other text.`);
   /** Reads a file and checks that it is PEM, because Windows exports certificates as DER by default. */
   const readPem = (name: string, file: string): string => {
     const text = readText(name, file);

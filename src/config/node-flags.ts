@@ -123,7 +123,8 @@ const bootstrapSettings = {
   },
   data: {
     placeholder: 'DIR',
-    description: 'Data directory, for example ./data/n1. It is created if it does not exist, and must not be shared with another node.',
+    description:
+      'Data directory, for example ./data/n1. It is created if it does not exist, and must not be shared with another node.',
     parse: parseDirectory,
   },
   cluster: {
@@ -152,8 +153,7 @@ const bootstrapSettings = {
 const addressSettings = {
   http: {
     placeholder: 'HOST:PORT',
-    description:
-      'Listen address for OTLP/HTTP, the web UI and the API. `localhost` binds both 127.0.0.1 and ::1.',
+    description: 'Listen address for OTLP/HTTP, the web UI and the API. `localhost` binds both 127.0.0.1 and ::1.',
     parse: parseAddress,
     default: 'localhost:4318',
   },
@@ -182,13 +182,15 @@ const addressSettings = {
 const clientSettings = {
   'cors-origins': {
     placeholder: 'ORIGIN,...|*',
-    description: 'Browser origins that may send and read spans (CORS), for example https://shop.example. `*` allows all origins.',
+    description:
+      'Browser origins that may send and read spans (CORS), for example https://shop.example. `*` allows all origins.',
     parse: parseOrigins,
     default: '<none>',
   },
   'max-connection-age': {
     placeholder: 'AGE',
-    description: 'Approximate maximum age of a client connection. Clients then reconnect, which spreads the load to new nodes.',
+    description:
+      'Approximate maximum age of a client connection. Clients then reconnect, which spreads the load to new nodes.',
     parse: parseDurationMs,
     default: '5m',
   },
@@ -228,7 +230,8 @@ const redactionSettings = {
   },
   'redact-hash': {
     placeholder: 'KEY,...',
-    description: 'Attributes whose values are replaced with a keyed hash. Equal values produce equal hashes. Requires --redact-key-file.',
+    description:
+      'Attributes whose values are replaced with a keyed hash. Equal values produce equal hashes. Requires --redact-key-file.',
     parse: parseAttributeNames,
     default: '<none>',
   },
@@ -310,7 +313,8 @@ const storageSettings = {
   },
   'free-space-min': {
     placeholder: 'PERCENT|BYTES',
-    description: 'Minimum free disk space, for example 5% or 2GiB. Below it, the node rejects exports. At least 64MiB is always kept free.',
+    description:
+      'Minimum free disk space, for example 5% or 2GiB. Below it, the node rejects exports. At least 64MiB is always kept free.',
     parse: parseFreeSpace,
     default: '<5%, but at most 2GiB>',
   },
@@ -409,7 +413,7 @@ export const flagGroups: Readonly<Record<string, readonly string[]>> = {
   Security: listFlagNames(tlsSettings, authSettings),
   'Sensitive data': listFlagNames(redactionSettings),
   'Logs and metrics': listFlagNames(loggingSettings, telemetrySettings),
-  'Integrations': listFlagNames(toolPortSettings, natsSettings),
+  Integrations: listFlagNames(toolPortSettings, natsSettings),
   'Limits (the defaults rarely need changing)': listFlagNames(limitSettings),
 };
 

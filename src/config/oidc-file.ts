@@ -68,8 +68,7 @@ function parseSignIn(file: Readonly<Record<string, unknown>>): SignInConfig {
   const readString = createStringReader(file, '');
   const requireString = (key: string, example: string): string => {
     const value = readString(key);
-    if (value === null)
-      throw new ConfigError(`${key} is required for sign-in, for example ${example}`);
+    if (value === null) throw new ConfigError(`${key} is required for sign-in, for example ${example}`);
     return value;
   };
   const session = readString('session');
@@ -128,7 +127,9 @@ const createStringReader =
 
 function expectAbsolutePath<Path extends string | null>(file: Path, location: string): Path {
   if (file !== null && !isAbsolute(file))
-    throw new ConfigError(`${location} must be an absolute path, such as "/etc/quorate/${location.replace(/.*\./, '')}"`);
+    throw new ConfigError(
+      `${location} must be an absolute path, such as "/etc/quorate/${location.replace(/.*\./, '')}"`,
+    );
   return file;
 }
 

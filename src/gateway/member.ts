@@ -197,7 +197,8 @@ export class Member {
         onResponseStart: (_, status, responseHeaders) => void (statusAndHeaders = { status, headers: responseHeaders }),
         onResponseData: (controller, chunk) => {
           bodyBytes += chunk.length;
-          if (bodyBytes > limits.socketRefusalBytesMax) controller.abort(new Error('invalid response to the WebSocket handshake'));
+          if (bodyBytes > limits.socketRefusalBytesMax)
+            controller.abort(new Error('invalid response to the WebSocket handshake'));
           else body.push(chunk);
         },
         onResponseEnd: () => {

@@ -109,10 +109,7 @@ export class SignalProxy {
     const baseUrl = this.#urls.get(signal) ?? '';
     const { origin, pathname } = new URL(baseUrl);
     if (this.#inFlightCount >= limits.otherSignalsMax)
-      throw new QuorateError(
-        'overloaded',
-        `${baseUrl} cannot keep up with incoming ${signal}: retry later`,
-      );
+      throw new QuorateError('overloaded', `${baseUrl} cannot keep up with incoming ${signal}: retry later`);
     this.#inFlightCount += 1;
     try {
       const path = `${pathname.replace(/\/$/, '')}/v1/${signal}`;

@@ -58,10 +58,7 @@ function readInto(
     const field = byTag.get(tag);
     if (tag === skipTag || !field) {
       if (!field && numbers.has(tag >>> 3))
-        throw new WireError(
-          `field ${tag >>> 3} has unexpected wire type ${tag & 7}`,
-          reader.offset,
-        );
+        throw new WireError(`field ${tag >>> 3} has unexpected wire type ${tag & 7}`, reader.offset);
       reader.skip(tag);
     } else if (field.repeated) {
       const list = object[field.name];

@@ -51,8 +51,7 @@ export function getTagTable(message: MessageSchema): TagTable {
   tables.set(message, table);
   for (const field of message.fields) {
     const tag = makeTag(field.number, getWireType(field));
-    if (tag >= tagTableSize)
-      throw createBugError(`the number of field ${field.name} is too large for the tag table`);
+    if (tag >= tagTableSize) throw createBugError(`the number of field ${field.name} is too large for the tag table`);
     actions.fill(actionWrongType, field.number * 8, field.number * 8 + 8);
     actions[tag] = chooseAction(field.message, tag);
     children[tag] = field.message && getTagTable(field.message);
@@ -99,9 +98,7 @@ export class StructureValidator {
 
   constructor(bytes: Uint8Array, limits: SpanLimits) {
     if (limits.anyValueDepthMax > maxSupportedDepth)
-      throw createBugError(
-        `anyValueDepthMax must be at most ${maxSupportedDepth}, got ${limits.anyValueDepthMax}`,
-      );
+      throw createBugError(`anyValueDepthMax must be at most ${maxSupportedDepth}, got ${limits.anyValueDepthMax}`);
     this.#bytes = bytes;
     this.#limits = limits;
     this.#reader = new WireReader(bytes);

@@ -136,8 +136,7 @@ class ExportWalker {
         const outerEnd = this.#enterMessage();
         yield* this.#walkResourceSpans();
         reader.end = outerEnd;
-      } else if (tag >>> 3 === 1)
-        throw new WireError(`field 1 has unexpected wire type ${tag & 7}`, reader.offset);
+      } else if (tag >>> 3 === 1) throw new WireError(`field 1 has unexpected wire type ${tag & 7}`, reader.offset);
       else reader.skip(tag);
       if (this.#shouldYield()) yield;
     }

@@ -112,30 +112,30 @@ describe('an invalid span among valid ones', () => {
     Buffer.concat(Array.from({ length: times }, () => field));
   const attribute = encodeSpanAttribute(bytesField(1, 'v'));
   const rows: [string, () => Uint8Array, string][] = [
-    ['no ids', () => Buffer.alloc(0), 'trace id must be 16 bytes, not 0'],
+    ['no ids', () => Buffer.alloc(0), 'trace ID must be 16 bytes, got 0'],
     [
       'a trace id of 15 bytes',
       () => encodeIds(Buffer.alloc(15, 1), Buffer.alloc(8, 1)),
-      'trace id must be 16 bytes, not 15',
+      'trace ID must be 16 bytes, got 15',
     ],
-    ['a trace id of zeros', () => encodeIds(Buffer.alloc(16), Buffer.alloc(8, 1)), 'trace id must not be all zero'],
+    ['a trace id of zeros', () => encodeIds(Buffer.alloc(16), Buffer.alloc(8, 1)), 'trace ID must not be all zeros'],
     [
       'a span id of 9 bytes',
       () => encodeIds(Buffer.alloc(16, 1), Buffer.alloc(9, 1)),
-      'span id must be 8 bytes, not 9',
+      'span ID must be 8 bytes, got 9',
     ],
-    ['a span id of zeros', () => encodeIds(Buffer.alloc(16, 1), Buffer.alloc(8)), 'span id must not be all zero'],
+    ['a span id of zeros', () => encodeIds(Buffer.alloc(16, 1), Buffer.alloc(8)), 'span ID must not be all zeros'],
     [
       'a list nested 10,000 deep',
       () => span(encodeSpanAttribute(encodeNestedAnyValue(10_000, 'list'))),
-      'deeper than 32',
+      'at most 32 levels deep',
     ],
     [
       'a map nested 10,000 deep',
       () => span(encodeSpanAttribute(encodeNestedAnyValue(10_000, 'map'))),
-      'deeper than 32',
+      'at most 32 levels deep',
     ],
-    ['33 nested groups', () => span(repeat(33, hex('a301')), repeat(33, hex('a401'))), 'deeper than 32'],
+    ['33 nested groups', () => span(repeat(33, hex('a301')), repeat(33, hex('a401'))), 'at most 32 levels deep'],
     ['100,000 attributes', () => span(repeat(100_000, attribute)), 'at most 10000 attributes'],
     ['100,000 events', () => span(repeat(100_000, bytesField(11, ''))), 'at most 1280 events'],
     ['100,000 links', () => span(repeat(100_000, bytesField(13, ''))), 'at most 1280 links'],
@@ -396,8 +396,8 @@ describe('common mistakes in OTLP JSON', () => {
         partialSuccess: {
           rejectedSpans: '1',
           errorMessage:
-            'span 0: trace id must be 16 bytes, not 0; resourceSpans[0].scopeSpans[0].spans[0].traceId: ' +
-            'must be 32 hex digits; ids are not base64 in OTLP JSON',
+            'span 0: trace ID must be 16 bytes, got 0; resourceSpans[0].scopeSpans[0].spans[0].traceId: ' +
+            'must be 32 hex digits; OTLP JSON encodes IDs as hex, not base64',
         },
       },
     ]);

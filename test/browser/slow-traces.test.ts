@@ -36,12 +36,12 @@ test('treats a trace as slow only relative to other traces of the same operation
   await page.getByText('These are all.').waitFor();
   expect(await rows.count()).toBe(4);
   await rows.first().filter({ hasText: '1.50 s' }).waitFor();
-  await rows.first().getByText('slower than 99 % of 100 such calls in that hour').waitFor();
+  await rows.first().getByText('slower than 99% of 100 similar calls in that hour').waitFor();
   expect(await findAccessibilityViolations(page)).toEqual([]);
   await rows.first().click();
   await page.getByRole('heading', { name: 'Pay' }).first().waitFor();
   await page.keyboard.press('j');
-  await page.getByText('slower than 99 % of 100 such calls in that hour').waitFor();
+  await page.getByText('slower than 99% of 100 similar calls in that hour').waitFor();
   // The comparison with a typical trace names the cause.
   await page.keyboard.press('b');
   await page.getByText(/^A has card=amex in bank, B has not\. Of the slowest traces/).waitFor();

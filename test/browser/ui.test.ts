@@ -105,7 +105,7 @@ test('shares the selection between the flame graph and the waterfall', async () 
 test('shows an error in a query, and applies the suggested correction on Enter', async () => {
   await exportTraces(shop.createProductTrace());
   const page = await browser.open(`${node.url}/ui/?q=servce:catalog`);
-  await page.getByText('There is no field').waitFor();
+  await page.getByText('Unknown field').waitFor();
   await page.keyboard.press('Enter');
   await page.getByRole('listitem').first().waitFor();
   expect(page.url()).toBe(`${node.url}/ui/?q=service:catalog`);

@@ -645,10 +645,10 @@ describe('quorate cluster add, replace and remove', () => {
 describe('a usage error prints one message and exits with 1, or with 78 if a node cannot start', () => {
   it('an unknown environment variable only causes a warning', async () => {
     const { code, stderr } = await runCli(['start', '--data', 'x'], { QUORATE_IDD: 'n1' });
-    const warning = 'Warning: QUORATE_IDD is not a setting and has no effect. Did you mean QUORATE_ID?';
+    const warning = 'Warning: QUORATE_IDD is not a known setting and is ignored. Did you mean QUORATE_ID?';
     expect({ code, stderr }).toEqual({
       code: 78,
-      stderr: `${warning}\n--id is missing. Give --id ID or set QUORATE_ID.\n`,
+      stderr: `${warning}\n--id is required. Specify --id ID or set QUORATE_ID.\n`,
     });
   });
 
@@ -665,7 +665,7 @@ describe('a usage error prints one message and exits with 1, or with 78 if a nod
       [['search', 'error'], /^There is no such command\. Did you mean `quorate trace search`\?\n$/],
       [
         ['cluster', 'remove', 'n4', '--force=perhaps'],
-        /^--force: "perhaps" is not allowed\. Use --force alone, or with true or false\.\n$/,
+        /^--force: "perhaps" is not a boolean\. Use --force on its own, or set it to true or false\.\n$/,
       ],
       // `=true` is valid, so the next error is reported.
       [['verify', '--json=true', '--data', '/none'], /^\/none does not exist: [^\n]+\n$/],
@@ -673,18 +673,18 @@ describe('a usage error prints one message and exits with 1, or with 78 if a nod
         ['recover', '--yes=false', '--accept-loss=true', '--data', '/none'],
         /^--keep is missing. With --accept-loss, [^\n]+\n$/,
       ],
-      [['start', '--id', 'n1', '--joni', 'x'], /^--joni is not a setting of this command\. [^\n]*\n$/],
+      [['start', '--id', 'n1', '--joni', 'x'], /^--joni is not a valid setting for this command\. [^\n]*\n$/],
       [
         ['start', '--id', 'n1', '--data', 'x', '--cluster', 'n2=h:1'],
         /^--id: "n1" is not in --cluster, which lists n2\. [^\n]*\n$/,
       ],
-      [['start', '--id'], /^--id: "" is not a node id\. [^\n]*\n$/],
+      [['start', '--id'], /^--id: "" is not a valid node ID\. [^\n]*\n$/],
       [['cluster'], /^A command is missing\. Use `quorate cluster` with status, [^\n]+\n$/],
       [['cluster', 'add'], /^An argument is missing: 0 given, 1 needed\. Add --help [^\n]+\n$/],
-      [['cluster', 'transfer', '--to', 'n 2'], /^--to: "n 2" is not a node id\. [^\n]*\n$/],
+      [['cluster', 'transfer', '--to', 'n 2'], /^--to: "n 2" is not a valid node ID\. [^\n]*\n$/],
       [
         ['cluster', 'status', '--format', 'json'],
-        /^--format is not a setting of this command\. The settings are --url, --token-file, --ca-file, --certificate\.\n$/,
+        /^--format is not a valid setting for this command\. Valid settings are --url, --token-file, --ca-file, --certificate\.\n$/,
       ],
     ]),
   )('rejects %j', async (args, message) => {
@@ -696,7 +696,7 @@ describe('a usage error prints one message and exits with 1, or with 78 if a nod
   deepTest('a gateway without members also exits with 78', async () => {
     expect(await runCli(['gateway'])).toMatchObject({
       code: 78,
-      stderr: expect.stringMatching(/^--members is missing/),
+      stderr: expect.stringMatching(/^--members is required/),
     });
   });
 

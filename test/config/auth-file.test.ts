@@ -41,43 +41,51 @@ test('accepts unambiguous variants: `sha256sum` output, plain numbers, and a str
 test('reports the line of an error', () => {
   const text = JSON.stringify({ tokens: [shop, { ...shop, sha256: hashB, roles: ['reed'] }] }, null, 1);
   const line = text.split('\n').findIndex((candidate) => candidate.includes('reed'));
-  expect(() => parseAuthFile(text)).toThrow(`line ${line}: tokens[1].roles can have write`);
+  expect(() => parseAuthFile(text)).toThrow(
+    `line ${line}: tokens[1].roles contains an unknown role: valid roles are write`,
+  );
 });
 
 describe('an error names its location without quoting the file', () => {
   const secret = 'my-real-token';
   test.each([
-    ['', 'the file is not JSON'],
-    [`{"tokens": [${secret}]}`, 'the file is not JSON'],
-    [`{\n"tokens": [] "${secret}"}`, 'the file is not JSON at line 2: write a comma at the end'],
-    ['[]', 'the file must be an object with tokens, certificates, anonymous'],
-    ['{}', 'the file lets nobody in'],
+    ['', 'JSON syntax error'],
+    [`{"tokens": [${secret}]}`, 'JSON syntax error'],
+    [`{\n"tokens": [] "${secret}"}`, 'JSON syntax error at line 2: expected a comma after the value'],
+    ['[]', 'the file must be an object: valid keys are tokens, certificates, anonymous'],
+    ['{}', 'the file grants no access'],
     ['{"tokens": {}}', 'tokens must be a list'],
-    ['{"tokens": [7]}', 'tokens[0] must be an object with sha256, name'],
-    ['{"certificates": [{"name": "a", "roles": []}]}', 'certificates[0].san must be a name in the certificate'],
+    ['{"tokens": [7]}', 'tokens[0] must be an object: valid keys are sha256, name'],
+    [
+      '{"certificates": [{"name": "a", "roles": []}]}',
+      'certificates[0].san must be a name from the client certificate',
+    ],
     ['{"token": []}', 'the file has an unknown key: did you mean "tokens"?'],
-    ['{"anonymous": ["write", "all"]}', 'anonymous can have write, read, admin, metrics, and nothing else'],
+    [
+      '{"anonymous": ["write", "all"]}',
+      'anonymous contains an unknown role: valid roles are write, read, admin, metrics',
+    ],
   ])('%s', (text, message) => {
     expect(() => parseAuthFile(text)).toThrow(message);
     expect(() => parseAuthFile(text)).not.toThrow(secret);
   });
 
   test.each([
-    [{ sha256: secret }, 'tokens[1].sha256 is not a SHA-256 hash'],
-    [{ [secret]: 1 }, 'tokens[1] has an unknown key: the keys are sha256, name'],
+    [{ sha256: secret }, 'tokens[1].sha256 must be a hex-encoded SHA-256 hash'],
+    [{ [secret]: 1 }, 'tokens[1] has an unknown key: valid keys are sha256, name'],
     [{ name: secret.repeat(9) }, 'tokens[1].name must be 1 to 63 letters'],
     [{ name: 'anybody' }, 'tokens[1].name must be 1 to 63 letters'],
     [{ roles: undefined }, 'tokens[1].roles must be a list'],
-    [{ roles: [secret] }, 'tokens[1].roles can have write'],
-    [{ sha256: hashA }, 'tokens[1] has the same sha256 as an entry before it'],
+    [{ roles: [secret] }, 'tokens[1].roles contains an unknown role: valid roles are write'],
+    [{ sha256: hashA }, 'tokens[1] has the same sha256 as an earlier entry'],
     [{ services: { secret } }, 'tokens[1].services must be a list'],
-    [{ services: [] }, 'tokens[1].services must be a list of names such as ["cart"]'],
-    [{ services: [7, secret] }, 'tokens[1].services must be a list of names such as ["cart"]'],
-    [{ services: [secret] }, 'tokens[1] has services, which limit what it reads, without the role read'],
-    [{ bytesPerSecond: secret }, 'tokens[1].bytesPerSecond must be text such as "10MB"'],
-    [{ bytesPerSecond: 10 }, 'line 1: tokens[1].bytesPerSecond must be text such as "10MB"'],
-    [{ burstBytes: '10MB' }, 'tokens[1] has burstBytes without bytesPerSecond'],
-    [{ bytesPerSecond: '2MB' }, 'tokens[1] has another limit than an entry before it with the same name'],
+    [{ services: [] }, 'tokens[1].services must be a list of service names such as ["cart"]'],
+    [{ services: [7, secret] }, 'tokens[1].services must be a list of service names such as ["cart"]'],
+    [{ services: [secret] }, 'tokens[1] sets "services", which requires the read role'],
+    [{ bytesPerSecond: secret }, 'tokens[1].bytesPerSecond must be a size of at least 1MB'],
+    [{ bytesPerSecond: 10 }, 'line 1: tokens[1].bytesPerSecond must be a size of at least 1MB'],
+    [{ burstBytes: '10MB' }, 'tokens[1] sets burstBytes, which requires bytesPerSecond'],
+    [{ bytesPerSecond: '2MB' }, 'tokens[1] has a different rate limit from an earlier entry with the same name'],
   ])('%j', (overrides, message) => {
     const both = [
       { ...shop, bytesPerSecond: '1MB' },

@@ -11,18 +11,21 @@ test('parses the name, state and URLs of each cell', () => {
 });
 
 test.each([
-  [[], 'no cell takes exports: give one the state "write"'],
-  [[{ ...a, state: 'read' }], 'no cell takes exports'],
+  [[], 'no cell accepts exports: set at least one state to "write"'],
+  [[{ ...a, state: 'read' }], 'no cell accepts exports'],
   [[{ ...a, state: 'full' }], 'cells[0].state must be one of write, read, gone'],
-  [[{ ...a, name: 'expired' }], 'cells[0].name must be 1 to 63 letters, digits, dots, dashes or underscores, and none'],
+  [
+    [{ ...a, name: 'expired' }],
+    'cells[0].name must be 1 to 63 letters, digits, dots, dashes or underscores, and must not',
+  ],
   [[{ ...a, weight: 0 }], 'cells[0].weight must be a number'],
   [[{ ...a, weight: '2' }], 'cells[0].weight must be a number'],
   [[{ ...a, name: 'a b' }], 'cells[0].name must be'],
-  [[{ ...a, urls: [] }], 'cells[0].urls must be HTTP addresses of nodes'],
-  [[{ ...a, urls: ['10.0.0.1'] }], 'cells[0].urls must be HTTP addresses of nodes'],
+  [[{ ...a, urls: [] }], 'cells[0].urls must be a list of node URLs'],
+  [[{ ...a, urls: ['10.0.0.1'] }], 'cells[0].urls must be a list of node URLs'],
   [[{ ...a, url: 'http://b' }], 'cells[0] has an unknown key: did you mean "urls"?'],
-  [[a, { ...a, urls: ['http://b'] }], 'cells[1] has the same name as a cell before it'],
-  [[a, { ...a, name: 'b' }], 'cells[1] has an address that a cell before it has, too'],
+  [[a, { ...a, urls: ['http://b'] }], 'cells[1] has the same name as an earlier cell'],
+  [[a, { ...a, name: 'b' }], 'cells[1] shares a URL with an earlier cell'],
 ])('rejects %j: %s', (cells, message) => {
   expect(() => parse(...cells)).toThrow(message);
 });

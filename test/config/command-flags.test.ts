@@ -19,9 +19,9 @@ describe('client command settings', () => {
   it('reject a URL that is not HTTP', () => {
     const readUrl = (url: string) => () => readCommandSettings(connectionSettings, { flags: { url }, environment: {} });
     expect(readUrl('ftp://n1')).toThrow(
-      '--url: "ftp://n1" is not an HTTP address. Use for example http://127.0.0.1:4318.',
+      '--url: "ftp://n1" is not a valid URL. Use an HTTP or HTTPS URL, for example http://127.0.0.1:4318.',
     );
-    expect(readUrl('n1')).toThrow('is not an HTTP address');
+    expect(readUrl('n1')).toThrow('is not a valid URL');
   });
 
   it('accept HOST:PORT as a URL', () => {
@@ -31,13 +31,13 @@ describe('client command settings', () => {
 
   it('reject flags of other commands', () => {
     expect(() => readCommandSettings(connectionSettings, { flags: { format: 'json' }, environment: {} })).toThrow(
-      '--format is not a setting of this command. The settings are --url, --token-file, --ca-file, --certificate.',
+      '--format is not a valid setting for this command. Valid settings are --url, --token-file, --ca-file, --certificate.',
     );
   });
 
   it('name a missing required flag and its value', () => {
     expect(() => readCommandSettings(backupSettings, { flags: {}, environment: {} })).toThrow(
-      '--to is missing. Give --to DIR, the directory of the backup.',
+      '--to is required. Specify --to DIR, the backup directory.',
     );
   });
 });

@@ -33,7 +33,7 @@ test('every file may be UTF-16 with comments and trailing commas, and a syntax e
   const content = Buffer.from('\ufeff{\r\n// a comment\r\n"list": [1, 2,],\r\n"key": hunter2\r\n}', 'utf16le');
   const errors = await Promise.all(flags.map((flag) => startWith(flag, content)));
   expect(errors).toEqual(flags.map(() => errors[0]));
-  expect(errors[0]).toMatch(/^FILE is invalid \(the file is not JSON at line 4: /);
+  expect(errors[0]).toMatch(/^FILE is invalid \(JSON syntax error at line 4: /);
   expect(errors[0]).not.toContain('hunter2');
 });
 

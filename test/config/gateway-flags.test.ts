@@ -21,14 +21,14 @@ test('headers for forwarded signals use the format of OTEL_EXPORTER_OTLP_HEADERS
 });
 
 test.each([
-  [{ members: 'n1:4318', 'logs-headers': 'X-Scope-OrgID' }, 'is not NAME=VALUE'],
-  [{ members: 'n1:4318', 'logs-headers': 'a=%0d%0ab: c' }, 'is not NAME=VALUE'],
-  [{ members: 'n1:4318', 'metrics-headers': 'a=100%' }, 'Write %25 for %'],
-  [{}, '--members is missing'],
-  [{ members: 'http://n1:4318', cells: 'cells.json' }, '--members and --cells are both given'],
-  [{ members: 'http://n1:4318/v1/traces' }, 'Use HTTP addresses of nodes'],
-  [{ members: 'http://n1:4318', http: 'localhost:4317' }, 'both listen at port 4317'],
-  [{ members: 'http://n1:4318', 'client-certificates': 'required' }, '--tls is missing'],
+  [{ members: 'n1:4318', 'logs-headers': 'X-Scope-OrgID' }, 'is not a valid list of headers'],
+  [{ members: 'n1:4318', 'logs-headers': 'a=%0d%0ab: c' }, 'is not a valid list of headers'],
+  [{ members: 'n1:4318', 'metrics-headers': 'a=100%' }, 'encode % as %25'],
+  [{}, '--members is required'],
+  [{ members: 'http://n1:4318', cells: 'cells.json' }, '--members and --cells are mutually exclusive'],
+  [{ members: 'http://n1:4318/v1/traces' }, 'is not a valid list of URLs'],
+  [{ members: 'http://n1:4318', http: 'localhost:4317' }, 'both use port 4317'],
+  [{ members: 'http://n1:4318', 'client-certificates': 'required' }, 'requires --tls'],
 ])('rejects %j: %s', (flags, message) => {
   expect(() => read(flags)).toThrow(message);
 });

@@ -90,15 +90,15 @@ describe('the --config file', () => {
   });
 
   test.each([
-    ['{\n"retention": "7x"}', '--retention: "7x" (from /q.json, line 2) is not an age'],
+    ['{\n"retention": "7x"}', '--retention: "7x" (from /q.json, line 2) is not a valid duration'],
     [
       '{\n\n"data": ["a", "b"]}',
-      '--data: ["a","b"] (from /q.json, line 3) is not DIR. Put the value in double quotes.',
+      '--data: ["a","b"] (from /q.json, line 3) has the wrong type. Use a string in double quotes.',
     ],
-    ['{"id": true}', '--id: true (from /q.json, line 1) is not ID.'],
+    ['{"id": true}', '--id: true (from /q.json, line 1) has the wrong type.'],
     [
       '{\r\n"retention": 7d\r\n}',
-      '/q.json is invalid (the file is not JSON at line 2: put the value in double quotes).',
+      '/q.json is invalid (JSON syntax error at line 2: the value must be in double quotes).',
     ],
   ])('rejects %j and reports the line', (text, message) => {
     expect(() => withFile(text, requiredFlags)).toThrow(message);

@@ -22,12 +22,12 @@ test('parses several servers, and applies the default port', () => {
 });
 
 test.each([
-  [{ nats: 'nats://ada:secret@a' }, /^--nats holds a user, password or token.* Write USER:PASSWORD into a file/],
-  [{ nats: 'nats://ada:se#c^ret@a' }, /^--nats holds a user, password or token(?!.*ret@)/],
-  [{ nats: 'token@a:4222' }, /^--nats holds a user, password or token/],
-  [{ nats: 'http://a' }, /is not the URL of a NATS server/],
-  [{ nats: 'nats://a', 'nats-ingest': 'otel.>' }, /is not the subject of a message/],
-  [{ 'nats-ingest': 'otel.spans' }, /^--nats is missing\. With --nats-ingest/],
+  [{ nats: 'nats://ada:secret@a' }, /^--nats must not contain credentials.* use --nats-credentials FILE/],
+  [{ nats: 'nats://ada:se#c^ret@a' }, /^--nats must not contain credentials(?!.*ret@)/],
+  [{ nats: 'token@a:4222' }, /^--nats must not contain credentials/],
+  [{ nats: 'http://a' }, /is not a valid NATS URL/],
+  [{ nats: 'nats://a', 'nats-ingest': 'otel.>' }, /is not a valid NATS subject/],
+  [{ 'nats-ingest': 'otel.spans' }, /^--nats-ingest requires --nats\./],
 ])('rejects %j', (flags, message) => {
   expect(() => read(flags as Record<string, string>)).toThrow(message);
 });

@@ -70,7 +70,7 @@ describe('CORS origins', () => {
     'rejects "%s"',
     (text) => {
       expect(() => config({ flags: { ...requiredFlags, 'cors-origins': text } })).toThrow(
-        `--cors-origins: ${JSON.stringify(text)} is not ORIGIN,ORIGIN,... or *, for example https://shop.example`,
+        `--cors-origins: ${JSON.stringify(text)} is not a valid list of origins. Use * or comma-separated origins, for example https://shop.example`,
       );
     },
   );
@@ -104,12 +104,18 @@ describe('listen and advertised addresses', () => {
   });
 
   it.each([
-    [{ advertise: '0.0.0.0' }, '--advertise: "0.0.0.0" is only for listening. Use a name or an address where others'],
-    [{ advertise: 'n1:4318' }, '--advertise: "n1:4318" is not a host. Use a name or an address without a port'],
-    [{ ...joining, peer: '0.0.0.0:5' }, '--advertise is missing. The other nodes cannot reach this node at 0.0.0.0'],
-    [{ cluster: 'n1=0.0.0.0:5,n2=m2:5' }, 'gives n1 the host 0.0.0.0, where no other node reaches it'],
-    [{ http: '127.0.0.1:4319' }, '--http and --peer both listen at port 4319; give each a port of its own.'],
-    [{ grpc: '127.0.0.1:4318' }, '--http and --grpc both listen at port 4318; give each a port of its own.'],
+    [{ advertise: '0.0.0.0' }, '--advertise: "0.0.0.0" is a wildcard address'],
+    [
+      { advertise: 'n1:4318' },
+      '--advertise: "n1:4318" is not a valid host. Use a hostname or IP address without a port',
+    ],
+    [
+      { ...joining, peer: '0.0.0.0:5' },
+      '--advertise is required because the other nodes cannot reach this node at 0.0.0.0',
+    ],
+    [{ cluster: 'n1=0.0.0.0:5,n2=m2:5' }, 'assigns the wildcard address 0.0.0.0 to n1'],
+    [{ http: '127.0.0.1:4319' }, '--http and --peer both use port 4319. Choose a different port for each.'],
+    [{ grpc: '127.0.0.1:4318' }, '--http and --grpc both use port 4318. Choose a different port for each.'],
   ])('rejects %o', (flags, message) => {
     expect(readError({ flags: { ...requiredFlags, ...flags } })).toContain(message);
   });
@@ -133,15 +139,15 @@ describe('a joining node', () => {
     [
       'neither --cluster nor --join',
       withoutCluster,
-      '--cluster is missing. For a new cluster, give --cluster ID=HOST:PORT,... or set QUORATE_CLUSTER,',
+      '--cluster or --join is required. To start a new cluster, specify the same --cluster ID=HOST:PORT,... (or QUORATE_CLUSTER)',
     ],
-    ['both --cluster and --join', { ...requiredFlags, join: '10.0.0.1:4319' }, '--cluster and --join are both given'],
     [
-      'no --peer',
-      { ...withoutCluster, join: '10.0.0.1:4319' },
-      '--peer is missing. With --join, give --peer HOST:PORT',
+      'both --cluster and --join',
+      { ...requiredFlags, join: '10.0.0.1:4319' },
+      '--cluster and --join are mutually exclusive',
     ],
-    ['an invalid --join address', { ...joining, join: 'n1' }, '--join: "n1" is not an address. Use HOST:PORT'],
+    ['no --peer', { ...withoutCluster, join: '10.0.0.1:4319' }, '--join requires --peer. Specify --peer HOST:PORT'],
+    ['an invalid --join address', { ...joining, join: 'n1' }, '--join: "n1" is not a valid address. Use HOST:PORT'],
   ])('is rejected with %s', (_title, flags, message) => {
     expect(readError({ flags })).toContain(message);
   });
@@ -165,13 +171,13 @@ describe('limits', () => {
   });
 
   it.each([
-    ['request-bytes-max', '1 MB?', 'is not a size. Use 64KiB to 512MiB, for example 4MiB.'],
-    ['request-bytes-max', '20M', 'can mean 20MB or 20MiB. Write one of them.'],
-    ['request-bytes-max', '1KiB', 'is not a size. Use 64KiB'],
-    ['request-bytes-max', '65MiB', 'more than two thirds of --admission-bytes-max 96MiB'],
+    ['request-bytes-max', '1 MB?', 'is not a valid size. Use 64KiB to 512MiB, for example 4MiB.'],
+    ['request-bytes-max', '20M', 'is ambiguous. Use 20MB or 20MiB.'],
+    ['request-bytes-max', '1KiB', 'is not a valid size. Use 64KiB'],
+    ['request-bytes-max', '65MiB', 'exceeds two thirds of --admission-bytes-max 96MiB'],
     ['span-bytes-max', '5MiB', 'to 4MiB'],
-    ['attributes-max', '-1', 'is not allowed. Use a whole number from 1 to 1000000.'],
-    ['headers-timeout-ms', '40000', 'more than --request-timeout-ms 30000'],
+    ['attributes-max', '-1', 'is not valid. Use an integer from 1 to 1000000.'],
+    ['headers-timeout-ms', '40000', 'exceeds --request-timeout-ms 30000'],
   ])('rejects --%s %s', (name, value, message) => {
     expect(readError({ flags: { ...requiredFlags, [name]: value } })).toContain(message);
     expect(readError({ flags: { ...requiredFlags, [name]: value } })).toContain(`--${name}: `);
@@ -179,7 +185,7 @@ describe('limits', () => {
 
   it('rejects two listeners on the same port', () => {
     const flags = { ...requiredFlags, grpc: '127.0.0.1:9', http: '127.0.0.1:9' };
-    expect(readError({ flags })).toContain('--http and --grpc both listen at port 9');
+    expect(readError({ flags })).toContain('--http and --grpc both use port 9');
   });
 });
 
@@ -227,13 +233,13 @@ describe('retention', () => {
 
   it.each(['x', '7', '0d', '-1d', '3M', 'd', '36501d', '1,5d', '500ms', '7d 3'])('rejects the age "%s"', (text) => {
     expect(readError({ flags: { ...requiredFlags, retention: text } })).toBe(
-      `--retention: ${JSON.stringify(text)} is not an age. Use 1s to 36500d, for example 7d, 36h, 90m or 45s.`,
+      `--retention: ${JSON.stringify(text)} is not a valid duration. Use 1s to 36500d, for example 7d, 36h, 90m or 45s.`,
     );
   });
 
   it.each(['x', '0', '999999', '1,5GB', '-1GB', '1001TB', 'GB', '1000000i'])('rejects the size "%s"', (text) => {
     expect(readError({ flags: { ...requiredFlags, 'retention-bytes': text } })).toBe(
-      `--retention-bytes: ${JSON.stringify(text)} is not a number of bytes. Use 1MB to 1000TB, for example 50GB, 500MB or 2GiB.`,
+      `--retention-bytes: ${JSON.stringify(text)} is not a valid size. Use 1MB to 1000TB, for example 50GB, 500MB or 2GiB.`,
     );
   });
 });
@@ -251,7 +257,7 @@ describe('free space', () => {
 
   it.each(['x', '5', '51%', '5,5%', '%'])('rejects "%s"', (text) => {
     expect(readError({ flags: { ...requiredFlags, 'free-space-min': text } })).toBe(
-      `--free-space-min: ${JSON.stringify(text)} is not an amount of free space. Use 0% to 50% of the disk, or bytes, for example 500MB or 2GiB.`,
+      `--free-space-min: ${JSON.stringify(text)} is not a valid amount of free space. Use 0% to 50% of the disk, or a size such as 500MB or 2GiB.`,
     );
   });
 });
@@ -261,42 +267,42 @@ describe('an error names the invalid value and what is allowed', () => {
     [
       'from the environment',
       { flags: requiredFlags, environment: { QUORATE_HTTP: 'abc' } },
-      '--http: "abc" (from QUORATE_HTTP) is not an address. Use HOST:PORT, for example 127.0.0.1:4318.',
+      '--http: "abc" (from QUORATE_HTTP) is not a valid address. Use HOST:PORT, for example 127.0.0.1:4318.',
     ],
     [
       'from a flag',
       { flags: { ...requiredFlags, peer: 'a:99999' } },
-      '--peer: "a:99999" is not an address. Use HOST:PORT, for example 127.0.0.1:4318.',
+      '--peer: "a:99999" is not a valid address. Use HOST:PORT, for example 127.0.0.1:4318.',
     ],
     [
       'from the file',
       { flags: { config: '/etc/q.json' }, file: { ...requiredFlags, 'log-level': 'loud' } },
-      '--log-level: "loud" (from /etc/q.json, line 1) is not allowed. Use one of trace, debug, info, warn, error, silent.',
+      '--log-level: "loud" (from /etc/q.json, line 1) is not valid. Use one of trace, debug, info, warn, error, silent.',
     ],
     [
       'a wrong type in the file',
       { flags: { config: '/q.json' }, file: { ...requiredFlags, http: { port: 4318 } } },
-      '--http: {"port":4318} (from /q.json, line 1) is not HOST:PORT. Put the value in double quotes.',
+      '--http: {"port":4318} (from /q.json, line 1) has the wrong type. Use a string in double quotes.',
     ],
     [
       'an unknown mode',
       { flags: { ...requiredFlags, mode: 'eventual' } },
-      '--mode: "eventual" is not allowed. Use one of cp, ap.',
+      '--mode: "eventual" is not valid. Use one of cp, ap.',
     ],
     [
       'an empty id',
       { flags: { ...requiredFlags, id: '' } },
-      '--id: "" is not a node id. Use at most 63 letters, digits, dots, dashes and underscores, for example n1.',
+      '--id: "" is not a valid node ID. Use at most 63 letters, digits, dots, dashes and underscores, for example n1.',
     ],
     [
       'an id outside the cluster',
       { flags: { ...requiredFlags, id: 'n9' } },
-      '--id: "n9" is not in --cluster, which lists n1, n2, n3. Give the id of one of these nodes, or use --join instead of --cluster to add a new node to a running cluster.',
+      '--id: "n9" is not in --cluster, which lists n1, n2, n3. Specify one of these IDs, or use --join instead of --cluster to add a new node to a running cluster.',
     ],
     [
       'a cluster without addresses',
       { flags: { ...requiredFlags, cluster: 'n1,n2,n3' } },
-      '--cluster: "n1,n2,n3" is not a list of nodes. Use ID=HOST:PORT,..., for example n1=127.0.0.1:4319,n2=127.0.0.1:4329,n3=127.0.0.1:4339.',
+      '--cluster: "n1,n2,n3" is not a valid list of nodes. Use ID=HOST:PORT,..., for example n1=127.0.0.1:4319,n2=127.0.0.1:4329,n3=127.0.0.1:4339.',
     ],
     [
       'a duplicate member',
@@ -306,41 +312,41 @@ describe('an error names the invalid value and what is allowed', () => {
     [
       'a duplicate address',
       { flags: { ...requiredFlags, cluster: 'n1=a:1,n2=a:1' } },
-      '--cluster: "n1=a:1,n2=a:1" gives the address a:1 to two nodes. Each node needs its own.',
+      '--cluster: "n1=a:1,n2=a:1" assigns the address a:1 to two nodes. Each node needs a unique address.',
     ],
     [
       'the same port for HTTP and peers',
       { flags: { ...requiredFlags, http: '10.0.0.1:4319' } },
-      '--http and --peer both listen at port 4319; give each a port of its own.',
+      '--http and --peer both use port 4319. Choose a different port for each.',
     ],
     [
       'a missing required setting',
       { flags: { id: 'n1', cluster } },
-      '--data is missing. Give --data DIR or set QUORATE_DATA.',
+      '--data is required. Specify --data DIR or set QUORATE_DATA.',
     ],
     [
       'a missing file',
       { flags: { config: '/q.json' } },
-      '--config: /q.json cannot be read (ENOENT). Correct it, and start again.',
+      '--config: /q.json cannot be read (ENOENT). Fix the file and try again.',
     ],
     [
       'a file that is a list',
       { flags: { config: '/q.json' }, file: [] },
-      '--config: /q.json is invalid (the file must be a JSON object, such as {"id": "n1", "data": "./data/n1"}). Correct it, and start again.',
+      '--config: /q.json is invalid (the file must be a JSON object, such as {"id": "n1", "data": "./data/n1"}). Fix the file and try again.',
     ],
   ];
   it.each(cases)('%s', (_title, inputs, message) => expect(readError(inputs)).toBe(message));
 
   it('a file that is not valid JSON', () => {
     expect(readError({ flags: { config: '/q.json' }, file: '{id' })).toMatch(
-      /^--config: \/q\.json is invalid \(the file is not JSON at line 1: .+\)/,
+      /^--config: \/q\.json is invalid \(JSON syntax error at line 1: .+\)/,
     );
   });
 
   it('too many members', () => {
     const many = Array.from({ length: 8 }, (_, index) => `n${index}=h:${index + 1}`).join(',');
     expect(readError({ flags: { ...requiredFlags, cluster: many } })).toMatch(
-      /lists 8 nodes, and a cluster has at most 7\. Use three or five\./,
+      /lists 8 nodes, but the maximum is 7\. Use three or five\./,
     );
   });
 });
@@ -348,16 +354,16 @@ describe('an error names the invalid value and what is allowed', () => {
 describe('unknown settings', () => {
   it('an unknown flag or file key is rejected with the closest match', () => {
     expect(readError({ flags: { ...requiredFlags, htpp: 'x' } })).toBe(
-      '--htpp is not a setting of this command. Did you mean --http?',
+      '--htpp is not a valid setting for this command. Did you mean --http?',
     );
     expect(readError({ flags: { config: '/q.json' }, file: { ...requiredFlags, pear: 'x' } })).toBe(
-      '"pear" (in /q.json, line 1) is not a setting of this command. Did you mean "peer"?',
+      '"pear" (in /q.json, line 1) is not a valid setting for this command. Did you mean "peer"?',
     );
   });
 
   it('the error lists all settings if none is close', () => {
     expect(readError({ flags: { ...requiredFlags, sampling: '7d' } })).toMatch(
-      /^--sampling is not a setting of this command\. The settings are --id, /,
+      /^--sampling is not a valid setting for this command\. Valid settings are --id, /,
     );
   });
 
@@ -365,8 +371,8 @@ describe('unknown settings', () => {
     const environment = { QUORATE_LOGLEVEL: 'x', QUORATE_DEPLOYED_BY: 'helm', QUORATE_URL: 'http://h:1', HOME: '/' };
     expect(config({ flags: requiredFlags, environment }).logLevel).toBe('info');
     expect(listVariableWarnings(environment)).toEqual([
-      'QUORATE_LOGLEVEL is not a setting and has no effect. Did you mean QUORATE_LOG_LEVEL?',
-      'QUORATE_DEPLOYED_BY is not a setting and has no effect.',
+      'QUORATE_LOGLEVEL is not a known setting and is ignored. Did you mean QUORATE_LOG_LEVEL?',
+      'QUORATE_DEPLOYED_BY is not a known setting and is ignored.',
     ]);
   });
 
@@ -419,18 +425,16 @@ describe('redaction', () => {
   });
 
   it.each(['', 'a,,b', '*', 'a*b', '*.email'])('rejects the attribute list %j', (names) => {
-    expect(readError({ flags: { ...requiredFlags, redact: names } })).toMatch(
-      / is not KEY,KEY,\.\.\. Use names of attributes/,
-    );
+    expect(readError({ flags: { ...requiredFlags, redact: names } })).toMatch(/ is not a valid list of attribute keys/);
   });
 
   it('rejects a missing or short hash key without revealing it', () => {
     expect(readError({ flags: { ...requiredFlags, 'redact-hash': 'tenant' } })).toMatch(
-      /^--redact-key-file is missing\./,
+      /^--redact-hash requires --redact-key-file\./,
     );
-    expect(readError({ flags: hashing })).toMatch(/^--redact-key-file: the file \/key cannot be read/);
+    expect(readError({ flags: hashing })).toMatch(/^--redact-key-file: failed to read \/key/);
     const shortKeyError = readError({ flags: hashing, file: 'my key' });
-    expect(shortKeyError).toMatch(/^--redact-key-file: the file \/key does not hold 32 characters/);
+    expect(shortKeyError).toMatch(/^--redact-key-file: \/key must contain at least 32 characters/);
     expect(shortKeyError).not.toContain('my key');
   });
 });
@@ -438,8 +442,8 @@ describe('redaction', () => {
 describe('valid but risky configurations', () => {
   const reached = { ...requiredFlags, http: '0.0.0.0:4318', auth: '/etc/quorate/auth.json', 'peer-tls': '/tls' };
   it.each([
-    ['n1=a:1', /one node loses its spans/],
-    ['n1=a:1,n2=a:2', /2 nodes survives no more failures than one of 1/],
+    ['n1=a:1', /single-node cluster loses its spans/],
+    ['n1=a:1,n2=a:2', /2 nodes tolerates no more failures than one of 1/],
     ['n1=a:1,n2=a:2,n3=a:3,n4=a:4', /Use 3 or 5/],
   ])('warns about the cluster size of %s', (members, warning) => {
     const { warnings } = read({ flags: { ...reached, cluster: members } });
@@ -453,21 +457,21 @@ describe('valid but risky configurations', () => {
   it('warns if the node is reachable from other hosts without --auth', () => {
     const listWarnings = (grpc: string): string[] => read({ flags: { ...reached, auth: undefined, grpc } }).warnings;
     const suffix =
-      'may read all spans, write, and change the cluster. Use --auth FILE to change that (docs/security.md).';
-    expect(listWarnings('127.0.0.1:4317')).toEqual([`Everybody who reaches --http 0.0.0.0:4318 ${suffix}`]);
+      'can read and write all spans and reconfigure the cluster. Use --auth FILE to require authentication (docs/security.md).';
+    expect(listWarnings('127.0.0.1:4317')).toEqual([`Anyone who can reach --http 0.0.0.0:4318 ${suffix}`]);
     expect(listWarnings('10.0.0.1:4317')).toEqual([
-      `Everybody who reaches --http 0.0.0.0:4318 and --grpc 10.0.0.1:4317 ${suffix}`,
+      `Anyone who can reach --http 0.0.0.0:4318 and --grpc 10.0.0.1:4317 ${suffix}`,
     ]);
   });
 
   it('warns if clients are authenticated but peers are not', () => {
     expect(read({ flags: { ...reached, 'peer-tls': undefined } }).warnings).toEqual([
-      expect.stringMatching(/^Everybody who reaches --peer \[::\]:4319 can pass for a node, .* Use --peer-tls DIR/),
+      expect.stringMatching(/^Anyone who can reach --peer \[::\]:4319 can impersonate a node, .* Use --peer-tls DIR/),
     ]);
   });
 
   it('warns if HTTP listens only on loopback in a multi-host cluster', () => {
-    const warning = /^Only this machine reaches --http localhost:4318, .* Use --http 0.0.0.0:4318 to change that.$/;
+    const warning = /^--http localhost:4318 accepts only local connections, .* Use --http 0.0.0.0:4318 /;
     expect(read({ flags: requiredFlags }).warnings).toEqual([expect.stringMatching(warning)]);
     const local = 'n1=127.0.0.1:1,n2=127.0.0.1:2,n3=127.0.0.1:3';
     expect(read({ flags: { ...requiredFlags, cluster: local } }).warnings).toEqual([]);

@@ -19,9 +19,7 @@ test.each([
   ['peer-tls', 'peer-tls-mode', 'prefer'],
   ['peer-tls', 'peer-san', 'quorate'],
 ])('a missing --%s is an error when --%s is set', (requiredFlag, name, value) => {
-  expect(() => read({ [name]: value })).toThrow(
-    `--${requiredFlag} is missing. With --${name}, give --${requiredFlag} DIR`,
-  );
+  expect(() => read({ [name]: value })).toThrow(`--${name} requires --${requiredFlag}. Specify --${requiredFlag} DIR`);
 });
 
 test('--peer-san must match the whole name', () => {
@@ -33,11 +31,11 @@ test('--peer-san must match the whole name', () => {
     'spiffe-',
   ];
   expect(candidates.filter((name) => san?.test(name))).toEqual(['spiffe://mesh/shop/quorate']);
-  expect(() => read({ 'peer-tls': '/b', 'peer-san': '*' })).toThrow('is not a pattern');
+  expect(() => read({ 'peer-tls': '/b', 'peer-san': '*' })).toThrow('is not a valid pattern');
 });
 
 test('required client certificates suppress the warning about unauthenticated access', () => {
   const exposed = { http: '0.0.0.0:4318', tls: '/a', 'peer-tls': '/b' };
-  expect(read(exposed).warnings).toEqual([expect.stringContaining('Everybody who reaches')]);
+  expect(read(exposed).warnings).toEqual([expect.stringContaining('Anyone who can reach')]);
   expect(read({ ...exposed, 'client-certificates': 'required' }).warnings).toEqual([]);
 });

@@ -6,18 +6,18 @@ import type { SpanRejectionReason, SpanLimits } from '../../src/otlp/span-limits
 import { measureSpan, type ReferenceSpan } from './reference-export.ts';
 
 const messagePatterns: Readonly<Record<SpanRejectionReason, RegExp>> = {
-  'trace-id': /trace id must/,
-  'span-id': /span id must/,
-  'span-bytes': /a span must have at most \d+ bytes/,
-  'shared-bytes': /its resource and scope must have at most \d+ bytes/,
-  'shared-ratio': /a resource must not be repeated/,
-  depth: /must not be nested deeper than/,
+  'trace-id': /trace ID must/,
+  'span-id': /span ID must/,
+  'span-bytes': /span size must be at most \d+ bytes/,
+  'shared-bytes': /resource and scope size must be at most \d+ bytes/,
+  'shared-ratio': /total resource size, counted once per scope/,
+  depth: /must be nested at most/,
   attributes: /must have at most \d+ attributes/,
   events: /must have at most \d+ events/,
   links: /must have at most \d+ links/,
-  fields: /must each have at most \d+ fields at all depths/,
-  'key-bytes': /the key of an attribute must have/,
-  'value-bytes': /the value of an attribute must have/,
+  fields: /must each have at most \d+ fields, including nested fields/,
+  'key-bytes': /attribute keys must be at most/,
+  'value-bytes': /attribute values must be at most/,
   'spans-per-request': /a request must have at most \d+ spans/,
   // The fuzzer never deletes traces.
   deleted: /^never$/,

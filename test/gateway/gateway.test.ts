@@ -149,7 +149,7 @@ test("returns the node's warning for a JSON export without spans", async () => {
     return (await fetch(`${url}/v1/traces`, { method: 'POST', headers, body: '{"resourceLogs":[{}]}' })).json();
   };
   const direct = await query(node);
-  expect(direct).toMatchObject({ partialSuccess: { errorMessage: expect.stringContaining('held no spans') } });
+  expect(direct).toMatchObject({ partialSuccess: { errorMessage: expect.stringContaining('contained no spans') } });
   expect(await query(gateway)).toEqual(direct);
 });
 

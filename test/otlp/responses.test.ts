@@ -18,8 +18,8 @@ describe('export responses', () => {
 
   test.each([
     [
-      { rejectedSpans: 3, message: 'span 0: trace id must be 16 bytes, not 8' },
-      { rejectedSpans: '3', errorMessage: 'span 0: trace id must be 16 bytes, not 8' },
+      { rejectedSpans: 3, message: 'span 0: trace ID must be 16 bytes, got 8' },
+      { rejectedSpans: '3', errorMessage: 'span 0: trace ID must be 16 bytes, got 8' },
     ],
     [{ rejectedSpans: 2 ** 40, message: '' }, { rejectedSpans: '1099511627776' }],
     [{ rejectedSpans: 0, message: 'a warning, ü' }, { errorMessage: 'a warning, ü' }],

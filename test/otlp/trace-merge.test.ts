@@ -272,7 +272,7 @@ test('throws on a corrupt slice instead of returning a partial trace', () => {
   const good = encodeSpansAsExport(encodeSpanFields());
   expect(() => mergeTraceSync([good, good.subarray(0, 20)], traceIdA)).toThrow(WireError);
   expect(() => mergeTraceSync([encodeSpansAsExport(bytesField(2, 'no trace'))], traceIdA)).toThrow(
-    'A stored span cannot be read',
+    'failed to decode a stored span',
   );
 });
 

@@ -98,7 +98,7 @@ describe('corrupted requests', () => {
     return Buffer.concat([bytes.subarray(0, offset), Buffer.from(replacements[change.kind]()), after]);
   }
 
-  const stricterErrors = /which the schema does not allow|longer than 64 bits|longer than 32 bits/;
+  const stricterErrors = /unexpected wire type|exceeds 64 bits|exceeds 32 bits/;
 
   test('agrees with protobufjs on which requests are malformed', () => {
     const seen = { accepted: 0, rejected: 0, stricter: 0 };

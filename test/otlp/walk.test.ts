@@ -116,26 +116,26 @@ describe('valid requests', () => {
 describe('an invalid span is rejected individually (invariant R11)', () => {
   const good = encodeSpanFields();
   const invalidSpans: [string, Uint8Array, string][] = [
-    ['no trace id', bytesField(2, spanIdA), 'trace id must be 16 bytes, not 0'],
-    ['a short trace id', encodeSpanFields(bytesField(1, Buffer.alloc(8, 1))), 'trace id must be 16 bytes, not 8'],
-    ['a trace id of zeros', encodeSpanFields(bytesField(1, Buffer.alloc(16))), 'trace id must not be all zero'],
-    ['no span id', bytesField(1, traceIdA), 'span id must be 8 bytes, not 0'],
-    ['a long span id', encodeSpanFields(bytesField(2, Buffer.alloc(200, 1))), 'span id must be 8 bytes, not 200'],
-    ['a span id of zeros', encodeSpanFields(bytesField(2, Buffer.alloc(8))), 'span id must not be all zero'],
+    ['no trace id', bytesField(2, spanIdA), 'trace ID must be 16 bytes, got 0'],
+    ['a short trace id', encodeSpanFields(bytesField(1, Buffer.alloc(8, 1))), 'trace ID must be 16 bytes, got 8'],
+    ['a trace id of zeros', encodeSpanFields(bytesField(1, Buffer.alloc(16))), 'trace ID must not be all zeros'],
+    ['no span id', bytesField(1, traceIdA), 'span ID must be 8 bytes, got 0'],
+    ['a long span id', encodeSpanFields(bytesField(2, Buffer.alloc(200, 1))), 'span ID must be 8 bytes, got 200'],
+    ['a span id of zeros', encodeSpanFields(bytesField(2, Buffer.alloc(8))), 'span ID must not be all zeros'],
     [
       'a deep list',
       encodeSpanFields(encodeSpanAttribute(encodeNestedAnyValue(33, 'list'))),
-      'attribute values must not be nested deeper than 32',
+      'attribute values must be nested at most 32 levels deep',
     ],
     [
       'a deep map',
       encodeSpanFields(encodeSpanAttribute(encodeNestedAnyValue(33, 'map'))),
-      'attribute values must not be nested deeper than 32',
+      'attribute values must be nested at most 32 levels deep',
     ],
     [
       'a deep value in an event',
       encodeSpanFields(messageField(11, [messageField(3, [bytesField(2, encodeNestedAnyValue(33, 'map'))])])),
-      'attribute values must not be nested deeper than 32',
+      'attribute values must be nested at most 32 levels deep',
     ],
   ];
   test.each(invalidSpans)('rejects a span with %s', (_name, bad, reason) => {
@@ -173,7 +173,7 @@ describe('an invalid span is rejected individually (invariant R11)', () => {
     const large = encodeSpanFields(bytesField(5, 'x'.repeat(40)));
     const walked = walkTestExport(encodeSpansAsExport(large, good), smallLimits);
     expect(walked.spanCount).toBe(1);
-    expect(walked.rejected.firstMessage).toBe('span 0: a span must have at most 40 bytes');
+    expect(walked.rejected.firstMessage).toBe('span 0: span size must be at most 40 bytes');
   });
 
   test.each(['resource', 'scope'] as const)('rejects the spans of a %s that is nested too deeply', (level) => {
@@ -186,7 +186,7 @@ describe('an invalid span is rejected individually (invariant R11)', () => {
     const walked = walkTestExport(Buffer.concat([bad, encodeSpansAsExport(good)]));
     expect(walked.spanCount).toBe(1);
     expect(walked.rejected.count).toBe(2);
-    expect(walked.rejected.firstMessage).toContain('span 0: in its resource or scope attribute values must not');
+    expect(walked.rejected.firstMessage).toContain('span 0: in its resource or scope, attribute values must be nested');
   });
 
   test('rejects the spans of a resource and scope over the size limit, because no block could replicate them', () => {
@@ -199,7 +199,7 @@ describe('an invalid span is rejected individually (invariant R11)', () => {
     expect(walked.spanCount).toBe(1);
     expect(walked.rejected).toEqual({
       count: 1,
-      firstMessage: 'span 0: its resource and scope must have at most 40 bytes',
+      firstMessage: 'span 0: the combined resource and scope size must be at most 40 bytes',
       countsByReason: new Map([['shared-bytes', 1]]),
     });
   });

@@ -36,10 +36,10 @@ describe('varints', () => {
   });
 
   test.each([
-    ['', 'a varint is cut off (at byte 0)'],
-    ['ff', 'a varint is cut off (at byte 0)'],
-    ['ffffffffffffffffff02', 'a varint is longer than 64 bits (at byte 0)'],
-    ['ffffffffffffffffff80', 'a varint is longer than 64 bits (at byte 0)'],
+    ['', 'truncated varint (at byte 0)'],
+    ['ff', 'truncated varint (at byte 0)'],
+    ['ffffffffffffffffff02', 'varint exceeds 64 bits (at byte 0)'],
+    ['ffffffffffffffffff80', 'varint exceeds 64 bits (at byte 0)'],
   ])('rejects %s: %s', (text, message) => {
     expect(() => createReader(text).readVarint64()).toThrow(new WireError(message.replace(' (at byte 0)', ''), 0));
     expect(() => createReader(text).skipVarint()).toThrow(message);
@@ -54,20 +54,20 @@ describe('tags and lengths', () => {
   });
 
   test.each([
-    ['00', 'a field has number 0'],
-    ['07', 'a field has number 0'],
-    ['0e', 'wire type 6 does not exist'],
-    ['0f', 'wire type 7 does not exist'],
-    ['8a', 'a varint is cut off'],
-    ['8a8080808000', 'a tag or length is longer than 32 bits'],
-    ['ffffffff1f', 'a tag or length is longer than 32 bits'],
+    ['00', 'invalid field number 0'],
+    ['07', 'invalid field number 0'],
+    ['0e', 'invalid wire type 6'],
+    ['0f', 'invalid wire type 7'],
+    ['8a', 'truncated varint'],
+    ['8a8080808000', 'tag or length exceeds 32 bits'],
+    ['ffffffff1f', 'tag or length exceeds 32 bits'],
   ])('rejects the tag %s: %s', (text, message) => {
     expect(() => createReader(text).readTag()).toThrow(message);
   });
 
   test('rejects a length that exceeds the message, even if the buffer has more bytes', () => {
     const reader = new WireReader(Buffer.from('03616263', 'hex'), 0, 3);
-    expect(() => reader.readLength()).toThrow('a length of 3 reaches past the end of its message (at byte 0)');
+    expect(() => reader.readLength()).toThrow('length 3 extends past the end of the message (at byte 0)');
     reader.end = 4;
     reader.offset = 0;
     expect(reader.readLength()).toBe(3);
@@ -100,12 +100,12 @@ describe('skipping fields', () => {
   });
 
   test.each([
-    ['a truncated fixed64', '0901020304050607', 'a value of 8 bytes reaches past the end'],
-    ['a truncated fixed32', '0d010203', 'a value of 4 bytes reaches past the end'],
-    ['an unterminated group', '0b0801', 'a varint is cut off'],
-    ['a group with a mismatched end tag', '0b14', 'group 2 ends without having begun'],
-    ['an end tag without a group', '0c', 'group 1 ends without having begun'],
-    ['groups nested 101 deep', `${'0b'.repeat(102)}${'0c'.repeat(102)}`, 'groups are nested deeper than 100'],
+    ['a truncated fixed64', '0901020304050607', '8-byte value extends past the end'],
+    ['a truncated fixed32', '0d010203', '4-byte value extends past the end'],
+    ['an unterminated group', '0b0801', 'truncated varint'],
+    ['a group with a mismatched end tag', '0b14', 'unmatched end of group 2'],
+    ['an end tag without a group', '0c', 'unmatched end of group 1'],
+    ['groups nested 101 deep', `${'0b'.repeat(102)}${'0c'.repeat(102)}`, 'group nesting exceeds 100 levels'],
   ])('rejects %s', (_name, text, message) => {
     expect(() => skip(text)).toThrow(message);
   });

@@ -76,7 +76,7 @@ test.skipIf(!isRoot)('the package can be installed, upgraded under load, removed
   expect(await run('systemctl show --property=NRestarts,ExecMainStatus quorate')).toBe(
     'NRestarts=0\nExecMainStatus=78\n',
   );
-  expect(await run('journalctl --unit=quorate --output=cat')).toContain('--id is missing');
+  expect(await run('journalctl --unit=quorate --output=cat')).toContain('--id is required');
   await run(`echo '${settings[0]}' >>/etc/quorate/quorate.env; systemctl enable --now quorate`);
   await waitUntilReady();
 

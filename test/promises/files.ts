@@ -45,7 +45,7 @@ function listAcceptedKeys(flag: string, parser: (text: string) => unknown, inval
     try {
       parser(text);
     } catch (error) {
-      const [, location, keys] = / *(\S+) must be an object with (.*)/.exec((error as Error).message) ?? [];
+      const [, location, keys] = / *(\S+) must be an object: valid keys are (.*)/.exec((error as Error).message) ?? [];
       if (keys !== undefined) return keys.split(', ').map((key) => `${flag}: ${location} "${key}"`);
     }
     throw new Error(`${flag} takes ${text}`);

@@ -46,7 +46,7 @@ describe('cluster/bootstrap', () => {
     const [first = 0, ...others] = running.nodePids;
     process.kill(first, 'SIGKILL');
     await running.waitForOutput(
-      /n1 stopped by itself \(SIGKILL\)\. The other nodes go on\. Its last lines:\n.*threads/s,
+      /n1 exited unexpectedly \(SIGKILL\)\. Other nodes are left running\. Last log lines:\n.*threads/s,
     );
     expect(running.nodePids).toEqual(others);
     running.process.kill('SIGTERM');
@@ -63,7 +63,7 @@ describe('cluster/bootstrap', () => {
     const running = start(['--base-port', String(await findFreeBasePort())], { FAKE: 'fail-start' });
     expect(await running.exited).toBe(1);
     expect(running.output).toMatch(
-      /n\d stopped before it was ready \(exit code 1\); its last lines:\n.*Data directory \/x is used/s,
+      /n\d exited before it was ready \(exit code 1\); last log lines:\n.*Data directory \/x is used/s,
     );
   });
 
@@ -74,7 +74,7 @@ describe('cluster/bootstrap', () => {
     const running = start(['--base-port', String(base)]);
     expect(await running.exited).toBe(1);
     expect(running.output).toBe(
-      `Port ${base + 12} (peer of n2) is in use by another program. Stop that program, or choose another --base-port.\n`,
+      `Port ${base + 12} (n2 peer) is in use by another program. Stop that program, or choose another --base-port.\n`,
     );
     server.close();
   });
@@ -94,18 +94,21 @@ describe('cluster/bootstrap', () => {
   it("shows the node's error message for an invalid setting", async () => {
     const running = start(['--base-port', String(await findFreeBasePort())], { QUORATE_RETENTION: 'seven weeks' });
     expect(await running.exited).toBe(1);
-    expect(running.output).toMatch(/n\d stopped before it was ready[^]*QUORATE_RETENTION/);
+    expect(running.output).toMatch(/n\d exited before it was ready[^]*QUORATE_RETENTION/);
   });
 
   it.each([
-    [['--nodes', '2'], '--nodes: "2" is not allowed. Use a whole number from 3 to 5.\n'],
-    [['--nodes', 'three'], '--nodes: "three" is not allowed. Use a whole number from 3 to 5.\n'],
-    [['--base-port', '65530'], '--base-port: "65530" is not allowed. Use a whole number from 1 to 65505.\n'],
+    [['--nodes', '2'], '--nodes: "2" is not valid. Use an integer from 3 to 5.\n'],
+    [['--nodes', 'three'], '--nodes: "three" is not valid. Use an integer from 3 to 5.\n'],
+    [['--base-port', '65530'], '--base-port: "65530" is not valid. Use an integer from 1 to 65505.\n'],
     [
       ['--docker'],
-      'No Docker engine answers. Start Docker (`docker info` says what is wrong), or leave out --docker to run the nodes as processes.\n',
+      'Cannot connect to the Docker daemon. Start Docker (run `docker info` for details), or omit --docker to run the nodes as processes.\n',
     ],
-    [['--docker', '--nodes', '3'], '--docker takes no other options. Change the settings in cluster/compose.yaml.\n'],
+    [
+      ['--docker', '--nodes', '3'],
+      '--docker cannot be combined with other options. Change the settings in cluster/compose.yaml.\n',
+    ],
   ])('rejects %j', async (args, message) => {
     const running = start(args, { DOCKER_HOST: 'unix:///nowhere' });
     expect(await running.exited).toBe(1);
@@ -146,19 +149,19 @@ describe('cluster/bootstrap with real nodes, after data loss', () => {
     const headers = { 'content-type': 'application/json' };
     const body = JSON.stringify({ resourceSpans: [{ scopeSpans: [{ spans: [span] }] }] });
     expect((await fetch(`http://127.0.0.1:${base + 1}/v1/traces`, { method: 'POST', headers, body })).status).toBe(200);
-    expect(await runExpectingFailure()).toMatch(/^A node is running on the data in /);
+    expect(await runExpectingFailure()).toMatch(/ is in use by a running node\./);
     await bootstrap?.stop();
     expect(await runExpectingFailure('--nodes', '5')).toMatch(
-      / holds a cluster of 3 \(n1, n2, n3\)\. Leave out --nodes to start it/,
+      / already contains a 3-node cluster \(n1, n2, n3\)\. Omit --nodes to start it/,
     );
 
     rmSync(join(data, 'n2'), { recursive: true });
-    await run().waitForOutput(/n2 has its data back/);
+    await run().waitForOutput(/n2 has recovered its data/);
     expect(await fetchLookupStatus(base + 11, 'linearizable')).toBe(200);
     await bootstrap?.stop();
 
     for (const id of ['n1', 'n2']) rmSync(join(data, id), { recursive: true });
-    await run().waitForOutput(/the data of n1 and n2 is missing[^]*quorate recover --data \S+n3 --cluster n1=/);
+    await run().waitForOutput(/data is missing for n1 and n2[^]*quorate recover --data \S+n3 --cluster n1=/);
     await expect.poll(() => fetchLookupStatus(base + 21, 'stale').catch(() => 0), { timeout: 30_000 }).toBe(200);
     expect(await bootstrap?.stop()).toBe(0);
     rmSync(data, { recursive: true });

@@ -40,7 +40,7 @@ test(
     const linearizable = await fetch(path);
     expect([linearizable.status, await linearizable.text()]).toEqual([
       503,
-      expect.stringContaining('cell c1 does not answer'),
+      expect.stringContaining('cell c1 is unavailable'),
     ]);
     const stale = await fetch(`${path}?consistency=stale`);
     expect([stale.status, stale.headers.get('quorate-partial')]).toEqual([404, 'c1']);

@@ -42,7 +42,7 @@ async function startFixture(
   const warnings: string[] = [];
   const warn = ({ why }: { readonly why?: string }, message: string): void => {
     // Ignore the durability warning that every single-node cluster logs.
-    if (!message.startsWith('A cluster of one')) warnings.push(why ?? message);
+    if (!message.startsWith('A single-node cluster')) warnings.push(why ?? message);
   };
   const logger = { info: () => undefined, warn, error: warn } as unknown as Logger;
   const config = { servers: [broker.address], isTls: false, credentials: null, subject, ingest: null };

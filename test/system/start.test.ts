@@ -115,7 +115,7 @@ describe('LocalNode', () => {
   it('reports the name and last output of a node that exits before it is ready', async () => {
     const running = await prepare('fail-start');
     await expect(running.start()).rejects.toThrow(
-      /^n1 stopped before it was ready \(exit code 1\); its last lines:\n[^]*Data directory \/x is used/,
+      /^n1 exited before it was ready \(exit code 1\); last log lines:\n[^]*Data directory \/x is used/,
     );
   });
 
@@ -124,7 +124,7 @@ describe('LocalNode', () => {
     running.spawn();
     await running.waitForLine('threads');
     await running.kill('SIGSTOP');
-    await expect(running.waitUntilReady(100)).rejects.toThrow('n1 was not ready after 0.1 s');
+    await expect(running.waitUntilReady(100)).rejects.toThrow('n1 was not ready after 0.1s');
     expect(running.process).not.toBeNull();
     expect(await running.stop()).toBe('exit code 0');
   });

@@ -38,8 +38,8 @@ test('marks only the traces whose root span is slow, using the baseline of their
     },
   );
   expect(Object.fromEntries(labels)).toEqual({
-    slow: 'slower than 100 % of 100 such calls in that hour',
-    earlier: 'slower than 100 % of 100 such calls in that hour',
+    slow: 'slower than 100% of 100 similar calls in that hour',
+    earlier: 'slower than 100% of 100 similar calls in that hour',
   });
   expect(requests).toEqual([
     ['1800000000000000000', 'Order', 'GET'],
@@ -60,9 +60,9 @@ test('compares a call with the baseline of the same kind and destination', () =>
 });
 
 test.each([
-  [4_888, 4_987, '98 % of 4,987'],
-  [4_986, 4_987, '99.9 % of 4,987'],
-  [0, 1, '0 % of 1'],
+  [4_888, 4_987, '98% of 4,987'],
+  [4_986, 4_987, '99.9% of 4,987'],
+  [0, 1, '0% of 1'],
 ])('formats a call that is slower than %i of %i', (shorter, calls, expected) => {
-  expect(formatPercentileRank(shorter, calls)).toBe(`slower than ${expected} such calls in that hour`);
+  expect(formatPercentileRank(shorter, calls)).toBe(`slower than ${expected} similar calls in that hour`);
 });

@@ -55,10 +55,7 @@ export function registerNodeMetrics({ archive, clock, cluster, loopDelay, metric
     () => cluster.latencyHistograms?.commits ?? null,
   );
   metrics.registerAll({
-    quorate_log_writes_total: [
-      'Total number of synced log writes.',
-      () => cluster.health.logWriteCount,
-    ],
+    quorate_log_writes_total: ['Total number of synced log writes.', () => cluster.health.logWriteCount],
     quorate_exports_queued: [
       'Number of exports waiting to be packed into a log block.',
       () => cluster.health.queues.exports,
@@ -75,10 +72,7 @@ export function registerNodeMetrics({ archive, clock, cluster, loopDelay, metric
       'Number of acknowledged spans stored only on this node. Always 0 in cp mode.',
       () => cluster.unreplicated.spans,
     ],
-    quorate_uncopied_bytes: [
-      'Bytes of acknowledged spans stored only on this node.',
-      () => cluster.unreplicated.bytes,
-    ],
+    quorate_uncopied_bytes: ['Bytes of acknowledged spans stored only on this node.', () => cluster.unreplicated.bytes],
     quorate_uncopied_seconds: [
       'Age of the oldest acknowledged span stored only on this node, in seconds. 0 if there is none.',
       () => cluster.unreplicated.ageMs / 1_000,

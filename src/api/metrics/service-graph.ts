@@ -274,7 +274,11 @@ export class ServiceGraph implements LogConsumer {
     addCounter('traces_spanmetrics_calls_total', 'Spans, by service, name, kind and status.', this.#spanDurations);
     addHistogram('traces_spanmetrics_latency', 'Span duration in seconds.', this.#spanDurations);
     addCounter('traces_service_graph_request_total', 'Calls from one service to another.', this.#serverDurations);
-    addCounter('traces_service_graph_request_failed_total', 'Calls from one service to another that failed on the client or the server.', this.#failedCalls);
+    addCounter(
+      'traces_service_graph_request_failed_total',
+      'Calls from one service to another that failed on the client or the server.',
+      this.#failedCalls,
+    );
     addHistogram(
       'traces_service_graph_request_server_seconds',
       'Server-side duration of calls between services, in seconds.',

@@ -88,7 +88,8 @@ export class DeletionPlan {
   resolveRequest(clientRequest: CellDeletionRequest): CellDeletionRequest {
     const [latestDeletion] = this.#unfinishedDeletions;
     const isEmpty = clientRequest.traceIds.length === 0;
-    if (isEmpty && latestDeletion === undefined) throw badRequest('the request body must be a sequence of 16-byte trace IDs');
+    if (isEmpty && latestDeletion === undefined)
+      throw badRequest('the request body must be a sequence of 16-byte trace IDs');
     const request =
       latestDeletion !== undefined && this.#isResumptionRequest(clientRequest, latestDeletion)
         ? {

@@ -27,9 +27,7 @@ export function tokenizeQuery(source: QuerySource): QueryToken[] {
     if (kind === ')' || kind === '}') {
       const opener = openBrackets.pop();
       if (opener === undefined)
-        throw new ParseError(punctuation, `Unmatched \`${kind}\`. Remove it.`, [
-          source.removeRange(punctuation),
-        ]);
+        throw new ParseError(punctuation, `Unmatched \`${kind}\`. Remove it.`, [source.removeRange(punctuation)]);
       const closer = closingBrackets[opener.kind];
       if (kind !== closer)
         throw new ParseError(punctuation, `Expected \`${closer}\` before \`${kind}\`.`, [
@@ -40,18 +38,13 @@ export function tokenizeQuery(source: QuerySource): QueryToken[] {
     if (kind === ')' || kind === '}' || kind === '-') continue;
     if (kind !== '(' && openBrackets.some((opener) => opener.kind !== '(')) {
       const end = tokens.at(-2)?.end ?? start;
-      throw new ParseError(
-        punctuation,
-        'Braces cannot be nested. Close the outer braces first, or use parentheses.',
-        [tokens.at(-2)?.kind === '{' ? source.removeRange(punctuation) : source.replaceRange({ start: end, end }, '}')],
-      );
+      throw new ParseError(punctuation, 'Braces cannot be nested. Close the outer braces first, or use parentheses.', [
+        tokens.at(-2)?.kind === '{' ? source.removeRange(punctuation) : source.replaceRange({ start: end, end }, '}'),
+      ]);
     }
     openBrackets.push({ ...punctuation, kind });
     if (openBrackets.length > limits.queryDepthMax)
-      throw new ParseError(
-        punctuation,
-        `Brackets can be nested at most ${limits.queryDepthMax} levels deep.`,
-      );
+      throw new ParseError(punctuation, `Brackets can be nested at most ${limits.queryDepthMax} levels deep.`);
   }
   const unclosed = openBrackets.at(-1);
   if (unclosed !== undefined) {

@@ -26,7 +26,9 @@ export function compilePattern(pattern: string): Pattern {
   const listPattern = compileList(pattern);
   if (listPattern !== null) return listPattern;
   if (estimateExpandedSize(pattern) > limits.patternSizeMax)
-    throw new PatternError('The regular expression is too large. Shorten it, or use smaller repetition counts in `{...}`.');
+    throw new PatternError(
+      'The regular expression is too large. Shorten it, or use smaller repetition counts in `{...}`.',
+    );
   let compiled: RE2JS;
   try {
     compiled = RE2JS.compile(pattern);

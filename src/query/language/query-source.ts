@@ -127,9 +127,11 @@ export class QuerySource {
     if (starIndex === -1) return { ...bareValue, kind: 'text', text };
     if (starIndex === text.length - 1) return { ...bareValue, kind: 'prefix', text: text.slice(0, -1) };
     const pattern = text.split('*').map((part) => part.replaceAll(/[\\^$.+?()[\]{}|/]/g, String.raw`\$&`));
-    throw new ParseError(bareValue, 'The `*` wildcard is allowed only at the end of a value. Use a regular expression, or quote the value.', [
-      this.replaceRange(bareValue, `/^${pattern.join('.*')}$/`),
-    ]);
+    throw new ParseError(
+      bareValue,
+      'The `*` wildcard is allowed only at the end of a value. Use a regular expression, or quote the value.',
+      [this.replaceRange(bareValue, `/^${pattern.join('.*')}$/`)],
+    );
   }
 
   /**
@@ -179,24 +181,22 @@ export class QuerySource {
     if (raw === '') {
       const wordEnd = this.#findWordEnd(start + 1);
       const curlyQuoteIndex = this.text.slice(start).search(/[\u2018-\u201f]/);
-      throw new ParseError(
-        { start, end: this.text.length },
-        `Unterminated string. Add the closing \`${quoteMark}\`.`,
-        [
-          ...(curlyQuoteIndex === -1
-            ? []
-            : [this.replaceRange({ start: start + curlyQuoteIndex, end: start + curlyQuoteIndex + 1 }, quoteMark)]),
-          this.replaceRange({ start: wordEnd, end: wordEnd }, quoteMark),
-        ],
-      );
+      throw new ParseError({ start, end: this.text.length }, `Unterminated string. Add the closing \`${quoteMark}\`.`, [
+        ...(curlyQuoteIndex === -1
+          ? []
+          : [this.replaceRange({ start: start + curlyQuoteIndex, end: start + curlyQuoteIndex + 1 }, quoteMark)]),
+        this.replaceRange({ start: wordEnd, end: wordEnd }, quoteMark),
+      ]);
     }
     const unknownEscape = raw.matchAll(/\\(.)/gs).find(([, character = '']) => !escapes.has(character));
     if (unknownEscape !== undefined) {
       const fix = raw.replaceAll(/\\(.)/gs, (pair, character: string) => (escapes.has(character) ? pair : `\\${pair}`));
       const escapeStart = start + unknownEscape.index;
-      throw new ParseError({ start: escapeStart, end: escapeStart + 2 }, 'Invalid escape sequence. Inside quotes, write a backslash as `\\\\`.', [
-        this.replaceRange({ start, end }, fix),
-      ]);
+      throw new ParseError(
+        { start: escapeStart, end: escapeStart + 2 },
+        'Invalid escape sequence. Inside quotes, write a backslash as `\\\\`.',
+        [this.replaceRange({ start, end }, fix)],
+      );
     }
     const text = raw.slice(1, -1).replaceAll(/\\(.)/gs, (_, character: string) => escapes.get(character) ?? character);
     return { start, end, text, isQuoted: true };

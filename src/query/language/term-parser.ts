@@ -382,9 +382,11 @@ export class TermParser {
         operands: [buildCondition({ kind: 'exists' }), { kind: 'not', operands: buildCondition(toValueTest(value)) }],
       };
     const rawKey = this.#source.text.slice(key.start, key.end);
-    throw new ParseError(rawTerm, `This condition can never match. Use \`-${rawKey}=*\` to find spans without the attribute.`, [
-      this.#source.replaceRange(rawTerm, `-${rawKey}=*`),
-    ]);
+    throw new ParseError(
+      rawTerm,
+      `This condition can never match. Use \`-${rawKey}=*\` to find spans without the attribute.`,
+      [this.#source.replaceRange(rawTerm, `-${rawKey}=*`)],
+    );
   }
 
   #parseNumber({ key, value }: RawTerm): number | bigint {

@@ -87,10 +87,7 @@ function readToken(
   if (match !== null) {
     const [raw] = match;
     if (raw.startsWith('"') && raw.includes('\n'))
-      throw new TraceqlError(
-        'unescaped line break in a string (use \\n or a backtick string)',
-        offset,
-      );
+      throw new TraceqlError('unescaped line break in a string (use \\n or a backtick string)', offset);
     return toConstantToken('string', unquoteString(raw, offset), match);
   }
   match = matchAtOffset(durationPattern);

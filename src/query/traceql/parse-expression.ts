@@ -222,10 +222,7 @@ export class ExpressionParser {
       const intrinsicName = name as keyof typeof intrinsics;
       return { kind: 'intrinsic', name: intrinsicName, type: intrinsics[intrinsicName] };
     }
-    return this.fail(
-      `unknown identifier ${word} (quote a string, or write an attribute as .${word})`,
-      token,
-    );
+    return this.fail(`unknown identifier ${word} (quote a string, or write an attribute as .${word})`, token);
   }
 
   #buildBinary(left: Expression, token: Extract<TraceqlToken, { kind: 'symbol' }>, right: Expression): Expression {
@@ -237,7 +234,8 @@ export class ExpressionParser {
       (isNumericType(left.type) && isNumericType(right.type));
     if (!areCompatible) this.fail(`${symbol} requires operands of the same type`, token);
     const requireTypes = (isAllowed: (type: ValueType) => boolean): void => {
-      if (!isAllowed(left.type) || !isAllowed(right.type)) this.fail(`${symbol} is not supported for these types`, token);
+      if (!isAllowed(left.type) || !isAllowed(right.type))
+        this.fail(`${symbol} is not supported for these types`, token);
     };
     if (symbol === '&&' || symbol === '||') {
       requireTypes(isBooleanType);
@@ -267,7 +265,8 @@ export class ExpressionParser {
     right: Expression,
   ): Expression {
     const operand = left.type === 'nil' ? right : left;
-    if (token.symbol !== '=' && token.symbol !== '!=') return this.fail(`${token.symbol} cannot be used with nil`, token);
+    if (token.symbol !== '=' && token.symbol !== '!=')
+      return this.fail(`${token.symbol} cannot be used with nil`, token);
     const alwaysExists =
       operand.kind === 'intrinsic' ||
       (operand.kind === 'attribute' && operand.level === 'resource' && operand.name === 'service.name');
@@ -280,10 +279,7 @@ export class ExpressionParser {
       return this.fail(`${token.symbol} requires a quoted regular expression`, token);
     this.#patternCharacters += computeAnchoredPatternCost(pattern.value);
     if (this.#patternCharacters > limits.patternCharactersMax)
-      this.fail(
-        `regular expressions exceed the combined limit of ${limits.patternCharactersMax} characters`,
-        token,
-      );
+      this.fail(`regular expressions exceed the combined limit of ${limits.patternCharactersMax} characters`, token);
     try {
       return {
         kind: 'match',

@@ -203,7 +203,10 @@ class TraceqlParser extends ExpressionParser {
       return { measuredField: field, quantiles: numbers };
     });
     if ((kind === 'quantile_over_time') !== quantiles.length > 0)
-      this.fail(`${kind} ${quantiles.length > 0 ? 'does not take a quantile' : 'requires a quantile between 0 and 1'}`, token);
+      this.fail(
+        `${kind} ${quantiles.length > 0 ? 'does not take a quantile' : 'requires a quantile between 0 and 1'}`,
+        token,
+      );
     if (quantiles.some((quantile) => quantile > 1)) this.fail('a quantile must be between 0 and 1', token);
     let groupByFields: TraceqlField[] = [];
     if (this.isWord('by')) {
@@ -292,7 +295,9 @@ class TraceqlParser extends ExpressionParser {
   #parseFieldExpression(): Expression {
     const token = this.token;
     const expression = this.parseExpression(0);
-    return listFields(expression).length > 0 ? expression : this.fail('the expression must reference a span field', token);
+    return listFields(expression).length > 0
+      ? expression
+      : this.fail('the expression must reference a span field', token);
   }
 
   /** Parses filters and the spanset operators between them. */

@@ -83,7 +83,7 @@ test('an admin places, lists and releases holds on a trace', async () => {
 test('rejects invalid requests with an explanatory message', async () => {
   const invalidRequests: [unknown, number, string][] = [
     [{ traceId: 'f'.repeat(32), ticket: 'x' }, 404, 'no span of trace'],
-    [{ traceId: 'nonsense', ticket: 'x' }, 400, 'is not a trace id'],
+    [{ traceId: 'nonsense', ticket: 'x' }, 400, 'is not a valid trace ID'],
     [{ traceId, ticket: '  ' }, 400, 'the ticket is empty'],
     [{ traceId, ticket: 'x'.repeat(201) }, 400, 'give at most 200'],
     [{ traceId, ticket: 'a\nb' }, 400, 'control characters'],

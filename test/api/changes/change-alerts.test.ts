@@ -185,6 +185,6 @@ test.each([
 test('reports the path of a missing --change-webhook file', async () => {
   const options = { clock: immediateClock, logger: silentLogger, metrics: new ServerMetrics() };
   await expect(openWebhook('/nowhere/webhook', options)).rejects.toThrow(
-    '--change-webhook: /nowhere/webhook cannot be read (ENOENT). Correct it, and start again.',
+    '--change-webhook: /nowhere/webhook cannot be read (ENOENT). Fix the file and try again.',
   );
 });

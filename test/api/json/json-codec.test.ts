@@ -148,7 +148,7 @@ describe('encode', () => {
   test('corrupt input fails only its own request', async () => {
     const codec = createCodec();
     await expect(collectText(await codec.encode(large.slice(0, large.length - 3)))).rejects.toThrow(
-      'reaches past the end',
+      'extends past the end',
     );
     expect((await collectText(await codec.encode(large.slice()))).chunks).toBeGreaterThan(3);
     expect(failures).toEqual([]);

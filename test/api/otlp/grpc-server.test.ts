@@ -59,7 +59,7 @@ describe('Export', () => {
     const response = await client.export(Buffer.from(body));
     expect(response.code).toBe(0);
     expect(decodeReference('ExportTraceServiceResponse', response.body)).toEqual({
-      partialSuccess: { rejectedSpans: '1', errorMessage: 'span 1: trace id must be 16 bytes, not 3' },
+      partialSuccess: { rejectedSpans: '1', errorMessage: 'span 1: trace ID must be 16 bytes, got 3' },
     });
   });
 
@@ -67,7 +67,7 @@ describe('Export', () => {
     const response = await client.export(Buffer.from(encodeReference('TracesData', { resourceSpans: [{}] })));
     expect(response.code).toBe(0);
     expect(decodeReference('ExportTraceServiceResponse', response.body)).toEqual({
-      partialSuccess: { errorMessage: expect.stringMatching(/^the request held no spans/) },
+      partialSuccess: { errorMessage: expect.stringMatching(/^the request contained no spans/) },
     });
     expect(await node.readMetric('quorate_otlp_exports_without_spans_total{protocol="grpc"}')).toBe(1);
   });

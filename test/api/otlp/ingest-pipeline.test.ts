@@ -95,8 +95,12 @@ describe('a non-empty export without spans', () => {
       `"batches" was ignored; ${advice}`,
     ],
     ['a missing nesting level', { version: 1, resourceSpans: [{ spans: [span] }] }, `"spans" was ignored; ${advice}`],
-    ['logs', { resourceLogs: [{}] }, 'it held logs, and Quorate stores traces only. Send logs elsewhere'],
-    ['metrics', { resourceMetrics: [{}] }, 'it held metrics, and Quorate stores traces only. Send metrics elsewhere'],
+    ['logs', { resourceLogs: [{}] }, 'it contained logs, but Quorate stores only traces; send logs to another backend'],
+    [
+      'metrics',
+      { resourceMetrics: [{}] },
+      'it contained metrics, but Quorate stores only traces; send metrics to another backend',
+    ],
     ['snake_case field names', { resource_spans: [{}] }, advice],
     ['an empty resource', { resourceSpans: [{}] }, advice],
     ['a scope without spans', { resourceSpans: [{ scopeSpans: [{ scope: { name: 'lib' }, spans: [] }] }] }, advice],
@@ -104,7 +108,7 @@ describe('a non-empty export without spans', () => {
     ['an empty scope in protobuf', messageField(1, [messageField(2, [])]), advice],
   ])('%s: returns a warning with the cause, counts it and logs it', async (_, document, reason) => {
     const { ingest, body, warnings, metrics } = setUp();
-    const message = `the request held no spans, so nothing was stored: ${reason}`;
+    const message = `the request contained no spans, so nothing was stored: ${reason}`;
     const result =
       document instanceof Uint8Array
         ? ingest('protobuf', body(document))
@@ -129,7 +133,7 @@ describe('a non-empty export without spans', () => {
 
 test('logs rejected spans with their sender, because many exporters do not report them', async () => {
   const { ingest, body, warnings } = setUp();
-  const reason = 'span 1: trace id must be 16 bytes, not 0';
+  const reason = 'span 1: trace ID must be 16 bytes, got 0';
   expect(await ingest('protobuf', body(encodeSpansAsExport(encodeSpanFields(), Buffer.alloc(0))))).toEqual({
     mode: 'cp',
     rejectedSpans: 1,

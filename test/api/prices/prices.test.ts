@@ -128,7 +128,7 @@ test('the price list omits unknown and ambiguous models', async () => {
 });
 
 test.each([
-  ['{', 'not JSON at line 1'],
+  ['{', 'JSON syntax error at line 1'],
   ['[]', 'it must be a JSON object'],
   ['{"opal-4":{"input_cost_per_token":-1}}', 'it has no price'],
 ])('rejects the file %s, and keeps the previous prices', (text, reason) => {

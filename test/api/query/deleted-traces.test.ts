@@ -175,7 +175,7 @@ describe('resent spans of a deleted trace', () => {
     encodeHiddenSpans(hiddenTraces[0] ?? 0),
     encodeVisibleSpans(visibleTraces[0] ?? 0),
   ]);
-  const message = `span 0: trace ${toHexTraceId(hiddenTraces[0] ?? 0)} was deleted, so its spans are not stored any more`;
+  const message = `span 0: trace ${toHexTraceId(hiddenTraces[0] ?? 0)} was deleted, so its spans are no longer accepted`;
 
   test('are rejected through a partial success, over HTTP and gRPC', async () => {
     const headers = { 'content-type': 'application/x-protobuf' };

@@ -278,7 +278,7 @@ test.each([
   ['attributes?service=a&service=b', 'service is there more than once'],
   ['attributes/card/values?limit=0', 'limit must be a number from 1 to 1000'],
   ['map?hops=99', 'hops must be a number from 1 to 10'],
-  ['traces/histogram?q=(', 'not closed'],
+  ['traces/histogram?q=(', 'Unclosed bracket'],
 ])('rejects %s', async (path, message) => {
   expect(await request(path)).toMatchObject({
     status: 400,

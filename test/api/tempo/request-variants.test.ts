@@ -126,12 +126,12 @@ describe('strings and names in TraceQL', () => {
   ])('%s', async (q, expected) => expect(await find({ q })).toEqual(expected));
 
   test.each([
-    ['{ name = "first\nsecond" }', String.raw`must be written as \n`],
-    ['{ name = "pay }', 'a text needs a second "'],
-    [String.raw`{ name = "C:\Windows" }`, String.raw`\W has no meaning`],
-    ['{ constructor = 1 }', 'unknown name constructor'],
-    ['{ name =~ {pay,get_/v1/users/me_} }', 'several values stand in quotes'],
-    ['{} | compare({ status = error }) with(extrapolate=true)', 'extrapolate is not for compare()'],
+    ['{ name = "first\nsecond" }', 'unescaped line break'],
+    ['{ name = "pay }', 'unterminated string (missing closing ")'],
+    [String.raw`{ name = "C:\Windows" }`, String.raw`invalid escape sequence \W`],
+    ['{ constructor = 1 }', 'unknown identifier constructor'],
+    ['{ name =~ {pay,get_/v1/users/me_} }', 'multiple values must be in one quoted string'],
+    ['{} | compare({ status = error }) with(extrapolate=true)', 'extrapolate cannot be used with compare()'],
   ])('rejects %s with the reason', async (q, reason) => expect(await find({ q })).toContain(reason));
 });
 

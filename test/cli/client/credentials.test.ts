@@ -51,6 +51,6 @@ deepTest('each TLS misconfiguration produces an error that names its cause', asy
     expect.stringContaining('this node takes only clients with a certificate'),
     expect.stringContaining('this port takes only TLS: use https://'),
     expect.stringMatching(/^The node at .* does not use TLS\. Use http:\/\/ in --url URL\./),
-    expect.stringMatching(/^--ca-file: the file \/nowhere cannot be read/),
+    expect.stringMatching(/^--ca-file: failed to read \/nowhere/),
   ]);
 });

@@ -34,19 +34,19 @@ const strictChecks: readonly {
   {
     // Protobuf treats the field as unknown, but the OpenTelemetry Collector also rejects it.
     name: 'strict: wrong wire type',
-    messagePattern: /has wire type \d, which the schema does not allow/,
+    messagePattern: /has unexpected wire type \d/,
     isConfirmed: (_request, traces) => hasWrongWireType(tracesType, traces),
   },
   {
     // protobufjs drops the bits above 64, and skips varints of any length.
     name: 'strict: varint over 64 bits',
-    messagePattern: /a varint is longer than 64 bits/,
+    messagePattern: /varint exceeds 64 bits/,
     isConfirmed: hasLongVarint,
   },
   {
     // The recursion limit of protobufjs is raised in reference-schema.ts.
     name: 'strict: groups too deep',
-    messagePattern: /groups are nested deeper than 100/,
+    messagePattern: /group nesting exceeds 100/,
     isConfirmed: (_request, traces) => hasDeepGroup(tracesType, traces, 100),
   },
   {

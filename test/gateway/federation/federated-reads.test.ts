@@ -368,7 +368,7 @@ describe('while a cell is down', () => {
   test.each(paths)('%s is rejected, or reports the missing cell if stale reads are allowed', async (path) => {
     const rejected = await fetch(cells.url + path);
     expect([rejected.status, rejected.headers.get('retry-after')]).toEqual([503, '1']);
-    expect(await rejected.text()).toContain('cell c2 does not answer');
+    expect(await rejected.text()).toContain('cell c2 is unavailable');
     const partial = await fetch(`${cells.url}${path}consistency=stale`);
     // The whole trace may be in the missing cell.
     expect([200, 404]).toContain(partial.status);

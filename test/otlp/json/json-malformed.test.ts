@@ -204,7 +204,7 @@ describe('wrong types and invalid syntax', () => {
     '\ufeff\ufeff{}',
     '\u00a0{}',
   ])('rejects %j as invalid JSON', (text) => {
-    expect(getDecodeError(text).message).toMatch(/^the request body is not JSON: /);
+    expect(getDecodeError(text).message).toMatch(/^the request body is not valid JSON: /);
     expect(compareJsonDecoders(Buffer.from(text))).toBe('rejected');
   });
 
@@ -216,7 +216,7 @@ describe('wrong types and invalid syntax', () => {
     'rejects invalid UTF-8 even in an unknown field: %j',
     (...bytes) => {
       const text = Buffer.concat([Buffer.from('{"x":"'), Buffer.from(bytes), Buffer.from('"}')]);
-      expect(() => decodeJsonExport(text)).toThrow('the request body is not UTF-8');
+      expect(() => decodeJsonExport(text)).toThrow('the request body is not valid UTF-8');
     },
   );
 
@@ -282,7 +282,7 @@ describe('duplicate and unusual keys', () => {
     for (const value of ['{"stringValue":"a","intValue":1,"stringValue":null}', '{"intValue":2,"intValue":1}'])
       expect(toHex(decode(buildExport(buildAttribute(value))))).toBe(expectedValue);
     expect(getHint(buildExport(buildAttribute('{"intValue":1,"boolValue":false}')))).toContain(
-      'attributes[0].value: must hold one value, not both boolValue and intValue',
+      'attributes[0].value: must contain exactly one value, not both boolValue and intValue',
     );
   });
 });
@@ -361,17 +361,17 @@ describe('hints', () => {
     [buildWithThirdSpan(ids), null],
     [
       buildWithThirdSpan('"traceId":"AQIDBAUGBwgJCgsMDQ4PEA=="'),
-      `${spanPath}[2].traceId: must be 32 hex digits; ids are not base64 in OTLP JSON`,
+      `${spanPath}[2].traceId: must be 32 hex digits; OTLP JSON encodes IDs as hex, not base64`,
     ],
     [
       buildWithThirdSpan('"spanId":"abc"'),
-      `${spanPath}[2].spanId: must be 16 hex digits; ids are not base64 in OTLP JSON`,
+      `${spanPath}[2].spanId: must be 16 hex digits; OTLP JSON encodes IDs as hex, not base64`,
     ],
     [buildWithThirdSpan('"trace_id":"ab"'), null],
     // Only the first of several problems is reported.
     [
       buildWithThirdSpan('"spanId":"x","traceId":"y"'),
-      `${spanPath}[2].spanId: must be 16 hex digits; ids are not base64 in OTLP JSON`,
+      `${spanPath}[2].spanId: must be 16 hex digits; OTLP JSON encodes IDs as hex, not base64`,
     ],
     [buildWithThirdSpan(`${ids},"trace_id":"ab"`), null],
     [buildWithThirdSpan(`"trace_id":"ab",${ids}`), null],

@@ -102,7 +102,7 @@ function encodeMessage(message: MessageSchema, value: unknown, depth: number): B
   if (message === anyValue && depth > limits.anyValueDepthMax) return Buffer.alloc(0);
   const object = value as Readonly<Record<string, unknown>>;
   const presentFields = message.fields.filter(({ name }) => (object[name] ?? null) !== null);
-  if (message.oneof && presentFields.length > 1) throw new JsonError('must hold one value');
+  if (message.oneof && presentFields.length > 1) throw new JsonError('must contain exactly one value');
   return Buffer.concat(presentFields.map((field) => encodeField(message, field, object[field.name], depth)));
 }
 

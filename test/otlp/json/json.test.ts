@@ -163,13 +163,13 @@ describe('invalid spans pass through the decoder, and the walker rejects them in
     depth === 1 ? { intValue: 1 } : { arrayValue: { values: [nested(depth - 1)] } };
 
   test.each([
-    [{ traceId: 'abcd' }, 'span 0: trace id must be 16 bytes, not 2'],
-    [{ traceId: 'no hex at all' }, 'span 0: trace id must be 16 bytes, not 0'],
-    [{ traceId: `${ids.traceId}0` }, 'span 0: trace id must be 16 bytes, not 0'],
-    [{ spanId: '' }, 'span 0: span id must be 8 bytes, not 0'],
-    [{ spanId: 'zz' }, 'span 0: span id must be 8 bytes, not 0'],
-    [{ attributes: [{ value: nested(33) }] }, 'span 0: attribute values must not be nested deeper than 32'],
-    [{ attributes: [{ value: nested(500) }] }, 'span 0: attribute values must not be nested deeper than 32'],
+    [{ traceId: 'abcd' }, 'span 0: trace ID must be 16 bytes, got 2'],
+    [{ traceId: 'no hex at all' }, 'span 0: trace ID must be 16 bytes, got 0'],
+    [{ traceId: `${ids.traceId}0` }, 'span 0: trace ID must be 16 bytes, got 0'],
+    [{ spanId: '' }, 'span 0: span ID must be 8 bytes, got 0'],
+    [{ spanId: 'zz' }, 'span 0: span ID must be 8 bytes, got 0'],
+    [{ attributes: [{ value: nested(33) }] }, 'span 0: attribute values must be nested at most 32 levels deep'],
+    [{ attributes: [{ value: nested(500) }] }, 'span 0: attribute values must be nested at most 32 levels deep'],
   ])('rejects a span with %j', (invalidFields, reason) => {
     const document = { resourceSpans: [{ scopeSpans: [{ spans: [{ ...ids, ...invalidFields }, ids] }] }] };
     expect(walkTestExport(fromJson(document))).toMatchObject({
@@ -199,9 +199,9 @@ describe('an invalid value affects at most its span', () => {
     );
 
   test.each<[Json, string]>([
-    [{ traceId: 5 }, 'traceId: must be a string of hex digits'],
-    [{ parentSpanId: 'xyz' }, 'parentSpanId: must be a string of hex digits'],
-    [{ links: [{ traceId: 'q' }] }, 'links[0].traceId: must be a string of hex digits'],
+    [{ traceId: 5 }, 'traceId: must be a hex string'],
+    [{ parentSpanId: 'xyz' }, 'parentSpanId: must be a hex string'],
+    [{ links: [{ traceId: 'q' }] }, 'links[0].traceId: must be a hex string'],
     [{ startTimeUnixNano: 'yesterday' }, 'startTimeUnixNano: must be an integer from 0 to'],
     [{ startTimeUnixNano: '-1' }, 'startTimeUnixNano: must be an integer from 0 to'],
     [{ startTimeUnixNano: 1.5 }, 'startTimeUnixNano: must be an integer from 0 to'],
@@ -219,7 +219,7 @@ describe('an invalid value affects at most its span', () => {
     [
       { status: { code: 2, message: {} } },
       { status: { code: 2 } },
-      'status.message: must be a string, so it is left out',
+      'status.message: must be a string, so it is ignored',
     ],
     [{ kind: 2 ** 31 }, {}, 'kind: must be an integer from -2147483648 to 2147483647'],
     [{ kind: 'SERVER' }, {}, 'kind: must be an integer'],
@@ -231,9 +231,9 @@ describe('an invalid value affects at most its span', () => {
         [{ intValue: true }, '.intValue: must be a number'],
         [{ intValue: '12 apples' }, '.intValue: must be a number'],
         [{ doubleValue: 'nan' }, '.doubleValue: must be a number, "NaN"'],
-        [{ bytesValue: 'a*b' }, '.bytesValue: must be a string in base64'],
-        [{ bytesValue: { 0: 1 } }, '.bytesValue: must be a string in base64'],
-        [{ stringValue: 'a', boolValue: true }, ': must hold one value, not both stringValue and boolValue'],
+        [{ bytesValue: 'a*b' }, '.bytesValue: must be a base64 string'],
+        [{ bytesValue: { 0: 1 } }, '.bytesValue: must be a base64 string'],
+        [{ stringValue: 'a', boolValue: true }, ': must contain exactly one value, not both stringValue and boolValue'],
       ] as const
     ).map(([value, message]): [Json, Json, string] => [
       { attributes: [{ key: 'a', value }, { key: 'b' }] },
@@ -278,10 +278,10 @@ describe('invalid documents', () => {
   });
 
   test.each([
-    ['', 'the request body is not JSON'],
-    ['{"resourceSpans":[', 'the request body is not JSON'],
-    ['{"resourceSpans":[]} x', 'the request body is not JSON'],
-    ['\u00ff', 'the request body is not UTF-8'],
+    ['', 'the request body is not valid JSON'],
+    ['{"resourceSpans":[', 'the request body is not valid JSON'],
+    ['{"resourceSpans":[]} x', 'the request body is not valid JSON'],
+    ['\u00ff', 'the request body is not valid UTF-8'],
   ])('rejects the body %j', (text, message) => {
     expect(() => decodeRequest(Buffer.from(text, 'latin1'))).toThrow(message);
   });

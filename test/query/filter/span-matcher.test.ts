@@ -242,7 +242,7 @@ describe('regular expressions', () => {
   test.each(['a{1000}b', '((a{9}b{9}){9}c{9}){9}', String.raw`\\x{999}yz`, '(abc)(?i){500}'])(
     'rejects %s as too large',
     (pattern) => {
-      expect(() => compileSpanCondition(operation(pattern))).toThrow('This pattern is too large');
+      expect(() => compileSpanCondition(operation(pattern))).toThrow('The regular expression is too large');
     },
   );
 
@@ -268,7 +268,7 @@ describe('regular expressions', () => {
 
   test('rejects an invalid pattern with the syntax error', () => {
     expect(() => compileSpanCondition(operation('a('))).toThrow(
-      'RE2 cannot read this pattern: missing closing ): `a(`',
+      'Invalid regular expression (RE2 syntax): missing closing ): `a(`',
     );
   });
 });

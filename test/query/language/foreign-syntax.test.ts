@@ -62,7 +62,7 @@ test.each([
   '{service_name="x"} |= "timeout"',
 ])('suggests nothing for a query that has no equivalent: %s', (text) => {
   expect(getSuggestion(text)).toBeNull();
-  expect(() => parseQuery(text)).toThrow('this search has no such condition');
+  expect(() => parseQuery(text)).toThrow('has no equivalent here');
 });
 
 test.each(['“x y”', '„x y“', '«x y»', '‘x y’', '”x y”', '“x y"', '`x y`', '「x y」', '＂x y＂'])(

@@ -20,7 +20,7 @@ export interface RowProps {
 
 export interface TraceRowProps extends RowProps {
   readonly trace: TraceOverview & Pick<RankedTrace, 'columns' | 'turn' | 'archived'>;
-  /** For example, `slower than 98 % of 4,987 such calls in that hour`. Absent unless the trace is unusually slow. */
+  /** For example, `slower than 98% of 4,987 similar calls in that hour`. Absent unless the trace is unusually slow. */
   readonly latencyRank?: string | undefined;
 }
 

@@ -67,13 +67,14 @@ test('names an invalid token file without printing its contents', async () => {
   writeFileSync(invalidFile, `${token}\n${token}\n`);
   for (const path of [invalidFile, `${invalidFile}-missing`]) {
     const { code, stderr } = await runCli(['cluster', 'status', '--url', node.url, '--token-file', path]);
-    expect([code, stderr]).toEqual([1, expect.stringContaining(`--token-file: the file ${path} `)]);
+    expect([code, stderr]).toEqual([1, expect.stringMatching(/^--token-file: /)]);
+    expect(stderr).toContain(`${path} `);
     expect(stderr).not.toContain('qrt_');
   }
 });
 
 test('rejects a token in a flag, where every user of the machine could see it', async () => {
   const { code, stderr } = await runCli(['cluster', 'status', '--url', node.url, '--token', token]);
-  expect([code, stderr]).toEqual([1, expect.stringContaining('--token is not a setting of this command')]);
+  expect([code, stderr]).toEqual([1, expect.stringContaining('--token is not a valid setting for this command')]);
   expect(stderr).not.toContain(token);
 });

@@ -83,13 +83,13 @@ test('backups are incremental, and a restore can stop at any entry', async () =>
 
 test.each(
   sampleCases(3, [
-    [['restore', '--from', backup], /^--data is missing\./],
-    [['restore', '--data', join(directory, 'new')], /^--from is missing\./],
+    [['restore', '--from', backup], /^--data is required\./],
+    [['restore', '--data', join(directory, 'new')], /^--from is required\./],
     [['restore', '--from', directory, '--data', join(directory, 'new')], /holds no backup\./],
     [['restore', '--from', backup, '--data', directory], /is not empty \(it holds [^)]+\), and nothing is overwritten/],
     [
       ['restore', '--from', backup, '--data', join(directory, 'new'), '--until', 'noon'],
-      /is neither a time nor an index/,
+      /is not a valid time or log index/,
     ],
     [
       ['restore', '--from', backup, '--data', join(directory, 'new'), '--until', '9999999'],
@@ -138,6 +138,6 @@ test.each(
     ['--certificate', join(directory, 'none')],
   ])) {
     const { stderr } = await runCli([...command.filter((word) => word !== undefined), '--url', node.url, flag, file]);
-    expect(stderr).toMatch(new RegExp(`^${flag}: the file ${file}`));
+    expect(stderr).toMatch(new RegExp(`^${flag}: (?:failed to read )?${file}`));
   }
 });
