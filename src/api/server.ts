@@ -169,7 +169,7 @@ function handleClientError(
   if (error.code === 'ERR_HTTP_REQUEST_TIMEOUT') {
     options.metrics.countRejection({ limit: 'requestTimeoutMs' });
     // Exporters retry after a 503, but drop their spans after a 408.
-    sendRawResponse(socket, options.isExport ? 503 : 408, 'the request did not arrive in time: send it again');
+    sendRawResponse(socket, options.isExport ? 503 : 408, 'timed out while receiving the request: retry');
   } else if (error.code === 'HPE_HEADER_OVERFLOW') {
     sendRawResponse(
       socket,

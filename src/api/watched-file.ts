@@ -44,7 +44,7 @@ export class WatchedFile {
     load(content);
     metrics.registerGauge(
       `quorate_${flag.replaceAll('-', '_')}_file_refused`,
-      `1 while the file of --${flag} is wrong or cannot be read. The one before then stays in force; the log says what is wrong.`,
+      `1 while the --${flag} file is invalid or unreadable. The last valid version stays in effect, and the cause is logged.`,
       () => (this.#lastError === '' ? 0 : 1),
     );
   }
@@ -74,17 +74,13 @@ export class WatchedFile {
       const content = decodeTextFile(await readFile(this.#path));
       const needsReload = content !== this.#content || (await hasChanged?.()) === true;
       if (needsReload) load(content);
-      if (needsReload || this.#lastError !== '')
-        logger.info({}, `the file of --${flag} was read again, and is in force`);
+      if (needsReload || this.#lastError !== '') logger.info({}, `reloaded the --${flag} file`);
       this.#content = content;
       this.#lastError = '';
     } catch (error) {
       const problem = describeFileError(error);
       if (problem !== this.#lastError)
-        logger.error(
-          { file: this.#path },
-          `the file of --${flag} ${problem}: the one before stays in force until you correct it`,
-        );
+        logger.error({ file: this.#path }, `the --${flag} file ${problem}: keeping the last valid version`);
       this.#lastError = problem;
     }
   }

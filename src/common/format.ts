@@ -4,6 +4,10 @@ import type { CountAccuracy } from './api-types.ts';
 /** Example: `12,345` */
 export const formatCount = (count: number): string => String(count).replaceAll(/\B(?=(?:\d{3})+$)/g, ',');
 
+/** Examples: `1 file`, `1,204 files` */
+export const pluralize = (count: number, noun: string): string =>
+  `${formatCount(count)} ${noun}${count === 1 ? '' : 's'}`;
+
 /** Examples: `1.23 ms`, `4 h 54 min`. The duration is negative if a span ends before it starts. */
 export function formatDuration(ns: bigint): string {
   const value = Number(ns);

@@ -231,8 +231,8 @@ describe('requests that are rejected entirely', () => {
   const zstd = { ...protobuf, 'content-encoding': 'zstd' };
   const zeros = Buffer.alloc(200 << 20);
   const rows: [string, Record<string, string>, () => Uint8Array | string, number, string][] = [
-    ['a gzip bomb', gzip, () => gzipSync(zeros), 413, 'grows to more than 100 times'],
-    ['a zstd bomb', zstd, () => zstdCompressSync(zeros), 413, 'grows to more than 100 times'],
+    ['a gzip bomb', gzip, () => gzipSync(zeros), 413, 'maximum compression ratio of 100'],
+    ['a zstd bomb', zstd, () => zstdCompressSync(zeros), 413, 'maximum compression ratio of 100'],
     ['65 MiB', protobuf, () => zeros.subarray(0, 65 << 20), 413, 'larger than 67108864 bytes'],
     ['an uncompressed body labeled as gzip', gzip, () => encodeSingleSpanExport(newId()), 400, 'not valid gzip'],
     [
@@ -244,6 +244,7 @@ describe('requests that are rejected entirely', () => {
     ],
     ['truncated gzip', gzip, () => gzipSync(encodeSingleSpanExport(newId())).subarray(0, -9), 400, 'not valid gzip'],
     ['an unknown coding', { ...protobuf, 'content-encoding': 'br' }, () => 'x', 415, 'gzip, deflate, zstd, snappy'],
+    ['the coding "none"', { ...protobuf, 'content-encoding': 'none' }, () => 'x', 415, 'or omit the header'],
     ['two codings', { ...protobuf, 'content-encoding': 'gzip, gzip' }, () => 'x', 415, 'gzip, deflate, zstd, snappy'],
     [
       'a coding named after a property of Object.prototype',

@@ -126,7 +126,7 @@ describe('POST /v1/traces', () => {
     expect([response.status, response.headers.get('allow'), await response.text()]).toEqual([
       405,
       'POST',
-      expect.stringContaining('read at /api/v1/traces/TRACE_ID'),
+      expect.stringContaining('GET /api/v1/traces/TRACE_ID'),
     ]);
   });
 
@@ -135,12 +135,15 @@ describe('POST /v1/traces', () => {
   });
 
   test.each([
-    ['/', 'there is nothing at POST /: send traces to /v1/traces'],
-    ['/v1/trace?a=b', 'there is nothing at POST /v1/trace: send traces to /v1/traces'],
-    ['/v1/traces/v1/traces', 'there is nothing at POST /v1/traces/v1/traces: send traces to /v1/traces'],
-    ['/opentelemetry.proto.collector.trace.v1.TraceService/Export', 'send traces to /v1/traces, or gRPC to port GRPC'],
-    ['/v1/metrics', 'this node stores traces only: set OTEL_METRICS_EXPORTER=none OTEL_LOGS_EXPORTER=none'],
-    ['/v1/logs', 'this node stores traces only'],
+    ['/', 'no route for POST /: send traces to /v1/traces'],
+    ['/v1/trace?a=b', 'no route for POST /v1/trace: send traces to /v1/traces'],
+    ['/v1/traces/v1/traces', 'no route for POST /v1/traces/v1/traces: send traces to /v1/traces'],
+    [
+      '/opentelemetry.proto.collector.trace.v1.TraceService/Export',
+      'send traces to /v1/traces, or use port GRPC for gRPC',
+    ],
+    ['/v1/metrics', 'stores traces only: set OTEL_METRICS_EXPORTER=none OTEL_LOGS_EXPORTER=none'],
+    ['/v1/logs', 'stores traces only'],
   ])(
     'responds to an export to %s with the correct endpoint, in the encoding of the request',
     async (path, expected) => {
@@ -159,8 +162,8 @@ describe('POST /v1/traces', () => {
   );
 
   test.each([
-    ['TLS', '\u0016\u0003\u0001\u0002', 'not valid HTTP/1.1', 'used TLS on the HTTP port'],
-    ['arbitrary bytes', 'hello\r\n\r\n', 'not valid HTTP/1.1', null],
+    ['TLS', '\u0016\u0003\u0001\u0002', 'malformed HTTP/1.1', 'TLS connection on the plaintext HTTP port'],
+    ['arbitrary bytes', 'hello\r\n\r\n', 'malformed HTTP/1.1', null],
   ])('responds to %s with a readable error, and logs it at most once', async (_, bytes, expectedText, line) => {
     const port = String(node.node.grpc.port);
     const warningsBefore = warnings.length;
@@ -271,9 +274,15 @@ describe('/api/v1/cluster/members', () => {
       'conflict',
       'n1 is a member already: no action is needed',
     ],
-    ['a missing ID', () => add('{}'), 400, 'bad-request', 'id null is not a node id: give for example n4'],
-    ['an invalid ID', () => add('{"id":"n 1"}'), 400, 'bad-request', 'id "n 1" is not a node id: give for example n4'],
-    ['an invalid ID to replace', () => add('{"id":"n9","replaces":7}'), 400, 'bad-request', /^replaces 7 is not/],
+    ['a missing ID', () => add('{}'), 400, 'bad-request', 'id must be a node ID such as n4, got null'],
+    ['an invalid ID', () => add('{"id":"n 1"}'), 400, 'bad-request', 'id must be a node ID such as n4, got "n 1"'],
+    [
+      'an invalid ID to replace',
+      () => add('{"id":"n9","replaces":7}'),
+      400,
+      'bad-request',
+      /^replaces must be a node ID.* got 7/,
+    ],
     [
       'a negative configuration index',
       () => add('{"id":"n9","configurationIndex":-1}'),
@@ -300,13 +309,7 @@ describe('/api/v1/cluster/members', () => {
       'bad-request',
       /^configurationIndex must be/,
     ],
-    [
-      'a removal with an invalid ID',
-      () => remove('n%201'),
-      400,
-      'bad-request',
-      /is not a node id: give for example n4$/,
-    ],
+    ['a removal with an invalid ID', () => remove('n%201'), 400, 'bad-request', /must be a node ID such as n4/],
     ['a removal with a large body', () => remove('n9', largeBody), 413, 'too-large', /./],
   ])('rejects %s', async (_, send, status, code, message) => {
     const response = await send();
@@ -354,7 +357,7 @@ describe('POST /api/v1/cluster/leader', () => {
       'bad-request',
       'n9 is not a member of this cluster: choose one of n1',
     ],
-    ['an invalid ID', '{"to":7}', 400, 'bad-request', 'to 7 is not a node id: give for example n2'],
+    ['an invalid ID', '{"to":7}', 400, 'bad-request', '"to" must be a node ID such as n2, got 7'],
     ['an unknown field', '{"leader":"n1"}', 400, 'bad-request', /^the body must be/],
     ['an array as the body', '["n1"]', 400, 'bad-request', /^the body must be/],
     ['null', 'null', 400, 'bad-request', /^the body must be/],
@@ -469,8 +472,7 @@ describe('cross-origin requests', () => {
     expect(response.status).toBe(status);
     const removal = await send({ method: 'DELETE', path: '//api/v1/cluster/members/n9', headers });
     expect(removal.status).toBe(status);
-    if (status === 403)
-      expect(response.body.toString()).toContain('tried to change this cluster, which does not allow it. If you trust');
+    if (status === 403) expect(response.body.toString()).toContain('is not allowed to modify this cluster');
   });
 });
 

@@ -38,7 +38,7 @@ test('prompts for a token once per tab, sends it in a header, and prompts again 
   };
   await page.getByText('This cluster needs a token').waitFor();
   await enterToken('unknown');
-  await page.getByText('This node does not know the token').waitFor();
+  await page.getByText('Unknown token').waitFor();
   await enterToken('old');
   await page.getByRole('treeitem', { name: /^frontend POST \/checkout/ }).waitFor();
   expect(await page.getByLabel('Token').count()).toBe(0);
@@ -49,7 +49,7 @@ test('prompts for a token once per tab, sends it in a header, and prompts again 
 
   // Revoke the old token while the page is open.
   writeAuthFile(auth, { tokens: tokens.slice(1) });
-  await page.getByText('This node does not know the token').waitFor();
+  await page.getByText('Unknown token').waitFor();
   await enterToken('new');
   await page.getByRole('listitem').filter({ hasText: 'POST /checkout' }).first().waitFor();
 

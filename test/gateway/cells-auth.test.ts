@@ -110,7 +110,7 @@ test('holds, proofs and deletions across cells need an admin of all services, ev
     });
     expect([response.status, await response.text()], `${method} ${path}`).toEqual([
       403,
-      expect.stringContaining('only some services'),
+      expect.stringContaining('restricted to specific services'),
     ]);
   }
 });

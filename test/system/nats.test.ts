@@ -248,7 +248,7 @@ test('reloads the user and password from a file without a restart', async () => 
   const credentials = join(fixture.directory, 'login');
   writeFileSync(credentials, 'shipper:wrong\n');
   const node = await fixture.node('n1', { credentials });
-  await eventually('the warning', async () => /NATS does not let this node in/.test(fixture.warnings.join()));
+  await eventually('the warning', async () => /NATS authentication failed/.test(fixture.warnings.join()));
   writeFileSync(credentials, 'shipper:a:b#c d\n');
   await send(node);
   await expectPublishedOnce(fixture, 1);

@@ -63,14 +63,14 @@ test('rejects a port that is in use', async () => {
   const first = await waitForExit(http);
   expect(first).toEqual({
     exitStatus: 'exit code 1',
-    messages: [expect.stringMatching(/^--http .* is in use by another program\. Stop that program/)],
+    messages: [expect.stringMatching(/^--http .* is already in use/)],
   });
   const free = await prepareSingleNode(join(directory, 'b'));
   const peer = new LocalNode({ ...free.options, peer: busy.peer, members: { cluster: `n1=${busy.peer}` } });
   const second = await waitForExit(peer);
   expect(second).toEqual({
     exitStatus: 'exit code 1',
-    messages: [expect.stringMatching(/^--peer .* is in use by another program\. Stop that program/)],
+    messages: [expect.stringMatching(/^--peer .* is already in use/)],
   });
 });
 

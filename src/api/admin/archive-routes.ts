@@ -61,7 +61,7 @@ async function integrityRoutes(
     request.outcome = { ...outcome, result: 'not accepted' };
     if (sha256 === undefined) return inspection;
     if (faults.length === 0)
-      throw new QuorateError('conflict', 'the file matches the log, so there is nothing to accept');
+      throw new QuorateError('conflict', 'nothing to accept: the file matches its record in the log');
     if (sha256 !== outcome.sha256)
       throw new QuorateError('conflict', 'the file has changed since it was inspected: inspect it again');
     if (archive.status?.awaitsTakeOver === true)

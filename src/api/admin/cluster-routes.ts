@@ -70,7 +70,7 @@ export async function clusterRoutes(
 
   serve(routes.getClusterHistory, async () => {
     const { history } = cluster;
-    if (history === null) throw new QuorateError('not-ready', 'this node belongs to no cluster yet: retry later');
+    if (history === null) throw new QuorateError('not-ready', 'this node has not joined a cluster yet: retry later');
     return history;
   });
 

@@ -34,7 +34,7 @@ export async function holdRoutes(
     if (isMissing && (blocksRetention || archiveLocation !== null))
       throw new QuorateError(
         'not-found',
-        `no span of trace ${traceId} is stored: check the trace id; the trace may also have expired`,
+        `trace ${traceId} not found: the ID may be wrong, or the trace may have expired`,
       );
     const actor = principal.name.slice(0, limits.ticketCharactersMax);
     await archive
@@ -46,7 +46,7 @@ export async function holdRoutes(
     // Check for a deletion only after placing the hold, because a deletion can commit between the lookup and the hold.
     if (cluster.isDeleted(Buffer.from(traceId, 'hex'))) {
       await archive.requestChange({ what: 'release', traceId, ticket });
-      throw new QuorateError('conflict', `trace ${traceId} was deleted, so it cannot be held`);
+      throw new QuorateError('conflict', `cannot place a legal hold on trace ${traceId}: it has been deleted`);
     }
     return { holds: archive.holds.filter((hold) => hold.traceId === traceId) };
   });

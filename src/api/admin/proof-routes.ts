@@ -26,7 +26,7 @@ export async function proofRoutes(
     if (trace === null)
       throw new QuorateError(
         'not-found',
-        `no span of trace ${String(request.params['traceId'])} is stored: check the trace id; the trace may also have expired`,
+        `trace ${String(request.params['traceId'])} not found: the ID may be wrong, or the trace may have expired`,
       );
     const unprovenSpanCount = new Set(decodeTrace(trace).map(({ spanId }) => spanId)).difference(spanIds).size;
     return {

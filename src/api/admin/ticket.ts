@@ -8,10 +8,10 @@ import { limits } from '../../common/limits.ts';
 /** Returns the trimmed ticket. Throws `bad-request` if it is invalid. */
 export function parseTicket(value: string): string {
   const ticket = value.trim();
-  if (ticket === '') throw badRequest('the ticket is empty: say why, for example "case 12"');
+  if (ticket === '') throw badRequest('ticket must not be empty: provide a reason, such as "case 12"');
   if (ticket.length > limits.ticketCharactersMax)
-    throw badRequest(`the ticket has ${ticket.length} characters: give at most ${limits.ticketCharactersMax}`);
+    throw badRequest(`ticket must be at most ${limits.ticketCharactersMax} characters, got ${ticket.length}`);
   // Listings print a ticket on one line.
-  if (/[\p{Cc}\p{Cs}\u2028\u2029]/u.test(ticket)) throw badRequest('the ticket has control characters: leave them out');
+  if (/[\p{Cc}\p{Cs}\u2028\u2029]/u.test(ticket)) throw badRequest('ticket must not contain control characters');
   return ticket;
 }

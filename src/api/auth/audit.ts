@@ -87,14 +87,14 @@ export class AuditLog {
           status: raw.headersSent || raw.statusCode === switchingProtocolsStatus ? raw.statusCode : null,
           ...getTraceLogFields(request.span),
         },
-        readsSpans ? 'a client read spans' : 'a client asked for a change of the cluster',
+        readsSpans ? 'read request' : 'change request',
       );
     });
   }
 
   /** Logs a finished gRPC read. */
   logGrpcRead(call: AuditRecord): void {
-    this.#logger.info({ audit: 'read', ...call }, 'a client read spans');
+    this.#logger.info({ audit: 'read', ...call }, 'read request');
   }
 
   /** Logs that a user has signed in or out. */
@@ -102,7 +102,7 @@ export class AuditLog {
     const { address, request: route } = describeRequest(request);
     this.#logger.info(
       { audit: `sign-${direction}`, client: name, issuer, address, request: route },
-      `a person signed ${direction}`,
+      `user signed ${direction}`,
     );
   }
 
@@ -119,7 +119,7 @@ export class AuditLog {
       if (this.#recentRejections.size === 0)
         this.#cancelTimer = this.#clock.after(limits.auditRefusalsMs, () => this.flush());
       this.#recentRejections.set(key, { record, more: 0 });
-      this.#logger.info({ audit: 'refused', ...record }, 'a request was refused');
+      this.#logger.info({ audit: 'refused', ...record }, 'request rejected');
     }
   }
 
@@ -131,11 +131,11 @@ export class AuditLog {
       if (suppressedCount > 0)
         this.#logger.info(
           { audit: 'refused', client, address, request, status, more: suppressedCount },
-          'more requests were refused',
+          'repeated requests rejected',
         );
     }
     if (this.#overflowCount > 0)
-      this.#logger.info({ audit: 'refused', more: this.#overflowCount }, 'more requests of other clients were refused');
+      this.#logger.info({ audit: 'refused', more: this.#overflowCount }, 'requests from additional clients rejected');
     this.#recentRejections.clear();
     this.#overflowCount = 0;
   }

@@ -79,5 +79,5 @@ declare module 'fastify' {
 /** An `onRoute` hook that throws if a route does not declare its role. */
 export function assertRouteHasRole({ method, url, config }: RouteOptions): void {
   if (config?.role === undefined)
-    throw new Error(`the route ${String(method)} ${url} has no role: register it with { config: { role: 'read' } }`);
+    throw new Error(`route ${String(method)} ${url} has no role: register it with { config: { role: 'read' } }`);
 }

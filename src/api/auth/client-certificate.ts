@@ -24,7 +24,7 @@ function getCertificateIdentity(socket: Socket | undefined): CertificateIdentity
   if (cached !== undefined) return cached;
   const certificate = socket.getPeerX509Certificate();
   const names = certificate === undefined ? [] : listSubjectAltNames(certificate);
-  const message = `the certificate for ${formatCertificateNames(names)} is refused: ${describeCertificateError(String(socket.authorizationError))}`;
+  const message = `invalid client certificate for ${formatCertificateNames(names)}: ${describeCertificateError(String(socket.authorizationError))}`;
   const identity =
     certificate === undefined
       ? noCertificate
@@ -59,8 +59,8 @@ export function withClientCertificateCheck(
       const { isPresented, error } = getCertificateIdentity(request.socket);
       const isMissing = mode === 'required' && !isPresented;
       if (error === null && !isMissing) return authorizer.authorize(request, role);
-      const message = error ?? 'this node takes only clients with a certificate: give this client one, and its key';
-      warnings.warn(request.socket?.remoteAddress ?? '', `a client was refused: ${error ?? 'it has no certificate'}`);
+      const message = error ?? 'a client certificate is required: configure the client with a certificate and key';
+      warnings.warn(request.socket?.remoteAddress ?? '', `rejected client: ${error ?? 'no client certificate'}`);
       throw new QuorateError('unauthenticated', message);
     },
   };

@@ -13,7 +13,14 @@ import { TokenBucket } from './token-bucket.ts';
 import { getVerifiedNames } from './client-certificate.ts';
 import type { ClientWarnings } from '../http/client-warnings.ts';
 import { type Authorizer, gatewayHeader, type Principal, type RequestMetadata, type Role } from './authorizer.ts';
-import { type UserResolver, type User, computePermissions, trimUserForSession, explainMissingRole } from './users.ts';
+import {
+  type UserResolver,
+  type User,
+  computePermissions,
+  trimUserForSession,
+  explainMissingRole,
+  formatAccessHint,
+} from './users.ts';
 import { UserCache } from './user-cache.ts';
 
 export interface FileAuthorizerOptions {
@@ -67,13 +74,13 @@ export class FileAuthorizer implements Authorizer {
     options.metrics.registerLabeledCounter(
       'name',
       'quorate_client_received_bytes_total',
-      'Bytes of export requests after decompression, by the name of the client in the file of --auth.',
+      'Uncompressed bytes received in export requests, by client name in the --auth file.',
       () => this.#collectQuotaMetric(({ sentBytes }) => sentBytes),
     );
     options.metrics.registerLabeledCounter(
       'name',
       'quorate_client_limited_total',
-      'Export requests refused because the client has sent more than its bytesPerSecond, by its name.',
+      'Export requests rejected because the client exceeded its bytesPerSecond limit, by client name.',
       () => this.#collectQuotaMetric(({ rejectedRequestCount }) => rejectedRequestCount),
     );
   }
@@ -119,7 +126,7 @@ export class FileAuthorizer implements Authorizer {
     if (role === 'write' && error instanceof QuorateError && !errorCodes[error.code].retryable)
       this.#options.warnings.warn(
         socket?.remoteAddress ?? '',
-        `the spans of a client were refused and are lost: ${error.message}`,
+        `rejected export and dropped its spans: ${error.message}`,
       );
     throw error;
   }
@@ -127,14 +134,15 @@ export class FileAuthorizer implements Authorizer {
   #checkRole({ identity, principal, denialReason = null }: AuthenticatedClient, role: GrantedRole): Principal {
     // A token never grants less than anonymous access does.
     if (identity.roles.has(role) || this.#clients.anonymous.identity.roles.has(role)) return principal;
-    const grantedRoles = [...identity.roles].join(', ') || 'none';
-    const hint = denialReason ?? 'use another token, or add the role in the file of --auth';
+    const grantedRoles = [...identity.roles].join(', ') || 'no roles';
+    const hint =
+      denialReason === null
+        ? 'ask your administrator to grant the role in the --auth file'
+        : formatAccessHint(denialReason);
     throw new QuorateError(
       'forbidden',
-      `this needs the role ${role}, and ${identity.name} has ${grantedRoles}: ${hint}`,
-      {
-        client: identity.name,
-      },
+      `the ${role} role is required, but ${identity.name} has ${grantedRoles}: ${hint}`,
+      { client: identity.name },
     );
   }
 
@@ -159,12 +167,13 @@ export class FileAuthorizer implements Authorizer {
       const client = name === undefined ? undefined : byCertificateName.get(name);
       if (client !== undefined) return client;
       if (anonymous.identity.roles.has(role)) return anonymous;
-      throw unauthenticatedError(`this needs a token with the role ${role}: send it as "Authorization: Bearer TOKEN"`);
+      // The web UI, including the one that older gateways serve, matches the prefix "this needs a token".
+      throw unauthenticatedError(`this needs a token with the ${role} role: send it as "Authorization: Bearer TOKEN"`);
     }
     // Node.js keeps only the first of duplicate headers, but a proxy in front of this node may have checked another
     // one.
     if (rawHeaders.filter((name) => name.length === 13 && name.toLowerCase() === 'authorization').length > 1)
-      throw unauthenticatedError('the request has several Authorization headers: send one');
+      throw unauthenticatedError('multiple Authorization headers: send only one');
     const cachedClient = this.#headerCache.get(authorization) ?? this.#userCache?.get(authorization);
     if (cachedClient !== undefined) return cachedClient;
     const token = parseToken(authorization);
@@ -172,7 +181,7 @@ export class FileAuthorizer implements Authorizer {
     if (user != null) return user;
     const client = this.#clients.byTokenHash.get(createHash('sha256').update(token).digest('hex'));
     if (client === undefined)
-      throw unauthenticatedError('this node does not know the token: check it, and the file of --auth');
+      throw unauthenticatedError('unknown token: check that it is correct and listed in the --auth file');
     if (this.#headerCache.size === maxCachedHeaders) this.#headerCache.clear();
     this.#headerCache.set(authorization, client);
     return client;
@@ -215,7 +224,7 @@ function parseToken(authorization: string): string {
   const token = scheme.toLowerCase() === 'basic' ? parseBasicPassword(value) : value;
   if (token === '')
     throw unauthenticatedError(
-      'the Authorization header is neither "Bearer TOKEN" nor "Basic" with the token as the password: correct it',
+      'invalid Authorization header: use "Bearer TOKEN", or Basic authentication with the token as the password',
     );
   return token;
 }

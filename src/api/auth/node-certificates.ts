@@ -46,13 +46,13 @@ export async function openCertificates(
   options.metrics.registerLabeledGauge(
     'use',
     'quorate_tls_certificate_not_after_timestamp_seconds',
-    'Unix time, in seconds, at which the certificate of this node expires, by its use: clients or peers.',
+    'Certificate expiry time in seconds since the Unix epoch, by use (clients or peers).',
     createCollectorByPurpose(({ expiresMs }) => expiresMs / 1_000),
   );
   options.metrics.registerLabeledCounter(
     'use',
     'quorate_tls_reload_failures_total',
-    'How many times new certificate files were wrong, so that the old ones stayed in force. The log says what is wrong.',
+    'Failed certificate reloads. The previous certificates stay in use, and the cause is logged.',
     createCollectorByPurpose(({ failureCount }) => failureCount),
   );
   return {

@@ -13,7 +13,7 @@ export async function reauthorize(
 ): Promise<void> {
   const { services } = await authorizer.authorize(raw, routeOptions.config.role);
   if (!hasSameServices(services, principal.services))
-    throw new QuorateError('forbidden', 'this client may now read other services than before: connect again');
+    throw new QuorateError('forbidden', 'the set of services that this client may read has changed: reconnect');
 }
 
 const hasSameServices = (a: Principal['services'], b: Principal['services']): boolean =>

@@ -49,7 +49,7 @@ export class TokenBucket {
       this.rejectedRequestCount += 1;
       throw new QuorateError(
         'overloaded',
-        `${this.#clientName} has sent more than its ${bytesPerSecond} bytes a second: send less, or ask for a higher limit`,
+        `${this.#clientName} exceeded its rate limit of ${bytesPerSecond} bytes per second: reduce the export rate, or ask your administrator for a higher limit`,
         { client: this.#clientName, retryAfterSeconds: Math.ceil(deficitBytes / bytesPerSecond) },
       );
     }

@@ -92,7 +92,7 @@ function hasNormalizedMatch(listedValues: ReadonlySet<string>, actualValues: rea
 export function explainMissingRole(user: User, rules: readonly UserRule[]): string {
   const { name, groups, groupsClaim } = user;
   if (rules.some((rule) => isRevocation(rule) && matchesRule(user, rule)))
-    return `an entry without roles in "people" in the file of --auth has ended the access of ${name}`;
+    return `access for ${name} is revoked by a "people" entry with no roles in the --auth file`;
   const { email, _claim_names: referencedClaims } = user.claims;
   const listedNames = rules.flatMap(({ names }) => [...(names ?? [])]);
   const findListedName = (values: readonly string[]): string | undefined =>
@@ -100,22 +100,22 @@ export function explainMissingRole(user: User, rules: readonly UserRule[]): stri
       values.some((value) => normalizeIdentifier(value) === normalizeIdentifier(listedName)),
     );
   if (isEmailUnverified(user.claims) && findListedName(toClaimStrings(email) ?? []) !== undefined)
-    return 'the identity provider has not verified the email address: verify it there, then sign in again';
+    return 'the email address is not verified: verify it with the identity provider, then sign in again';
   const similarName = findListedName([name]);
   if (similarName !== undefined && similarName !== name)
-    return `"people" in the --auth file lists ${name} with different capitalization, and a grant needs the exact spelling`;
+    return `"people" in the --auth file lists ${name} with different capitalization, but grants require an exact match`;
   // Microsoft Entra ID replaces the groups claim with a reference if the user is in more than 200 groups.
   if (groups === null && getClaim({ referencedClaims }, `referencedClaims.${groupsClaim}`) !== undefined)
-    return `the provider omitted the claim "${groupsClaim}" because the user is in too many groups: use app roles, or emit only the groups assigned to the application`;
+    return `the provider omitted the "${groupsClaim}" claim because the user is in too many groups: use app roles, or emit only the groups assigned to the application`;
   const hasGroupRules = rules.some((rule) => rule.groups !== null);
   if (groups === null && hasGroupRules)
-    return `the token has no claim "${groupsClaim}": let the issuer add it, or add ${name} to "people" in the file of --auth`;
-  const groupsClause =
-    groups === null || groups.length === 0
-      ? ''
-      : `, nor one of the ${groups.length} groups in the claim "${groupsClaim}"`;
-  return `"people" in the file of --auth does not name ${name}${groupsClause}: add one of them`;
+    return `the token has no "${groupsClaim}" claim: request it with "scopes" in the --oidc file, configure the provider to send it, or add ${name} to "people" in the --auth file`;
+  const groupsClause = groups === null || groups.length === 0 ? '' : ` or any group in the "${groupsClaim}" claim`;
+  return `"people" in the --auth file has no entry that matches ${name}${groupsClause}`;
 }
+
+/** Wraps the result of `explainMissingRole` in advice for the user, who cannot edit the configuration. */
+export const formatAccessHint = (denialReason: string): string => `ask your administrator for access (${denialReason})`;
 
 /**
  * Keeps the identity claims, and only the groups and other claims that a rule refers to, so that the user fits in a

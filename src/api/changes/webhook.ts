@@ -42,7 +42,7 @@ export class Webhook {
   send(body: string): void {
     if (this.#shutdownController.signal.aborted) return;
     if (this.#queue.length >= maxQueueLength) {
-      this.#logDropped(`${maxQueueLength} others wait`);
+      this.#logDropped(`the queue is full (${maxQueueLength} events)`);
       return;
     }
     this.#queue.push(body);
@@ -69,10 +69,7 @@ export class Webhook {
   }
 
   #logDropped(failure: string): void {
-    this.#options.logger.warn(
-      {},
-      `a change was not told to the webhook of --change-webhook, because ${failure}. The web UI shows it`,
-    );
+    this.#options.logger.warn({}, `failed to deliver change event to --change-webhook: ${failure}`);
   }
 
   /** Makes one attempt. Returns null on success, and otherwise the reason for the failure. */
@@ -91,12 +88,12 @@ export class Webhook {
       if (response.ok) return null;
       const { status } = response;
       const isRedirect = status >= 300 && status < 400;
-      return `it answered ${status}${isRedirect ? ': write the address to which it redirects into the file' : ''}`;
+      return `the server returned ${status}${isRedirect ? ' (redirects are not followed: put the final URL in the file)' : ''}`;
     } catch (thrown) {
       // Report only the code, because the error message may contain the URL.
       const { cause, name } = toError(thrown);
       const { code = name } = (cause ?? thrown) as { readonly code?: string };
-      return `it cannot be reached (${code})`;
+      return `the server is unreachable (${code})`;
     }
   }
 }
@@ -119,16 +116,16 @@ function parseTarget(content: string): WebhookTarget {
     .map((line) => line.trim())
     .filter((line) => line !== '');
   const parsedUrl = /^https?:\/\//i.test(url) ? URL.parse(url) : null;
-  if (parsedUrl === null) throw new Error('its first line must be a URL, such as https://chat.example/hooks/T0K3N');
+  if (parsedUrl === null) throw new Error('the first line must be a URL, such as https://chat.example/hooks/T0K3N');
   if (parsedUrl.username !== '' || parsedUrl.password !== '')
-    throw new Error('its URL holds a password: write it as a header, `Authorization: Basic ...`');
+    throw new Error('the URL must not contain credentials: use an `Authorization: Basic ...` header instead');
   const headers = new Headers();
   for (const [index, line] of lines.entries()) {
     const [, name = '', value = ''] = /^([^\s:]+):\s*(\S.*)$/.exec(line) ?? [];
     try {
       headers.set(name, value);
     } catch {
-      throw new Error(`header ${index + 1} after its URL is none: write it as \`Authorization: Bearer ...\``);
+      throw new Error(`header ${index + 1} is malformed: use the form \`Authorization: Bearer ...\``);
     }
   }
   return { url, headers: Object.fromEntries(headers) };

@@ -20,9 +20,9 @@ import { parseOptionalTime } from '../query/time-range.ts';
 import type { DeletionMatches } from './deletion-backend.ts';
 
 const conditionBodyMessage =
-  'the body must be {"where": "CONDITION"}, for example {"where": "user.id=4711"}; it may also have "from" and "to"';
+  'the body must be {"where": "CONDITION"}, such as {"where": "user.id=4711"}, with optional "from" and "to"';
 const deletionBodyMessage =
-  'the body must be {"traceId": "ID"}, or {"where": "CONDITION", "confirm": NUMBER} with the number of traces that match; it may also have "ticket", "from" and "to"';
+  'the body must be {"traceId": "ID"}, or {"where": "CONDITION", "confirm": NUMBER} with the number of matching traces; "ticket", "from" and "to" are optional';
 
 /** Throws `bad-request`. */
 export function parseDeletionCondition(
@@ -32,7 +32,7 @@ export function parseDeletionCondition(
 ): DeletionCriteria {
   const { where, from, to, ...unknownFields } = requireObject(body, errorMessage);
   if (typeof where !== 'string' || Object.keys(unknownFields).length > 0) throw badRequest(errorMessage);
-  if (where.trim() === '') throw badRequest('the condition is empty, and would match every trace: say which ones');
+  if (where.trim() === '') throw badRequest('the condition must not be empty, because it would match every trace');
   const parseBound = (name: string, value: unknown): bigint | null =>
     value ? parseOptionalTime(name, value, nowMs) : null;
   return resolveSearchScope(
@@ -98,7 +98,7 @@ export async function resolveDeletion(
     return { traceIds: traceIds.bytes, spans: totals.spans, ticket, gaps: coverage.gaps };
   throw new QuorateError(
     'conflict',
-    `${confirmedCount} traces were confirmed, but ${traceIds.size} match, so nothing was deleted: look at them again`,
+    `nothing was deleted because the number of matching traces is ${traceIds.size}, not the confirmed ${confirmedCount}: preview the deletion again`,
     { details: { ...coverage } },
   );
 }
@@ -119,7 +119,7 @@ function noMatchError(coverage: DeletionCoverage): QuorateError {
 export function parseOptionalTicket(value: unknown): string | null {
   if (value === null) return null;
   if (typeof value === 'string') return parseTicket(value);
-  throw badRequest('ticket must be a text, for example "DSR-812"');
+  throw badRequest('ticket must be a string, such as "DSR-812"');
 }
 
 function requireObject(body: unknown, errorMessage: string): Record<string, unknown> {
@@ -147,7 +147,7 @@ export async function* accumulateMatches(
     if (traceCount > limits.deletionTracesMax)
       throw new QuorateError(
         'too-large',
-        `more than ${limits.deletionTracesMax} traces match: delete them in several parts, by "from" and "to"`,
+        `more than ${limits.deletionTracesMax} traces match: use "from" and "to" to delete them in batches`,
         { limit: 'deletionTracesMax' },
       );
   }

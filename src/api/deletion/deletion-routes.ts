@@ -53,9 +53,8 @@ export async function deletionRoutes(
           );
     const traceCount = resolvedDeletion.traceIds.length / traceIdBytes;
     // A node rejects an empty list. A gateway treats it as a request to complete an unfinished deletion.
-    if (!Number.isInteger(traceCount)) throw badRequest('the body must be trace ids of 16 bytes each');
-    if (resolvedDeletion.spans < 0)
-      throw badRequest('spans must be the number of spans in these traces, so at least 0');
+    if (!Number.isInteger(traceCount)) throw badRequest('the body must be a sequence of 16-byte trace IDs');
+    if (resolvedDeletion.spans < 0) throw badRequest(`spans must not be negative, got ${resolvedDeletion.spans}`);
     request.outcome = { traces: traceCount, spans: resolvedDeletion.spans };
     const deletion = await deletionBackend.deleteTraces({ ...resolvedDeletion, by: actor }, principal);
     request.outcome = { deletion: deletion.deletion, traces: traceCount, spans: resolvedDeletion.spans };
@@ -84,19 +83,19 @@ export async function deletionRoutes(
     if (match === undefined)
       throw new QuorateError(
         'not-found',
-        `there is no deletion ${deletionNumber.slice(0, 64)}: GET /api/v1/deletions lists them`,
+        `deletion ${deletionNumber.slice(0, 64)} not found: list deletions with GET /api/v1/deletions`,
       );
     if (duplicate === undefined) return match;
     throw new QuorateError(
       'conflict',
-      `several clusters have a deletion ${deletionNumber}: GET /api/v1/deletions lists them, and a node knows its own`,
+      `deletion ${deletionNumber} exists in more than one cell: list deletions with GET /api/v1/deletions, or query a node directly`,
     );
   });
 }
 
 function createCancelSignal(reply: FastifyReply): AbortSignal {
   const controller = new AbortController();
-  onCancel(reply, () => controller.abort(new QuorateError('unavailable', 'the client has left')));
+  onCancel(reply, () => controller.abort(new QuorateError('unavailable', 'the client disconnected')));
   // The connection is idle while the archive is searched.
   reply.raw.setTimeout(0);
   return controller.signal;

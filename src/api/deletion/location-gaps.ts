@@ -11,18 +11,18 @@ import { createGap } from './gaps.ts';
 export const backupsGap = createGap(
   'backups',
   [],
-  'Backups are not searched, and keep deleted traces until you run `quorate backup` again for each. They can also contain older traces that have expired here: delete those by ID.',
+  'Backups are not searched. Each backup keeps the deleted traces until you update it with `quorate backup`. Backups can also contain older traces that have expired from the cluster: delete those by ID.',
 );
 
 export function findBarrierGaps({ isStale, undrainedMembers }: SearchBarrier): DeletionGap[] {
   const gaps: DeletionGap[] = [];
   if (isStale) {
     const message =
-      'This node cannot reach a leader, so it may lack recent spans. Repeat the deletion once a majority of the nodes is connected.';
+      'This node cannot reach a leader, so it may lack recent spans. Repeat the deletion once the cluster has a quorum.';
     gaps.push(createGap('stale-read', [], message));
   }
   if (undrainedMembers.length > 0) {
-    const message = `Spans that were acknowledged in mode ap may exist only on ${undrainedMembers.join(', ')}. Repeat the deletion once every node is connected and has copied its spans.`;
+    const message = `Spans that were acknowledged in mode ap may exist only on ${undrainedMembers.join(', ')}. Repeat the deletion once every node is connected and has replicated its spans.`;
     gaps.push(createGap('uncopied-spans', undrainedMembers, message));
   }
   return gaps;
@@ -32,7 +32,7 @@ export function findBarrierGaps({ isStale, undrainedMembers }: SearchBarrier): D
 export function findNodeGaps(nodes: readonly NodePurgeStatus[], laggingNodeIds: readonly string[]): DeletionGap[] {
   const gaps: DeletionGap[] = [];
   if (laggingNodeIds.length > 0) {
-    const message = `The deletion is not yet applied on ${laggingNodeIds.join(', ')}, where stale reads can return the traces until then. Check \`quorate deletions\`.`;
+    const message = `The deletion is not yet applied on ${laggingNodeIds.join(', ')}, so stale reads there can still return the traces. Check \`quorate deletions\`.`;
     gaps.push(createGap('node-behind', laggingNodeIds, message));
   }
   const downNodeIds = nodes.filter(({ state }) => state === 'away').map(({ id }) => id);

@@ -54,7 +54,7 @@ export function createNodeDeletionBackend({ archive, cluster, store, deletions, 
       if (!hasArchive && fileCount > 0 && blocksRetention)
         throw new QuorateError(
           'conflict',
-          'this node cannot read the archive, which may have such traces, too: ask a node that runs with --archive',
+          'this node cannot search the archive, which may contain matching traces: use a node that runs with --archive',
         );
       const plan = new DeletionSearchPlan(query, redaction);
       const gaps = [

@@ -221,7 +221,7 @@ const gapMessageFormatters = {
   'masked-value': (names: string) =>
     `The condition on ${names} may match digits that --redact-cards has masked. The rest of such a trace remains: select it by another attribute or by its ID.`,
   'pattern-limit': (names: string) =>
-    `The pattern for ${names} is too complex to read some long values to their end. Simplify it: a short pattern without {n} reads every value in full.`,
+    `The pattern for ${names} is too complex to be matched against the full length of some long values. Simplify it: a short pattern without {n} is always matched against the whole value.`,
 } as const;
 
 /** The attributes that the condition reads. Null means all of them. */

@@ -36,6 +36,6 @@ export class ClientWarnings {
     this.#countByClient.set(client, count + 1);
     this.#logger.warn({ client, ...fields }, message);
     if (this.#loggedLines.size === limits.clientWarningsMax)
-      this.#logger.warn({}, 'many clients make mistakes: until a minute has passed, the log leaves out the others');
+      this.#logger.warn({}, 'too many client warnings: suppressing further warnings for up to a minute');
   }
 }

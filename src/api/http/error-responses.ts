@@ -7,7 +7,7 @@ import type { SpanIds } from '../self-traces/request-span.ts';
 
 /** The error message for metrics, logs and profiles, which SDKs send by default. */
 export const tracesOnlyMessage =
-  'this node stores traces only: set OTEL_METRICS_EXPORTER=none OTEL_LOGS_EXPORTER=none in the application, or send those signals elsewhere';
+  'Quorate stores traces only: set OTEL_METRICS_EXPORTER=none OTEL_LOGS_EXPORTER=none in the application, or send those signals elsewhere';
 
 /**
  * Converts any thrown value to a `QuorateError`. An unexpected error is logged with its stack, and becomes `internal`.
@@ -19,13 +19,10 @@ export function asQuorateError(thrown: unknown, logger: Logger): QuorateError {
   if (status === 413) return new QuorateError('too-large', error.message);
   if (status === 415) return new QuorateError('unsupported-media-type', error.message);
   if (typeof status === 'number' && status >= 400 && status < 500) return badRequest(error.message);
-  logger.error(
-    { error: error.stack },
-    'a request failed because of a bug in Quorate; this node goes on. Please report this line',
-  );
+  logger.error({ error: error.stack }, 'request failed because of a bug in Quorate: please report this error');
   return new QuorateError(
     'internal',
-    'this node could not answer because of a bug in Quorate: ask another node, and report what the log of this node says',
+    'internal error caused by a bug in Quorate: try another node, and report the error in the server log',
   );
 }
 

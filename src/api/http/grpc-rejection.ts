@@ -14,7 +14,7 @@ const idleTimeoutMs = 5_000;
 /** Returns the error message for a Tempo gRPC call from Grafana or Kiali, or null for any other path. */
 export const getTempoStreamingHint = (path: string): string | null =>
   path.startsWith('/tempopb.')
-    ? 'Quorate streams no results: switch off Streaming in the settings of the Tempo data source, or gRPC in those of Kiali'
+    ? 'Tempo streaming is not supported: turn off Streaming in the Tempo data source settings, or gRPC in the Kiali settings'
     : null;
 
 /**

@@ -11,7 +11,7 @@ export function limitJsonBodies(server: FastifyInstance): void {
   const parse = server.getDefaultJsonParser('error', 'error');
   server.addContentTypeParser<string>('application/json', { parseAs: 'string' }, (request, body, done) => {
     if (Buffer.byteLength(body) > limits.jsonBodyBytesMax) {
-      const message = `the JSON body is larger than ${limits.jsonBodyBytesMax} bytes`;
+      const message = `the JSON body exceeds ${limits.jsonBodyBytesMax} bytes`;
       done(new QuorateError('too-large', message, { limit: 'jsonBodyBytesMax' }));
       return;
     }

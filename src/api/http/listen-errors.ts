@@ -9,15 +9,15 @@ export function toListenError(error: unknown, flag: string, address: Address): E
   switch (code) {
     case 'EADDRINUSE':
       return new Error(
-        `${flag} ${formattedAddress} is in use by another program. Stop that program, or choose another address.`,
+        `${flag} ${formattedAddress} is already in use: stop the process that is using it, or choose another address`,
       );
     case 'EACCES':
-      return new Error(`${flag} ${formattedAddress} is not allowed for this user. Choose a port above 1023.`);
+      return new Error(`${flag} ${formattedAddress} cannot be bound (permission denied): choose a port above 1023`);
     case 'EADDRNOTAVAIL':
     case 'ENOTFOUND':
     case 'EAI_AGAIN':
       return new Error(
-        `${flag} ${formattedAddress} is not an address of this machine. Use 0.0.0.0:${address.port} to listen on all of its addresses.`,
+        `${flag} ${formattedAddress} is not a local address: use 0.0.0.0:${address.port} to listen on all interfaces`,
       );
     default:
       return null;

@@ -66,7 +66,7 @@ export class OriginPolicy {
       });
       response.end();
     } else {
-      const error = this.#createRejection(request, 'use this node');
+      const error = this.#createRejection(request, 'access this node');
       response.writeHead(errorCodes[error.code].http, { 'content-type': 'application/json' });
       response.end(JSON.stringify(buildErrorBody(error)));
     }
@@ -82,7 +82,7 @@ export class OriginPolicy {
       return this.#requireTrustedOrigin(raw, 'read from this node');
     const isMutation = method !== 'GET' && method !== 'HEAD' && method !== 'OPTIONS';
     if (isMutation && routeOptions.url?.startsWith('/v1/') !== true)
-      this.#requireTrustedOrigin(raw, 'change this cluster');
+      this.#requireTrustedOrigin(raw, 'modify this cluster');
   }
 
   #requireTrustedOrigin(request: IncomingMessage, action: string): void {
@@ -100,12 +100,9 @@ export class OriginPolicy {
     // Browsers send `null` for a page opened from a file, for example. `--cors-origins` cannot list such a page.
     const [page, hint] =
       origin === 'null'
-        ? [
-            'without an address',
-            'open it from a web server, not from a file, and start the nodes with --cors-origins and the address of that server',
-          ]
-        : [`of ${origin}`, `start the nodes with --cors-origins ${origin}`];
-    const message = `a web page ${page} tried to ${action}, which does not allow it. If you trust the page, ${hint}`;
+        ? ['with a null origin', 'serve it from a web server instead of a file, and add that origin to --cors-origins']
+        : [`from ${origin}`, `start the nodes with --cors-origins ${origin}`];
+    const message = `a web page ${page} is not allowed to ${action}: if you trust the page, ${hint}`;
     this.#warnings.warn(socket.remoteAddress ?? '', message.slice(0, 500));
     return new QuorateError('foreign-page', message.slice(0, 500));
   }

@@ -47,7 +47,8 @@ export function requireTls(server: Server, tls: ClientTls, options: RequireTlsOp
     // Node.js does not destroy the socket, even after a timeout.
     socket.destroy();
     const message = describeHandshakeError(error.code ?? '', protocol);
-    if (message !== null) warnings.warn(clientAddress.getStore() ?? '', `the ${portName} refused a client: ${message}`);
+    if (message !== null)
+      warnings.warn(clientAddress.getStore() ?? '', `TLS handshake failed on the ${portName}: ${message}`);
   });
   sniffConnections(server, {
     clock,
@@ -65,15 +66,17 @@ export function requireTls(server: Server, tls: ClientTls, options: RequireTlsOp
 function describeHandshakeError(code: string, protocol: Protocol): string | null {
   if (code === 'ECONNRESET' || code === 'EPIPE') return null;
   if (/ALERT_(UNKNOWN_CA|BAD_CERTIFICATE|CERTIFICATE_UNKNOWN)$/.test(code))
-    return 'it does not trust the certificate of this node. Give it ca.crt, for example by OTEL_EXPORTER_OTLP_CERTIFICATE, and use a name of the node that is in the certificate';
-  if (code.endsWith('ALERT_CERTIFICATE_EXPIRED')) return 'the certificate of this node has expired for it';
+    return 'the client does not trust the server certificate. Configure the client with ca.crt, for example through OTEL_EXPORTER_OTLP_CERTIFICATE, and connect to a host name that the certificate lists';
+  if (code.endsWith('ALERT_CERTIFICATE_EXPIRED')) return 'the client reports that the server certificate has expired';
   if (code === 'ERR_SSL_NO_APPLICATION_PROTOCOL')
-    return protocol === 'http' ? 'it speaks only HTTP/2, and this port takes HTTP/1.1' : 'it does not speak HTTP/2';
-  if (code === 'ERR_TLS_HANDSHAKE_TIMEOUT') return 'it did not finish the TLS handshake in time';
-  return `the TLS handshake failed (${code})`;
+    return protocol === 'http'
+      ? 'the client supports only HTTP/2, but this port requires HTTP/1.1'
+      : 'the client does not support HTTP/2';
+  if (code === 'ERR_TLS_HANDSHAKE_TIMEOUT') return 'timed out waiting for the client';
+  return code || 'unknown error';
 }
 
-export const tlsRequiredMessage = 'this port takes only TLS: use https:// in the endpoint';
+export const tlsRequiredMessage = 'this port requires TLS: use https:// in the endpoint';
 
 /**
  * Rejects a connection without TLS, and returns true. Returns false for a gRPC client, which understands only gRPC
@@ -87,7 +90,7 @@ function rejectPlaintext(
   if (detectedProtocol !== 'unknown')
     warnings.warn(
       socket.remoteAddress ?? '',
-      `a client connected to the ${protocolInfo[protocol].port} without TLS and was refused: use https:// in its endpoint`,
+      `rejected plaintext connection on the ${protocolInfo[protocol].port}: use https:// in the client endpoint`,
     );
   if (protocol === 'grpc' && detectedProtocol === 'http/2') return false;
   sendRawResponse(socket, 400, tlsRequiredMessage);

@@ -69,7 +69,7 @@ export function proxyWebSocket(
 
 function hijackConnection(reply: FastifyReply): Upgrade {
   const upgrade = upgrades.get(reply.request.raw);
-  if (upgrade === undefined) throw new Error('the request does not ask for a WebSocket');
+  if (upgrade === undefined) throw new Error('not a WebSocket upgrade request');
   const { raw: response } = reply.hijack();
   response.detachSocket(upgrade.socket as Parameters<ServerResponse['detachSocket']>[0]);
   response.statusCode = switchingProtocolsStatus;

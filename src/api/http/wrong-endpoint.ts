@@ -25,12 +25,13 @@ export function noSuchPathError(
   const path = url.replace(/\?.*/s, '').slice(0, 200);
   // Not logged: by default, every SDK sends these signals once a minute, and logs the response itself.
   if (/\/(metrics|logs|profiles)\/?$/.test(path)) return new QuorateError('no-such-path', tracesOnlyMessage);
-  const message = `there is nothing at ${method} ${path}`;
-  if (method !== 'POST') return new QuorateError('no-such-path', `${message}: traces are at /api/v1/traces/TRACE_ID`);
+  const message = `no route for ${method} ${path}`;
+  if (method !== 'POST')
+    return new QuorateError('no-such-path', `${message}: to read a trace, use /api/v1/traces/TRACE_ID`);
   if (path.startsWith('/api/'))
-    return new QuorateError('no-such-path', `${message}: ${getManualPagePath('http')} lists the paths`);
+    return new QuorateError('no-such-path', `${message}: see ${getManualPagePath('http')} for the available routes`);
   const isGrpc = path.includes('/opentelemetry.proto.');
-  const hint = `${message}: send traces to /v1/traces${isGrpc ? `, or gRPC to port ${ports.grpc}` : ''}`;
+  const hint = `${message}: send traces to /v1/traces${isGrpc ? `, or use port ${ports.grpc} for gRPC` : ''}`;
   warnings.warn(ip, hint);
   return new QuorateError('no-such-path', hint);
 }
@@ -44,17 +45,17 @@ export function rejectOtherProtocol(
   const client = socket.remoteAddress ?? '';
   const protocol = detectProtocol(firstBytes);
   if (protocol === 'http/2') {
-    const hint = `gRPC goes to port ${ports.grpc}, and OTLP over HTTP takes HTTP/1.1`;
-    warnings.warn(client, `a client sent HTTP/2 to the HTTP port: ${hint}`);
-    rejectGrpc(socket, firstBytes, `this port takes HTTP/1.1: ${hint}`);
+    const hint = `use port ${ports.grpc} for gRPC, or HTTP/1.1 for OTLP/HTTP`;
+    warnings.warn(client, `rejected HTTP/2 connection on the HTTP port: ${hint}`);
+    rejectGrpc(socket, firstBytes, `this port does not support HTTP/2: ${hint}`);
     return;
   }
   if (protocol === 'tls')
     warnings.warn(
       client,
-      'a client used TLS on the HTTP port, which does not use it: use http:// in the endpoint of the client, or start this node with --tls',
+      'rejected TLS connection on the plaintext HTTP port: use http:// in the client endpoint, or start this node with --tls',
     );
-  sendRawResponse(socket, 400, 'the request is not valid HTTP/1.1: check the program that sent it');
+  sendRawResponse(socket, 400, 'malformed HTTP/1.1 request');
 }
 
 /** Writes an HTTP/1 response to a socket for which Fastify has no request, and closes it. */

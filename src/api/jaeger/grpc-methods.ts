@@ -125,7 +125,7 @@ async function* listDependencies(
 ): AsyncGenerator<Uint8Array, void, void> {
   const params = decodeRequest(jaegerRequests.dependencies, request);
   const [fromNs, toNs] = [getTimeFieldNs(params, 'startTime'), getTimeFieldNs(params, 'endTime')];
-  if (fromNs === null || toNs === null) throw badRequest('start_time and end_time are missing: give both');
+  if (fromNs === null || toNs === null) throw badRequest('start_time and end_time are required');
   const links = await new ListingService(reads, clock).listDependencies(
     Number(fromNs / nsPerMs),
     Number(toNs / nsPerMs),
@@ -170,13 +170,13 @@ async function* streamTraceMessages(
 
 function parseSearch(request: Uint8Array, schema: MessageSchema, nowMs: number): JaegerSearch {
   const message = decodeRequest(schema, request);
-  if (message['query'] === undefined) throw badRequest('query is missing: say what to search');
+  if (message['query'] === undefined) throw badRequest('query is required');
   const query = getObjectField(message, 'query');
   for (const name of ['filter', 'pagination'])
-    if (query[name] !== undefined) throw badRequest(`this node does not know ${name} of a query: leave it out`);
+    if (query[name] !== undefined) throw badRequest(`query.${name} is not supported`);
   const [fromNs, toNs] = [getTimeFieldNs(query, 'startTimeMin'), getTimeFieldNs(query, 'startTimeMax')];
   if (schema === jaegerRequests.querySearch && (fromNs === null || toNs === null))
-    throw badRequest('start_time_min and start_time_max are missing: give the time to search');
+    throw badRequest('start_time_min and start_time_max are required');
   return {
     isV1: false,
     service: getStringField(query, 'serviceName') || null,
@@ -217,7 +217,7 @@ function decodeRequest(schema: MessageSchema, request: Uint8Array): JsonObject {
   try {
     return readObject(schema, new WireReader(request));
   } catch (error) {
-    if (error instanceof WireError) throw badRequest(`the message is no ${schema.name}: ${error.message}`);
+    if (error instanceof WireError) throw badRequest(`invalid ${schema.name} message: ${error.message}`);
     throw error;
   }
 }

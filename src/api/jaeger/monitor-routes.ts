@@ -51,12 +51,12 @@ export async function jaegerMonitorRoutes(
       `/api/metrics/${path}`,
       readRoute,
       async ({ query, principal }, reply) => {
-        const service = getRequiredParameter(query, 'service', 'the name of a service');
+        const service = getRequiredParameter(query, 'service', 'a service name');
         const computePoint = createPointFunction(query);
         const isByOperation = getBooleanParameter(query, 'groupByOperation');
         const toMs = getIntegerParameter(query, 'endTs') ?? Math.floor(clock.nowMs());
         const fromMs = toMs - (getIntegerParameter(query, 'lookback') ?? hourMs);
-        if (fromMs >= toMs) throw badRequest('lookback must be a time in milliseconds above 0');
+        if (fromMs >= toMs) throw badRequest('lookback must be a positive number of milliseconds');
         const stepMs = parseStep(query['step'], { fromNs: BigInt(fromMs) * nsPerMs, toNs: BigInt(toMs) * nsPerMs });
         // Each point covers a window that ends at its timestamp, so the first point needs calls from before the range.
         const windowMs = Math.min(getIntegerParameter(query, 'ratePer') ?? 10 * minuteMs, toMs - fromMs);
@@ -78,7 +78,7 @@ export async function jaegerMonitorRoutes(
         return {
           name: isByOperation ? name.replace('service', 'service_operation') : name,
           type: 'GAUGE',
-          help: `${path} of a service${isByOperation ? ' by operation' : ''}`,
+          help: `${path}, grouped by service${isByOperation ? ' and operation' : ''}`,
           metrics: result.series.map((series) => ({
             labels: isByOperation ? [{ name: 'operation', value: series.name }, serviceLabel] : [serviceLabel],
             metricPoints: sumSlidingWindows(series, stepsPerWindow, stepMs).map((totals, index) => ({

@@ -47,7 +47,7 @@ export async function* encodeV1Traces(
     yield prefix + encoder.prefix;
     for await (const page of trace.readPages()) yield* json.toChunks(encoder.encodePage(page));
     if (trace.isArchiveUnavailable) encoder.warnings.push(describeArchiveGap(trace.skippedFiles));
-    else if (trace.hasExpired) encoder.warnings.push('a part of this trace has expired');
+    else if (trace.hasExpired) encoder.warnings.push('part of this trace has expired');
   }
   if (encoder !== null && warning !== null) encoder.warnings.push(warning);
   yield `${encoder?.suffix ?? prefix}],"total":0,"limit":0,"offset":0,"errors":${JSON.stringify(errors.length === 0 ? null : errors)}}`;

@@ -37,7 +37,7 @@ const readRoute = { config: { role: 'read' } } as const;
 const defaultLimit = 100;
 const defaultLookbackMs = 48 * 3_600_000;
 const defaultDependenciesLookbackMs = 24 * 3_600_000;
-const truncationWarning = 'the search took too long, so there can be more traces: choose a shorter time';
+const truncationWarning = 'search timed out, so the results may be incomplete: narrow the time range';
 
 export async function jaegerV1Routes(server: FastifyInstance, { store, clock, json, logger }: Options): Promise<void> {
   server.setErrorHandler(
@@ -67,7 +67,7 @@ export async function jaegerV1Routes(server: FastifyInstance, { store, clock, js
   server.get<CompatibilityRequest>('/api/services/*', readRoute, async ({ params, principal }, reply) => {
     const [, service] = /^(.+)\/operations$/s.exec(params['*']) ?? [];
     if (service === undefined)
-      throw new QuorateError('no-such-path', 'there is nothing here: ask for /api/services/SERVICE/operations');
+      throw new QuorateError('no-such-path', 'unknown path: use /api/services/SERVICE/operations');
     const operations = await createListingService(principal, reply).listOperations(fromJaegerServiceName(service));
     return buildV1Body([...new Set(operations.map(({ name }) => name))]);
   });
@@ -118,9 +118,10 @@ export async function jaegerV1Routes(server: FastifyInstance, { store, clock, js
 
 /** Jaeger routes that Quorate does not implement, with an error message that suggests an alternative. */
 const unsupportedRoutes = {
-  'POST /api/archive/:traceId': 'this node has no archive: the web UI at /ui/ saves a trace as a file',
+  'POST /api/archive/:traceId':
+    'archiving a trace through the Jaeger API is not supported: use the web UI at /ui/ to download the trace',
   'POST /api/transform':
-    'this node shows no traces from files: send the file to /v1/traces, and open the trace by its id',
+    'viewing uploaded files is not supported: send the file to /v1/traces, then open the trace by its ID',
 } as const;
 
 const parseResponseOptions = (query: RawParameters): V1ResponseOptions => ({
@@ -129,8 +130,7 @@ const parseResponseOptions = (query: RawParameters): V1ResponseOptions => ({
   warning: null,
 });
 
-const getRequiredService = (query: RawParameters): string =>
-  getRequiredParameter(query, 'service', 'the name of a service');
+const getRequiredService = (query: RawParameters): string => getRequiredParameter(query, 'service', 'a service name');
 
 function parseSearch(query: RawParameters, nowMs: number): JaegerSearch {
   const service = getRequiredService(query);
@@ -139,7 +139,7 @@ function parseSearch(query: RawParameters, nowMs: number): JaegerSearch {
   const minDurationNs = getDurationParameter(query, 'minDuration');
   const maxDurationNs = getDurationParameter(query, 'maxDuration');
   if (minDurationNs !== null && maxDurationNs !== null && maxDurationNs < minDurationNs)
-    throw badRequest('maxDuration must not be shorter than minDuration: correct one of them');
+    throw badRequest('maxDuration must not be less than minDuration');
   const limit = getPositiveParameter(query, 'limit') ?? defaultLimit;
   return {
     isV1: true,
@@ -156,6 +156,6 @@ function parseSearch(query: RawParameters, nowMs: number): JaegerSearch {
 /** Parses the `key:value` form that early clients send. */
 function parseTag(text: string): [key: string, value: string] {
   const colonIndex = text.indexOf(':');
-  if (colonIndex === -1) throw badRequest(`tag must be key:value, not ${JSON.stringify(text.slice(0, 64))}`);
+  if (colonIndex === -1) throw badRequest(`tag must be key:value, got ${JSON.stringify(text.slice(0, 64))}`);
   return [text.slice(0, colonIndex), text.slice(colonIndex + 1)];
 }

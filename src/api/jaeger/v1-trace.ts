@@ -208,11 +208,11 @@ function* findSpanWarnings(trace: Uint8Array): Generator<void, ReadonlyMap<strin
   for (const { id, parentId, startNs, host } of spansById.values()) {
     if (parentId === '') continue;
     const parentSpan = spansById.get(parentId);
-    if (parentSpan === undefined) warnings.set(id, `the parent of this span, ${parentId}, is not in the trace`);
+    if (parentSpan === undefined) warnings.set(id, `parent span ${parentId} is not in the trace`);
     else if (startNs < parentSpan.startNs && (host === '' || host !== parentSpan.host))
       warnings.set(
         id,
-        `this span starts ${Number(parentSpan.startNs - startNs) / nsPerMsNumber} ms before its parent: the clocks of their hosts differ`,
+        `this span starts ${Number(parentSpan.startNs - startNs) / nsPerMsNumber} ms before its parent: the host clocks are skewed`,
       );
   }
   return warnings;

@@ -93,7 +93,7 @@ export async function jaegerV3Routes(server: FastifyInstance, { store, clock, js
   ): Promise<FastifyReply> {
     const chunks = encodeOtlpResult(traces, isRaw, json);
     const firstChunk = await chunks.next();
-    if (firstChunk.done === true) throw new QuorateError('not-found', 'no trace was found');
+    if (firstChunk.done === true) throw new QuorateError('not-found', 'no traces found');
     const allChunks = (async function* () {
       yield firstChunk.value;
       yield* chunks;
@@ -135,20 +135,20 @@ function normalizeParameters(query: RawParameters): RawParameters {
 
 function parseSearch(query: RawParameters): JaegerSearch {
   if (getStringParameter(query, 'filter') !== null)
-    throw badRequest('this node does not know query.filter: leave it out, and use query.attributes');
+    throw badRequest('query.filter is not supported: use query.attributes instead');
   const [startTimeMin, startTimeMax] = [
     getStringParameter(query, 'startTimeMin'),
     getStringParameter(query, 'startTimeMax'),
   ];
   if (startTimeMin === null || startTimeMax === null)
-    throw badRequest('query.startTimeMin and query.startTimeMax are missing: give the time to search');
+    throw badRequest('query.startTimeMin and query.startTimeMax are required');
   const time = {
     fromNs: parseRequestTime('query.startTimeMin', startTimeMin),
     toNs: parseRequestTime('query.startTimeMax', startTimeMax),
   };
   if (time.toNs <= time.fromNs) throw badRequest('query.startTimeMin must be before query.startTimeMax');
   const limit = getIntegerParameter(query, 'searchDepth') ?? defaultSearchDepth;
-  if (limit < 1) throw badRequest('query.searchDepth must be a number above 0');
+  if (limit < 1) throw badRequest(`query.searchDepth must be greater than 0, got ${limit}`);
   return {
     isV1: false,
     service: getStringParameter(query, 'serviceName'),

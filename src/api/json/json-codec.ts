@@ -100,7 +100,7 @@ class LazyThread {
   }
 
   getOrStart(): JsonThread {
-    if (this.#isClosed) throw new QuorateError('not-ready', 'this node is stopping: ask another node');
+    if (this.#isClosed) throw new QuorateError('not-ready', 'this node is shutting down: try another node');
     this.#wasUsed = true;
     return this.#thread ?? this.#start();
   }
@@ -111,7 +111,7 @@ class LazyThread {
       this.#thread = null;
       this.#options.logger.error(
         { error: error.message },
-        'the thread that converts JSON failed. The node starts a new one by itself; only the requests in progress have failed',
+        'JSON worker thread failed and will be restarted: only requests in progress are affected',
       );
     };
     const thread = new JsonThread(onFailure, { nice: this.#nice, url: this.#options.workerUrl });

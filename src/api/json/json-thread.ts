@@ -48,7 +48,7 @@ export class JsonThread {
     this.#worker.on('message', (message: JsonWorkerResponse) => this.#receive(message));
     this.#worker.on('error', (error) => fail(toError(error)));
     this.#worker.on('messageerror', fail);
-    this.#worker.on('exit', (code) => fail(new Error(`the thread that converts JSON ended with exit code ${code}`)));
+    this.#worker.on('exit', (code) => fail(new Error(`the JSON worker thread exited with code ${code}`)));
   }
 
   /** True while a request is pending or a stream is incomplete. */
@@ -98,12 +98,13 @@ export class JsonThread {
       (requestId) => ({ kind: 'decode', requestId, body: bytes, limits }),
       [bytes.buffer],
     );
-    if (response.kind !== 'decoded') throw createBugError(`The thread that converts JSON answered ${response.kind}`);
+    if (response.kind !== 'decoded')
+      throw createBugError(`Unexpected response from the JSON worker thread: ${response.kind}`);
     return response.decoded;
   }
 
   async close(): Promise<void> {
-    this.#markFailed(new Error('the thread that converts JSON was stopped'));
+    this.#markFailed(new Error('the JSON worker thread was stopped'));
     await this.#worker.terminate();
   }
 
@@ -112,7 +113,8 @@ export class JsonThread {
     buffers: ArrayBuffer[] = [],
   ): Promise<JsonChunk> {
     const response = await this.#request(createMessage, buffers);
-    if (response.kind !== 'chunk') throw createBugError(`The thread that converts JSON answered ${response.kind}`);
+    if (response.kind !== 'chunk')
+      throw createBugError(`Unexpected response from the JSON worker thread: ${response.kind}`);
     return response.chunk;
   }
 
@@ -130,7 +132,7 @@ export class JsonThread {
 
   #markFailed(error: Error): void {
     // The error is retryable, because a new thread may succeed.
-    this.#failure ??= new QuorateError('unavailable', `${error.message}: send it again`);
+    this.#failure ??= new QuorateError('unavailable', `${error.message}: retry the request`);
     this.#pendingRequests.rejectAll(this.#failure);
   }
 }

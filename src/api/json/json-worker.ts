@@ -78,8 +78,7 @@ function decodeAndFree({ body, limits: decodeLimits }: Extract<JsonWorkerRequest
 
 function encodeNextChunk(streamId: number): JsonChunk {
   const stream = streams.get(streamId);
-  if (stream === undefined)
-    throw createBugError(`The JSON text ${streamId} is unknown to the thread that converts JSON`);
+  if (stream === undefined) throw createBugError(`Unknown stream ${streamId} in the JSON worker thread`);
   let chunk = '';
   try {
     while (chunk.length < limits.jsonChunkBytes) {

@@ -1,6 +1,7 @@
 /** MCP tools that analyze AI agents: their conversations and their usage. */
 import { z } from 'zod';
 import { badRequest, QuorateError } from '../../common/errors.ts';
+import { pluralize } from '../../common/format.ts';
 import { limits } from '../../common/limits.ts';
 import { dayMs, nsPerMs } from '../../common/units.ts';
 import { ConversationReader } from '../../otlp/agents/conversation.ts';
@@ -45,7 +46,7 @@ export function addAgentTools({ addTool, reads, loadTrace, clock, executor, pric
     const { traces, end: pageEnd } = await reads.searches.readPage(request, null);
     const coverageNote =
       pageEnd.searchedToNs === null ? '' : `Only spans after ${formatIsoTime(pageEnd.searchedToNs)} were searched. `;
-    const continuationHint = `${coverageNote}To go on, ask find_traces for ${formatQuery(query)} with after=${pageEnd.next}, and read_conversation for a traceId.`;
+    const continuationHint = `${coverageNote}To continue, call find_traces with the query ${formatQuery(query)} and after=${pageEnd.next}, then call read_conversation with a traceId.`;
     if (traces.length === 0) {
       const nowMs = clock.nowMs();
       const explanation =
@@ -54,12 +55,15 @@ export function addAgentTools({ addTool, reads, loadTrace, clock, executor, pric
           : continuationHint;
       throw new QuorateError(
         'not-found',
-        `No trace of the conversation ${quoteName(id)} was found. ${explanation ?? ''}`.trim(),
+        `No traces found for conversation ${quoteName(id)}. ${explanation ?? ''}`.trim(),
       );
     }
     return {
       ids: traces.toSorted((a, b) => (a.startNs < b.startNs ? -1 : 1)).map(({ traceId }) => traceId),
-      notes: pageEnd.next === null ? [] : [`These are its newest ${traces.length} traces. ${continuationHint}`],
+      notes:
+        pageEnd.next === null
+          ? []
+          : [`Showing the newest ${pluralize(traces.length, 'trace')} of the conversation. ${continuationHint}`],
     };
   };
 
@@ -77,20 +81,20 @@ export function addAgentTools({ addTool, reads, loadTrace, clock, executor, pric
     const lines = usage.map((entry) => `- ${quoteName(entry.model ?? 'unknown')}: ${formatUsage(entry, 'model')}`);
     return lines.length === 0
       ? []
-      : [`The whole conversation${sinceClause}, by model:`, ...lines, ...describeMissingPrices(usage)];
+      : [`Usage for the whole conversation${sinceClause}, by model:`, ...lines, ...describeMissingPrices(usage)];
   };
 
   addTool(
     'read_conversation',
-    'Tells what AI agents said and did, step by step: questions, answers, calls of tools with their results, failures, tokens and costs. Of one trace, or of all traces of a conversation.',
+    'Returns a step-by-step transcript of an AI agent run: prompts, responses, tool calls and their results, failures, tokens and cost. Covers one trace, or all traces of a conversation.',
     {
-      traceId: z.string().optional().describe('32 hex digits'),
-      conversation: z.string().min(1).optional().describe('The id of a conversation, in place of traceId'),
-      from: z.number().int().min(1).default(1).describe('Continues: the number that the answer before gave'),
+      traceId: z.string().optional().describe('Trace ID (32 hex digits)'),
+      conversation: z.string().min(1).optional().describe('Conversation ID, as an alternative to traceId'),
+      from: z.number().int().min(1).default(1).describe('Step to continue from, as given in the previous result'),
     },
     async ({ traceId, conversation, from: firstStep }, reader) => {
       if ((traceId === undefined) === (conversation === undefined))
-        throw badRequest('Give either traceId or conversation.');
+        throw badRequest('Specify exactly one of traceId and conversation.');
       const { ids, notes } =
         conversation === undefined ? { ids: [traceId ?? ''], notes: [] } : await findConversationTraces(conversation);
       const usageSummary =
@@ -101,7 +105,7 @@ export function addAgentTools({ addTool, reads, loadTrace, clock, executor, pric
       let remainingBytes = maxConversationBytes;
       for (const id of ids) {
         if (remainingBytes <= 0)
-          allNotes.add('Its later traces are left out, as all are very large: find_traces names them.');
+          allNotes.add('Later traces are omitted because the conversation is too large. Use find_traces to list them.');
         if (remainingBytes <= 0 || page.isFull) break;
         const { spans, bytes, notes: traceNotes } = await loadTrace(id, reader);
         page.add(spans, await executor.run(transcript.readSteps(spans)), sumTraceUsage(spans, estimateCost));
@@ -114,55 +118,54 @@ export function addAgentTools({ addTool, reads, loadTrace, clock, executor, pric
 
   addTool(
     'list_usage',
-    'Says what AI agents used: calls, failures, tokens and costs by model, agent, user or conversation; or by tool, which fail most.',
+    'Reports AI agent usage: calls, failures, tokens and cost by model, agent, user or conversation. With by=tool, shows which tools fail most often.',
     {
       query: z
         .string()
         .default('')
-        .describe('Which calls count, as find_traces takes it. agent:, conversation: and said: choose whole traces.'),
+        .describe(
+          'Selects the calls to count, in the query syntax of find_traces. agent:, conversation: and said: select whole traces.',
+        ),
       by: z.enum(usageKeys).default('model'),
     },
     async ({ query: queryString, by: groupKey }) => {
       const query = parseQueryParameter(queryString);
       const calls = toCallSelection(query.traces);
       if (calls === null)
-        throw badRequest('Calls are counted one by one: leave out braces and conditions about traces.');
+        throw badRequest('Usage is counted per call: remove braces and trace-level conditions from the query.');
       const time = parseRange({}, clock.nowMs(), query.lastMs);
       const steps = createStepsWithin(time, computeCoveringStepMs(Number((time.toNs - time.fromNs) / nsPerMs)));
       const { usage, searchedToNs, hasMore } = await reads.searches.aggregateUsage(
         { calls, steps, by: groupKey, estimateCost },
         null,
       );
-      const callTargets = groupKey === 'tool' ? 'tools' : 'models';
+      const isByTool = groupKey === 'tool';
       const coverageNote =
         searchedToNs === null
           ? []
           : [
-              `There was no time for all: only calls after ${formatIsoTime(searchedToNs)} count. Ask for less, such as last:10m.`,
+              `The query timed out, so only calls after ${formatIsoTime(searchedToNs)} were counted. Narrow the time range, for example with last:10m.`,
             ];
       if (usage.length === 0) {
         const explanation = searchedToNs === null ? await explainEmptyResult(reads, query, clock.nowMs()) : [];
-        const toolHint =
-          groupKey === 'tool' || !queryString.includes('tool:') ? [] : ['Calls of tools are counted with by=tool.'];
+        const toolHint = isByTool || !queryString.includes('tool:') ? [] : ['Use by=tool to count tool calls.'];
         return [
-          `No calls of ${callTargets} in ${describeLookback(query)} match.`,
+          `No matching ${isByTool ? 'tool' : 'model'} calls in ${describeLookback(query)}.`,
           ...toolHint,
           ...coverageNote,
           ...explanation,
         ].join('\n');
       }
       const lines = formatUsageLines(usage, groupKey);
-      const sortOrder = groupKey === 'tool' ? 'those that failed most first' : 'those with the most tokens first';
+      const sortOrder = isByTool ? 'most failures first' : 'most tokens first';
       return [
-        `Calls of ${callTargets} in ${describeLookback(query)} by ${groupKey}, ${sortOrder}:`,
+        `${isByTool ? 'Tool' : 'Model'} calls in ${describeLookback(query)} by ${groupKey}, ${sortOrder}:`,
         ...lines.slice(0, maxValues),
-        ...(lines.length > maxValues || hasMore
-          ? [`… ${Math.max(1, lines.length - maxValues)} or more are left out`]
-          : []),
+        ...(lines.length > maxValues || hasMore ? [`… at least ${Math.max(1, lines.length - maxValues)} more`] : []),
         ...coverageNote,
         ...describeMissingPrices(usage),
-        ...(groupKey === 'tool'
-          ? ['For failed calls, ask find_traces for tool:NAME error, then read_conversation.']
+        ...(isByTool
+          ? ['To inspect failed calls, call find_traces with tool:NAME error, then read_conversation.']
           : []),
       ].join('\n');
     },

@@ -1,5 +1,5 @@
 /** Describes how two traces differ, per operation: in self time, number of calls, failures and attribute values. */
-import { formatDuration } from '../../common/format.ts';
+import { formatDuration, pluralize } from '../../common/format.ts';
 import type { AttributeValue, DecodedSpan } from '../../otlp/read-trace.ts';
 import { computeDurationNs, hasFailed } from '../../otlp/span-outcome.ts';
 import { formatValueAsJson } from '../../otlp/format-value.ts';
@@ -32,14 +32,14 @@ export function formatTraceDiff(firstSpans: readonly DecodedSpan[], secondSpans:
   return [
     `First: ${formatTotals(firstSpans)}. Second: ${formatTotals(secondSpans)}.`,
     differences.length === 0
-      ? 'Both have the same calls, which took the same time.'
-      : 'Own time, calls and failures of each operation, first / second:',
+      ? 'Both traces have the same calls and durations.'
+      : 'Self time, calls and failures by operation, first / second:',
     ...listedDifferences.map(
       ({ operation, a, b, deltaNs }) =>
         `- ${operation}: ${deltaNs < 0n ? '' : '+'}${formatDuration(deltaNs)} (${formatDuration(a.selfNs)} / ${formatDuration(b.selfNs)}), calls ${a.calls} / ${b.calls}, failed ${a.errors} / ${b.errors}`,
     ),
     ...(differences.length > listedDifferences.length
-      ? [`… ${differences.length - listedDifferences.length} operations with smaller differences`]
+      ? [`… ${pluralize(differences.length - listedDifferences.length, 'more operation')} with smaller differences`]
       : []),
     ...formatAttributeDiffs(firstSpans, secondSpans),
   ].join('\n');
@@ -90,5 +90,5 @@ function sumByOperation(spans: readonly DecodedSpan[]): Map<string, OperationTot
 
 function formatTotals(spans: readonly DecodedSpan[]): string {
   const longestNs = spans.map(computeDurationNs).reduce((maxNs, ns) => (ns > maxNs ? ns : maxNs), 0n);
-  return `${formatDuration(longestNs)}, ${spans.length} spans, ${spans.filter(hasFailed).length} failed`;
+  return `${formatDuration(longestNs)}, ${pluralize(spans.length, 'span')}, ${spans.filter(hasFailed).length} failed`;
 }

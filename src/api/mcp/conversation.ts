@@ -2,7 +2,7 @@
  * Formats the messages and actions of AI agents as a transcript. Every line of untrusted content is prefixed with `| `,
  * so that it cannot be mistaken for the tool's own output. No page is longer than `maxPageLength` characters.
  */
-import { formatDuration } from '../../common/format.ts';
+import { formatDuration, pluralize } from '../../common/format.ts';
 import type { ModelUsage } from '../../common/api-types.ts';
 import type { ConversationStep, TraceSteps } from '../../otlp/agents/conversation.ts';
 import type { MessagePart } from '../../otlp/agents/messages.ts';
@@ -58,7 +58,7 @@ export class ConversationPage {
     );
     this.#isPartial ||= isPartial;
     const executedCallIds = new Set(steps.map(({ tool }) => tool?.id ?? null));
-    const conversationLabel = conversation === null ? '' : ` of the conversation ${quoteName(conversation)}`;
+    const conversationLabel = conversation === null ? '' : ` in conversation ${quoteName(conversation)}`;
     const usageSummary = `${formatTokenCounts(tokens)}${usage === null ? '' : formatCostSuffix(usage)}`;
     let hasTitle = false;
     for (const step of steps) {
@@ -85,20 +85,20 @@ export class ConversationPage {
   /** Returns the page, preceded by `notes`. */
   render(notes: readonly string[]): string {
     if (this.#stepCount === 0)
-      return [...notes, 'No call of a model or a tool was found. read_trace shows all spans of a trace.'].join('\n');
+      return [...notes, 'No model or tool calls found. Use read_trace to see the spans of a trace.'].join('\n');
     const truncationHint = this.#isTruncated
-      ? ['read_trace shows a whole text: give it the span in [brackets], and an attribute.']
+      ? ['To read truncated text in full, call read_trace with the span ID in [brackets] and an attribute.']
       : [];
-    const nextPageHint = this.#nextStep === null ? [] : [`There is more: ask again with from=${this.#nextStep}.`];
+    const nextPageHint = this.#nextStep === null ? [] : [`To continue, call again with from=${this.#nextStep}.`];
     const outOfRangeHint =
-      this.#lines.length === 0 ? [`There are only ${this.#stepCount} steps: ask with a lower from.`] : [];
+      this.#lines.length === 0 ? [`"from" is out of range: the last step is ${this.#stepCount}.`] : [];
     const droppedAttributesNote = this.#isPartial
       ? ['The SDK has dropped attributes, so messages may be missing.']
       : [];
     const noMessagesNote =
       this.#hasModelCalls && !this.#hasMessages
         ? [
-            'The spans have no messages. Many SDKs send them only if told to, for example by OTEL_INSTRUMENTATION_GENAI_CAPTURE_MESSAGE_CONTENT=SPAN_ONLY, and --redact-prompts removes them.',
+            'The spans contain no messages. Many SDKs record them only if configured to, for example with OTEL_INSTRUMENTATION_GENAI_CAPTURE_MESSAGE_CONTENT=SPAN_ONLY. They are also removed by --redact-prompts.',
           ]
         : [];
     return [
@@ -132,24 +132,24 @@ export class ConversationPage {
     const actor = agents.length === 0 ? 'The agent' : agents.slice(-maxAgentNames).map(formatName).join(' > ');
     const action =
       tool !== null
-        ? `uses the tool ${formatName(tool.name)}`
+        ? `calls tool ${formatName(tool.name)}`
         : model === null
-          ? 'is asked'
-          : `asks ${formatName(model)}`;
+          ? 'is invoked'
+          : `calls model ${formatName(model)}`;
     const tokenSummary = tokens.read + tokens.written === 0 ? '' : `, ${formatTokenCounts(tokens)}`;
     const timing = `+${formatDuration(span.startTimeUnixNano - startNs)}, took ${formatDuration(computeDurationNs(span))}`;
     const lines = new BoundedLines(maxStepLength);
     lines.add(`${this.#stepCount}. ${actor} ${action} (${timing}${tokenSummary}) [${shortenSpanId(span)}]`);
-    if (earlierMessageCount > 0) lines.add(`${earlierMessageCount} messages of earlier turns are left out.`);
+    if (earlierMessageCount > 0) lines.add(`${pluralize(earlierMessageCount, 'message')} from earlier turns omitted.`);
     if (historyRewrite !== null)
       lines.add(
-        `The history was rewritten: of ${historyRewrite.of} messages, the first ${historyRewrite.kept} were kept. The provider's cache ends there.`,
+        `The history was rewritten: only the first ${historyRewrite.kept} of ${pluralize(historyRewrite.of, 'message')} stayed unchanged, so the provider's prompt cache ends there.`,
       );
-    if (hasFailed(span)) lines.addText('It failed', describeFailure(span));
+    if (hasFailed(span)) lines.addText('Error', describeFailure(span));
     const failedDescendant = spansById.get(step.failedBelow ?? '');
     if (failedDescendant !== undefined)
       lines.addText(
-        `A call in it failed, ${formatOperation(failedDescendant)} [${shortenSpanId(failedDescendant)}]`,
+        `Error in nested call ${formatOperation(failedDescendant)} [${shortenSpanId(failedDescendant)}]`,
         describeFailure(failedDescendant),
       );
     if (tool !== null) {
@@ -187,13 +187,13 @@ function addPart(
     case 'text':
       return lines.addText(role, part.text);
     case 'thinking':
-      return lines.addText(`${role} thinks`, part.text);
+      return lines.addText(`${role} reasoning`, part.text);
     case 'call':
       return part.id !== null && executedCallIds.has(part.id)
         ? lines.add(`${role} calls ${formatName(part.name)}.`)
         : lines.addValue(`${role} calls ${formatName(part.name)}`, part.args);
     case 'result':
-      return lines.addValue('Result of a tool', part.value);
+      return lines.addValue('Tool result', part.value);
     case 'file':
       return lines.addText(`${role} sends ${formatName(part.type)}`, part.source ?? '');
     default:
@@ -239,11 +239,11 @@ class BoundedLines {
     const quotation = quoteLines(text.slice(0, maxLength));
     const isComplete = text.length <= maxLength && quotation.length <= maxLength;
     this.isTruncated ||= !isComplete;
-    const truncationNote = isComplete ? '' : ` (the beginning of ${text.length} characters)`;
+    const truncationNote = isComplete ? '' : ` (truncated from ${text.length} characters)`;
     this.add(`${title}${truncationNote}:\n${quotation.slice(0, maxLength)}`);
   }
 
   toArray(): string[] {
-    return this.#omittedCount === 0 ? this.#lines : [...this.#lines, `… ${this.#omittedCount} more texts`];
+    return this.#omittedCount === 0 ? this.#lines : [...this.#lines, `… ${pluralize(this.#omittedCount, 'more item')}`];
   }
 }

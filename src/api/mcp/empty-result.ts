@@ -34,8 +34,8 @@ export async function explainEmptyResult(reads: TraceReadApi, query: Query, nowM
   return [
     ...(relaxedQuery === null
       ? []
-      : [`Conditions side by side had to hold for one span. For different spans, ask: ${relaxedQuery}`]),
-    `Add a longer time, such as last:${query.lastMs === null ? '7d' : '30d'}, or leave out a condition.`,
+      : [`All conditions had to match the same span. To let them match different spans, use: ${relaxedQuery}`]),
+    `Widen the time range, for example with last:${query.lastMs === null ? '7d' : '30d'}, or remove a condition.`,
   ];
 }
 
@@ -59,10 +59,10 @@ export async function explainUnknownName(
   if (names.includes(text)) return null;
   const similarName = findSimilarName(text, names);
   if (similarName === undefined && !isComplete) return null;
-  const notFoundMessage = `${isComplete ? `In ${describeLookback(time)}, there is no` : 'Not found so far:'} ${keyword} ${quoteName(text)}.`;
+  const notFoundMessage = `No ${keyword} ${quoteName(text)} found ${isComplete ? `in ${describeLookback(time)}` : 'so far'}.`;
   if (similarName !== undefined) return `${notFoundMessage} Did you mean ${keyword}:${quoteName(similarName)}?`;
   const alternatives = `${names.slice(0, maxAlternatives).map(quoteName).join(', ')}${names.length > maxAlternatives ? ' and others' : ''}`;
-  return names.length === 0 ? notFoundMessage : `${notFoundMessage} There are ${alternatives}.`;
+  return names.length === 0 ? notFoundMessage : `${notFoundMessage} Known values: ${alternatives}.`;
 }
 
 interface KnownNames {

@@ -1,5 +1,5 @@
 /** Formats the usage of AI agents (calls, tokens and cost) for tool output. */
-import { formatDollars, formatDuration } from '../../common/format.ts';
+import { formatDollars, formatDuration, pluralize } from '../../common/format.ts';
 import type { ModelUsage } from '../../common/api-types.ts';
 import type { TokenCounts } from '../../otlp/agents/call.ts';
 import type { UsageKey } from '../../query/analysis/agent-usage.ts';
@@ -18,15 +18,15 @@ export function formatUsageLines(usage: readonly ModelUsage[], groupKey: UsageKe
     groupKey === 'tool' ? mergedEntries.toSorted((a, b) => b.errors - a.errors || b.calls - a.calls) : mergedEntries;
   return sortedEntries.map(
     (entry) =>
-      `- ${entry.value === null ? `no ${groupKey} named` : quoteName(entry.value)}: ${formatUsage(entry, groupKey)}`,
+      `- ${entry.value === null ? `(no ${groupKey})` : quoteName(entry.value)}: ${formatUsage(entry, groupKey)}`,
   );
 }
 
-/** For example, `4 calls, 1 failed, 1.02 s each, read 1323 tokens (87 % cached), wrote 86, cost $0.0026`. */
+/** For example, `4 calls, 1 failed, 1.02 s each, 1323 input tokens (87% cached), 86 output tokens, cost $0.0026`. */
 export function formatUsage(usage: ModelUsage, groupKey: UsageKey): string {
   const { calls, errors, tookNs: totalDurationNs } = usage;
   const meanDuration = formatDuration(BigInt(Math.round(totalDurationNs / Math.max(1, calls))));
-  const callSummary = `${calls} ${calls === 1 ? 'call' : 'calls'}, ${errors} failed, ${meanDuration} each`;
+  const callSummary = `${pluralize(calls, 'call')}, ${errors} failed, ${meanDuration} each`;
   return groupKey === 'tool' ? callSummary : `${callSummary}, ${formatTokenCounts(usage)}${formatCostSuffix(usage)}`;
 }
 
@@ -35,7 +35,7 @@ export function formatCostSuffix({ cost, unpriced }: Pick<ModelUsage, 'cost' | '
   if (cost === null) return '';
   return unpriced.calls === 0
     ? `, cost ${formatDollars(cost)}`
-    : `, cost more than ${formatDollars(cost)} (${unpriced.calls} calls have no price)`;
+    : `, cost more than ${formatDollars(cost)} (no price for ${pluralize(unpriced.calls, 'call')})`;
 }
 
 /** Explains how to configure missing prices. Returns no lines if every model has a price. */
@@ -46,12 +46,12 @@ export function describeMissingPrices(usage: readonly ModelUsage[]): string[] {
   return models.length === 0
     ? []
     : [
-        `No price is known for ${models.slice(0, 5).map(quoteName).join(', ')}. The operator can give one: --prices FILE.`,
+        `No price is known for ${models.slice(0, 5).map(quoteName).join(', ')}. An administrator can configure prices with --prices FILE.`,
       ];
 }
 
-/** For example, `read 1323 tokens (87 % cached), wrote 86`. */
+/** For example, `1323 input tokens (87% cached), 86 output tokens`. */
 export function formatTokenCounts({ read, cached, written }: TokenCounts): string {
-  const cachedNote = read === 0 || cached === 0 ? '' : ` (${Math.round((100 * cached) / read)} % cached)`;
-  return `read ${read} tokens${cachedNote}, wrote ${written}`;
+  const cachedNote = read === 0 || cached === 0 ? '' : ` (${Math.round((100 * cached) / read)}% cached)`;
+  return `${pluralize(read, 'input token')}${cachedNote}, ${pluralize(written, 'output token')}`;
 }

@@ -15,8 +15,7 @@ export async function mcpRoutes(server: FastifyInstance, options: McpOptions): P
       createMcpServer(store.getScopedReadApi((authInfo?.extra?.['services'] ?? null) as ServiceSet), options),
     {
       maxSubscriptions: 0,
-      onerror: ({ message }) =>
-        logger.debug({ message }, 'a client of /mcp sent something that the protocol does not allow'),
+      onerror: ({ message }) => logger.debug({ message }, 'received an invalid MCP request'),
     },
   );
   server.addHook('onClose', () => handler.close());

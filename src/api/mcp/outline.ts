@@ -2,7 +2,7 @@
  * Formats a trace as a compact tree of its most important spans: those that failed and those that took longest. Omitted
  * spans are summarized in place, so that the outline fits in an agent's context window.
  */
-import { formatDuration } from '../../common/format.ts';
+import { formatDuration, pluralize } from '../../common/format.ts';
 import { nsPerMs } from '../../common/units.ts';
 import { rankAddress, canHavePeerAddress } from '../../otlp/address-keys.ts';
 import { getDistinguishingAddress } from '../../otlp/peer-address.ts';
@@ -173,14 +173,14 @@ const createAncestorFinder =
     return row;
   };
 
-/** For example, `- checkout "POST /orders" 1.20 s (40.0 ms itself) at +3.00 ms [a1b2c3d4] FAILED: no money`. */
+/** For example, `- checkout "POST /orders" 1.20 s (self 40.0 ms) at +3.00 ms [a1b2c3d4] FAILED: card declined`. */
 function formatRow({ span, hasChildren, depth }: Row, traceStartNs: bigint, selfNs: bigint, rootId: string): string {
   const durationNs = computeDurationNs(span);
   const parts = [
     `- ${formatOperation(span)}`,
     span.endTimeUnixNano === 0n ? 'not ended' : formatDuration(durationNs),
-    ...(hasChildren && selfNs * 10n >= durationNs ? [`(${formatDuration(selfNs)} itself)`] : []),
-    ...(depth === 0 && span.parentSpanId !== rootId ? ['(its parent is missing)'] : []),
+    ...(hasChildren && selfNs * 10n >= durationNs ? [`(self ${formatDuration(selfNs)})`] : []),
+    ...(depth === 0 && span.parentSpanId !== rootId ? ['(parent missing)'] : []),
     `at +${formatDuration(span.startTimeUnixNano - traceStartNs)}`,
     `[${shortenSpanId(span)}]`,
     ...(hasFailed(span) ? [`FAILED: ${toSingleLine(describeFailure(span))}`] : []),
@@ -188,16 +188,18 @@ function formatRow({ span, hasChildren, depth }: Row, traceStartNs: bigint, self
   return parts.join(' ');
 }
 
-/** For example, `40 more: 38 x db "SELECT" (300 ms together, 20 ms at most), 2 x ...`. */
+/** For example, `40 more: 38 x db "SELECT" (total 300 ms, max 20 ms), 2 x ...`. */
 function summarizeOmitted(spans: readonly DecodedSpan[]): string {
   const groups = [...Map.groupBy(spans, formatOperation)].toSorted(([, a], [, b]) => b.length - a.length);
   const summaries = groups.slice(0, maxSummarizedOperations).map(([operation, group]) => {
     const durations = group.map(computeDurationNs);
     const maxNs = durations.reduce((longest, ns) => (ns > longest ? ns : longest), 0n);
-    return `${group.length} x ${operation} (${formatDuration(sumBigInts(durations))} together, ${formatDuration(maxNs)} at most)`;
+    return `${group.length} x ${operation} (total ${formatDuration(sumBigInts(durations))}, max ${formatDuration(maxNs)})`;
   });
   const otherOperations =
-    groups.length > maxSummarizedOperations ? [`${groups.length - maxSummarizedOperations} other operations`] : [];
+    groups.length > maxSummarizedOperations
+      ? [pluralize(groups.length - maxSummarizedOperations, 'other operation')]
+      : [];
   return `${spans.length} more: ${[...summaries, ...otherOperations].join(', ')}`;
 }
 
@@ -218,7 +220,7 @@ export function formatSpanDetails(span: DecodedSpan): string {
           formatAttributes(event.attributes),
         ),
       ),
-    ...(events.length > maxEvents ? [`… ${events.length - maxEvents} more events`] : []),
+    ...(events.length > maxEvents ? [`… ${pluralize(events.length - maxEvents, 'more event')}`] : []),
     ...links.slice(0, maxEvents).map((link) => `Link to span ${link.spanId} of trace ${link.traceId}`),
     ...formatSection(`Resource`, formatAttributes(resource.attributes)),
     ...(scope.name === '' ? [] : [`Instrumented by ${toSingleLine(`${scope.name} ${scope.version}`.trim())}`]),

@@ -1,4 +1,5 @@
 /** Marks untrusted text as a quotation in tool output, and paginates long attribute values. */
+import { pluralize } from '../../common/format.ts';
 import type { DecodedSpan } from '../../otlp/read-trace.ts';
 import { formatValueAsJson } from '../../otlp/format-value.ts';
 import { toSingleLine } from './outline.ts';
@@ -21,16 +22,16 @@ export function formatAttributePage(
   const allAttributes = [...attributes, ...events.flatMap((event) => event.attributes), ...resource.attributes];
   const value = allAttributes.find(([name]) => name === key)?.[1];
   if (value === undefined)
-    return `The span has no attribute ${toSingleLine(key)}. Without attribute, read_trace lists all.`;
+    return `The span has no attribute ${toSingleLine(key)}. Call read_trace without "attribute" to list them all.`;
   const text = typeof value === 'string' ? value : formatValueAsJson(value);
   if (startPosition > Math.max(1, text.length))
-    return `The value has only ${text.length} characters: ask with a lower from.`;
+    return `"from" is out of range: the value has only ${pluralize(text.length, 'character')}.`;
   let length = maxPageLength;
   // The line prefixes can make a text of many short lines much longer.
   while (quoteLines(text.slice(startPosition - 1, startPosition - 1 + length)).length > maxPageLength + 1_000)
     length /= 2;
   const endPosition = Math.min(text.length, startPosition - 1 + Math.floor(length));
-  const nextPageHint = endPosition < text.length ? [`There is more: ask again with from=${endPosition + 1}.`] : [];
+  const nextPageHint = endPosition < text.length ? [`To continue, call again with from=${endPosition + 1}.`] : [];
   const title = `Characters ${startPosition} to ${endPosition} of ${text.length}:`;
   return [title, quoteLines(text.slice(startPosition - 1, endPosition)), ...nextPageHint].join('\n');
 }

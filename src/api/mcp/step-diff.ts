@@ -1,4 +1,5 @@
 /** Describes where two runs of an AI agent diverged. */
+import { pluralize } from '../../common/format.ts';
 import { compareSteps } from '../../otlp/agents/compare-steps.ts';
 import type { TurnStep } from '../../otlp/agents/turn.ts';
 import { quoteName, shortenSpanId } from './outline.ts';
@@ -14,22 +15,19 @@ export function formatStepDiff(firstSteps: readonly TurnStep[], secondSteps: rea
   const { commonPrefix, divergence, differingArgs, instructionDiff } = comparison;
   const names = commonPrefix.slice(0, maxCommonSteps).map(describeAction).join(', then ');
   const omittedNote =
-    commonPrefix.length > maxCommonSteps ? `, and ${commonPrefix.length - maxCommonSteps} more steps` : '';
+    commonPrefix.length > maxCommonSteps ? `, and ${pluralize(commonPrefix.length - maxCommonSteps, 'more step')}` : '';
   const isSame = divergence.every((step) => step === null);
   return [
     ...(commonPrefix.length === 0
       ? []
-      : [`Both agents ${isSame ? 'took the same steps' : 'began the same'}: ${names}${omittedNote}.`]),
+      : [`Both agents ${isSame ? 'took the same steps' : 'started with the same steps'}: ${names}${omittedNote}.`]),
     ...(isSame
       ? []
-      : [
-          'The first different step:',
-          ...divergence.flatMap((step, index) => formatStep(runLabels[index] ?? '', step)),
-        ]),
+      : ['First step that differs:', ...divergence.flatMap((step, index) => formatStep(runLabels[index] ?? '', step))]),
     ...(differingArgs === null
       ? []
       : [
-          `${quoteName(differingArgs[0].tool?.name ?? '')} got other arguments, first / second:`,
+          `${quoteName(differingArgs[0].tool?.name ?? '')} was called with different arguments, first / second:`,
           ...differingArgs.map(formatArguments),
         ]),
     ...instructionDiff.flatMap((lines, index) =>
@@ -43,10 +41,10 @@ export function formatStepDiff(firstSteps: readonly TurnStep[], secondSteps: rea
 const runLabels = ['first', 'second'];
 
 const describeAction = ({ tool, error }: TurnStep): string =>
-  `${tool === null ? (error === null ? 'answered' : 'asked a model') : quoteName(tool.name)}${error === null ? '' : ' (failed)'}`;
+  `${tool === null ? (error === null ? 'responded' : 'called a model') : quoteName(tool.name)}${error === null ? '' : ' (failed)'}`;
 
 function formatStep(run: string, step: TurnStep | null): string[] {
-  if (step === null) return [`- ${run}: it had ended`];
+  if (step === null) return [`- ${run}: no further steps`];
   const messageTexts = step.said.at(-1)?.parts.flatMap((part) => (part.kind === 'text' ? [part.text] : [])) ?? [];
   const text = step.error ?? step.tool?.args ?? messageTexts.join('\n');
   return [

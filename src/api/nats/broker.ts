@@ -59,7 +59,7 @@ export class NatsBroker {
   #logFailure(failureMessage: string, reason: string): void {
     if (this.isClosed || this.#lastError === reason) return;
     this.#lastError = reason;
-    this.#options.logger.warn({ why: reason }, `${failureMessage}. This node tries again by itself`);
+    this.#options.logger.warn({ why: reason }, `${failureMessage}; retrying`);
   }
 
   /** Logs `message` if a failure was logged before, and clears that failure. */
@@ -84,9 +84,9 @@ export class NatsBroker {
       if (!(error instanceof AuthorizationError)) throw error;
       const hint =
         credentialsPath === null
-          ? 'write USER:PASSWORD into a file, and give it with --nats-credentials FILE'
-          : `correct ${credentialsPath}, the file of --nats-credentials`;
-      throw new Error(`NATS does not let this node in (${error.message}): ${hint}`, { cause: error });
+          ? 'put USER:PASSWORD in a file, and pass it with --nats-credentials FILE'
+          : `check the --nats-credentials file ${credentialsPath}`;
+      throw new Error(`NATS authentication failed (${error.message}): ${hint}`, { cause: error });
     });
     return this.#connection;
   }
@@ -111,7 +111,7 @@ async function readCredentials(path: string): Promise<Authenticator> {
   try {
     return parseNatsCredentials(decodeTextFile(await readFile(path)));
   } catch (error) {
-    throw new Error(`the file of --nats-credentials cannot be used (${path}): ${toError(error).message}`, {
+    throw new Error(`failed to load the --nats-credentials file ${path}: ${toError(error).message}`, {
       cause: error,
     });
   }
@@ -124,10 +124,8 @@ export async function findStream(manager: JetStreamManager, subject: string): Pr
   } catch (error) {
     if (!(error instanceof JetStreamApiError) || error.code !== JetStreamApiCodes.StreamNotFound) throw error;
     throw new Error(
-      `no stream takes ${subject}: make one, for example with \`nats stream add --subjects ${subject}\``,
-      {
-        cause: error,
-      },
+      `no stream captures subject ${subject}: create one, for example with \`nats stream add --subjects ${subject}\``,
+      { cause: error },
     );
   }
 }

@@ -62,7 +62,7 @@ export async function ensureConsumer(
     activeConsumers.add(name);
     if (conflict !== null)
       throw new Error(
-        `the cluster from which this one was restored takes exports from the stream ${stream}, too: give this one another stream with --nats-ingest, or end the other cluster and restart this node`,
+        `the cluster that this one was restored from is also consuming exports from stream ${stream}: use a different stream with --nats-ingest, or shut down the other cluster and restart this node`,
         { cause: conflict },
       );
   }
@@ -76,7 +76,7 @@ export async function ensureConsumer(
       )
       .map(({ name }) => name);
     throw new Error(
-      `the stream ${stream} is a work queue, and another consumer takes its messages (${names.join(', ')}). If another cluster runs, give this one another stream with --nats-ingest. ` +
+      `stream ${stream} is a work queue that already has a consumer (${names.join(', ')}). If it belongs to a running cluster, use a different stream with --nats-ingest. ` +
         `If nothing uses that consumer, delete it: nats consumer rm ${stream} ${names[0] ?? 'NAME'}`,
       { cause: error },
     );

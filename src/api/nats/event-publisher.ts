@@ -57,7 +57,7 @@ export class EventPublisher {
     this.#scheduler = new TurnScheduler(options);
     this.#reader = new SubjectReader({ ...options, scheduler: this.#scheduler });
     this.#broker = new NatsBroker(options);
-    this.#broker.start('events are not published to NATS', () => this.#runAsLeader());
+    this.#broker.start('failed to publish events to NATS', () => this.#runAsLeader());
   }
 
   /** Number of log entries that are not published yet. 0 unless this node is the leader. */
@@ -119,7 +119,7 @@ export class EventPublisher {
       }
       // Report recovery only after publishing. Otherwise a message that the stream rejects would be logged again on
       // every retry.
-      this.#broker.logRecovery('events are published to NATS again');
+      this.#broker.logRecovery('resumed publishing events to NATS');
       if (lastIndex === afterIndex) await this.#broker.sleep(pollIntervalMs);
       afterIndex = lastIndex;
     }
@@ -133,7 +133,7 @@ export class EventPublisher {
     const streamEnd = await this.#reader.findEnd(manager);
     if (streamEnd === null || streamEnd.position >= (this.#options.events.parseId(id) ?? 0)) return;
     throw new Error(
-      'events were deleted from the stream, which refuses them until its duplicate window has passed (2 minutes by default). No action is needed',
+      'events were deleted from the stream, which rejects them as duplicates until its duplicate window has passed (2 minutes by default): no action is needed',
     );
   }
 
@@ -148,7 +148,7 @@ export class EventPublisher {
       if (!(error instanceof QuorateError) || error.code !== 'expired') throw error;
       logger.error(
         { after: events.formatId(afterIndex), upTo: events.formatId(events.baseIndex) },
-        'spans expired before their events were published to NATS, so the stream lacks these events',
+        'skipped events whose spans expired before they could be published to NATS',
       );
       return { events: [], lastIndex: events.baseIndex };
     }
@@ -176,6 +176,6 @@ export function fitEventToSize({ json }: Pick<BlockEvent, 'json'>, maxBytes: num
   const fittingJson = candidates.find(isWithinLimit);
   if (fittingJson !== undefined) return fittingJson;
   throw new Error(
-    'the stream takes only messages that are shorter than an event: raise its limit, for example with `nats stream edit --max-msg-size 1MB`',
+    'an event exceeds the maximum message size of the stream: raise the limit, for example with `nats stream edit --max-msg-size 1MB`',
   );
 }

@@ -32,7 +32,7 @@ export class ExportConsumer {
   constructor(options: ConsumerOptions) {
     this.#options = options;
     this.#broker = new NatsBroker(options);
-    this.#broker.start('no exports are taken from NATS', () => this.#consume());
+    this.#broker.start('failed to consume exports from NATS', () => this.#consume());
   }
 
   async #consume(): Promise<void> {
@@ -56,7 +56,7 @@ export class ExportConsumer {
       },
     );
     const consumer = await jetstream(connection).consumers.get(stream, name);
-    this.#broker.logRecovery('exports are taken from NATS again');
+    this.#broker.logRecovery('resumed consuming exports from NATS');
     while (!this.#broker.isClosed) {
       const messages = await consumer.fetch({ max_messages: batchSize, expires: retryDelayMs });
       const pendingWrites: Promise<void>[] = [];
@@ -81,7 +81,7 @@ export class ExportConsumer {
       if (error instanceof QuorateError && !errorCodes[error.code].retryable) {
         this.#options.logger.warn(
           { message: seq, why: error.message },
-          'a message from NATS is no export, and was left out: correct the sender',
+          'dropped NATS message that is not a valid export',
         );
         message.term(error.message);
       } else message.nak(retryDelayMs);

@@ -69,7 +69,7 @@ export class SubjectReader {
     // the whole log again.
     if (retention !== 'limits')
       throw new Error(
-        `the stream ${name} deletes events once they are read (retention ${retention}), so nobody could tell which it had: make it with \`--retention limits\``,
+        `stream ${name} deletes events once they are consumed (retention ${retention}), so publishing cannot resume from the last event: recreate it with \`--retention limits\``,
       );
     const lastMessage = await manager.streams.getMessage(name, { last_by_subj: subject });
     const streamState = {

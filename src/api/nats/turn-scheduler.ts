@@ -72,10 +72,12 @@ export class TurnScheduler {
     const { logger, subject } = this.#options;
     if (this.#warnedClusters.has(cluster)) return;
     this.#warnedClusters.add(cluster);
-    const effect = isLegacy ? 'this one publishes only while that one is silent' : 'events come some seconds late';
+    const effect = isLegacy
+      ? 'this cluster publishes only while that one is idle'
+      : 'events are delayed by a few seconds';
     logger.warn(
       { cluster },
-      `another cluster (${cluster}) has published to ${subject}. If it is still in use, ${effect}: give each cluster a subject of its own, for example --nats-subject quorate.events.NAME`,
+      `another cluster (${cluster}) has published to ${subject}. If it is still in use, ${effect}: give each cluster its own subject, for example --nats-subject quorate.events.NAME`,
     );
   }
 }

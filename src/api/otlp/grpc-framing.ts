@@ -10,6 +10,7 @@
 import { Buffer } from 'node:buffer';
 import type { ServerHttp2Stream } from 'node:http2';
 import { badRequest } from '../../common/errors.ts';
+import { pluralize } from '../../common/format.ts';
 import { type RpcStatus, encodeRpcStatus } from '../../otlp/responses.ts';
 
 /** Each message is prefixed with one flag byte and a four-byte length. */
@@ -33,10 +34,7 @@ export async function readMessagePrefix(chunks: AsyncIterator<Uint8Array>): Prom
     bufferedBytes = Buffer.concat([bufferedBytes, step.value]);
   }
   const flag = bufferedBytes.readUInt8(0);
-  if (flag > compressedFlag)
-    throw badRequest(
-      `the message is not gRPC: it begins with the unknown flags ${flag}. Check the gRPC library of the client`,
-    );
+  if (flag > compressedFlag) throw badRequest(`invalid gRPC message: unknown compression flag ${flag}`);
   const length = bufferedBytes.readUInt32BE(1);
   return {
     isCompressed: flag === compressedFlag,
@@ -61,7 +59,7 @@ async function* readMessageBytes(
   }
   if (remainingBytes > 0)
     throw badRequest(
-      `the last ${remainingBytes} bytes of the request did not arrive, and nothing of it was stored: send it again. If this repeats, check the network and any proxy in between`,
+      `the request was truncated (${pluralize(remainingBytes, 'byte')} missing), so nothing was stored: retry, and check the network and any proxies if this persists`,
     );
 }
 
@@ -75,7 +73,7 @@ export function parseGrpcTimeoutMs(header: string | string[] | undefined): numbe
   const [, digits = '', unit = ''] = /^(\d{1,8})([HMSmun])$/.exec(String(header)) ?? [];
   const ms = msPerUnit[unit];
   if (ms === undefined)
-    throw badRequest(`grpc-timeout ${JSON.stringify(header)} is not a duration: send for example 10S`, {
+    throw badRequest(`grpc-timeout must be a duration such as 10S, got ${JSON.stringify(header)}`, {
       field: 'grpc-timeout',
     });
   return Math.ceil(Number(digits) * ms);

@@ -23,10 +23,7 @@ export interface HealthOptions {
 export function checkHealth(request: Uint8Array, options: HealthOptions): Uint8Array {
   const status = getServingStatus(decodeServiceName(request), options);
   if (status === servingStatus.serviceUnknown)
-    throw new QuorateError(
-      'not-found',
-      'this node has no service of that name: ask for the health of the service "", which is the whole node',
-    );
+    throw new QuorateError('not-found', 'unknown service: use the empty service name "" to check the whole node');
   return encodeHealthResponse(status);
 }
 
@@ -78,7 +75,7 @@ function decodeServiceName(request: Uint8Array): string {
     }
   } catch (error) {
     if (error instanceof WireError)
-      throw badRequest(`the health check is not valid protobuf: ${error.message}. Check the client`);
+      throw badRequest(`the health check request is not valid protobuf: ${error.message}`);
     throw error;
   }
   return service;

@@ -62,6 +62,7 @@ const statusNames =
     ' ',
   );
 const acceptedEncodings = `identity, ${codingNames}`;
+const readTimeoutMessage = 'query timed out: narrow the time range, or set a longer gRPC deadline';
 const deadlineExceededCode = 4;
 const failedPreconditionCode = 9;
 /** A health check request contains only a service name. */
@@ -180,12 +181,12 @@ function isGrpc(headers: IncomingHttpHeaders): boolean {
 
 /** The error message for a client that sent OTLP/HTTP to this port. */
 const formatWrongPortMessage = ({ ports }: GrpcOptions): string =>
-  `this port takes gRPC: send OTLP over HTTP to port ${ports.http}, path /v1/traces`;
+  `this port accepts only gRPC: send OTLP/HTTP to port ${ports.http}, path /v1/traces`;
 
 function warnAboutHttpClient(client: string | undefined, { warnings, ports }: GrpcOptions): void {
   warnings.warn(
     client ?? '',
-    `a client sent HTTP to the gRPC port and was refused: make it send to port ${ports.http}, path /v1/traces`,
+    `rejected HTTP request on the gRPC port: configure the client to use port ${ports.http}, path /v1/traces`,
   );
 }
 
@@ -206,7 +207,7 @@ function rejectNonHttp2Client(socket: Socket, protocol: DetectedProtocol, option
   } else if (protocol === 'tls') {
     options.warnings.warn(
       socket.remoteAddress ?? '',
-      'a client used TLS on the gRPC port, which does not use it: set OTEL_EXPORTER_OTLP_INSECURE=true in the client, or start this node with --tls',
+      'rejected TLS connection on the plaintext gRPC port: set OTEL_EXPORTER_OTLP_INSECURE=true in the client, or start this node with --tls',
     );
     socket.end();
   } else return false;
@@ -248,7 +249,7 @@ class GrpcCall {
     // The message has the same read timeout as an HTTP body. The client's own deadline may be earlier.
     const cancelReadTimeout = clock.after(limits.requestTimeoutMs, () => {
       this.#fail(
-        new QuorateError('unavailable', 'the whole message did not arrive in time: send it again', {
+        new QuorateError('unavailable', 'timed out while receiving the message: retry the request', {
           limit: 'requestTimeoutMs',
         }),
       );
@@ -289,7 +290,7 @@ class GrpcCall {
         otherSignalPathPattern.test(path)
           ? tracesOnlyMessage
           : (getTempoStreamingHint(path) ??
-              `this node has no gRPC method ${path.slice(0, 200)}: send traces to ${paths.export}`),
+              `unknown gRPC method ${path.slice(0, 200)}: send traces to ${paths.export}`),
       );
     const principal = await audit.runAuthorization(
       () => ({ address: this.#metadata.socket?.remoteAddress, request: path }),
@@ -395,7 +396,7 @@ class GrpcCall {
     if (session === undefined) return;
     const count = (healthCallCounts.get(session) ?? 0) + 1;
     if (count > fixedLimits.healthCallsPerConnectionMax)
-      throw new QuorateError('overloaded', 'this connection has too many health checks in progress: end some of them', {
+      throw new QuorateError('overloaded', 'too many concurrent health checks on this connection', {
         limit: 'healthCallsPerConnectionMax',
       });
     healthCallCounts.set(session, count);
@@ -407,11 +408,15 @@ class GrpcCall {
     return (await readBody(await this.#openBody(), limits, () => true)).bytes;
   }
 
+  /** True if the call exports traces or another signal. */
+  get #isExport(): boolean {
+    return this.#path === paths.export || this.#options.signals?.has(this.#path) === true;
+  }
+
   #fail(thrown: unknown): void {
-    const { logger, metrics, signals } = this.#options;
+    const { logger, metrics } = this.#options;
     const error = asQuorateError(thrown, logger);
-    const isExport = this.#path === paths.export || signals?.has(this.#path) === true;
-    const { status, headers } = isExport ? toExportRejection(error) : { status: toRpcStatus(error), headers: {} };
+    const { status, headers } = this.#isExport ? toExportRejection(error) : { status: toRpcStatus(error), headers: {} };
     if (!this.#stream.headersSent) {
       if (this.#path === paths.export) this.#recordExport(error.code, status.code);
       metrics.countRejection(error);
@@ -430,12 +435,11 @@ class GrpcCall {
   #respondBeforeDeadline(): void {
     const { store } = this.#options;
     if (this.#stream.readableEnded) {
-      this.#fail(store.unconfirmedWriteError);
+      this.#fail(this.#isExport ? store.unconfirmedWriteError : new QuorateError('unavailable', readTimeoutMessage));
       return;
     }
     if (this.#path === paths.export) this.#recordExport('deadline-exceeded', deadlineExceededCode);
-    const message =
-      'the whole message did not arrive before the deadline of the call: send smaller batches, or set a longer deadline';
+    const message = 'deadline exceeded while receiving the message: send smaller messages, or set a longer deadline';
     failCall(this.#stream, { code: deadlineExceededCode, message });
     this.#stream.close(constants.NGHTTP2_NO_ERROR);
   }

@@ -157,17 +157,13 @@ export class IngestPipeline {
       if (acceptedCount + rejectedCount === 0 && (request.length > 0 || hint !== null || ignoredKey !== null)) {
         const message = formatNoSpansMessage(decoded);
         metrics.countEmptyExport(protocol);
-        this.#warn(
-          client,
-          'an export of a client held no spans, so nothing was stored: correct the client, "why" names the likely mistake',
-          { why: message },
-        );
+        this.#warn(client, 'received an export with no spans', { why: message });
         return { mode, rejectedSpans: 0, message };
       }
       // Even if no span was rejected, a hint warns that part of the request was ignored, which the client probably did
       // not intend.
       const message = joinMessages(firstRejectionMessage, hint, warning);
-      if (warning !== null) this.#warn(client, 'a client sends timestamps in the wrong unit', { why: warning });
+      if (warning !== null) this.#warn(client, 'received timestamps in the wrong unit', { why: warning });
       // Log the message, because many exporters do not show it. Spans of deleted traces are not the client's error.
       if (rejectedCount > (countsByReason.get('deleted') ?? 0))
         this.#warnAboutRejectedSpans(client, rejectedCount, message);
@@ -178,11 +174,7 @@ export class IngestPipeline {
   }
 
   #warnAboutRejectedSpans(client: ClientInfo, spanCount: number, reason: string | null): void {
-    this.#warn(
-      client,
-      'spans of a client were rejected and not stored: correct the client, "why" names the first mistake',
-      { spans: spanCount, why: reason },
-    );
+    this.#warn(client, 'rejected invalid spans', { spans: spanCount, why: reason });
   }
 
   #warn({ address = '', userAgent = '' }: ClientInfo, message: string, fields: object): void {

@@ -18,6 +18,7 @@ import {
   type IncomingBody,
   readChunks,
   codingNames,
+  createUnsupportedCodingError,
   parseContentCoding,
   type ContentCoding,
   fillBuffer,
@@ -39,7 +40,7 @@ export async function otlpHttpRoutes(server: FastifyInstance, options: ServerOpt
       void reply.header('allow', 'POST');
       throw new QuorateError(
         'method-not-allowed',
-        'traces are sent here with POST, and read at /api/v1/traces/TRACE_ID',
+        'method not allowed: use POST to send traces, or GET /api/v1/traces/TRACE_ID to read one',
       );
     }
     const encoding = parseEncoding(request.headers);
@@ -52,7 +53,7 @@ export async function otlpHttpRoutes(server: FastifyInstance, options: ServerOpt
     const coding = parseContentCoding(request.headers['content-encoding']);
     if (coding === undefined) {
       void reply.header('accept-encoding', codingNames);
-      throw new QuorateError('unsupported-media-type', `Content-Encoding must be one of ${codingNames}, or none`);
+      throw createUnsupportedCodingError(request.headers['content-encoding']);
     }
     const { raw, principal } = request;
     return send(reply, await ingestExport(raw, () => ({ encoding, coding, principal }), options));

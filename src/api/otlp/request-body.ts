@@ -130,14 +130,14 @@ export async function readBody(
   } catch (error) {
     if (error instanceof QuorateError) throw error;
     throw badRequest(
-      `the body is not valid ${body.coding}: ${toError(error).message}. Make the client send the Content-Encoding that it really uses`,
+      `the body is not valid ${body.coding}: ${toError(error).message}. Check that Content-Encoding matches the compression of the body`,
     );
   }
   // Node.js silently stops after the first compressed stream, or at gzip padding. Data beyond that point was not read,
   // so it must not be acknowledged.
   if (inflater.bytesWritten !== countingSource.byteCount) {
     throw badRequest(
-      `the body has more data after the end of its ${body.coding} data: send one compressed stream per request`,
+      `unexpected data after the end of the ${body.coding} stream: send one compressed stream per request`,
     );
   }
   return { bytes, receivedBytes: countingSource.byteCount };
@@ -165,7 +165,7 @@ async function readSnappy(countingSource: CountingSource, options: CollectOption
   } catch (error) {
     if (!(error instanceof RangeError)) throw error;
     throw badRequest(
-      `the body is not valid snappy: ${error.message}. Make the client send the Content-Encoding that it really uses`,
+      `the body is not valid snappy: ${error.message}. Check that Content-Encoding matches the compression of the body`,
     );
   }
 }
@@ -256,8 +256,15 @@ function checkInflatedSize(sizeBytes: number, receivedBytes: number, limits: Bod
   if (sizeBytes <= ratioExemptBytes || sizeBytes <= inflationRatioMax * receivedBytes) return;
   throw new QuorateError(
     'too-large',
-    `the request grows to more than ${inflationRatioMax} times its size when decompressed: send smaller batches, or send them uncompressed`,
+    `the request exceeds the maximum compression ratio of ${inflationRatioMax}: send smaller batches, or send them uncompressed`,
     { limit: 'inflationRatioMax' },
+  );
+}
+
+export function createUnsupportedCodingError(header = ''): QuorateError {
+  return new QuorateError(
+    'unsupported-media-type',
+    `unsupported Content-Encoding ${JSON.stringify(header.slice(0, 64))}: use one of ${codingNames}, or omit the header if the body is not compressed`,
   );
 }
 
@@ -268,7 +275,7 @@ export function createTooLargeError(maxBytes: number): QuorateError {
 }
 
 export function createAdmissionError(): QuorateError {
-  return new QuorateError('overloaded', 'this node has too many requests in progress: send it again later', {
+  return new QuorateError('overloaded', 'too many requests in progress: retry later', {
     limit: 'admissionBytesMax',
   });
 }
@@ -312,6 +319,6 @@ export function fillBuffer(stream: Readable, buffer: Uint8Array): Promise<void> 
 function createTruncatedRequestError(): QuorateError {
   return new QuorateError(
     'unavailable',
-    'the end of the request did not arrive, and nothing of it was stored: send it again. If this repeats, check the network and any proxy in between',
+    'the request was truncated, so nothing was stored: retry, and check the network and any proxies if this persists',
   );
 }

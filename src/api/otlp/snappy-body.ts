@@ -47,8 +47,7 @@ export function openSnappy(body: Buffer): SnappyBody {
         const frameOutput = output.subarray(outputOffset, outputOffset + rawBytes);
         if (isCompressed) yield* snappyDecompressInto(bytes, frameOutput);
         else frameOutput.set(bytes);
-        if (checksum !== null && maskedCrc32c(frameOutput) !== checksum)
-          throw new RangeError('a checksum does not match');
+        if (checksum !== null && maskedCrc32c(frameOutput) !== checksum) throw new RangeError('checksum mismatch');
         outputOffset += rawBytes;
         yield;
       }
@@ -60,20 +59,20 @@ function* parseFrames(body: Buffer): Generator<Frame, void, void> {
   let frameCount = 0;
   for (let offset = 0; offset < body.length;) {
     frameCount += 1;
-    if (frameCount > maxFrames) throw new RangeError(`it has more than ${maxFrames} frames`);
-    if (offset + frameHeaderSizeBytes > body.length) throw new RangeError('a frame is cut');
+    if (frameCount > maxFrames) throw new RangeError(`more than ${maxFrames} frames`);
+    if (offset + frameHeaderSizeBytes > body.length) throw new RangeError('truncated frame');
     const kind = body.readUInt8(offset);
     const payloadOffset = offset + frameHeaderSizeBytes;
     offset = payloadOffset + body.readUIntLE(offset + 1, 3);
-    if (offset > body.length) throw new RangeError('a frame is cut');
+    if (offset > body.length) throw new RangeError('truncated frame');
     if (kind >= firstSkippableKind) continue;
     if (kind > uncompressedKind || offset - payloadOffset < checksumSizeBytes)
-      throw new RangeError(`a frame of kind ${kind} cannot be read`);
+      throw new RangeError(`invalid frame of type ${kind}`);
     const bytes = body.subarray(payloadOffset + checksumSizeBytes, offset);
     const checksum = body.readUInt32LE(payloadOffset);
     const isCompressed = kind === compressedKind;
     const rawBytes = isCompressed ? parseSnappyHeader(bytes).rawBytes : bytes.length;
-    if (rawBytes > maxFrameRawBytes) throw new RangeError(`a frame holds more than ${maxFrameRawBytes} bytes`);
+    if (rawBytes > maxFrameRawBytes) throw new RangeError(`frame exceeds ${maxFrameRawBytes} bytes`);
     yield { rawBytes, bytes, isCompressed, checksum };
   }
 }

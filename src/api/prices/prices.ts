@@ -49,7 +49,7 @@ export class FilePriceList implements PriceList {
       },
     );
     if (entries.length === 0)
-      throw new Error('it has no price: each model needs input_cost_per_token and output_cost_per_token');
+      throw new Error('no prices found: each model needs input_cost_per_token and output_cost_per_token');
     this.#index = new PriceIndex(entries, isDeepStrictEqual);
     this.#cache.clear();
   }
@@ -78,5 +78,5 @@ export class FilePriceList implements PriceList {
 
 function requireObject(value: unknown): object {
   if (typeof value === 'object' && value !== null && !Array.isArray(value)) return value;
-  throw new Error('it must be a JSON object with the names of models');
+  throw new Error('expected a JSON object keyed by model name');
 }

@@ -25,7 +25,8 @@ import { createRouter, type QueryParameters, type ResponseBody } from '../v1/rou
 import { routes } from '../v1/routes.ts';
 import { nsPerMs } from '../../common/units.ts';
 
-const noBaselineMessage = 'all traces match, so there are no others: give a query, over, upTo, slow, failed or against';
+const noBaselineMessage =
+  'all traces are selected, so there is no baseline to compare with: set q, over, upTo, slow, failed or against';
 const failedCondition: SpanCondition = { kind: 'status', value: 2 };
 
 type TraceComparison = ResponseBody<typeof routes.compareTraces> & { readonly freshness: Freshness };

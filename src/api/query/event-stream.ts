@@ -86,7 +86,7 @@ export function resolveStartIndex(events: EventFeed, request: FastifyRequest): L
   if (cursor === undefined || cursor === '') return events.appliedIndex;
   if (cursor === '0') return events.baseIndex;
   if (typeof cursor === 'string') return events.resolveId(cursor);
-  throw badRequest('after must be given once: give the id of the last event that you have');
+  throw badRequest('after must be a single event ID: use the ID of the last event you received');
 }
 
 /**
@@ -154,7 +154,7 @@ export async function sendOverWebSocket(
       isAlive = false;
       socket.ping();
     }
-    socket.close(closeCodes.goingAway, 'this node stops: go on at another one');
+    socket.close(closeCodes.goingAway, 'this node is shutting down: reconnect to another node');
   } catch (error) {
     socket.close(closeCodes.error, truncateCloseReason(toError(error).message));
   }

@@ -7,7 +7,7 @@ import type { Consistency, Freshness } from '../../service/consistency.ts';
 export function parseConsistency(consistency: unknown): Consistency | null {
   if (consistency === undefined) return null;
   if (consistency === 'linearizable' || consistency === 'stale') return consistency;
-  throw badRequest(`consistency must be linearizable or stale, not ${JSON.stringify(consistency).slice(0, 64)}`);
+  throw badRequest(`consistency must be linearizable or stale, got ${JSON.stringify(consistency).slice(0, 64)}`);
 }
 
 /**

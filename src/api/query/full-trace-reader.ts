@@ -6,8 +6,8 @@ import type { TraceReadResult, TraceReadApi } from '../../service/trace-store.ts
 /** Returns the message for a trace whose archived spans could not be read. */
 export const describeArchiveGap = (skippedFiles: readonly FileFault[]): string =>
   skippedFiles.length === 0
-    ? 'The archive does not answer, and may have more of this trace.'
-    : `A part of this trace may be missing: ${describeFaults(skippedFiles)}.`;
+    ? 'Part of this trace may be missing: the archive is unavailable.'
+    : `Part of this trace may be missing: ${describeFaults(skippedFiles)}.`;
 
 export class FullTraceReader {
   readonly #reads: Pick<TraceReadApi, 'read'>;
@@ -48,7 +48,7 @@ export class FullTraceReader {
     const trace = await FullTraceReader.open(reads, traceId, consistency);
     if (trace === null || trace.skippedFiles.length === 0) return trace;
     trace.release();
-    throw new ArchiveFileError(trace.skippedFiles, 'a part of this trace may be missing: ');
+    throw new ArchiveFileError(trace.skippedFiles, 'part of this trace may be missing: ');
   }
 
   /** Whether the current page is the last one. */
@@ -59,7 +59,7 @@ export class FullTraceReader {
   /** A message that explains what is missing from the trace, or null if it is complete. */
   get gapMessage(): string | null {
     if (this.isArchiveUnavailable) return describeArchiveGap(this.skippedFiles);
-    return this.hasExpired ? 'A part of this trace has expired.' : null;
+    return this.hasExpired ? 'Part of this trace has expired.' : null;
   }
 
   get freshness(): Freshness {

@@ -17,7 +17,7 @@ export function getRawParameter(query: RawParameters, name: string): string | nu
   const value = query[name];
   if (value === undefined) return null;
   if (typeof value === 'string') return value;
-  throw badRequest(`${name} is there more than once: give it once`);
+  throw badRequest(`${name} must be specified only once`);
 }
 
 /** Returns null if the parameter is absent or empty, because forms also submit their empty fields. */
@@ -27,7 +27,7 @@ export const getStringParameter = (query: RawParameters, name: string): string |
 /** `hint` describes the expected value in the error message. */
 export function getRequiredParameter(query: RawParameters, name: string, hint?: string): string {
   const text = getStringParameter(query, name);
-  if (text === null) throw badRequest(`the parameter ${name} is missing${hint === undefined ? '' : `: give ${hint}`}`);
+  if (text === null) throw badRequest(`parameter ${name} is required${hint === undefined ? '' : `: specify ${hint}`}`);
   return text;
 }
 
@@ -40,20 +40,20 @@ export function getIntegerParameter(query: RawParameters, name: string): number 
   if (text === null) return null;
   if (/^-?\d{1,15}$/.test(text)) return Number(text);
   if (/^\d{16}$/.test(text) && Number.isSafeInteger(Number(text))) return Number(text);
-  throw badRequest(`${name} must be a whole number, not ${quote(text)}`);
+  throw badRequest(`${name} must be an integer, got ${quote(text)}`);
 }
 
 export function getPositiveParameter(query: RawParameters, name: string): number | null {
   const number = getIntegerParameter(query, name);
   if (number === null || number > 0) return number;
-  throw badRequest(`${name} must be a number above 0`);
+  throw badRequest(`${name} must be greater than 0, got ${number}`);
 }
 
 export function getBooleanParameter(query: RawParameters, name: string): boolean {
   const text = getStringParameter(query, name);
   if (text === null || text === 'false' || text === '0') return false;
   if (text === 'true' || text === '1') return true;
-  throw badRequest(`${name} must be true or false, not ${quote(text)}`);
+  throw badRequest(`${name} must be true or false, got ${quote(text)}`);
 }
 
 const durationPartPattern = /(\d+(?:\.\d*)?|\.\d+)([a-zµμ]+)/g;
@@ -69,7 +69,7 @@ export function getDurationParameter(query: RawParameters, name: string): bigint
     ns += Number(amount) * Number(durationUnits.get(unit) ?? Number.NaN);
   }
   if (length !== text.length || !Number.isFinite(ns))
-    throw badRequest(`${name} must be a duration with a unit, such as 1.5s or 200ms, not ${quote(text)}`);
+    throw badRequest(`${name} must be a duration with a unit, such as 1.5s or 200ms, got ${quote(text)}`);
   return BigInt(Math.round(ns));
 }
 
@@ -80,7 +80,7 @@ export function getStringMapParameter(query: RawParameters, name: string): [key:
   const entries = Object.entries(parseJsonObject(text) ?? { '': null });
   if (entries.some(([, value]) => typeof value !== 'string'))
     throw badRequest(
-      `${name} must be a JSON object of strings, such as {"http.status_code":"500"}, not ${quote(text)}`,
+      `${name} must be a JSON object of strings, such as {"http.status_code":"500"}, got ${quote(text)}`,
     );
   return entries as [string, string][];
 }

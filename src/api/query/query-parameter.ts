@@ -5,7 +5,7 @@ import type { Query } from '../../query/language/query.ts';
 
 /** Without `q`, everything matches. Throws `bad-request` with the position of the error and a suggested correction. */
 export function parseQueryParameter(q: unknown): Query {
-  if (q !== undefined && typeof q !== 'string') throw badRequest('q must be given once');
+  if (q !== undefined && typeof q !== 'string') throw badRequest('q must be specified only once');
   try {
     return parseQuery(q ?? '');
   } catch (error) {

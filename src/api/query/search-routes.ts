@@ -28,7 +28,7 @@ export async function searchRoutes(
     const { consistency, order } = query;
     const isStreaming = request.headers.accept?.includes(ndjsonContentType) === true;
     if (order !== 'newest' && request.query['after'] !== undefined)
-      throw badRequest(`the ${order} traces are one page: give a higher limit in place of after`);
+      throw badRequest(`order=${order} returns a single page: raise limit instead of using after`);
     const scope = resolveSearchScope(query, nowMs);
     const baseRequest = { ...scope, after: query.after, limit: query.limit, timeBudgetMs: limits.searchWorkMs };
     const details = createTraceDetails(query, { order, traces: baseRequest.query.traces, prices });
@@ -76,7 +76,7 @@ function createArchiveSearchOptions(
   reply: FastifyReply,
 ): Pick<SearchPageRequest, 'archive' | 'timeBudgetMs'> {
   if (order !== 'newest')
-    throw badRequest(`a search of the archive gives the newest traces first: leave out order=${order}`);
+    throw badRequest(`archive searches always return the newest traces first: remove order=${order}`);
   const controller = new AbortController();
   onCancel(reply, () => controller.abort());
   // The connection is idle while DuckDB reads a file.

@@ -52,7 +52,7 @@ export function resolveRange(
   const relativeFromNs = requestedFromNs === null || lastMs !== null ? subtractFromEnd(lastMs ?? hourMs) : 0n;
   const fromNs = explicitFromNs > relativeFromNs ? explicitFromNs : relativeFromNs;
   if (fromNs < toNs) return { fromNs, toNs };
-  throw badRequest('from must be earlier than to: correct one of them');
+  throw badRequest('invalid time range: "from" must be earlier than "to"');
 }
 
 /** Returns null if the value is absent or empty, as in the unfilled field of a form. */
@@ -69,7 +69,7 @@ export function parseRequestTime(name: string, value: unknown, nowMs: number | n
   // Clamp the result, because some clients send 0001-01-01 for an unset time.
   if (ns !== null) return ns < 0n ? 0n : ns < latestNs ? ns : latestNs;
   throw badRequest(
-    `${name} ${JSON.stringify(value).slice(0, 64)} is not a time: use one of these forms, for example 2026-12-21T13:52:00Z, 1798552320 or 1798552320000000000`,
+    `${name} must be a time such as 2026-12-21T13:52:00Z, 1798552320 or 1798552320000000000, got ${JSON.stringify(value).slice(0, 64)}`,
   );
 }
 
@@ -116,7 +116,7 @@ export function parseStepLength(step: unknown): number {
   const stepMs = typeof step === 'string' ? (parseDurationNs(step, nsPerMs) ?? 0n) / nsPerMs : 0n;
   if (stepMs > 0n) return Number(stepMs);
   throw badRequest(
-    `step ${JSON.stringify(step).slice(0, 64)} is not a length of time: give milliseconds, for example 60000, or 1m`,
+    `step must be a positive duration such as 1m or 60000 (milliseconds), got ${JSON.stringify(step).slice(0, 64)}`,
   );
 }
 
@@ -141,7 +141,7 @@ export function resolveSteps(
   if (firstNs === null) return createStepsWithin(range, stepMs);
   if (firstNs <= range.fromNs && firstNs + BigInt(stepMs) * nsPerMs > range.fromNs)
     return createStepsWithin(range, stepMs, Number(firstNs / nsPerMs));
-  throw badRequest('stepsFrom must be before from, by less than a step: correct it, or leave it out');
+  throw badRequest('stepsFrom must be less than one step before "from"');
 }
 
 /** Parses a bare number of `unitNs`, or a duration with a unit such as `1.5s`. Returns null if it is invalid. */
@@ -161,5 +161,7 @@ export function parseDuration(value: unknown, name: string): bigint | null {
   if (value === undefined) return null;
   const ns = typeof value === 'string' ? parseDurationNs(value, 1n) : null;
   if (ns !== null) return ns;
-  throw badRequest(`${name} must be a duration, for example 200ms, or 200000000 (nanoseconds)`);
+  throw badRequest(
+    `${name} must be a duration such as 200ms or 200000000 (nanoseconds), got ${JSON.stringify(value).slice(0, 64)}`,
+  );
 }

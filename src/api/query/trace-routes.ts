@@ -24,7 +24,7 @@ export async function traceRoutes(
   const durations = new LatencyHistogram();
   metrics.registerHistogram(
     'quorate_lookup_duration_seconds',
-    'Seconds that it took to find and read a trace, without the time to send it.',
+    'Time to find and read a trace, in seconds, excluding the time to send the response.',
     () => durations,
   );
   const serve = createRouter(server, clock);
@@ -51,8 +51,8 @@ export async function traceRoutes(
       throw new QuorateError(
         'not-found',
         consistency === 'linearizable'
-          ? `no span of trace ${traceId} is stored: check the trace id; the trace may also have expired`
-          : `this node has no span of trace ${traceId}: check the trace id, or ask another node; the trace may also have expired`,
+          ? `trace ${traceId} not found: the ID may be wrong, or the trace may have expired`
+          : `trace ${traceId} not found on this node: check the ID or try another node; the trace may also have expired`,
       );
     const isJson = !prefersProtobuf(request.headers.accept);
     const body = isJson ? await json.encode(trace) : trace;

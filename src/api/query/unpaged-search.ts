@@ -35,7 +35,7 @@ export async function searchUnpaged(
   if (result.isTruncated && result.traces.length === 0)
     throw new QuorateError(
       'unavailable',
-      'the search took too long and has found nothing so far: choose a shorter time, a service or an operation',
+      'search timed out before finding a match: narrow the time range, or specify a service or an operation',
     );
   return result;
 }

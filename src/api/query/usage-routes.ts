@@ -22,7 +22,8 @@ export async function usageRoutes(
     const { by } = query;
     const { traces, lastMs } = query.q;
     const calls = toCallSelection(traces);
-    if (calls === null) throw badRequest('usage is counted span by span: leave out braces and conditions about traces');
+    if (calls === null)
+      throw badRequest('usage is counted per span: remove braces and trace-level conditions from the query');
     const steps = resolveSteps(query, resolveRange(query, nowMs, lastMs));
     const { searches } = store.getScopedReadApi(principal.services);
     const request = {

@@ -19,7 +19,7 @@ export function createSpanSender(url: string, logger: Logger): (request: Uint8Ar
     if (error !== lastError && error !== '')
       logger.warn(
         {},
-        `${url} does not take the spans of --self-traces (${error}), so they are lost: correct the address, or start the receiver`,
+        `failed to export --self-traces spans to ${url} (${error}), so they were dropped: check the address, and that the receiver is running`,
       );
     lastError = error;
   };

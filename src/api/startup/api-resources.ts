@@ -57,12 +57,12 @@ export async function openApiResources(config: NodeConfig, clock: Clock, logger:
 function registerAuditMetrics(file: AuditFile, metrics: ServerMetrics): void {
   metrics.registerGauge(
     'quorate_audit_failing',
-    '1 while the file of --audit cannot be written. Requests go on; the log says why.',
+    '1 while the --audit file cannot be written. Requests are still served, and the cause is logged.',
     () => (file.isFailing ? 1 : 0),
   );
   metrics.registerCounter(
     'quorate_audit_lost_lines_total',
-    'Lines missing in the file of --audit, because it could not be written for too long.',
+    'Audit records dropped because the --audit file was unwritable for too long.',
     () => file.totalDroppedCount,
   );
 }

@@ -76,7 +76,7 @@ function createApiOptions(
     metrics.registerLabeledCounter(
       'what',
       'quorate_redactions_total',
-      'What was redacted before spans were stored: attributes removed, attributes hashed, card numbers masked.',
+      'Redactions applied before spans were stored, by type: attributes removed, attributes hashed or card numbers masked.',
       () => redactor.counts,
     );
   const ingestPipeline = new IngestPipeline({ store, json, limits: config.limits, metrics, warnings });
@@ -126,7 +126,7 @@ async function startNats(
   });
   metrics.registerGauge(
     'quorate_events_lag_entries',
-    'Log entries whose events are not published to NATS yet; 0 on nodes that do not lead.',
+    'Log entries whose events have not been published to NATS yet. Always 0 on nodes other than the leader.',
     () => publisher.lag,
   );
   const { ingest: subject } = config;

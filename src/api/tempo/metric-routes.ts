@@ -178,7 +178,7 @@ function parseStepNs(query: RawParameters, { startNs, endNs }: TempoTimeRange): 
   }
   const stepNs = parseTempoDurationNs('step', text);
   if (stepNs * BigInt(maxSamples) >= rangeNs && stepNs > 0n) return stepNs;
-  throw badRequest(`a step of ${text} is too small: a series has at most ${maxSamples} samples`);
+  throw badRequest(`step ${text} is too small: a series can have at most ${maxSamples} samples`);
 }
 
 const formatLabels = ({ labels }: TimeSeries): object[] =>

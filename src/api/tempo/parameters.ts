@@ -19,7 +19,7 @@ export function parseCountParameter(query: RawParameters, name: string, defaultV
   const text = getStringParameter(query, name);
   if (text === null) return defaultValue;
   if (/^\d{1,12}$/.test(text)) return Number(text);
-  throw badRequest(`invalid ${name}: ${JSON.stringify(text.slice(0, 64))} is not a whole number`);
+  throw badRequest(`invalid ${name}: ${JSON.stringify(text.slice(0, 64))} is not a non-negative integer`);
 }
 
 /** Nanoseconds since the Unix epoch. */
@@ -59,7 +59,7 @@ export function parseOptionalTimeRange(query: RawParameters, nowMs: number): Tem
   ];
   if (sinceNs !== null) return parseMetricTimeRange(query, nowMs);
   if (startNs === null && endNs === null) return null;
-  if (startNs === null || endNs === null) throw badRequest('give both start and end, or none of them');
+  if (startNs === null || endNs === null) throw badRequest('start and end must be specified together');
   return validateRange(query, { startNs, endNs });
 }
 
@@ -98,14 +98,14 @@ export function parseTraceLimit(query: RawParameters): number {
   const limit = parseCountParameter(query, 'limit', defaultTraceLimit);
   const maxLimit = Math.floor(limits.tempoSpansMax / parseSpansPerSet(query));
   if (limit >= 1 && limit <= maxLimit) return limit;
-  throw badRequest(`invalid limit: it must be a number from 1 to ${maxLimit}, or more with a smaller spss`);
+  throw badRequest(`invalid limit: must be between 1 and ${maxLimit} (a smaller spss allows a higher limit)`);
 }
 
 /** Returns `spss`, the maximum number of spans per span set. */
 export function parseSpansPerSet(query: RawParameters): number {
   const spanCount = parseCountParameter(query, 'spss', 0);
   if (spanCount <= maxSpansPerSet) return spanCount === 0 ? defaultSpansPerSet : spanCount;
-  throw badRequest(`spss is at most ${maxSpansPerSet}, not ${spanCount}`);
+  throw badRequest(`spss must be at most ${maxSpansPerSet}, got ${spanCount}`);
 }
 
 export function parseTraceqlParameter(text: string): TraceqlQuery {
@@ -161,8 +161,8 @@ function translateTags(text: string): string[] {
   for (const [term, key = '', quotedValue, bareValue = ''] of text.matchAll(
     /([^\s=]+)=(?:"((?:\\.|[^"\\])*)"|(\S*))|\S+/g,
   )) {
-    if (key === '') throw badRequest(`invalid tags: ${JSON.stringify(term.slice(0, 64))} has no "=": write key=value`);
-    if (conditions.has(key)) throw badRequest(`invalid tags: ${key} is there twice`);
+    if (key === '') throw badRequest(`invalid tags: ${JSON.stringify(term.slice(0, 64))} must have the form key=value`);
+    if (conditions.has(key)) throw badRequest(`invalid tags: duplicate key ${key}`);
     conditions.set(key, translateTag(key, quotedValue === undefined ? bareValue : unescapeTagValue(quotedValue)));
   }
   return [...conditions.values()];

@@ -7,7 +7,7 @@ import type { SearchProgress } from '../../query/traceql/find-traces.ts';
 export const createSearchTimeoutError = (): QuorateError =>
   new QuorateError(
     'unavailable',
-    'nothing was found in the time that a search may take, and not everything was searched: ask for a shorter time, or name a service',
+    'search timed out before finding a match: narrow the time range, or specify a service',
   );
 
 const totalJobs = 100;

@@ -50,8 +50,7 @@ export function addTagValuesRoute<Query extends object>(
   const handler = (request: FastifyRequest<TagValuesRequest>, reply: FastifyReply): Promise<object> => {
     const { tag, '*': rest = '' } = request.params;
     const name = tag ?? /^(.+)\/values$/s.exec(rest)?.[1];
-    if (name === undefined)
-      throw new QuorateError('no-such-path', `there is nothing here: ask for ${path}/NAME/values`);
+    if (name === undefined) throw new QuorateError('no-such-path', `unknown path: use ${path}/NAME/values`);
     return respond(name, request as unknown as FastifyRequest<{ Querystring: Query }>, reply);
   };
   server.get<TagValuesRequest>(`${path}/:tag/values`, readRoute, handler);
@@ -64,7 +63,7 @@ export async function tagListingRoutes(
 ): Promise<void> {
   const listNames = async ({ query, principal }: FastifyRequest<TagNamesRequest>, reply: FastifyReply) => {
     const scope = getStringParameter(query, 'scope') ?? 'none';
-    if (!scopes.includes(scope)) throw badRequest(`invalid scope: ${scope}: it must be one of ${scopes.join(', ')}`);
+    if (!scopes.includes(scope)) throw badRequest(`invalid scope: ${scope} (must be one of ${scopes.join(', ')})`);
     const time = parseSearchTimeRange(query, clock.nowMs());
     const limit = parseListLimit(query);
     const { searches } = store.getScopedReadApi(principal.services);
@@ -188,5 +187,5 @@ function parseFields(tag: string): TraceqlField[] {
       errorMessage = error.message;
     }
   if (fields.length > 0) return fields;
-  throw badRequest(`this is not the name of an attribute, such as span.user or name: ${errorMessage}`);
+  throw badRequest(`invalid attribute name (expected a name such as span.user or name): ${errorMessage}`);
 }

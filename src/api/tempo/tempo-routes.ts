@@ -55,7 +55,7 @@ export async function tempoTraceRoutes(
   server.setErrorHandler(createErrorHandler(logger, (message) => message));
   server.get('/api/echo', publicRoute, async (_request, reply) => reply.type('text/plain').send('echo'));
   server.get('/ready', publicRoute, async (_request, reply) => {
-    if (!store.ready) throw new QuorateError('not-ready', 'this node is not ready: /readyz says why');
+    if (!store.ready) throw new QuorateError('not-ready', 'this node is not ready: see /readyz for the reason');
     return reply.type('text/plain').send('ready');
   });
   server.get('/api/status/buildinfo', publicRoute, async () => ({ version: reportedTempoVersion }));
@@ -64,9 +64,9 @@ export async function tempoTraceRoutes(
   server.get<CompatibilityRequest>('/api/search', readRoute, async ({ query, principal }, reply) => {
     const text = getStringParameter(query, 'q');
     if (text !== null && getStringParameter(query, 'tags') !== null)
-      throw badRequest('tags is the old form of q: give only one of them');
+      throw badRequest('tags and q cannot be combined: use only one of them');
     const traceql = parseTraceqlParameter(text ?? translateLegacySearch(query) ?? '');
-    if (traceql.metric !== null) throw badRequest('this query asks for a metric: use /api/metrics/query_range');
+    if (traceql.metric !== null) throw badRequest('this is a metrics query: use /api/metrics/query_range');
     const search = {
       query: traceql,
       time: parseSearchTimeRange(query, clock.nowMs()),

@@ -35,7 +35,7 @@ export async function traceByIdRoutes(
     void reply.headers(buildFreshnessHeaders(store.id, result.lastPage));
     const { trace, gap } = result;
     if (gap !== null) void reply.header('quorate-partial', gap.reason);
-    if (trace.length === 0 && !isV2) throw new QuorateError('not-found', `no span of trace ${id} is stored`);
+    if (trace.length === 0 && !isV2) throw new QuorateError('not-found', `trace ${id} not found`);
     if (request.headers.accept?.includes('protobuf') === true)
       return reply.type('application/protobuf').send(isV2 ? encodeV2Response(trace, gap?.message ?? null) : trace);
     const v2Suffix = gap === null ? '}' : `,"status":"PARTIAL","message":${JSON.stringify(gap.message)}}`;
@@ -89,12 +89,13 @@ async function readAllPages(
       cursor !== null
         ? {
             reason: 'page',
-            message: 'This trace is too large for Grafana: only its first spans are shown. Quorate shows all of it.',
+            message:
+              'This trace is too large for Grafana: only its first spans are shown. Open it in the Quorate UI to see the whole trace.',
           }
         : archiveGap !== null
           ? { reason: 'archive', message: archiveGap }
           : hasExpired
-            ? { reason: 'expired', message: 'A part of this trace has expired.' }
+            ? { reason: 'expired', message: 'Part of this trace has expired.' }
             : null;
     // Concatenating protobuf messages concatenates their repeated fields.
     return { trace: pages.length === 1 ? (pages[0] as Uint8Array) : Buffer.concat(pages), gap, lastPage: page };

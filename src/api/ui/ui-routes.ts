@@ -70,14 +70,17 @@ export async function uiRoutes(
     if (page === undefined)
       throw new QuorateError(
         'no-such-path',
-        'the web UI is not built on this node: run `make install` in the folder of Quorate, and restart the node',
+        'the web UI has not been built: run `make install` in the Quorate source directory, then restart the node',
       );
     const name = /(?:^|\/)assets\/.*$/.exec(path)?.[0].replace(/^\//, '');
     if (name === undefined) return send(request, reply, { name: 'index.html', file: page, cacheControl: 'no-cache' });
     const file = files.get(name);
     // A page from an older version requests assets that no longer exist.
     if (file === undefined)
-      throw new QuorateError('no-such-path', 'this file belongs to another version: reload the page');
+      throw new QuorateError(
+        'no-such-path',
+        'this asset belongs to a different version of the web UI: reload the page',
+      );
     return send(request, reply, { name, file, cacheControl: immutableCacheControl });
   };
   server.get('/ui', publicRoute, async (request, reply) =>

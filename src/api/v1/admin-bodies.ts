@@ -38,11 +38,13 @@ function requireKnownKeys(body: unknown, { shape }: z.ZodObject, message: string
 
 export function parseNodeIdField(value: unknown, name: string): NodeId {
   if (typeof value === 'string' && isNodeId(value)) return asNodeId(value);
-  throw badRequest(`${name} ${JSON.stringify(value ?? null).slice(0, 64)} is not a node id: give for example n4`);
+  throw badRequest(`${name} must be a node ID such as n4, got ${JSON.stringify(value ?? null).slice(0, 64)}`);
 }
 
 export const parseConfigurationIndex = (value: unknown): LogIndex =>
-  asIndex(validate(logIndexSchema, value, 'configurationIndex must be a number, as `GET /api/v1/cluster` gives it'));
+  asIndex(
+    validate(logIndexSchema, value, 'configurationIndex must be a log index, as returned by `GET /api/v1/cluster`'),
+  );
 
 /** Accepts booleans and their string forms. An absent value is false. */
 export function parseBoolean(value: unknown, name: string): boolean {
@@ -62,7 +64,7 @@ export const newMember = declareBody(
     const { id, replaces, configurationIndex, force } = requireKnownKeys(
       body,
       schema,
-      'the body must be {"id": "ID"}; it may also have "replaces": "ID", "configurationIndex": NUMBER and "force": true',
+      'the body must be {"id": "ID"}, with optional "replaces": "ID", "configurationIndex": NUMBER and "force": true',
     );
     return {
       node: parseNodeIdField(id, 'id'),
@@ -82,7 +84,7 @@ export const successor = declareBody(
     const { to } = requireKnownKeys(body, schema.unwrap(), message);
     if (to === undefined) return null;
     if (typeof to === 'string') return asNodeId(to);
-    throw badRequest(`to ${JSON.stringify(to).slice(0, 64)} is not a node id: give for example n2`);
+    throw badRequest(`"to" must be a node ID such as n2, got ${JSON.stringify(to).slice(0, 64)}`);
   },
 );
 
@@ -103,7 +105,7 @@ export const modeChange = declareBody(
       .describe('The `modeEpoch` from the cluster status. If the mode has changed since, the request fails with 409.'),
   }),
   (body, schema) => {
-    const message = 'the body must be {"mode": "cp"} or {"mode": "ap"}; it may also have "modeEpoch": NUMBER';
+    const message = 'the body must be {"mode": "cp"} or {"mode": "ap"}, with optional "modeEpoch": NUMBER';
     const { mode, modeEpoch } = validate(schema, body, message);
     return { mode, expected: modeEpoch ?? null };
   },
@@ -120,7 +122,7 @@ export const archiveChange = declareBody(
   }),
   (body, schema) => {
     const message =
-      'the body must be {"what": "skip"} or {"what": "stop"}, with "archivedTo" as `GET /api/v1/cluster` gives it';
+      'the body must be {"what": "skip"} or {"what": "stop"}, with "archivedTo" as returned by `GET /api/v1/cluster`';
     const { what, archivedTo } = validate(schema, body, message);
     return { what, expected: asIndex(archivedTo) };
   },
@@ -134,7 +136,7 @@ export const takeOverOptions = declareBody(
     })
     .optional(),
   (body, schema) => {
-    const message = 'the body must be {}; it may also have "acceptLoss": true and "inPlace": true';
+    const message = 'the body must be a JSON object, with optional "acceptLoss": true and "inPlace": true';
     const { acceptLoss, inPlace } = requireKnownKeys(body === undefined ? {} : body, schema.unwrap(), message);
     return { acceptLoss: parseBoolean(acceptLoss, 'acceptLoss'), inPlace: parseBoolean(inPlace, 'inPlace') };
   },

@@ -30,12 +30,12 @@ const octetStream = 'application/octet-stream';
 const scopeReasons = {
   wholeTraces: 'this request covers whole traces',
   // A digest covers the IDs of all traces, and the difference between two digests reveals the trace IDs of one block.
-  digest: 'a digest is of all',
+  digest: 'a digest covers all services',
   // File names can contain the IDs of held traces.
-  archiveFiles: 'archive files have the spans of all',
-  proof: 'a proof has the spans of all',
-  log: 'the log has the spans of all',
-  deletion: 'a trace is deleted with the spans of all',
+  archiveFiles: 'archive files contain spans from all services',
+  proof: 'a proof contains spans from all services',
+  log: 'the log contains spans from all services',
+  deletion: 'deleting a trace removes its spans from all services',
 } as const;
 
 const notAudited = { isAudited: false } as const;
@@ -83,7 +83,7 @@ export const adminRoutes = {
     requiresAllServices: scopeReasons.digest,
     query: {
       index: field(logIndexSchema, 'The last log entry that the checksums cover.', (value) =>
-        parseLogIndex(value, 'index must be the index of a log entry: ask for example with ?index=42'),
+        parseLogIndex(value, 'index must be a log index, such as ?index=42'),
       ),
       consistency: ignoredField,
       cell,
@@ -153,7 +153,7 @@ export const adminRoutes = {
         parse: (source, name) => {
           const cursor = getRawParameter(source, name);
           if (cursor === null || bodies.sha256Pattern.test(cursor)) return cursor;
-          throw badRequest('after is not the start of a page: take it from `next` of the previous page');
+          throw badRequest('invalid cursor in `after`: use the `next` value from the previous page');
         },
       },
       consistency: ignoredField,
@@ -266,7 +266,7 @@ export const adminRoutes = {
     query: {
       after: optionalLogIndexField(
         'Return the entries after this log index. By default, the response starts at the oldest retained entry.',
-        () => '`after` is not the index of a log entry: give a whole number, or leave it out',
+        () => '`after` must be a log index (a non-negative integer)',
       ),
       consistency: ignoredField,
       cell,

@@ -45,7 +45,7 @@ export const booleanField = (description: string): RouteField<boolean> => ({
 export const trueOnlyField = (description: string): RouteField<boolean> =>
   field(z.literal(true).optional(), description, (value, name) => {
     if (value === undefined || value === 'true') return value === 'true';
-    throw badRequest(`${name} must be true: leave it out, or correct it`);
+    throw badRequest(`${name} must be true or omitted`);
   });
 
 /** The first of `values` is the default. */
@@ -55,9 +55,7 @@ export function enumField<const Values extends readonly [string, ...string[]]>(
 ): RouteField<Values[number]> {
   const schema = z.enum(values).default(values[0] as never);
   const list = `${values.slice(0, -1).join(', ')} or ${values.at(-1)}`;
-  return field(schema, description, (value, name) =>
-    validate(schema, value, `${name} must be ${list}: correct it, or leave it out`),
-  );
+  return field(schema, description, (value, name) => validate(schema, value, `${name} must be ${list}`));
 }
 
 /** A boolean parameter that accepts only `true` and `false`. */
@@ -65,7 +63,7 @@ export const strictBooleanField = (defaultValue: boolean, description: string): 
   field(z.boolean().default(defaultValue), description, (value, name) => {
     if (value === undefined) return defaultValue;
     if (value === 'true' || value === 'false') return value === 'true';
-    throw badRequest(`${name} must be true or false: correct it, or leave it out`);
+    throw badRequest(`${name} must be true or false`);
   });
 
 export const positiveIntegerField = (defaultValue: number, max: number, description: string): RouteField<number> => ({
@@ -74,7 +72,7 @@ export const positiveIntegerField = (defaultValue: number, max: number, descript
     const value = getRawParameter(source, name);
     if (value === null) return defaultValue;
     if (/^[1-9]\d{0,8}$/.test(value) && Number(value) <= max) return Number(value);
-    throw badRequest(`${name} must be a number from 1 to ${max}, not "${value.slice(0, 64)}"`);
+    throw badRequest(`${name} must be a number from 1 to ${max}, got "${value.slice(0, 64)}"`);
   },
 });
 

@@ -69,7 +69,7 @@ export const readRoutes = {
       asOf: optionalLogIndexField(
         'Return the trace as it was at this log index, taken from an earlier `Quorate-Applied-Index` header.',
         (value) =>
-          `asOf ${JSON.stringify(value).slice(0, 64)} is not an entry of the log: take it from the header Quorate-Applied-Index of an earlier answer`,
+          `asOf must be a log index from the Quorate-Applied-Index header of an earlier response, got ${JSON.stringify(value).slice(0, 64)}`,
       ),
       consistency,
     },
@@ -97,7 +97,7 @@ export const readRoutes = {
       ),
       after: field(optionalString, 'The `next` cursor of the previous page.', (value) => {
         if (value === undefined || typeof value === 'string') return value ?? null;
-        throw badRequest('after must be given once: take it from `next` of the page before');
+        throw badRequest('after must be a single cursor: use the `next` value from the previous page');
       }),
       ...durationRange,
       order: enumField(
@@ -223,7 +223,7 @@ export const readRoutes = {
         parse: (source, name) => {
           const models = getRepeatedParameter(source, name);
           if (models.length > 0) return models;
-          throw badRequest('the parameter model is missing: give the name of a model, or several');
+          throw badRequest('parameter model is required: specify one or more model names');
         },
       },
       consistency: ignoredField,
@@ -348,7 +348,7 @@ export const readRoutes = {
       ),
       errors: field(optionalBoolean, 'Include only failed spans.', (value) => {
         if (value === undefined || value === 'true' || value === 'false') return value === 'true';
-        throw badRequest('errors must be true or false: leave it out for all events');
+        throw badRequest('errors must be true or false');
       }),
       after: eventCursor,
       timeout: field(
@@ -392,7 +392,7 @@ function parseTraceCursor(value: unknown): PageCursor | null {
   const index = Number(digits);
   if (Number.isSafeInteger(index)) return { origin, index: asIndex(index) };
   throw badRequest(
-    `after ${JSON.stringify(value).slice(0, 64)} is not the start of a page: take it from the Link header of the page before`,
+    `invalid cursor ${JSON.stringify(value).slice(0, 64)} in \`after\`: use the Link header of the previous page`,
   );
 }
 
@@ -419,7 +419,7 @@ function parseColumns(value: unknown): readonly string[] {
   if (value === undefined || value === '') return [];
   const names = typeof value === 'string' ? value.split(',').filter((name) => name !== '') : [];
   if (names.length > 0 && names.length <= maxColumns) return names;
-  throw badRequest(`columns must be up to ${maxColumns} attributes, as in columns=tenant.id,http.route`);
+  throw badRequest(`columns must list at most ${maxColumns} attributes, as in columns=tenant.id,http.route`);
 }
 
 /** Returns the number of traces on earlier pages. */
@@ -427,7 +427,7 @@ function parseTurnOffset(source: RawParameters, name: string): number {
   const offset = getIntegerParameter(source, name) ?? 0;
   if (offset >= 0 && offset < limits.searchResultsMax) return offset;
   throw badRequest(
-    `after must be \`next\` of the page before, and less than ${limits.searchResultsMax}: for later traces, ask with a later from`,
+    `after must be the \`next\` value from the previous page, and less than ${limits.searchResultsMax}: to read later traces, set a later \`from\``,
   );
 }
 
@@ -435,7 +435,7 @@ function parseUsageKey(source: RawParameters, name: string): (typeof usageKeys)[
   const value = getStringParameter(source, name) ?? 'model';
   const key = usageKeys.find((candidate) => candidate === value);
   if (key !== undefined) return key;
-  throw badRequest(`by must be one of ${usageKeys.join(', ')}: correct it, or leave it out`);
+  throw badRequest(`by must be one of ${usageKeys.join(', ')}`);
 }
 
 function parseTimeoutMs(value: unknown): number {
@@ -443,5 +443,5 @@ function parseTimeoutMs(value: unknown): number {
   const [, digits, unit] = (typeof value === 'string' && /^(\d{1,6})(ms|s)$/.exec(value)) || [];
   const timeoutMs = Number(digits) * (unit === 's' ? 1_000 : 1);
   if (timeoutMs <= limits.eventWaitMsMax) return timeoutMs;
-  throw badRequest(`timeout must be at most ${limits.eventWaitMsMax / 1_000}s: give for example 10s`);
+  throw badRequest(`timeout must be a duration of at most ${limits.eventWaitMsMax / 1_000}s, for example 10s`);
 }

@@ -132,7 +132,10 @@ export function createRouter(server: FastifyInstance, clock: ApiOptions['clock']
 /** Throws `forbidden` if `reason` is given and the client may read only some services. */
 export function checkServiceScope({ name, services }: Principal, reason: string | undefined): void {
   if (reason !== undefined && services !== null)
-    throw new QuorateError('forbidden', `${name} may read only some services, and ${reason}: use another token`);
+    throw new QuorateError(
+      'forbidden',
+      `${name} is restricted to specific services, but ${reason}: use a token with access to all services`,
+    );
 }
 
 export function bindRequest<Declared extends Route>(

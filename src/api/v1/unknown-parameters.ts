@@ -63,7 +63,7 @@ export function checkQueryParameters(server: FastifyInstance): void {
     for (const name of unknownNames) {
       const correction = suggestCorrection(normalizeName(name), names);
       if (correction !== null)
-        throw badRequest(`${route.path} has no parameter ${JSON.stringify(name)}: ${correction}`);
+        throw badRequest(`unknown parameter ${JSON.stringify(name)} for ${route.path}: ${correction}`);
     }
     if (unknownNames.length > 0)
       void reply.header(
@@ -78,18 +78,18 @@ function suggestCorrection(normalizedName: string, names: readonly string[]): st
   const intendedName =
     names.find((name) => normalizeName(name) === normalizedName) ??
     names.find((name) => aliases[name]?.includes(normalizedName) === true);
-  if (intendedName !== undefined) return `write ${intendedName}`;
+  if (intendedName !== undefined) return `did you mean "${intendedName}"?`;
   const condition =
     names.includes('q') && Object.hasOwn(queryEquivalents, normalizedName)
       ? queryEquivalents[normalizedName]
       : undefined;
   if (condition !== undefined)
-    return `write it into the query, as in q=${condition}${condition.endsWith(':') ? '...' : ''}`;
+    return `put the condition in the query, as in q=${condition}${condition.endsWith(':') ? '...' : ''}`;
   const closestName =
     normalizedName.length < minTypoCheckLength
       ? undefined
       : findTypoCorrection(normalizedName, names.map(normalizeName));
   return closestName === undefined
     ? null
-    : `write ${names.find((name) => normalizeName(name) === closestName)}. It takes ${names.join(', ')}`;
+    : `did you mean "${names.find((name) => normalizeName(name) === closestName)}"? Valid parameters: ${names.join(', ')}`;
 }

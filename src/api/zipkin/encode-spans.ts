@@ -77,15 +77,16 @@ function buildTags(
     'span.kind': kind === internalKind ? 'internal' : '',
     error: status.code === statusCode.error ? 'true' : '',
   };
-  const tags: Record<string, string> = {};
+  // Assigning to a plain object would drop a key named `__proto__`.
+  const tags = new Map<string, string>();
   const add = (entries: Iterable<readonly [string, AttributeValue]>): void => {
-    for (const [key, value] of entries) tags[key] = formatAttributeValue(value);
+    for (const [key, value] of entries) tags.set(key, formatAttributeValue(value));
   };
   add(resource.attributes.filter(([key]) => key !== 'service.name'));
   add(scope.attributes);
   add(Object.entries(fields).filter(([, text]) => text !== ''));
   add(attributes);
-  return tags;
+  return Object.fromEntries(tags);
 }
 
 /** Builds an endpoint, and removes the attributes that it used from `attributes`. */

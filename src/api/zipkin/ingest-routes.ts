@@ -1,10 +1,10 @@
 /** The ingest route of Zipkin's API v2, to which reporters send spans (docs/integrations.md). */
 import type { FastifyInstance, FastifyRequest } from 'fastify';
-import { badRequest, QuorateError } from '../../common/errors.ts';
+import { badRequest } from '../../common/errors.ts';
 import { asQuorateError, toExportRejection } from '../http/error-responses.ts';
 import type { ApiOptions, ServerOptions } from '../api-options.ts';
 import { toIncomingBody, getClientInfo, discardBody } from '../otlp/otlp-http.ts';
-import { codingNames, parseContentCoding } from '../otlp/request-body.ts';
+import { createUnsupportedCodingError, parseContentCoding } from '../otlp/request-body.ts';
 import { translateZipkinSpans } from './translate-spans.ts';
 
 export async function zipkinIngestRoutes(
@@ -24,8 +24,7 @@ export async function zipkinIngestRoutes(
     const { raw, principal, headers } = request;
     try {
       const coding = parseContentCoding(headers['content-encoding']);
-      if (coding === undefined)
-        throw new QuorateError('unsupported-media-type', `Content-Encoding must be one of ${codingNames}, or none`);
+      if (coding === undefined) throw createUnsupportedCodingError(headers['content-encoding']);
       const isProtobuf = headers['content-type']?.startsWith('application/x-protobuf') === true;
       let totalSpanCount = 0;
       const { mode, rejectedSpans, message } = await ingestPipeline.ingest({

@@ -32,8 +32,9 @@ export async function parseZipkinSearch(
   listings: ListingService,
 ): Promise<ZipkinSearch> {
   const [minUs, maxUs] = [getPositiveParameter(query, 'minDuration'), getPositiveParameter(query, 'maxDuration')];
-  if (maxUs !== null && minUs === null) throw badRequest('maxDuration works only together with minDuration: give both');
-  if (minUs !== null && maxUs !== null && maxUs < minUs) throw badRequest('maxDuration must not be below minDuration');
+  if (maxUs !== null && minUs === null) throw badRequest('maxDuration requires minDuration');
+  if (minUs !== null && maxUs !== null && maxUs < minUs)
+    throw badRequest('maxDuration must not be less than minDuration');
   const endMs = getPositiveParameter(query, 'endTs') ?? Math.floor(nowMs);
   const fromMs = Math.max(0, endMs - (getPositiveParameter(query, 'lookback') ?? dayMs));
   const limit = getPositiveParameter(query, 'limit') ?? defaultLimit;

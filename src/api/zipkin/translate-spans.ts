@@ -84,7 +84,7 @@ function decodeProtobufSpans(body: Uint8Array): (JsonObject | null)[] {
       decodeSpan(new WireReader(bytes, offset, end)),
     );
   } catch (error) {
-    if (error instanceof WireError) throw badRequest(`the body is not a ListOfSpans of Zipkin: ${error.message}`);
+    if (error instanceof WireError) throw badRequest(`the body is not a valid Zipkin ListOfSpans: ${error.message}`);
     throw error;
   }
 }
@@ -120,11 +120,11 @@ function decodeJsonSpans(body: Uint8Array): unknown[] {
     list = null;
   }
   if (!Array.isArray(list))
-    throw badRequest('the body is not a list of Zipkin spans in JSON: send [{"traceId": ..., "id": ...}]');
+    throw badRequest('the body must be a JSON array of Zipkin spans, such as [{"traceId": ..., "id": ...}]');
   // The reviver has turned nulls in the list into array holes; make the array dense again.
   const spans = Array.from<unknown>(list);
   if (spans.length > 0 && spans.every(isV1Span))
-    throw badRequest("these are spans of Zipkin's format v1: set the encoder of the reporter to JSON_V2 or PROTO3");
+    throw badRequest("Zipkin v1 spans are not supported: set the reporter's encoding to JSON_V2 or PROTO3");
   return spans;
 }
 
@@ -138,14 +138,14 @@ const isV1Span = (span: unknown): boolean =>
  * ignored.
  */
 function validateSpan(span: unknown): readonly [reason: SpanRejectionReason, message: string] | null {
-  if (!isObject(span)) return ['trace-id', 'this is not a span: send {"traceId": ..., "id": ...}'];
+  if (!isObject(span)) return ['trace-id', 'a span must be an object, such as {"traceId": ..., "id": ...}'];
   const describeInvalidId = (name: string, digitCount: number): string =>
-    `${name} must have up to ${digitCount} hex digits, and not all zeros`;
+    `${name} must be 1 to ${digitCount} hex digits and must not be all zeros`;
   if (parseId(span, 'traceId', 32) === '') return ['trace-id', describeInvalidId('traceId', 32)];
   if (parseId(span, 'id', 16) === '') return ['span-id', describeInvalidId('id', 16)];
   // An all-zero ID means that there is no parent.
   if (parseId(span, 'parentId', 16) === '' && !/^0*$/.test(getStringField(span, 'parentId')))
-    return ['span-id', 'parentId must have up to 16 hex digits'];
+    return ['span-id', 'parentId must be at most 16 hex digits'];
   return null;
 }
 

@@ -72,7 +72,7 @@ export async function zipkinRoutes(
 
   server.get<CompatibilityRequest>('/api/v2/dependencies', readRoute, async ({ query, principal }, reply) => {
     const toMs = getPositiveParameter(query, 'endTs');
-    if (toMs === null) throw badRequest('the parameter endTs is missing');
+    if (toMs === null) throw badRequest('parameter endTs is required');
     const fromMs = toMs - (getPositiveParameter(query, 'lookback') ?? dayMs);
     const links = await createListingService(principal, reply).listDependencies(Math.max(0, fromMs), toMs);
     return links.map(({ parent, child, calls, errors }) => ({
@@ -92,8 +92,9 @@ export async function zipkinRoutes(
 
   server.get<CompatibilityRequest>('/api/v2/traceMany', readRoute, async ({ query, principal }, reply) => {
     const ids = getRequiredParameter(query, 'traceIds').split(',').map(parseTraceId);
-    if (ids.length < 2) throw badRequest('traceIds has one id: ask for /api/v2/trace/TRACE_ID');
-    if (new Set(ids).size < ids.length) throw badRequest('traceIds has an id twice: give it once');
+    if (ids.length < 2)
+      throw badRequest('traceIds must contain at least two IDs: use /api/v2/trace/TRACE_ID for a single trace');
+    if (new Set(ids).size < ids.length) throw badRequest('traceIds must not contain duplicates');
     return sendTraces(reply, openTraces(store.getScopedReadApi(principal.services), ids, null));
   });
 

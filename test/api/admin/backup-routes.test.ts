@@ -24,10 +24,10 @@ afterAll(async () => {
 test.each([
   ['all', '', 200, /clusterId/],
   ['all', '?after=1', 200, /clusterId/],
-  ['all', '?after=one', 400, /give a whole number/],
+  ['all', '?after=one', 400, /must be a log index/],
   ['all', '?after=9000', 503, /has the log only up to entry \d+, not yet to 9000/],
-  ['limited', '', 403, /limited may read only some services/],
-  ['reader', '', 403, /role admin/],
+  ['limited', '', 403, /limited is restricted to specific services/],
+  ['reader', '', 403, /admin role is required/],
 ])('the token "%s" with the query %j gets status %i', async (name, query, status, expectedBody) => {
   const headers = { authorization: `Bearer ${deriveTestToken(name)}` };
   const response = await fetch(`${node.url}/api/v1/log${query}`, { headers });

@@ -82,10 +82,10 @@ test('an admin places, lists and releases holds on a trace', async () => {
 
 test('rejects invalid requests with an explanatory message', async () => {
   const invalidRequests: [unknown, number, string][] = [
-    [{ traceId: 'f'.repeat(32), ticket: 'x' }, 404, 'no span of trace'],
+    [{ traceId: 'f'.repeat(32), ticket: 'x' }, 404, 'not found'],
     [{ traceId: 'nonsense', ticket: 'x' }, 400, 'is not a valid trace ID'],
-    [{ traceId, ticket: '  ' }, 400, 'the ticket is empty'],
-    [{ traceId, ticket: 'x'.repeat(201) }, 400, 'give at most 200'],
+    [{ traceId, ticket: '  ' }, 400, 'ticket must not be empty'],
+    [{ traceId, ticket: 'x'.repeat(201) }, 400, 'at most 200 characters'],
     [{ traceId, ticket: 'a\nb' }, 400, 'control characters'],
     [{ traceId, ticket: 12 }, 400, 'the body must be'],
     [{ traceId }, 400, 'the body must be'],

@@ -219,7 +219,7 @@ test('every route and gRPC method declares the expected role', () => {
 });
 
 test('rejects the registration of a route without a role', () => {
-  expect(() => fastify.get('/new', async () => null)).toThrow('the route GET /new has no role');
+  expect(() => fastify.get('/new', async () => null)).toThrow('route GET /new has no role');
 });
 
 describe('role enforcement', () => {

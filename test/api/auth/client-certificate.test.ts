@@ -96,7 +96,7 @@ describe.each(['optional', 'required'] as const)('a node with --client-certifica
       'it is made for another purpose (its extended key usage)',
     ],
   ])('rejects a certificate that is %s, and reports the reason', async (_, createCertificate, reason) => {
-    const message = `the certificate for otel.mesh is refused: ${reason}`;
+    const message = `invalid client certificate for otel.mesh: ${reason}`;
     expect(await sendRequests(await createCertificate())).toEqual({ http: `401 ${message}`, grpc: `16 ${message}` });
   });
 
@@ -105,7 +105,7 @@ describe.each(['optional', 'required'] as const)('a node with --client-certifica
     expect((await http.send({ path: '/readyz', timeoutMs: hangTimeoutMs })).status).toBe(200);
     const { status, body } = await http.send({ path: '/api/v1/cluster', timeoutMs: hangTimeoutMs });
     expect(status).toBe(clientCertificates === 'optional' ? 200 : 401);
-    if (status === 401) expect(body.toString()).toContain('this node takes only clients with a certificate');
+    if (status === 401) expect(body.toString()).toContain('a client certificate is required');
     http.close();
   });
 });

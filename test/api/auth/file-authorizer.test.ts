@@ -47,12 +47,12 @@ test.each(['Bearer old', 'bearer  old', basic('grafana:old'), basic(':old'), bas
 );
 
 test.each([
-  ['Bearer', 'is neither "Bearer TOKEN" nor "Basic"'],
-  ['old', 'is neither "Bearer TOKEN" nor "Basic"'],
-  ['Bearer old, Bearer team', 'is neither "Bearer TOKEN" nor "Basic"'],
-  [basic('old'), 'is neither "Bearer TOKEN" nor "Basic"'],
-  [`Bearer ${sha256('old')}`, 'does not know the token'],
-  ['Bearer OLD', 'does not know the token'],
+  ['Bearer', 'invalid Authorization header'],
+  ['old', 'invalid Authorization header'],
+  ['Bearer old, Bearer team', 'invalid Authorization header'],
+  [basic('old'), 'invalid Authorization header'],
+  [`Bearer ${sha256('old')}`, 'unknown token'],
+  ['Bearer OLD', 'unknown token'],
 ])('rejects the Authorization header "%s"', (authorization, message) => {
   expect(() => authorizer.authorize(createHead(authorization), 'write')).toThrow(message);
 });
@@ -72,7 +72,7 @@ test('rejects a request with two Authorization headers, even if they are valid',
     ['Bearer old', 'Bearer wrong'],
     ['Bearer old', 'Bearer old'],
   ])
-    expect(() => authorizer.authorize(createHead(...headers), 'write')).toThrow('several Authorization headers');
+    expect(() => authorizer.authorize(createHead(...headers), 'write')).toThrow('multiple Authorization headers');
 });
 
 describe('a client certificate', async () => {

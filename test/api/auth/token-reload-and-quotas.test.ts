@@ -105,7 +105,7 @@ test('returns a retry delay to a client that exceeds its quota, over HTTP and gR
   const response = await client.export(body, { headers });
   expect(response).toMatchObject({
     code: 14,
-    message: expect.stringContaining('limited has sent more than its 1000000'),
+    message: expect.stringContaining('limited exceeded its rate limit of 1000000'),
   });
   expect(response.details.includes('google.rpc.RetryInfo')).toBe(true);
   client.close();

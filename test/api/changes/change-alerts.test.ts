@@ -136,7 +136,7 @@ test('retries a webhook that rejects, fails or redirects, and keeps its secrets 
   for (const body of ['1', '2', '3']) webhook.send(body);
   await eventually('nine calls', async () => requests.length === 9);
   expect(requests).toEqual([...'111222223'].map((body) => ({ path: '/hooks/s3cret', key: 'Bearer t0ken', body })));
-  expect(log).toEqual([expect.stringContaining('it answered 307: write the address to which it redirects')]);
+  expect(log).toEqual([expect.stringContaining('returned 307 (redirects are not followed')]);
   expect(log.join()).not.toMatch(/s3cret|t0ken|127\.0\.0\.1/);
 });
 
@@ -156,7 +156,7 @@ test('an unresponsive or unreachable webhook blocks nothing, and can be replaced
   const unreachable = await openTestWebhook(broken.file);
   unreachable.webhook.send('2');
   await eventually('all attempts to fail', async () => unreachable.log.length === 1);
-  expect(unreachable.log[0]).toContain('it cannot be reached (');
+  expect(unreachable.log[0]).toContain('unreachable (');
   writeFileSync(broken.file, healthy.url);
   await unreachable.file.reload();
   unreachable.webhook.send('3');
@@ -166,13 +166,13 @@ test('an unresponsive or unreachable webhook blocks nothing, and can be replaced
 });
 
 test.each([
-  ['', 'its first line must be a URL, such as https://'],
-  ['chat.example/hooks/s3cret', 'its first line must be a URL, such as https://'],
-  ['"https://chat.example/hooks/s3cret"', 'its first line must be a URL, such as https://'],
-  ['https://me:s3cret@chat.example/', 'its URL holds a password: write it as a header'],
-  ['https://chat.example/\nBearer s3cret', 'header 1 after its URL is none: write it as `Authorization: Bearer ...`'],
-  ['https://chat.example/\nA: b\nAuthorization:', 'header 2 after its URL is none'],
-  ['https://chat.example/\nToken: s3cret\u2026', 'header 1 after its URL is none'],
+  ['', 'the first line must be a URL, such as https://'],
+  ['chat.example/hooks/s3cret', 'the first line must be a URL, such as https://'],
+  ['"https://chat.example/hooks/s3cret"', 'the first line must be a URL, such as https://'],
+  ['https://me:s3cret@chat.example/', 'the URL must not contain credentials'],
+  ['https://chat.example/\nBearer s3cret', 'header 1 is malformed: use the form `Authorization: Bearer ...`'],
+  ['https://chat.example/\nA: b\nAuthorization:', 'header 2 is malformed'],
+  ['https://chat.example/\nToken: s3cret\u2026', 'header 1 is malformed'],
 ])('explains what is wrong with the --change-webhook file %j', async (content, message) => {
   const path = join(createTestDirectory('webhook'), 'webhook');
   writeFileSync(path, content);

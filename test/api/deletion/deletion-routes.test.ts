@@ -159,7 +159,7 @@ describe('a deletion', () => {
 
   it('is rejected if the confirmed count differs from the number of matches', async () => {
     const { status, text } = await post('', { where: 'user.id=4711', confirm: 3 });
-    expect([status, text]).toEqual([409, expect.stringContaining('3 traces were confirmed, but 2 match')]);
+    expect([status, text]).toEqual([409, expect.stringContaining('is 2, not the confirmed 3')]);
     expect((await post('', { where: 'user.id=0', confirm: 3 })).status).toBe(404);
     expect(commands).toEqual([]);
   });

@@ -36,7 +36,10 @@ test('after archiving is stopped, deletions succeed and report that the archive 
 
   node = await TestNode.start({}, data);
   const rejection = await post(node, '/api/v1/deletions', { traceId });
-  expect([rejection.status, await rejection.text()]).toEqual([409, expect.stringContaining('cannot read the archive')]);
+  expect([rejection.status, await rejection.text()]).toEqual([
+    409,
+    expect.stringContaining('cannot search the archive'),
+  ]);
   expect(
     (await post(node, '/api/v1/cluster/archive', { what: 'stop', archivedTo: (await getArchiveStatus()).archivedTo }))
       .status,

@@ -16,7 +16,7 @@ test('limits warnings per client and in total, and logs that further ones are su
   expect(lines.filter((line) => line === 'TLS')).toHaveLength(
     limits.clientWarningsMax - limits.clientWarningsPerSourceMax,
   );
-  expect(lines.at(-1)).toContain('leaves out the others');
+  expect(lines.at(-1)).toContain('suppressing further warnings');
   nowMs = limits.clientWarningsMs;
   warnings.warn('10.0.0.1', 'again');
   expect(lines.at(-1)).toBe('again');

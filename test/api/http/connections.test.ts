@@ -57,7 +57,7 @@ test('an aborted body results in a retryable error', async () => {
   const stream = new Readable({ read: () => undefined });
   const body = collectChunks(readChunks(stream));
   stream.destroy(new Error('aborted'));
-  await expect(body).rejects.toMatchObject({ code: 'unavailable', message: expect.stringContaining('send it again') });
+  await expect(body).rejects.toMatchObject({ code: 'unavailable', message: expect.stringContaining('retry') });
 });
 
 describe('listening', () => {

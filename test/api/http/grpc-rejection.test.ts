@@ -31,13 +31,13 @@ test('advises Grafana to disable streaming, on both ports', async () => {
     expect(await call(url, '/tempopb.StreamingQuerier/Search', 'application/grpc')).toEqual([
       200,
       '12',
-      expect.stringContaining('switch off Streaming'),
+      expect.stringContaining('turn off Streaming'),
     ]);
 });
 
 test('returns a retryable error with the correct port to a gRPC exporter', async () => {
   const path = '/opentelemetry.proto.collector.trace.v1.TraceService/Export';
-  const advice = expect.stringContaining(`gRPC goes to port ${node.node.grpc.port}`);
+  const advice = expect.stringContaining(`use port ${node.node.grpc.port} for gRPC`);
   expect(await call(node.url, path, 'application/grpc+proto')).toEqual([200, '14', advice]);
 });
 

@@ -34,14 +34,14 @@ test.each([
 test('the wildcard does not allow cluster changes: the origin must be listed explicitly', () => {
   const request = createAdminRequest(origin);
   expect(() => new OriginPolicy({ corsOrigins: ['*'], warnings }).checkOrigin(request)).toThrow(
-    'tried to change this cluster',
+    'not allowed to modify this cluster',
   );
   expect(() => new OriginPolicy({ corsOrigins: ['*', origin], warnings }).checkOrigin(request)).not.toThrow();
 });
 
 test('advises serving a page from a web server if it was opened from a file and has no origin', () => {
   const policy = new OriginPolicy({ corsOrigins: [], warnings });
-  expect(() => policy.checkOrigin(createAdminRequest('null'))).toThrow('open it from a web server');
+  expect(() => policy.checkOrigin(createAdminRequest('null'))).toThrow('serve it from a web server');
 });
 
 function createAdminRequest(pageOrigin: string): FastifyRequest {

@@ -50,10 +50,10 @@ test.each(['http', 'grpc'] as const)(
     const socket = connect(node.node[protocol].port, '127.0.0.1');
     socket.write('POST /v1/traces HTTP/1.1\r\nhost: n1\r\ncontent-length: 100000\r\n\r\n');
     const [response] = (await once(socket, 'data')) as [Buffer];
-    expect(response.toString()).toMatch(/^HTTP\/1.1 400 .*\r\n\r\nthis port takes only TLS: use https:/s);
+    expect(response.toString()).toMatch(/^HTTP\/1.1 400 .*\r\n\r\nthis port requires TLS: use https:/s);
     socket.destroy();
     expect(lines.join('\n')).toContain(
-      `a client connected to the ${protocol === 'http' ? 'HTTP' : 'gRPC'} port without TLS and was refused: use https:// in its endpoint`,
+      `rejected plaintext connection on the ${protocol === 'http' ? 'HTTP' : 'gRPC'} port: use https:// in the client endpoint`,
     );
   },
 );
@@ -62,7 +62,7 @@ test('a plaintext gRPC client receives the reason as a gRPC status', async () =>
   const client = new GrpcClient(node.grpcAddress);
   expect(await client.export(Buffer.alloc(0))).toMatchObject({
     code: 9,
-    message: 'this port takes only TLS: use https:// in the endpoint',
+    message: 'this port requires TLS: use https:// in the endpoint',
   });
   client.close();
 });
@@ -70,7 +70,7 @@ test('a plaintext gRPC client receives the reason as a gRPC status', async () =>
 test('logs why a handshake failed', async () => {
   const socket = connectTls({ port: node.node.http.port, host: '127.0.0.1', ALPNProtocols: ['h2'] });
   await once(socket, 'error');
-  expect(lines).toContain('the HTTP port refused a client: it speaks only HTTP/2, and this port takes HTTP/1.1');
+  expect(lines).toContainEqual(expect.stringContaining('on the HTTP port: the client supports only HTTP/2'));
 });
 
 test('uses reloaded certificates for new connections, and keeps existing connections open', async () => {

@@ -182,12 +182,15 @@ test.each(legacyTraceExchanges.map((exchange) => [exchange.name, exchange] as co
 );
 
 test.each<readonly [traceId: string, expectedWarnings: object]>([
-  ['09a0000000000000000000000000009a', { serve: [expect.stringMatching(/ 500 ms before its parent: the clocks/)] }],
+  [
+    '09a0000000000000000000000000009a',
+    { serve: [expect.stringMatching(/ 500 ms before its parent: the host clocks/)] },
+  ],
   [
     '06a0000000000000000000000000006a',
     {
-      'late half': [expect.stringContaining('06a0000000000009, is not in the trace')],
-      'early half': [expect.stringContaining('06a0000000000008, is not in the trace')],
+      'late half': [expect.stringContaining('06a0000000000009 is not in the trace')],
+      'early half': [expect.stringContaining('06a0000000000008 is not in the trace')],
     },
   ],
   ['08a0000000000000000000000000008a', {}],

@@ -208,10 +208,10 @@ describe('a worker failure', () => {
     await codec.close();
     expect(await decoding).toMatchObject({
       code: 'unavailable',
-      message: expect.stringContaining('the thread that converts JSON was stopped'),
+      message: expect.stringContaining('the JSON worker thread was stopped'),
     });
-    await expect(collectText(encoded)).rejects.toThrow('the thread that converts JSON was stopped');
-    await expect(codec.encode(large.slice())).rejects.toThrow('this node is stopping');
+    await expect(collectText(encoded)).rejects.toThrow('the JSON worker thread was stopped');
+    await expect(codec.encode(large.slice())).rejects.toThrow('this node is shutting down');
     expect(failures).toEqual([]);
   });
 });

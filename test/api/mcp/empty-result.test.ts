@@ -18,11 +18,11 @@ const explain = (text: string, tools: readonly string[], searchedToNs: bigint | 
 
 test('reports that a name does not exist only after a complete scan, and suggests similar names', async () => {
   expect(await explain('refund', ['pay_credit'])).toBe(
-    'In the last 1m, there is no tool "refund". There are "pay_credit".',
+    'No tool "refund" found in the last 1m. Known values: "pay_credit".',
   );
   expect(await explain('refund', ['pay_credit'], 5n)).toBeNull();
   expect(await explain('pay_crdit', ['pay_credit'], 5n)).toBe(
-    'Not found so far: tool "pay_crdit". Did you mean tool:"pay_credit"?',
+    'No tool "pay_crdit" found so far. Did you mean tool:"pay_credit"?',
   );
   expect(await explain('pay_credit', ['pay_credit'])).toBeNull();
   expect(await explain('pay', ['pay_credit'])).toContain('Did you mean tool:"pay_credit"?');

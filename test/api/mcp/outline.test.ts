@@ -44,13 +44,13 @@ const queries = Array.from({ length: 40 }, (_, index) =>
 test('collapses repeated calls into a summary line, but shows a failed one', () => {
   const failed = createSpan('f', 'a', 'SELECT', [81, 82], 'no connection');
   expect(formatOutline([order, ...queries, failed, createSpan('p', 'a', 'Pay', [83, 99])]).split('\n')).toEqual([
-    '- shop "POST /orders" 100 ms (43.0 ms itself) at +0 ns [a]',
+    '- shop "POST /orders" 100 ms (self 43.0 ms) at +0 ns [a]',
     '  - shop "SELECT" 1.00 ms at +0 ns [q0]',
     '  - shop "SELECT" 1.00 ms at +2.00 ms [q1]',
     '  - shop "SELECT" 1.00 ms at +4.00 ms [q2]',
     '  - shop "SELECT" 1.00 ms at +81.0 ms [f] FAILED: no connection',
     '  - shop "Pay" 16.0 ms at +83.0 ms [p]',
-    '  … 37 more: 37 x shop "SELECT" (37.0 ms together, 1.00 ms at most)',
+    '  … 37 more: 37 x shop "SELECT" (total 37.0 ms, max 1.00 ms)',
   ]);
 });
 
@@ -75,7 +75,7 @@ test('condenses a very large trace into a short outline that accounts for every 
 
 test('flags a missing parent, unless the caller requested the subtree below it', () => {
   const spans = [createSpan('b', 'a', 'Pay', [10, 20])];
-  expect(formatOutline(spans)).toContain('(its parent is missing)');
+  expect(formatOutline(spans)).toContain('(parent missing)');
   expect(formatOutline(spans, 'a')).not.toContain('missing');
 });
 

@@ -36,7 +36,7 @@ test('three tool calls lead to the cause of a failed payment', async () => {
   expect(traceList.split('\n')[0]).toMatch(/^- [\da-f]{32} .* frontend "POST \/checkout" .* services: .*payment/);
 
   const { text: explanation } = await call('explain_traces', { query: 'service:payment error last:15m' });
-  expect(explanation).toContain('exception.type=CardDeclined: 100 % of them, 0 % of the others');
+  expect(explanation).toContain('exception.type=CardDeclined: 100% of them, 0% of the others');
 
   const { text: outline } = await call('read_trace', { traceId: /Examples: ([\da-f]{32})/.exec(explanation)?.[1] });
   expect(outline).toMatch(
@@ -50,8 +50,8 @@ test('three tool calls lead to the cause of a failed payment', async () => {
 test('group_spans counts spans by an attribute', async () => {
   const args = { query: 'service:payment last:15m', by: 'exception.type', first: 'errors' };
   const { text: groups } = await call('group_spans', args);
-  expect(groups).toMatch(/^Spans by exception.type:\n- "CardDeclined": \d+ calls, 100 % failed, p50 .*, longest .*\n/);
-  expect(groups).toContain('- without it: ');
+  expect(groups).toMatch(/^Spans by exception.type:\n- "CardDeclined": \d+ calls, 100% failed, p50 .*, longest .*\n/);
+  expect(groups).toContain('- (not set): ');
 });
 
 test("read_trace with a span ID shows the span's event and resource attributes", async () => {
@@ -74,26 +74,26 @@ test('read_conversation shows why a voucher was issued, whichever SDK sent the s
     }
     const { text } = await call('read_conversation', { conversation: generator.session });
     expect(text.match(/^Trace /gm), format).toHaveLength(4);
-    expect(text, format).toMatch(/uses the tool "pay_credit".*\nIt failed:\n\| card declined: the account is closed/);
+    expect(text, format).toMatch(/calls tool "pay_credit".*\nError:\n\| card declined: the account is closed/);
     expect(text, format).toMatch(/Result:\n\| .*KAFFEE-10/);
   }
   // Each span format stores the tool name in a different attribute.
   const { text: traceList } = await call('find_traces', { query: 'tool:pay_credit error', limit: 50 });
   expect(traceList.split('\n')).toHaveLength(sdkFormatNames.length);
   const summaries = traceList.match(
-    /3 failed, conversation "conv-.*", asked "Fine, do that.", "pay_credit" failed: ".*", \d+ tokens/g,
+    /3 failed, conversation "conv-.*", prompt "Fine, do that.", "pay_credit" failed: ".*", [\d,]+ tokens/g,
   );
   expect(summaries).toHaveLength(sdkFormatNames.length);
 
   // The agent name, the conversation ID and the failure are on different spans.
   for (const format of sdkFormatNames.slice(0, 3)) {
-    const conversation = new RegExp(`conversation "(conv-${format}-.*)", asked`).exec(traceList)?.[1] ?? '';
+    const conversation = new RegExp(`conversation "(conv-${format}-.*)", prompt`).exec(traceList)?.[1] ?? '';
     const { text: matches } = await call('find_traces', {
       query: `conversation:${conversation} tool:pay_credit error`,
     });
     expect(matches.split('\n'), format).toHaveLength(1);
     expect((await call('list_usage', { query: `conversation:${conversation}` })).text, format).toMatch(
-      /^- "opal-4": 12 calls, 1 failed, .* each, read \d+ tokens .*, wrote \d+(, cost .*)?$/m,
+      /^- "opal-4": 12 calls, 1 failed, .* each, [\d,]+ input tokens .*, [\d,]+ output tokens(, cost .*)?$/m,
     );
     expect(await call('read_conversation', { conversation: conversation.slice(0, -1) })).toEqual({
       isError: true,
@@ -111,14 +111,14 @@ test('list_usage ranks tools by failures, and reports unknown prices', async () 
 test('an empty result states what was searched, and suggests another query', async () => {
   const findTraces = async (query: string): Promise<string> => (await call('find_traces', { query })).text;
   expect(await findTraces('service:paymnt last:2h')).toBe(
-    'No trace matches in the last 2h.\nIn the last 2h, there is no service "paymnt". Did you mean service:"payment"?',
+    'No matching traces in the last 2h.\nNo service "paymnt" found in the last 2h. Did you mean service:"payment"?',
   );
   expect(await findTraces('agent:nobody* service:payment service:frontend')).toContain(
     '{service:payment} {service:frontend}',
   );
-  expect(await findTraces('service:payment service:frontend')).toContain('ask: {service:payment} {service:frontend}');
+  expect(await findTraces('service:payment service:frontend')).toContain('use: {service:payment} {service:frontend}');
   expect((await call('group_spans', { query: 'service:payment', by: 'tool' })).text).toMatch(
-    /^No span that matches has tool in the last 1h\.\n- without it: .*\nlist_usage counts/,
+    /^No matching span has tool in the last 1h\.\n- \(not set\): .*\nUse list_usage/,
   );
 });
 
@@ -131,7 +131,7 @@ test('compare_traces reports the first step in which two runs differ', async () 
   }
   const args = { traceId: traces[0]?.traceId, otherTraceId: traces[2]?.traceId };
   expect((await call('compare_traces', args)).text).toMatch(
-    /^The first different step:\n- first: "find_order" \[\w{8}\]\n\| \{"order":4711\}\n- second: "pay_credit" \(failed\) /,
+    /^First step that differs:\n- first: "find_order" \[\w{8}\]\n\| \{"order":4711\}\n- second: "pay_credit" \(failed\) /,
   );
 });
 
@@ -141,7 +141,10 @@ test('invalid arguments return a tool error, with a suggestion where possible', 
     text: expect.stringMatching(/Try: service:payment$/),
   });
   expect(await call('read_trace', { traceId: 'x' })).toMatchObject({ isError: true });
-  expect(await call('read_conversation', {})).toEqual({ isError: true, text: 'Give either traceId or conversation.' });
+  expect(await call('read_conversation', {})).toEqual({
+    isError: true,
+    text: 'Specify exactly one of traceId and conversation.',
+  });
   expect(await call('read_conversation', { conversation: 'x' })).toMatchObject({ isError: true });
   expect(await call('list_services', { last: 'yesterday' })).toMatchObject({ isError: true });
 });

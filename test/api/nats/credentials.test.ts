@@ -37,6 +37,6 @@ test('parses a bare NKey seed, and a .creds file with either line ending', () =>
 
 test.each(['', '\n', 'a\nb\nc\n', '{"user":"shipper"}', '{"user'])('rejects %j without quoting its content', (text) => {
   expect(() => parseNatsCredentials(text)).toThrow(
-    /^it must have one line with USER:PASSWORD or a token, or be a \.creds file/,
+    /^expected one line with USER:PASSWORD or a token, or a \.creds file/,
   );
 });

@@ -9,7 +9,7 @@ test('shrinks an oversized event by dropping its trace IDs, and then its service
   expect(fitData(json.length)).toEqual(data);
   expect(fitData(json.length - 1)).toEqual({ ...data, traceIds: null });
   expect(fitData(200)).toEqual({ ...data, traceIds: null, services: null });
-  expect(() => fitData(20)).toThrow(/^the stream takes only messages that are shorter than an event: .*--max-msg-size/);
+  expect(() => fitData(20)).toThrow(/^an event exceeds the maximum message size .*--max-msg-size/);
 });
 
 test('shrinks an oversized change event to the start of its text', () => {

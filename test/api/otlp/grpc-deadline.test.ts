@@ -12,12 +12,18 @@ import { QuorateError } from '../../../src/common/errors.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { silentLogger as logger } from '../../../src/common/logger.ts';
 import { realClock as clock } from '../../../src/platform/real/clock.ts';
+import type { TraceReadApi } from '../../../src/service/trace-store.ts';
 
 const unconfirmed = new QuorateError('unavailable', 'no majority: sending it again is safe');
+const exportPath = '/opentelemetry.proto.collector.trace.v1.TraceService/Export';
 let grpc: GrpcServer;
 let ingestPipeline: IngestPipeline;
 let session: ClientHttp2Session;
 const unused = (): never => undefined as never;
+/** Reads that never complete. */
+const stalledReads = {
+  statistics: new Proxy({}, { get: () => () => new Promise<never>(() => undefined) }),
+} as TraceReadApi;
 
 beforeAll(async () => {
   const metrics = new ServerMetrics();
@@ -30,7 +36,7 @@ beforeAll(async () => {
     authorizer: allowAllAuthorizer,
     audit: new AuditLog({ clock, logger }),
     tls: null,
-    store: { ready: true, unconfirmedWriteError: unconfirmed, getScopedReadApi: unused },
+    store: { ready: true, unconfirmedWriteError: unconfirmed, getScopedReadApi: () => stalledReads },
     executor: unused(),
     ingestPipeline,
     metrics,
@@ -52,10 +58,15 @@ afterAll(async () => {
 });
 
 /** Sends `length` zero bytes as a message that declares `declaredLength`, and resolves with the response headers. */
-async function sendExport(timeout: string, length: number, declaredLength = length): Promise<IncomingHttpHeaders> {
+async function sendCall(
+  timeout: string,
+  length: number,
+  declaredLength = length,
+  path = exportPath,
+): Promise<IncomingHttpHeaders> {
   const stream = session.request({
     ':method': 'POST',
-    ':path': '/opentelemetry.proto.collector.trace.v1.TraceService/Export',
+    ':path': path,
     'content-type': 'application/grpc',
     'grpc-timeout': timeout,
   });
@@ -70,16 +81,23 @@ async function sendExport(timeout: string, length: number, declaredLength = leng
 }
 
 test('returns UNAVAILABLE with the reason if the write is not committed before the deadline', async () => {
-  const headers = await sendExport('100m', 10);
+  const headers = await sendCall('100m', 10);
   expect(headers).toMatchObject({ 'grpc-status': '14', 'grpc-message': unconfirmed.message });
   const details = Buffer.from(String(headers['grpc-status-details-bin']), 'base64');
   // There is no way to predict when a retry could succeed.
   expect(details.includes('google.rpc.RetryInfo')).toBe(false);
 });
 
+test('reports a query timeout, not an unconfirmed write, if a read reaches its deadline', async () => {
+  expect(await sendCall('100m', 0, 0, '/jaeger.api_v3.QueryService/GetServices')).toMatchObject({
+    'grpc-status': '14',
+    'grpc-message': expect.stringContaining('query timed out'),
+  });
+});
+
 test('returns DEADLINE_EXCEEDED and releases the memory if the message is incomplete at the deadline', async () => {
   const before = ingestPipeline.admittedBytes;
-  expect(await sendExport('100m', 10, 1_000)).toMatchObject({
+  expect(await sendCall('100m', 10, 1_000)).toMatchObject({
     'grpc-status': '4',
     'grpc-message': expect.stringContaining('deadline'),
   });
@@ -89,6 +107,6 @@ test('returns DEADLINE_EXCEEDED and releases the memory if the message is incomp
 test.each(['0n', '1n', '1m'])(
   'responds to a deadline of %s with either DEADLINE_EXCEEDED or UNAVAILABLE',
   async (timeout) => {
-    expect(['4', '14']).toContain((await sendExport(timeout, 10))['grpc-status']);
+    expect(['4', '14']).toContain((await sendCall(timeout, 10))['grpc-status']);
   },
 );

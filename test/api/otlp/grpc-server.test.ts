@@ -228,11 +228,11 @@ describe('calls that grpc-js would never make', () => {
     ['snappy', { ...grpc, 'grpc-encoding': 'snappy' }, frameCompressed(Buffer.concat([snappyHead, body])), '0', ''],
     ['an unknown encoding on an uncompressed message', { ...grpc, 'grpc-encoding': 'lz4' }, framed, '0', ''],
     ['a mixed-case content type with a suffix', { 'content-type': 'Application/gRPC+proto' }, framed, '0', ''],
-    ['a truncated message', grpc, framed.subarray(0, -1), '3', 'did not arrive'],
+    ['a truncated message', grpc, framed.subarray(0, -1), '3', 'truncated'],
     ['a truncated prefix', grpc, framed.subarray(0, 3), '3', 'without a message'],
     ['no message', grpc, Buffer.alloc(0), '3', 'without a message'],
     ['two messages', grpc, Buffer.concat([framed, framed]), '3', 'more than one'],
-    ['an unknown flag', grpc, encodePrefix(2, 0), '3', 'flags 2'],
+    ['an unknown flag', grpc, encodePrefix(2, 0), '3', 'flag 2'],
     ['a compressed message without an encoding', grpc, encodePrefix(1, 0), '12', 'grpc-encoding'],
     ['an unknown encoding', { ...grpc, 'grpc-encoding': 'lz4' }, encodePrefix(1, 0), '12', 'zstd, snappy'],
     [
@@ -335,7 +335,7 @@ describe('a client that uses another protocol', () => {
       expect(response).toMatch(/^HTTP\/1\.1 400 Bad Request\r\n/);
       expect(response.split('\r\n\r\n')[1]).toContain(formatHttpEndpoint());
     }
-    expect(warnings.filter((line) => line.includes('HTTP to the gRPC port'))).toEqual([
+    expect(warnings.filter((line) => line.includes('HTTP request on the gRPC port'))).toEqual([
       expect.stringContaining(formatHttpEndpoint()),
     ]);
   });

@@ -116,7 +116,7 @@ describe('a non-empty export without spans', () => {
     expect(await result).toEqual({ mode: 'cp', rejectedSpans: 0, message });
     expect(await metrics.registry.metrics()).toContain('exports_without_spans_total{protocol="http"} 1');
     const fields = { userAgent: 'OTel-Test/1', why: message };
-    expect(warnings).toEqual([['10.0.0.7', expect.stringMatching(/^an export of a client held no spans, /), fields]]);
+    expect(warnings).toEqual([['10.0.0.7', expect.stringContaining('export with no spans'), fields]]);
   });
 
   test.each(['{}', '{"resourceSpans":[]}', '{"resourceSpans":null}', null])(
@@ -142,7 +142,7 @@ test('logs rejected spans with their sender, because many exporters do not repor
   expect(warnings).toEqual([
     [
       '10.0.0.7',
-      expect.stringMatching(/^spans of a client were rejected and not stored: /),
+      expect.stringContaining('rejected invalid spans'),
       { userAgent: 'OTel-Test/1', spans: 1, why: reason },
     ],
   ]);

@@ -37,16 +37,16 @@ test.each([
 
 describe('rejects', () => {
   test.each([
-    ['a truncated block', block.slice(0, -2), 'bad-request', 'cut'],
+    ['a truncated block', block.slice(0, -2), 'bad-request', 'truncated frame'],
     ['a block without a length', 'ff', 'bad-request', 'without a length'],
-    ['a truncated frame', streamHeader + frame.slice(0, -2), 'bad-request', 'cut'],
-    ['a truncated frame header', `${streamHeader}0000`, 'bad-request', 'cut'],
+    ['a truncated frame', streamHeader + frame.slice(0, -2), 'bad-request', 'truncated frame'],
+    ['a truncated frame header', `${streamHeader}0000`, 'bad-request', 'truncated frame'],
     ['a wrong checksum', streamHeader + frame.replace('7f', '7e'), 'bad-request', 'checksum'],
-    ['a frame of an unknown kind', `${streamHeader}02040000${'00'.repeat(4)}`, 'bad-request', 'kind 2'],
+    ['a frame of an unknown kind', `${streamHeader}02040000${'00'.repeat(4)}`, 'bad-request', 'type 2'],
     ['an oversized frame', `${streamHeader}0007000000000000818004`, 'bad-request', '65536'],
     ['too many frames', streamHeader + 'fe000000'.repeat(5_000), 'bad-request', 'frames'],
     ['a block that declares 32 GiB', 'ffffffff7f', 'too-large', 'larger than'],
-    ['a block that declares an excessive compression ratio', '80808001', 'too-large', '100 times'],
+    ['a block that declares an excessive compression ratio', '80808001', 'too-large', 'ratio of 100'],
   ])('%s', async (_, hex, code, message) => {
     await expect(read(hex)).rejects.toMatchObject({ code, message: expect.stringContaining(message) });
   });

@@ -129,8 +129,8 @@ test('the price list omits unknown and ambiguous models', async () => {
 
 test.each([
   ['{', 'JSON syntax error at line 1'],
-  ['[]', 'it must be a JSON object'],
-  ['{"opal-4":{"input_cost_per_token":-1}}', 'it has no price'],
+  ['[]', 'expected a JSON object'],
+  ['{"opal-4":{"input_cost_per_token":-1}}', 'no prices found'],
 ])('rejects the file %s, and keeps the previous prices', (text, reason) => {
   expect(() => prices.load(text)).toThrow(reason);
   expect(computeCost('mini', { read: 1 })).toBe(11);

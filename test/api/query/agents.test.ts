@@ -207,10 +207,10 @@ test.each(sdkFormatNames)(
 test('rejects invalid parameters with an actionable message', async () => {
   for (const [path, reason] of [
     ['usage?by=colour', 'by must be one of model'],
-    ['usage?q={error}+{root}', 'span by span'],
-    ['prices', 'the parameter model is missing'],
-    ['turns?after=1000', 'ask with a later from'],
-    ['turns?query=error', 'has no parameter'],
+    ['usage?q={error}+{root}', 'counted per span'],
+    ['prices', 'parameter model is required'],
+    ['turns?after=1000', 'set a later `from`'],
+    ['turns?query=error', 'unknown parameter'],
     ['traces?turns=all', 'turns must be true or false'],
   ] as const) {
     const response = await fetch(`${node.url}/api/v1/${path}`);

@@ -153,12 +153,12 @@ test.each(['newest', 'oldest', 'longest'])('spans outside the time range do not 
 });
 
 test.each([
-  ['usual', { at: 'noon' }, 'at "noon" is not a time'],
-  ['usual', { query: 'Order' }, 'has no parameter "query"'],
+  ['usual', { at: 'noon' }, 'at must be a time'],
+  ['usual', { query: 'Order' }, 'unknown parameter "query"'],
   ['traces', { order: 'shortest' }, 'order must be newest, oldest or longest'],
-  ['traces', { order: 'longest', after: 'x' }, 'the longest traces are one page'],
-  ['traces', { order: 'oldest', after: 'x' }, 'the oldest traces are one page'],
-  ['traces', { columns: 'a,b,c,d,e,f,g,h,i' }, 'columns must be up to 8 attributes'],
+  ['traces', { order: 'longest', after: 'x' }, 'order=longest returns a single page'],
+  ['traces', { order: 'oldest', after: 'x' }, 'order=oldest returns a single page'],
+  ['traces', { columns: 'a,b,c,d,e,f,g,h,i' }, 'columns must list at most 8 attributes'],
   ['traces', { matching: '0' }, 'matching must be a number of spans from 1 to 1000'],
 ])('rejects %s with %j', async (path, parameters, message) => {
   expect(await fetchJson(path, parameters)).toMatchObject({

@@ -102,15 +102,15 @@ test.each([
 });
 
 test.each([
-  ['/api/v1/traces?query=error', 'no parameter "query": write q'],
-  ['/api/v1/traces?q=error&Limit=3', 'no parameter "Limit": write limit'],
-  ['/api/v1/traces?start=now-1h', 'no parameter "start": write from'],
-  ['/api/v1/traces?service=checkout', 'write it into the query, as in q=service:...'],
-  ['/api/v1/traces?up_to=5', 'write upTo'],
-  ['/api/v1/traces?requestId=7&limti=5', 'write limit'],
-  ['/api/v1/services/checkout/red?group=service', 'no parameter "group"'],
-  [`/api/v1/traces/${'a1'.repeat(16)}?asof=5`, 'write asOf'],
-  ['/api/v1/events?error=true', 'write errors'],
+  ['/api/v1/traces?query=error', 'unknown parameter "query" for /api/v1/traces: did you mean "q"?'],
+  ['/api/v1/traces?q=error&Limit=3', 'unknown parameter "Limit" for /api/v1/traces: did you mean "limit"?'],
+  ['/api/v1/traces?start=now-1h', 'unknown parameter "start" for /api/v1/traces: did you mean "from"?'],
+  ['/api/v1/traces?service=checkout', 'put the condition in the query, as in q=service:...'],
+  ['/api/v1/traces?up_to=5', 'did you mean "upTo"?'],
+  ['/api/v1/traces?requestId=7&limti=5', 'did you mean "limit"?'],
+  ['/api/v1/services/checkout/red?group=service', 'unknown parameter "group"'],
+  [`/api/v1/traces/${'a1'.repeat(16)}?asof=5`, 'did you mean "asOf"?'],
+  ['/api/v1/events?error=true', 'did you mean "errors"?'],
 ])('rejects %s with a suggestion', async (path, message) => {
   const { error } = await fetchJson(path);
   expect(error).toMatchObject({ code: 'bad-request' });

@@ -5,6 +5,7 @@
 import { Client, StreamableHTTPClientTransport } from '@modelcontextprotocol/client';
 import { isDeepStrictEqual } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { pluralize } from '../../../src/common/format.ts';
 import { gatewayHeader, failoverHeader } from '../../../src/api/auth/authorizer.ts';
 import type { CountAccuracy, GroupsResponse, MapEdge } from '../../../src/common/api-types.ts';
 import { FederatedCells } from '../../gateway/federation/federated-cells.ts';
@@ -233,10 +234,10 @@ describe.each(['a node', 'two cells'])('%s (SEED=' + testSeed + ')', (deployment
       JSON.stringify((await client.callTool({ name, arguments: args })).content);
     const services = await callTool('list_services', { last: '3h' });
     for (const [name, calls] of Object.entries(countBy((span) => (isCall(span) ? span.service : null))))
-      expect(services).toContain(`- ${name}: ${calls} calls`);
+      expect(services).toContain(`- ${name}: ${pluralize(calls, 'call')}`);
     const callList = await callTool('list_calls', { last: '3h' });
     for (const [name, calls] of Object.entries(countBy(getEdgeName)))
-      expect(callList).toContain(`- ${name}: ${calls} calls`);
+      expect(callList).toContain(`- ${name}: ${pluralize(calls, 'call')}`);
     await client.close();
   });
 

@@ -270,12 +270,12 @@ test.each([
 });
 
 test.each([
-  ['services?from=yesterday', 'from "yesterday" is not a time'],
-  ['services?step=0', 'step "0" is not a length of time'],
+  ['services?from=yesterday', 'from must be a time'],
+  ['services?step=0', 'step must be a positive duration'],
   ['services?consistency=new', 'consistency must be linearizable or stale'],
   ['services/payment/red?by=host', 'by must be operation, call, service or version'],
-  ['services/payment/operations?to=0', 'from must be earlier than to'],
-  ['attributes?service=a&service=b', 'service is there more than once'],
+  ['services/payment/operations?to=0', '"from" must be earlier than "to"'],
+  ['attributes?service=a&service=b', 'service must be specified only once'],
   ['attributes/card/values?limit=0', 'limit must be a number from 1 to 1000'],
   ['map?hops=99', 'hops must be a number from 1 to 10'],
   ['traces/histogram?q=(', 'Unclosed bracket'],

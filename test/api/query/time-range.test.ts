@@ -61,12 +61,12 @@ describe('a time range', () => {
   });
 
   test.each([
-    [{ from: 'yesterday' }, 'from "yesterday" is not a time'],
-    [{ to: '2026-02-30' }, 'to "2026-02-30" is not a time'],
-    [{ to: '2026-13-21T00:00:00Z' }, 'is not a time'],
-    [{ from: '12345678' }, 'for example 2026-12-21T13:52:00Z, 1798552320 or'],
-    [{ from: ['0', '0'] }, 'from ["0","0"] is not a time'],
-    [{ from: '2026-12-21T13:00:00Z', to: '2026-12-21T13:00:00Z' }, 'from must be earlier than to'],
+    [{ from: 'yesterday' }, /^from must be a time.* got "yesterday"/],
+    [{ to: '2026-02-30' }, /^to must be a time.* got "2026-02-30"/],
+    [{ to: '2026-13-21T00:00:00Z' }, 'must be a time'],
+    [{ from: '12345678' }, 'such as 2026-12-21T13:52:00Z, 1798552320 or'],
+    [{ from: ['0', '0'] }, 'got ["0","0"]'],
+    [{ from: '2026-12-21T13:00:00Z', to: '2026-12-21T13:00:00Z' }, '"from" must be earlier than "to"'],
   ])('rejects %j', (query, message) => {
     expect(() => parseRange(query, nowMs)).toThrow(message);
   });
@@ -90,7 +90,7 @@ describe('a step', () => {
   });
 
   test.each(['0', '-1', '1x', '', '0.5ms'])('rejects %j', (step) => {
-    expect(() => parseStep(step, hour)).toThrow('is not a length of time');
+    expect(() => parseStep(step, hour)).toThrow('must be a positive duration');
   });
 });
 
@@ -123,11 +123,11 @@ describe('steps', () => {
     const parseWithOrigin = (stepsFrom: string): unknown => parseSteps({ step: '3h', stepsFrom }, week);
     expect(parseWithOrigin('2026-12-14T13:00Z')).toEqual(parseSteps({}, week));
     for (const invalid of ['2026-12-14T10:52:30Z', '2026-12-14T13:53Z'])
-      expect(() => parseWithOrigin(invalid)).toThrow('stepsFrom must be before from');
+      expect(() => parseWithOrigin(invalid)).toThrow('stepsFrom must be less than one step before');
   });
 });
 
 test('parses a duration in nanoseconds or with a unit', () => {
   expect([parseDuration('200000000', 'over'), parseDuration('1.5s', 'upTo')]).toEqual([200_000_000n, 1_500_000_000n]);
-  expect(() => parseDuration('long', 'over')).toThrow('over must be a duration, for example 200ms');
+  expect(() => parseDuration('long', 'over')).toThrow('over must be a duration such as 200ms');
 });

@@ -98,7 +98,7 @@ describe('pages', () => {
       expect(await response.json()).toEqual({
         error: {
           code: 'bad-request',
-          message: expect.stringContaining('take it from the Link header of the page before'),
+          message: expect.stringContaining('use the Link header of the previous page'),
         },
       });
     },

@@ -184,7 +184,5 @@ test('logs a failing receiver only once', async () => {
   const logger = { ...silentLogger, warn: (_: object, message: string) => void warnings.push(message) };
   const send = createSpanSender(`${node.url}/elsewhere`, logger);
   for (let attempt = 0; attempt < 3; attempt += 1) await send(new Uint8Array(0));
-  expect(warnings).toEqual([
-    expect.stringContaining('/elsewhere does not take the spans of --self-traces (status 404)'),
-  ]);
+  expect(warnings).toEqual([expect.stringContaining('/elsewhere (status 404)')]);
 });

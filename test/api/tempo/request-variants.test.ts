@@ -215,7 +215,7 @@ describe('the legacy tag search', () => {
 
   test('accepts a separate parameter for each tag', async () => {
     expect(await find({ 'service.name': 'checkout', note: 'CAPS', limit: '5' })).toEqual([1]);
-    expect(await find({ q: '{}', tags: 'a=b' })).toContain('give only one of them');
+    expect(await find({ q: '{}', tags: 'a=b' })).toContain('use only one of them');
   });
 });
 
@@ -248,7 +248,7 @@ describe('time ranges and metrics', () => {
 
   test.each([
     [{ since: 'soon' }, 'is not a duration'],
-    [{ start: 'yesterday' }, 'is not a time'],
+    [{ start: 'yesterday' }, 'must be a time'],
     [{ start: `${toEpochSeconds(0)}`, end: `${start}` }, 'start must be before end'],
   ])('rejects %j', async (parameters, reason) => expect(await count(parameters)).toContain(reason));
 
@@ -260,7 +260,7 @@ describe('time ranges and metrics', () => {
       [0, 1, 2],
     );
     expect(await find({ q, limit: '5000' })).toEqual([0, 1, 2, 3]);
-    expect(await find({ q, limit: '5000', spss: '100' })).toContain('from 1 to 1000');
+    expect(await find({ q, limit: '5000', spss: '100' })).toContain('between 1 and 1000');
   });
 
   test('with(extrapolate=true) accounts for spans that a sampler dropped', async () => {

@@ -221,6 +221,7 @@ test.each<readonly [name: string, sent: JsonMap, returned: JsonMap]>([
   ['a kind in lower case', { kind: 'server' }, { kind: 'SERVER' }],
   ['an unknown kind', { kind: 'LOCAL' }, { kind: undefined }],
   ['non-string tags', { tags: { a: 1, b: true, c: ['x'] } }, { tags: { a: '1', b: 'true', c: '["x"]' } }],
+  ['a tag named __proto__', { tags: { ['__proto__']: 'x' } }, { tags: { ['__proto__']: 'x' } }],
   ['tags as a list', { tags: ['a'] }, { tags: undefined }],
   // zipkin-js#276.
   [

@@ -48,8 +48,8 @@ deepTest('each TLS misconfiguration produces an error that names its cause', asy
     expect.stringMatching(
       /^The certificate of the node at .* is refused: .* Give the right authority by --ca-file FILE/,
     ),
-    expect.stringContaining('this node takes only clients with a certificate'),
-    expect.stringContaining('this port takes only TLS: use https://'),
+    expect.stringContaining('a client certificate is required'),
+    expect.stringContaining('this port requires TLS: use https://'),
     expect.stringMatching(/^The node at .* does not use TLS\. Use http:\/\/ in --url URL\./),
     expect.stringMatching(/^--ca-file: failed to read \/nowhere/),
   ]);

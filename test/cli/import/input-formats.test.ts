@@ -237,7 +237,7 @@ test.each<[string, Uint8Array | string, number, readonly string[]]>([
     'a Zipkin span with an invalid ID',
     JSON.stringify([...zipkin, { ...zipkin[0], id: 'x' }]),
     3,
-    ['id must have up to 16 hex digits, and not all zeros'],
+    ['id must be 1 to 16 hex digits and must not be all zeros'],
   ],
   ['a Jaeger span in an Elasticsearch document', JSON.stringify({ _index: 'jaeger-span', _source: elastic }), 1, []],
   [

@@ -104,7 +104,8 @@ export async function browserRoutes(server: FastifyInstance, options: SignInRout
       return sendMessagePage(reply, {
         status: 400,
         title: 'Not signed in',
-        message: 'This browser did not begin to sign in here, or more than ten minutes ago. It must accept cookies.',
+        message:
+          'This sign-in has expired or was not started in this browser. Allow cookies, and complete the sign-in within ten minutes.',
         link: { href: buildSignInUrl(context, ''), label: 'Sign in again' },
       });
     const expiredCookie = { name, value: '', maxAgeSeconds: 0, sameSite: 'Lax' } as const;
@@ -125,8 +126,8 @@ export async function browserRoutes(server: FastifyInstance, options: SignInRout
         audit.logRejection({ client: user.name, issuer: user.issuer, ...describeRequest(request), status: 403 });
         return await sendMessagePage(reply, {
           status: 403,
-          title: 'No role',
-          message: `You are signed in as ${user.name}, and may do nothing here: ${denialReason}.`,
+          title: 'Access denied',
+          message: `Your account, ${user.name}, has no access to this cluster. Ask your administrator for access. Reason: ${denialReason}.`,
           link: {
             href: `${buildSignInUrl(context, pendingSignIn.to)}&other=true`,
             label: 'Try again with another account',
@@ -143,7 +144,7 @@ export async function browserRoutes(server: FastifyInstance, options: SignInRout
       if (setCookie.length > maxCookieLength)
         throw new QuorateError(
           'too-large',
-          `${user.name} is in too many groups of the file of --auth: name fewer there`,
+          `the session cookie for ${user.name} is too large: list fewer of this user's groups in the --auth file`,
         );
       audit.logSignIn('in', user, request);
       return await reply
@@ -199,7 +200,12 @@ export async function browserRoutes(server: FastifyInstance, options: SignInRout
     const error = toError(thrown);
     const link = { href: buildSignInUrl(context, returnUrl), label: 'Try again' };
     if (thrown instanceof QuorateError && thrown.code === 'overloaded')
-      return sendMessagePage(reply, { status: 429, title: 'Not signed in', message: `${error.message}.`, link });
+      return sendMessagePage(reply, {
+        status: 429,
+        title: 'Not signed in',
+        message: `Sign-in failed: ${error.message}.`,
+        link,
+      });
     const isUnavailable = thrown instanceof QuorateError && thrown.code === 'unavailable';
     if (!isUnavailable)
       audit.logRejection({
@@ -212,10 +218,10 @@ export async function browserRoutes(server: FastifyInstance, options: SignInRout
     logger.warn({ why: reason }, 'sign-in failed');
     return sendMessagePage(reply, {
       status: isUnavailable ? 503 : 400,
-      title: isUnavailable ? 'Nobody can sign in now' : 'Not signed in',
+      title: isUnavailable ? 'Sign-in unavailable' : 'Not signed in',
       message: isUnavailable
         ? 'The identity provider is unavailable or misconfigured. Try again later, or ask your administrator to check the Quorate log.'
-        : `Sign-in failed: ${reason}.`,
+        : `Sign-in failed: ${reason}. If the problem persists, ask your administrator for help.`,
       link,
     });
   }
@@ -223,7 +229,7 @@ export async function browserRoutes(server: FastifyInstance, options: SignInRout
 
 export function requireSignInContext({ context }: SignInService): SignInContext {
   if (context !== null) return context;
-  throw new QuorateError('no-such-path', 'nobody can sign in here: the file of --oidc has no "clientId"');
+  throw new QuorateError('no-such-path', 'sign-in is not configured: the --oidc file has no "clientId"');
 }
 
 /** The cookie name depends on the OAuth state, because several tabs may sign in at the same time. */

@@ -7,6 +7,7 @@ import * as client from 'openid-client';
 import { badRequest, QuorateError } from '../../../common/errors.ts';
 import { limits } from '../../../common/limits.ts';
 import { describeRequest } from '../audit.ts';
+import { formatAccessHint } from '../users.ts';
 import { RateLimiter } from './rate-limiter.ts';
 import { requireSignInContext, type SignInRoutesOptions } from './browser-routes.ts';
 import { createUserFromTokens } from './token-response.ts';
@@ -18,7 +19,7 @@ const longPollMs = 20_000;
 const publicRoute = { config: { role: 'open' }, bodyLimit: 16_384 } as const;
 
 export async function deviceRoutes(server: FastifyInstance, options: SignInRoutesOptions): Promise<void> {
-  const { audit, clock, evaluateAccess, signIn } = options;
+  const { audit, clock, evaluateAccess, logger, signIn } = options;
   const rateLimiter = new RateLimiter(clock, limits.signInsPerMinuteMax);
   /** Polls in progress, by their sealed device code. */
   const activePolls = new Map<string, AbortController>();
@@ -30,14 +31,17 @@ export async function deviceRoutes(server: FastifyInstance, options: SignInRoute
     const context = requireSignInContext(signIn);
     const configuration = await context.issuer.getConfiguration();
     if (configuration.serverMetadata().device_authorization_endpoint === undefined)
-      throw new QuorateError('conflict', 'the identity provider has no device authorization: switch it on there');
+      throw new QuorateError(
+        'conflict',
+        'the identity provider does not offer the device authorization grant: ask your administrator to enable it',
+      );
     // If a Keycloak client enforces PKCE, the device flow must use PKCE too. Other providers ignore the parameters.
     const verifier = client.randomPKCECodeVerifier();
     const pkce = { code_challenge: await client.calculatePKCECodeChallenge(verifier), code_challenge_method: 'S256' };
     const grant = await client
       .initiateDeviceAuthorization(configuration, { scope: context.scopes, ...pkce })
       .catch((error: unknown) => {
-        throw toSignInError(error);
+        throw reportFailure(error);
       });
     const deadlineMs = clock.nowMs() + grant.expires_in * 1_000;
     return reply.header('cache-control', 'no-store').send({
@@ -61,7 +65,7 @@ export async function deviceRoutes(server: FastifyInstance, options: SignInRoute
     const { device = '' } = (request.body ?? {}) as { readonly device?: unknown };
     const grant =
       typeof device === 'string' ? await context.sealer.open('device', device, clock.nowMs()).catch(() => null) : null;
-    if (grant === null) throw badRequest('nobody began to sign in with this, or the time is over: begin again');
+    if (grant === null) throw badRequest('invalid or expired device code: sign in again');
     const pollController = new AbortController();
     const pollKey = String(device);
     // Allow one poll per device code, because each poll sends a request to the issuer every few seconds.
@@ -91,7 +95,7 @@ export async function deviceRoutes(server: FastifyInstance, options: SignInRoute
           ...describeRequest(request),
           status: 401,
         });
-        throw toSignInError(error);
+        throw reportFailure(error);
       });
     void reply.header('cache-control', 'no-store');
     if (tokens === null) return reply.send({ session: null });
@@ -99,13 +103,20 @@ export async function deviceRoutes(server: FastifyInstance, options: SignInRoute
     const { sessionUser, denialReason } = evaluateAccess(user);
     if (denialReason !== null) {
       audit.logRejection({ client: user.name, issuer: user.issuer, ...describeRequest(request), status: 403 });
-      throw new QuorateError('forbidden', `${user.name} is signed in, and may do nothing here: ${denialReason}`);
+      throw new QuorateError(
+        'forbidden',
+        `${user.name} has no access to this cluster: ${formatAccessHint(denialReason)}`,
+      );
     }
     audit.logSignIn('in', user, request);
     const expiresAt = toDate(user.expiresAtMs).toISOString();
     return reply.send({ session: await signIn.createSession(context, sessionUser), name: user.name, until: expiresAt });
   });
-}
 
-const toSignInError = (thrown: unknown): QuorateError =>
-  new QuorateError('unauthenticated', `the identity provider rejected the sign-in: ${describeProviderError(thrown)}`);
+  /** Logs the provider's error for the administrator, and returns the error for the user. */
+  function reportFailure(thrown: unknown): QuorateError {
+    const reason = describeProviderError(thrown);
+    logger.warn({ why: reason }, 'sign-in failed');
+    return new QuorateError('unauthenticated', `the identity provider rejected the sign-in: ${reason}`);
+  }
+}

@@ -117,7 +117,7 @@ export class Issuer {
       if (tokenDescription !== null)
         throw new QuorateError(
           'unauthenticated',
-          `this is ${tokenDescription} of ${this.config.issuer}: send an access token`,
+          `expected an access token, got ${tokenDescription} from ${this.config.issuer}`,
         );
       return this.createUser(payload);
     } catch (error) {
@@ -125,7 +125,7 @@ export class Issuer {
       if (!(error instanceof errors.JOSEError)) throw this.#createUnavailableError(error);
       throw new QuorateError(
         'unauthenticated',
-        `the token of ${this.config.issuer} ${describeTokenError(error, this.config)}`,
+        `the token from ${this.config.issuer} ${describeTokenError(error, this.config)}`,
       );
     }
   }
@@ -154,7 +154,7 @@ export class Issuer {
     // Concurrent callers share one discovery request.
     this.#discovery = this.#discover().then(
       (discovery) => {
-        if (this.#lastError !== '') logger.info({ issuer: this.config.issuer }, 'the identity provider answers again');
+        logger.info({ issuer: this.config.issuer }, 'identity provider discovery succeeded');
         this.#lastError = '';
         const { configuration } = discovery;
         const hasSignOutPage = configuration.serverMetadata().end_session_endpoint !== undefined;
@@ -170,7 +170,7 @@ export class Issuer {
         if (reason !== this.#lastError)
           logger.warn(
             { issuer: this.config.issuer },
-            `identity provider discovery failed (${reason}), so nobody can sign in there: check "issuer" in the --oidc file, and HTTPS_PROXY if the provider is only reachable through a proxy`,
+            `identity provider discovery failed (${reason}): check "issuer" in the --oidc file, and HTTPS_PROXY if the provider is only reachable through a proxy`,
           );
         this.#lastError = reason;
         throw this.#createUnavailableError(reason);
@@ -198,7 +198,7 @@ export class Issuer {
       },
     );
     const { jwks_uri: jwksUri } = configuration.serverMetadata();
-    if (jwksUri === undefined) throw new Error('it names no keys');
+    if (jwksUri === undefined) throw new Error('the discovery document has no jwks_uri');
     const keys = createRemoteJWKSet(new URL(jwksUri), {
       // Disable automatic refreshes: only `#refreshKeys` fetches the keys.
       cacheMaxAge: Number.POSITIVE_INFINITY,
@@ -232,7 +232,7 @@ export class Issuer {
     if (waitMs > 0 && this.#refreshInFlight === null)
       throw new QuorateError(
         'unavailable',
-        `the token of ${this.config.issuer} has a key that this node does not know yet: send it again later`,
+        `the token from ${this.config.issuer} is signed with an unknown key: retry after the keys have been refreshed`,
         { retryAfterSeconds: Math.ceil(waitMs / 1_000) },
       );
     await this.#refreshKeys(keys).catch((error: unknown) => {
@@ -264,7 +264,7 @@ export class Issuer {
     const reason = typeof error === 'string' ? error : describeProviderError(error);
     return new QuorateError(
       'unavailable',
-      `the identity provider ${this.config.issuer} is unavailable or misconfigured (${reason}): try again later`,
+      `the identity provider ${this.config.issuer} is unavailable or misconfigured (${reason}): retry later`,
       { retryAfterSeconds: discoveryRetryDelayMs / 1_000 },
     );
   }
@@ -290,12 +290,12 @@ function describeNonAccessToken(
 
 /** Returns a clause for an error message. The library's messages contain claim names, but never their values. */
 function describeTokenError(error: errors.JOSEError, { audience }: IssuerConfig): string {
-  if (error instanceof errors.JWTExpired) return 'has expired: get a new one';
+  if (error instanceof errors.JWTExpired) return 'has expired: request a new one';
   if (error instanceof errors.JWTClaimValidationFailed && error.claim === 'aud')
     return audience.length === 0
-      ? 'does not count, because the file of --oidc has no "audience" for this issuer: add that of the token'
-      : `is for another audience: let the issuer make one for ${audience.join(' or ')}, or add its audience in the file of --oidc`;
-  return `is refused (${error.message}): get a new one`;
+      ? 'cannot be accepted because the --oidc file has no "audience" for this issuer: set it to the audience of the token'
+      : `has the wrong audience: request a token for ${audience.join(' or ')}, or add its audience to the --oidc file`;
+  return `is invalid (${error.message}): request a new one`;
 }
 
 /** Sends the secret in the request body, unless the setting or the provider's metadata requires HTTP Basic. */

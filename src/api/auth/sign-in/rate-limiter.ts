@@ -42,7 +42,7 @@ export class RateLimiter {
       this.#counts.set(clientKey, clientCount + 1).set(addressKey, addressCount + 1);
       return;
     }
-    throw new QuorateError('overloaded', 'too many people sign in from this address: try again in a minute', {
+    throw new QuorateError('overloaded', 'too many sign-in attempts from this address: try again in a minute', {
       limit: 'signInsPerMinuteMax',
       retryAfterSeconds: Math.ceil((this.#windowStartMs + minuteMs - nowMs) / 1_000),
     });

@@ -62,7 +62,7 @@ export class SignInService implements UserResolver {
     const key = signIn === null ? '' : readSecret(signIn.keyFile, 'keyFile', secrets);
     if (signIn !== null && key.length < minKeyLength)
       throw new ConfigError(
-        `keyFile has less than ${minKeyLength} characters: make one with \`openssl rand -hex 32\`, the same for all nodes`,
+        `keyFile must contain at least ${minKeyLength} characters: generate a key with \`openssl rand -hex 32\`, and use the same key on all nodes`,
       );
     this.context =
       signIn === null || firstIssuer === undefined ? null : { ...signIn, issuer: firstIssuer, sealer: new Sealer(key) };
@@ -113,6 +113,7 @@ export class SignInService implements UserResolver {
     const content = await sealer.open('session', session, this.#options.clock.nowMs()).catch(() => null);
     // The configured issuer may have changed since the session was created.
     if (content === null || content.iss !== issuer.config.issuer)
+      // The web UI matches the prefix "the session has ended".
       throw new QuorateError('unauthenticated', 'the session has ended: sign in again');
     const { name, groupsClaim, groups, claims } = content as unknown as User;
     const expiresAtMs = content.exp * 1_000;
@@ -132,13 +133,13 @@ export class SignInService implements UserResolver {
     try {
       issuerName = decodeJwt(token).iss;
     } catch {
-      throw new QuorateError('unauthenticated', 'the token is broken: get a new one');
+      throw new QuorateError('unauthenticated', 'malformed token: request a new one');
     }
     const issuer = this.#issuers.get(issuerName ?? '');
     if (issuer !== undefined) return issuer.verify(token);
     throw new QuorateError(
       'unauthenticated',
-      `the token has the unknown issuer ${JSON.stringify(String(issuerName).slice(0, maxQuotedIssuerLength))}: "issuers" in the --oidc file must list it exactly`,
+      `the token is from unknown issuer ${JSON.stringify(String(issuerName).slice(0, maxQuotedIssuerLength))}: add exactly this value to "issuers" in the --oidc file`,
     );
   }
 
@@ -175,7 +176,7 @@ function readSecret(path: string, key: string, secrets?: Secrets): string {
     secrets?.set(path, secret);
     return secret;
   } catch (error) {
-    throw new ConfigError(`${key} names a file that cannot be read (${String((error as NodeJS.ErrnoException).code)})`);
+    throw new ConfigError(`${key} cannot be read (${String((error as NodeJS.ErrnoException).code)})`);
   }
 }
 

@@ -11,7 +11,8 @@ export async function createUserFromTokens(
   nowMs: number,
 ): Promise<User> {
   const claims = tokens.claims();
-  if (claims === undefined) throw new Error('it sent no ID token: add "openid" to "scopes" in the file of --oidc');
+  if (claims === undefined)
+    throw new Error('the provider returned no ID token: add "openid" to "scopes" in the --oidc file');
   const { nameClaim, groupsClaim } = issuer.config;
   const hasAllClaims = [nameClaim, groupsClaim].every((name) => getClaim(claims, name) !== undefined);
   const needsUserInfo = !hasAllClaims && configuration.serverMetadata().userinfo_endpoint !== undefined;

@@ -57,7 +57,7 @@ test("an entry without roles revokes a user's access, regardless of other grants
     files.auth,
     editJson(files.auth, (file) => ({ ...file, people: [...file.people, revocation] })),
   );
-  expect(await authorize(session, 'admin')).toContain('has ended the access of ada@example.com');
+  expect(await authorize(session, 'admin')).toContain('access for ada@example.com is revoked');
 });
 
 test('a new session key invalidates all sessions, and cached issuer keys survive reloads while the provider is down', async () => {

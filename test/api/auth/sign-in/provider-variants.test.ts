@@ -7,6 +7,7 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { expect, onTestFinished, test } from 'vitest';
+import { silentLogger } from '../../../../src/common/logger.ts';
 import { generateSigningKey, UserAgent } from '../../../support/identity-provider.ts';
 import { findFreePort, writeOidcFiles } from '../../../support/oidc-files.ts';
 import { TestNode } from '../../test-node.ts';
@@ -53,13 +54,16 @@ async function start({ metadata = () => ({}), settings, tokenError }: Variant) {
   const clientSecretFile = join(secrets.directory, 'secret');
   writeFileSync(clientSecretFile, 'swordfish\n');
   const { auth, oidc, directory } = writeOidcFiles(url, issuer, { clientSecretFile, ...settings });
-  const node = await TestNode.start({ auth, oidc, http: { host: '127.0.0.1', port } });
+  const logLines: string[] = [];
+  const record = (fields: object, message: string) => logLines.push(`${message} ${JSON.stringify(fields)}`);
+  const logger = { ...silentLogger, info: record, warn: record };
+  const node = await TestNode.start({ auth, oidc, http: { host: '127.0.0.1', port } }, undefined, logger);
   onTestFinished(async () => {
     await node.stop();
     server.close().closeAllConnections();
     for (const path of [directory, secrets.directory]) rmSync(path, { recursive: true });
   });
-  return { url, issuer, requests };
+  return { url, issuer, requests, logLines };
 }
 
 /** Returns the page that the callback shows. */
@@ -119,6 +123,24 @@ test.each<[string, NonNullable<Variant['tokenError']>]>([
 ])('a failed token request shows the cause: %s', async (cause, tokenError) => {
   expect(await signIn((await start({ tokenError })).url)).toContain(cause);
 });
+
+test('logs at startup that the provider was reached', async () => {
+  const { issuer, logLines } = await start({});
+  await expect
+    .poll(() => logLines.find((line) => line.includes('discovery succeeded')), { timeout: 30_000 })
+    .toContain(issuer);
+});
+
+test.each(['invalid_client', 'unauthorized_client'])(
+  'logs %s with a hint about the client secret, in the browser flow and the device flow',
+  async (error) => {
+    const { url, logLines } = await start({ tokenError: [401, {}, { error, error_description: 'wrong credentials' }] });
+    expect(await signIn(url)).toContain('ask your administrator');
+    await post(`${url}/sign-in/device/session`, (await post(`${url}/sign-in/device`)) as object);
+    const failure = expect.stringMatching(/wrong credentials.*clientSecretFile/);
+    expect(logLines.filter((line) => line.includes('sign-in failed'))).toEqual([failure, failure]);
+  },
+);
 
 test('the device flow sends a PKCE challenge and its verifier', async () => {
   const { url, requests } = await start({});

@@ -68,7 +68,9 @@ describe('a user with a browser', () => {
   test('without a role sees which claim is missing, and can switch accounts', async () => {
     const { visitor, response } = await signIn('eva');
     const html = await response.text();
-    expect([response.status, html]).toEqual([403, expect.stringContaining('has no claim &#34;groups&#34;')]);
+    expect([response.status, html]).toEqual([403, expect.stringContaining('has no &#34;groups&#34; claim')]);
+    expect(html).toContain('&#34;scopes&#34; in the --oidc file');
+    expect(html).toContain('Ask your administrator for access');
     const [, link = ''] = /href="([^"]+)"/.exec(html) ?? [];
     const { url } = await visitor.followRedirects(link.replaceAll('&#38;', '&'), (location) =>
       location.startsWith(provider.url),
@@ -139,22 +141,24 @@ describe('an invalid token', () => {
 
   test('is rejected with the reason', async () => {
     expect((await getCluster(bearer(await signToken({})))).status).toBe(403);
+    const unlistedResponse = await getCluster(bearer(await signToken({ sub: 'guest', groups: ['visitors'] })));
+    expect(await readErrorMessage(unlistedResponse)).toContain('ask your administrator for access');
     // This provider is running, so a node that fetched its keys would succeed.
     const unknownProvider = await IdentityProvider.start();
     onTestFinished(() => unknownProvider.stop());
     const claims = { iss: provider.url, aud: audience, sub: 'collector', exp: nowS() + hourS };
     const invalidTokens: readonly (readonly [why: string, token: string])[] = [
-      ['is for another audience', await provider.fetchClientToken('collector', 'https://other.example')],
+      ['has the wrong audience', await provider.fetchClientToken('collector', 'https://other.example')],
       [`unknown issuer "${unknownProvider.url}"`, await unknownProvider.fetchClientToken()],
-      ['is refused (signature verification failed)', await signToken({}, generateSigningKey())],
+      ['is invalid (signature verification failed)', await signToken({}, generateSigningKey())],
       ['has expired', await signToken({ exp: nowS() - hourS })],
       ['missing required "exp" claim', await signToken({ exp: undefined } as never)],
-      ['is refused', new UnsecuredJWT(claims).encode()],
+      ['is invalid', new UnsecuredJWT(claims).encode()],
       [
-        'is refused',
+        'is invalid',
         await new SignJWT(claims).setProtectedHeader({ alg: 'HS256' }).sign(Buffer.from(String(issuerKey['x']))),
       ],
-      ['is broken', 'eyJhbGciOiJub25lIn0.e30x.x'],
+      ['malformed token', 'eyJhbGciOiJub25lIn0.e30x.x'],
       ['the session has ended', 'a.b.c.d.e'],
     ];
     for (const [reason, token] of invalidTokens) {
@@ -177,7 +181,7 @@ test('an authorization code works only once, and only in the browser that reques
   const otherBrowser = await fetch(url, { redirect: 'manual' });
   expect([otherBrowser.status, await otherBrowser.text()]).toEqual([
     400,
-    expect.stringContaining('did not begin to sign in here'),
+    expect.stringContaining('was not started in this browser'),
   ]);
   const statuses = [];
   for (let n = 0; n < 2; n += 1) {

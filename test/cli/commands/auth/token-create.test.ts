@@ -58,7 +58,7 @@ test.each(
   expect((await runCli([...args, '--token-file', file])).stderr).not.toContain('(401)');
   expect((await runCli(args, { QUORATE_TOKEN_FILE: file })).stderr).not.toContain('(401)');
   const { code, stderr } = await runCli(args);
-  expect([code, stderr]).toEqual([1, expect.stringContaining('(401): this needs a token with the role')]);
+  expect([code, stderr]).toEqual([1, expect.stringContaining('(401): this needs a token with the ')]);
   expect(stderr).toContain('Commands send the token of --token-file.');
 });
 
