@@ -139,7 +139,7 @@ test('rejections of the gateway and the cells are summed, and name positions in 
   });
   expect(await write(createExport([...traces, 0]))).toMatchObject({
     rejectedSpans: 2 + 4,
-    message: expect.stringContaining(`span ${traces.length}: trace id`),
+    message: expect.stringContaining(`span ${traces.length}: trace ID`),
   });
 });
 
