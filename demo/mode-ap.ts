@@ -66,7 +66,7 @@ await runDemo(async (prepare) => {
   discrepancies += reportVerification('n3', await minority.verify(n3, 'stale'), minority);
   // n3 has no leader, so the command exits with 1.
   const { stdout } = spawnSync(quorateBin, ['cluster', 'status', '--url', n3.url], { encoding: 'utf8' });
-  printStep('What is at risk', /^only on .*$/m.exec(stdout)?.[0] ?? 'nothing');
+  printStep('What is at risk', /^unreplicated on .*$/m.exec(stdout)?.[0] ?? 'nothing');
 
   const healedMs = performance.now();
   links.heal();

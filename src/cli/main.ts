@@ -74,7 +74,7 @@ const defineGroup = (
   describe,
   builder: (parser) => {
     for (const subcommand of subcommands) parser.command(subcommand);
-    return parser.demandCommand(1, `A command is missing. ${hint}`).strictCommands();
+    return parser.demandCommand(1, `a subcommand is required: ${hint}`).strictCommands();
   },
   handler: () => undefined,
 });
@@ -94,11 +94,11 @@ const parser = yargs(escapeArguments(process.argv.slice(2)))
   })
   .locale('en')
   .updateStrings({
-    'Did you mean %s?': 'There is no such command. Did you mean %s?',
+    'Did you mean %s?': 'unknown command: did you mean %s?',
     'Not enough non-option arguments: got %s, need at least %s': toPluralForms(
-      'An argument is missing: %s given, %s needed. Add --help to see the arguments of this command.',
+      'missing argument (got %s, expected %s): see --help for usage',
     ),
-    'Unknown command: %s': toPluralForms('%s is not known here. Add --help to see the arguments of this command.'),
+    'Unknown command: %s': toPluralForms('unknown command or argument %s: see --help for usage'),
   })
   .usageConfiguration({ 'hide-types': true })
   .command(devCommand)
@@ -108,9 +108,9 @@ const parser = yargs(escapeArguments(process.argv.slice(2)))
   .command(
     defineGroup(
       'trace',
-      'Find, show, keep, delete and prove traces',
+      'Search, show, hold, delete and prove traces',
       traceCommands,
-      'To find traces, run `quorate trace search`. To show one, run `quorate trace get TRACE_ID`.',
+      'run `quorate trace search` to find traces, or `quorate trace get TRACE_ID` to show one',
     ),
   )
   .command(deletionsCommand)
@@ -118,9 +118,9 @@ const parser = yargs(escapeArguments(process.argv.slice(2)))
   .command(
     defineGroup(
       'cluster',
-      'Show and change the nodes of a cluster',
+      'Inspect and manage a cluster',
       clusterCommands,
-      `Use \`quorate cluster\` with ${new Intl.ListFormat('en-GB', { type: 'disjunction' }).format(listCommandNames(clusterCommands))}; --help explains them.`,
+      `use ${new Intl.ListFormat('en-GB', { type: 'disjunction' }).format(listCommandNames(clusterCommands))} (see \`quorate cluster --help\`)`,
     ),
   )
   .command(loginCommand)
@@ -128,17 +128,17 @@ const parser = yargs(escapeArguments(process.argv.slice(2)))
   .command(
     defineGroup(
       'token',
-      'Make tokens for the file of --auth',
+      'Create tokens for the --auth file',
       [tokenCreate],
-      'To make a token, run `quorate token create NAME --roles ROLE,...`.',
+      'run `quorate token create NAME --roles ROLE,...` to create a token',
     ),
   )
   .command(
     defineGroup(
       'certificates',
-      'Make certificates for TLS',
+      'Create TLS certificates',
       [certificatesCreate],
-      'To make certificates, run `quorate certificates create --ca DIR --node ID=HOST,...`.',
+      'run `quorate certificates create --ca DIR --node ID=HOST,...` to create certificates',
     ),
   )
   .command(verifyCommand)
@@ -151,20 +151,20 @@ const parser = yargs(escapeArguments(process.argv.slice(2)))
   .command(
     defineGroup(
       'proof',
-      'Check proofs of traces, without a node',
+      'Verify trace proofs offline',
       [proofVerify],
-      'To check a proof, run `quorate proof verify FILE --checkpoint FILE`.',
+      'run `quorate proof verify FILE --checkpoint FILE` to verify a proof',
     ),
   )
   .command(backupCommand)
   .command(restoreCommand)
-  .demandCommand(1, 'A command is missing. `quorate --help` lists them.')
+  .demandCommand(1, 'a command is required: run `quorate --help` to list them')
   .middleware(registerCredentialFlags)
   .strictCommands()
   .recommendCommands()
   .epilogue(
-    '`quorate COMMAND --help` explains a command and its flags.\n' +
-      'Each flag can also be set in the environment: --log-level is QUORATE_LOG_LEVEL.',
+    'Run `quorate COMMAND --help` for details of a command and its flags.\n' +
+      'Every flag can also be set as an environment variable, such as QUORATE_LOG_LEVEL for --log-level.',
   )
   .wrap(Math.min(120, process.stdout.columns ?? 100))
   .fail(false);
@@ -175,9 +175,9 @@ parser.getInternalMethods().getUsageInstance().cacheHelpMessage = () => undefine
 
 // There is no default command: `quorate` is also the client, and an omitted argument must not create a store.
 if (process.argv.length <= 2) {
-  process.stderr.write(`quorate dev       try it: three nodes on this machine, with a web UI
+  process.stderr.write(`quorate dev       run a local three-node cluster with the web UI
 quorate start     run one node of a cluster
-quorate --help    all commands
+quorate --help    list all commands
 `);
   process.exit(1);
 }
@@ -186,7 +186,7 @@ quorate --help    all commands
 for (const warning of listVariableWarnings(process.env)) process.stderr.write(`Warning: ${warning}\n`);
 try {
   const suggestion = suggestFullCommand(process.argv.slice(2));
-  if (suggestion !== null) throw new CommandError(`There is no such command. Did you mean \`quorate ${suggestion}\`?`);
+  if (suggestion !== null) throw new CommandError(`unknown command: did you mean \`quorate ${suggestion}\`?`);
   await parser.parseAsync();
 } catch (error) {
   process.stderr.write(`${formatError(error)}\n`);

@@ -5,7 +5,7 @@
 const [major = ''] = process.versions.node.split('.');
 if (Number(major) < 24) {
   process.stderr.write(
-    `Quorate needs Node.js 24 or later, and this is ${process.versions.node}. Install a newer one, or take the archive of Quorate, which has its own.\n`,
+    `Quorate requires Node.js 24 or later, found ${process.versions.node}: upgrade Node.js, or use the Quorate release archive, which bundles it\n`,
   );
   process.exit(1);
 }

@@ -38,12 +38,12 @@ export function waitForStopSignal(name: string, log: Logger, reload: (() => void
   const hasTerminal = !shouldIgnoreHangup && [0, 1, 2].some((fd) => isatty(fd));
   const onHangup = reload !== null && !hasTerminal ? reload : shouldIgnoreHangup ? () => undefined : undefined;
   return waitForSignal(
-    () => log.warn(`${name} stopped at once because of a second signal; requests in progress were not answered`),
+    () => log.warn(`${name} stopped immediately after a second signal, aborting in-flight requests`),
     onHangup,
   );
 }
 
-/** Stops the node or gateway, and exits the process. `name` is used in log messages, for example `this node`. */
+/** Stops the node or gateway, and exits the process. `name` is used in log messages, for example `node`. */
 export async function stopAndExit(
   name: string,
   {
@@ -52,13 +52,13 @@ export async function stopAndExit(
     log,
   }: { readonly running: Stoppable; readonly signal: NodeJS.Signals; readonly log: Logger },
 ): Promise<void> {
-  log.info({ signal }, `${name} is stopping: it answers the requests in progress first`);
+  log.info({ signal }, `${name} stopping: draining in-flight requests`);
   try {
     await server.stop();
-    log.info(`${name} has stopped`);
+    log.info(`${name} stopped`);
     process.exit(0);
   } catch (error) {
-    log.fatal(error, `${name} stopped with an error: no acknowledged span is lost, and it can be started again`);
+    log.fatal(error, `${name} failed to shut down cleanly: no acknowledged spans were lost, and it is safe to restart`);
     process.exit(1);
   }
 }

@@ -128,7 +128,7 @@ describe('quorate trace get', () => {
       createPage([2], `${path}9`, partial[1]),
       createPage([3], undefined, partial[2]),
     ];
-    const message = 'A part of this trace has expired. These are the spans that are left.\n';
+    const message = 'Part of this trace has expired. Only the remaining spans are shown.\n';
     const json = await startMockNode(...responses);
     expect(await runCli(['trace', 'get', traceId, '--url', json.url, '--json'])).toEqual({
       code: 0,
@@ -148,7 +148,7 @@ describe('quorate trace get', () => {
     const { code, stderr } = await runCli(['trace', 'get', traceId, '--url', url]);
     expect({ code, stderr }).toEqual({
       code: 1,
-      stderr: `No span of trace ${traceId} was found. Check the trace id; the trace may also have expired. In mode ap, another node may have it already.\n`,
+      stderr: expect.stringContaining(`trace ${traceId} not found`),
     });
   });
 
@@ -159,7 +159,7 @@ describe('quorate trace get', () => {
     expect(await runCli(['trace', 'get', traceId, '--url', url, '--format', 'json'])).toEqual({
       code: 1,
       stdout: '',
-      stderr: `The node at ${url} cannot answer now (503: entry 9 of the log is damaged: ask another node). Try again in 1 s.\n`,
+      stderr: `the node at ${url} is unavailable (503: entry 9 of the log is damaged: ask another node): retry in 1s\n`,
     });
   });
 
@@ -174,7 +174,7 @@ describe('quorate trace get', () => {
     const { code, stdout, stderr } = await runCli(['trace', 'get', traceId, '--url', url]);
     expect({ code, stdout }).toEqual({ code: 1, stdout: '' });
     expect(stderr).toMatch(
-      /^The node at http\S+ sent page \d of the trace, but did not say where the next page is\. Ask another node [^\n]+\n$/,
+      /^the node at http\S+ returned page \d of the trace without a valid link to the next page: [^\n]+\n$/,
     );
   });
 
@@ -183,7 +183,7 @@ describe('quorate trace get', () => {
     const { code, stderr } = await runCli(['trace', 'get', traceId, '--url', url]);
     expect({ code, stderr }).toEqual({
       code: 1,
-      stderr: `No span of trace ${traceId} was found. Check the trace id; the trace may also have expired. In mode ap, another node may have it already.\n`,
+      stderr: expect.stringContaining(`trace ${traceId} not found`),
     });
   });
 
@@ -195,8 +195,21 @@ describe('quorate trace get', () => {
     expect(await runCli(['trace', 'get', traceId, '--url', url])).toEqual({
       code: 1,
       stdout: '',
-      stderr: `No span of trace ${traceId} was found. Check the trace id; the trace may also have expired. In mode ap, another node may have it already.\n`,
+      stderr: expect.stringContaining(`trace ${traceId} not found`),
     });
+  });
+
+  it.each([
+    ['cp', false],
+    ['ap', true],
+  ])('mentions replication lag for an unknown trace only in ap mode: %s', async (mode, isMentioned) => {
+    const { url } = await startMockNode({
+      status: 404,
+      body: { error: { code: 'not-found', message: 'no such trace' } },
+      headers: { 'quorate-mode': mode },
+    });
+    const { code, stderr } = await runCli(['trace', 'get', traceId, '--url', url]);
+    expect([code, /\bap\b/.test(stderr)]).toEqual([1, isMentioned]);
   });
 
   it('reports a lost quorum, with the retry delay', async () => {
@@ -205,7 +218,7 @@ describe('quorate trace get', () => {
     expect(await runCli(['trace', 'get', traceId, '--url', url])).toEqual({
       code: 1,
       stdout: '',
-      stderr: `The node at ${url} cannot answer now (503: No majority of the cluster answers). Try again in 2 s.\n`,
+      stderr: `the node at ${url} is unavailable (503: No majority of the cluster answers): retry in 2s\n`,
     });
   });
 
@@ -214,7 +227,7 @@ describe('quorate trace get', () => {
     const { code, stderr } = await runCli(['trace', 'get', traceId, '--url', url]);
     expect({ code, stderr }).toEqual({
       code: 1,
-      stderr: `The server at ${url} is not a Quorate node: it did not answer with a trace. Give --url the HTTP address of a Quorate node.\n`,
+      stderr: `the server at ${url} is not a Quorate node (expected a trace in the response): set --url to a node's HTTP address\n`,
     });
   });
 
@@ -224,13 +237,13 @@ describe('quorate trace get', () => {
     const { code, stderr } = await runCli(['trace', 'get', traceId, '--url', url]);
     expect({ code, stderr }).toEqual({
       code: 1,
-      stderr: `No node answers at ${url} (connection refused). Start that node, or ask another one with --url URL.\n`,
+      stderr: `failed to connect to ${url} (connection refused): start the node, or use --url to select another\n`,
     });
   });
 
   it('rejects an invalid trace ID without sending a request', async () => {
     const { code, stderr } = await runCli(['trace', 'get', 'xyz']);
-    expect({ code, stderr }).toEqual({ code: 1, stderr: `"xyz" ${invalidTraceIdMessage}.\n` });
+    expect({ code, stderr }).toEqual({ code: 1, stderr: `"xyz" ${invalidTraceIdMessage}\n` });
   });
 });
 
@@ -291,10 +304,8 @@ describe('quorate cluster status', () => {
     const members = [n1, { ...n2, uncopied }, n3];
     const { url } = await startMockNode({ status: 200, body: { ...status, mode: 'ap', members } });
     const { stdout } = await runCli(['cluster', 'status', '--url', url]);
-    expect(stdout).toContain('\nonly on n2 so far: 0.8 MB, oldest 112 ms\n');
-    expect(stdout).toContain(
-      '\nn3 may have spans that the others lack: they come in by themselves once it is connected\n',
-    );
+    expect(stdout).toContain('\nunreplicated on n2: 0.8 MB, oldest 112 ms\n');
+    expect(stdout).toContain('\nn3 may have unreplicated spans, which will be replicated when it reconnects\n');
   });
 
   it('prints the leader and the progress of each member', async () => {
@@ -314,21 +325,21 @@ describe('quorate cluster status', () => {
     expect(code).toBe(0);
     expect(requests[0]?.url).toBe('/api/v1/cluster');
     expect(`\n${stdout}`).toBe(`
-mode cp, leader n1, term 4, commit 123, format level 1, as n1 sees it
+mode cp, leader n1, term 4, commit 123, format level 1, reported by n1
 
 ID  ROLE      STATE          VOTER  PEER     APPLIED  MATCH       LAG
 n1  leader    ready          yes    h1:4319      120    123      0 ms
 n2  follower  recovering     yes    h2:4319        9      9     40 ms
 n3  unknown   not connected  yes    h3:4319        -      7  12000 ms
 
-ID  HTTP            TERM   WRITE    WAIT  FREE              LOOP  EXPORTS  BLOCKS
-n1  http://h1:4318     4  1.3 ms  0.2 ms  1.5 GiB 4 % low  12 ms        3       1
-n2  -                  -       -       -  -                    -        -       -
-n3  -                  -       -       -  -                    -        -       -
+ID  HTTP            TERM   WRITE    WAIT  FREE             LOOP  EXPORTS  BLOCKS
+n1  http://h1:4318     4  1.3 ms  0.2 ms  1.5 GiB 4% low  12 ms        3       1
+n2  -                  -       -       -  -                   -        -       -
+n3  -                  -       -       -  -                   -        -       -
 
 versions: n1 0.3.0, n2 0.2.0
 
-last hand-over: n3 to n1, 2026-11-25T10:00:00.000Z (slow disk)
+last leadership transfer: n3 to n1, 2026-11-25T10:00:00.000Z (slow disk)
 `);
   });
 
@@ -355,7 +366,7 @@ last hand-over: n3 to n1, 2026-11-25T10:00:00.000Z (slow disk)
     const { url } = await startMockNode({ status: 200, body });
     const { stdout } = await runCli(['cluster', 'status', '--url', url]);
     expect(Math.max(...stdout.split('\n').map((line) => line.length))).toBeLessThanOrEqual(100);
-    expect(stdout).toContain('learner for n3, 100 %');
+    expect(stdout).toContain('learner for n3, 100%');
   });
 
   deepTest('shows the retention, the expired range and clock alarms', async () => {
@@ -375,7 +386,7 @@ last hand-over: n3 to n1, 2026-11-25T10:00:00.000Z (slow disk)
     expect(
       await renderStatus({ retention: { ...trimmed, ageMs: null, bytes: null }, clockAlarm: 'its clock is wrong' }),
     ).toMatch(
-      `\n\nretention: n1 for ever; n2 7d, 50GB (give all nodes the same value: the value of the leader counts); ${expired}\n\n` +
+      `\n\nretention: n1 unlimited; n2 7d, 50GB (the leader's value applies; set the same value on all nodes); ${expired}\n\n` +
         'clock alarm on n1: its clock is wrong\n',
     );
     expect(await renderStatus({ members: [n1], retention })).toContain(
@@ -394,7 +405,7 @@ last hand-over: n3 to n1, 2026-11-25T10:00:00.000Z (slow disk)
     const members = [n1, { ...n2, http: otherNode.url }];
     const { url } = await startMockNode({ status: 200, body: { ...status, members } });
     const { stdout } = await runCli(['cluster', 'status', '--url', url]);
-    expect(stdout).toMatch(/^n2 +http:\S+ +4 +- +- +7 MiB 10 %/m);
+    expect(stdout).toMatch(/^n2 +http:\S+ +4 +- +- +7 MiB 10%/m);
   });
 
   deepTest("exits with 1 if a different node responds at a member's address", async () => {
@@ -403,7 +414,7 @@ last hand-over: n3 to n1, 2026-11-25T10:00:00.000Z (slow disk)
     Object.assign(body, { members: [n1, { ...n2, http: url }] });
     const { code, stdout } = await runCli(['cluster', 'status', '--url', url]);
     expect(code).toBe(1);
-    expect(stdout).toContain(`\n\nn2 cannot be asked: ${url} is answered by n1. Start n2 with --advertise HOST`);
+    expect(stdout).toContain(`\n\nfailed to query n2: ${url} belongs to n1; start n2 with --advertise HOST`);
     expect(stdout).toMatch(/^n2 +http:\S+ +-/m);
   });
 
@@ -413,11 +424,11 @@ last hand-over: n3 to n1, 2026-11-25T10:00:00.000Z (slow disk)
     const body = { ...status, joint: true, members, applicants: [{ id: 'n9', peer: 'h9:4319' }] };
     const { url } = await startMockNode({ status: 200, body });
     const { stdout } = await runCli(['cluster', 'status', '--url', url]);
-    expect(stdout).toContain('as n1 sees it; the members are being changed\n');
-    expect(stdout).toMatch(/^n2 +follower +recovering +learner, 7 % +h2:4319/m);
-    expect(stdout).toMatch(/^n4 +follower +recovering +learner for n3, 7 % +h2:4319/m);
+    expect(stdout).toContain('reported by n1; membership change in progress\n');
+    expect(stdout).toMatch(/^n2 +follower +recovering +learner, 7% +h2:4319/m);
+    expect(stdout).toMatch(/^n4 +follower +recovering +learner for n3, 7% +h2:4319/m);
     expect(stdout).toMatch(/^n3 +unknown +not connected +no +h3:4319/m);
-    expect(stdout).toMatch(/\nn9 at h9:4319 waits to be added: quorate cluster add n9\n$/);
+    expect(stdout).toMatch(/\nn9 at h9:4319 is waiting to be added: quorate cluster add n9\n$/);
   });
 
   deepTest('tries the leader if the node is a follower, which does not track replication progress', async () => {
@@ -444,7 +455,7 @@ last hand-over: n3 to n1, 2026-11-25T10:00:00.000Z (slow disk)
     const { url } = await startMockNode({ status: 200, body });
     const { code, stdout } = await runCli(['cluster', 'status', '--url', url]);
     expect(code).toBe(1);
-    expect(stdout).toContain('no leader, term 4, commit 123, as n1 sees it; n1 is not ready: no leader');
+    expect(stdout).toContain('no leader, term 4, commit 123, reported by n1; n1 is not ready: no leader');
   });
 });
 
@@ -457,7 +468,7 @@ describe('quorate ready', () => {
     expect(await runCli(['ready', '--url', url])).toEqual({
       code: 1,
       stdout: '',
-      stderr: `The node at ${url} cannot answer now (503: no leader). Try again later.\n`,
+      stderr: `the node at ${url} is unavailable (503: no leader): retry later\n`,
     });
     expect(await runCli(['ready', '--url', url])).toEqual({
       code: 0,
@@ -484,8 +495,8 @@ describe('quorate cluster mode', () => {
     expect({ code, stdout }).toEqual({
       code: 0,
       stdout:
-        'The cluster is in mode cp now: an acknowledged export is on the disks of a majority of the nodes, and every lookup finds it.\n' +
-        'Every node has followed.\n',
+        'The cluster is now in cp mode: exports are acknowledged once a quorum has stored them, and are visible to every lookup.\n' +
+        'All nodes have switched.\n',
     });
     expect([requests[1]?.method, requests[1]?.url, bodies]).toEqual([
       'POST',
@@ -504,15 +515,15 @@ describe('quorate cluster mode', () => {
     const { url } = await startMockNode(createStatusResponse(2, { members, unsettled: ['n3'] }));
     const { stdout } = await runCli(['cluster', 'mode', 'cp', '--url', url]);
     expect(stdout.split('\n').slice(1)).toEqual([
-      'n3 cannot be reached, and will follow once connected again.',
-      '--mode of n1 names the other mode. It has no effect any more: correct it there.',
+      'n3 is unreachable and will switch after reconnecting.',
+      'The --mode flag on n1 no longer matches the cluster and is ignored. Update it to cp.',
       '',
     ]);
   });
 
   deepTest('rejects an unknown mode', async () => {
     const { code, stderr } = await runCli(['cluster', 'mode', 'eventual']);
-    expect({ code, stderr }).toEqual({ code: 1, stderr: '"eventual" is not a mode. Use cp or ap.\n' });
+    expect({ code, stderr }).toEqual({ code: 1, stderr: 'mode must be cp or ap, got "eventual"\n' });
   });
 });
 
@@ -532,7 +543,8 @@ describe('quorate cluster ok-to-stop', () => {
     const { code, stdout } = await runCli(['cluster', 'ok-to-stop', '--url', url]);
     expect({ code, stdout }).toEqual({
       code: 0,
-      stdout: 'n2 waits: n3 must be ready first\nn2 may stop within the next 60 s: the other nodes go on without it\n',
+      stdout:
+        'n2 is waiting: n3 must be ready first\nn2 may stop within the next 60s: the other nodes go on without it\n',
     });
     expect(bodies).toEqual(['{}', '{}', '{}']);
   });
@@ -543,7 +555,7 @@ describe('quorate cluster ok-to-stop', () => {
     expect({ code, stderr }).toEqual({
       code: 1,
       stderr:
-        'n2 should not stop now: n3 must be ready first. To shut down the whole cluster, run `quorate cluster ok-to-stop --all`.\n',
+        'it is not safe to stop n2: n3 must be ready first; to shut down the whole cluster, run `quorate cluster ok-to-stop --all`\n',
     });
   });
 
@@ -552,7 +564,7 @@ describe('quorate cluster ok-to-stop', () => {
     const { code, stdout } = await runCli(['cluster', 'ok-to-stop', '--all', '--url', url]);
     expect({ code, stdout, bodies }).toEqual({
       code: 0,
-      stdout: 'All nodes may stop within the next 60 s. Told: n1, n2\n',
+      stdout: 'All nodes may stop within the next 60s. Notified: n1, n2\n',
       bodies: ['{"all":true}'],
     });
   });
@@ -567,7 +579,7 @@ describe('quorate cluster transfer', () => {
   ])('%j: sends the request to the --url node, and prints the new leader', async (args, expectedBody) => {
     const { url, requests, bodies } = await startMockNode(transferred);
     const { code, stdout, stderr } = await runCli(['cluster', 'transfer', '--url', url, ...args]);
-    expect({ code, stdout, stderr }).toEqual({ code: 0, stdout: 'n2 is the leader now (term 5)\n', stderr: '' });
+    expect({ code, stdout, stderr }).toEqual({ code: 0, stdout: 'n2 is now the leader (term 5)\n', stderr: '' });
     expect([requests[0]?.method, requests[0]?.url, requests[0]?.headers['content-type']]).toEqual([
       'POST',
       '/api/v1/cluster/leader',
@@ -580,13 +592,13 @@ describe('quorate cluster transfer', () => {
     const { url } = await startMockNode(transferred);
     const { code, stdout, stderr } = await runCli(['cluster', 'transfer', '--url', url, '--to', 'n3']);
     expect({ code, stdout }).toEqual({ code: 1, stdout: '' });
-    expect(stderr).toBe('n3 did not become the leader; n2 is the leader now (term 5). Run the command again.\n');
+    expect(stderr).toBe('failed to transfer leadership to n3: n2 is the leader (term 5); retry the command\n');
   });
 
   deepTest('shows a plain-text error, such as the one from the gRPC port', async () => {
     const { url } = await startMockNode({ status: 400, body: 'this port takes gRPC' });
     const { stderr } = await runCli(['cluster', 'transfer', '--url', url]);
-    expect(stderr).toBe(`The node at ${url} refused this (400): this port takes gRPC.\n`);
+    expect(stderr).toBe(`request to ${url} failed (400): this port takes gRPC\n`);
   });
 
   it('prints a rejection as a single line', async () => {
@@ -595,7 +607,7 @@ describe('quorate cluster transfer', () => {
     const { code, stderr } = await runCli(['cluster', 'transfer', '--url', url, '--to', 'n2']);
     expect({ code, stderr }).toEqual({
       code: 1,
-      stderr: `The node at ${url} refused this (409): n2 is the leader already.\n`,
+      stderr: `request to ${url} failed (409): n2 is the leader already\n`,
     });
   });
 });
@@ -611,7 +623,7 @@ describe('quorate cluster add, replace and remove', () => {
     );
     const { stdout } = await runCli(['cluster', 'remove', '--force', 'n4', '--url', url]);
     expect(stdout).toMatch(
-      /^only on n4 so far: 0\.8 MB, oldest 112 ms, 24 spans\. Keep its --data: .*\nn4 was removed/,
+      /^unreplicated on n4: 0\.8 MB, oldest 112 ms, 24 spans\. Keep its data directory.*\nn4 was removed/,
     );
     expect(requests[1]?.url).toBe('/api/v1/cluster/members/n4?force=true');
   });
@@ -638,7 +650,7 @@ describe('quorate cluster add, replace and remove', () => {
     const body = { error: { code: 'conflict', message: 'n4 is no member' } };
     const { url } = await startMockNode({ status: 409, body });
     const { code, stderr } = await runCli(['cluster', 'remove', 'n4', '--url', url]);
-    expect({ code, stderr }).toEqual({ code: 1, stderr: `The node at ${url} refused this (409): n4 is no member.\n` });
+    expect({ code, stderr }).toEqual({ code: 1, stderr: `request to ${url} failed (409): n4 is no member\n` });
   });
 });
 
@@ -654,15 +666,15 @@ describe('a usage error prints one message and exits with 1, or with 78 if a nod
 
   it.each(
     sampleCases(4, [
-      [[], /^quorate dev +try it[^\n]+\nquorate start +run one node[^\n]+\nquorate --help +all commands\n$/],
-      [['strat'], /^There is no such command\. Did you mean start\?\n$/],
-      [['status'], /^There is no such command\. Did you mean `quorate cluster status`\?\n$/],
-      [['trace', traceId], /^There is no such command\. Did you mean `quorate trace get 4b\w+`\?\n$/],
+      [[], /^quorate dev +run a local[^\n]+\nquorate start +run one node[^\n]+\nquorate --help +list all commands\n$/],
+      [['strat'], /^unknown command: did you mean start\?\n$/],
+      [['status'], /^unknown command: did you mean `quorate cluster status`\?\n$/],
+      [['trace', traceId], /^unknown command: did you mean `quorate trace get 4b\w+`\?\n$/],
       [
         ['trace'],
-        /^A command is missing\. To find traces, run `quorate trace search`\. To show one, run `quorate trace get TRACE_ID`\.\n$/,
+        /^a subcommand is required: run `quorate trace search` to find traces, or `quorate trace get TRACE_ID` to show one\n$/,
       ],
-      [['search', 'error'], /^There is no such command\. Did you mean `quorate trace search`\?\n$/],
+      [['search', 'error'], /^unknown command: did you mean `quorate trace search`\?\n$/],
       [
         ['cluster', 'remove', 'n4', '--force=perhaps'],
         /^--force: "perhaps" is not a boolean\. Use --force on its own, or set it to true or false\.\n$/,
@@ -671,7 +683,7 @@ describe('a usage error prints one message and exits with 1, or with 78 if a nod
       [['verify', '--json=true', '--data', '/none'], /^\/none does not exist: [^\n]+\n$/],
       [
         ['recover', '--yes=false', '--accept-loss=true', '--data', '/none'],
-        /^--keep is missing. With --accept-loss, [^\n]+\n$/,
+        /^--accept-loss requires --keep ID, [^\n]+\n$/,
       ],
       [['start', '--id', 'n1', '--joni', 'x'], /^--joni is not a valid setting for this command\. [^\n]*\n$/],
       [
@@ -679,8 +691,8 @@ describe('a usage error prints one message and exits with 1, or with 78 if a nod
         /^--id: "n1" is not in --cluster, which lists n2\. [^\n]*\n$/,
       ],
       [['start', '--id'], /^--id: "" is not a valid node ID\. [^\n]*\n$/],
-      [['cluster'], /^A command is missing\. Use `quorate cluster` with status, [^\n]+\n$/],
-      [['cluster', 'add'], /^An argument is missing: 0 given, 1 needed\. Add --help [^\n]+\n$/],
+      [['cluster'], /^a subcommand is required: use status, [^\n]+\n$/],
+      [['cluster', 'add'], /^missing argument \(got 0, expected 1\): see --help [^\n]+\n$/],
       [['cluster', 'transfer', '--to', 'n 2'], /^--to: "n 2" is not a valid node ID\. [^\n]*\n$/],
       [
         ['cluster', 'status', '--format', 'json'],

@@ -45,7 +45,7 @@ describe.skipIf(!canRun)('containers', () => {
     const run = (...args: readonly string[]): string =>
       spawnSync('docker', ['run', '--rm', '--read-only', ...args], { encoding: 'utf8' }).stderr;
     expect(run('--entrypoint', 'sh', image)).toContain('not found');
-    expect(run('--entrypoint', 'quorate', image, 'ready')).toContain('No node answers at http://127.0.0.1:4318');
+    expect(run('--entrypoint', 'quorate', image, 'ready')).toContain('failed to connect to http://127.0.0.1:4318');
     expect(execFileSync('docker', ['inspect', '--format', '{{.Config.User}}', image], { encoding: 'utf8' })).toBe(
       '65532:65532\n',
     );

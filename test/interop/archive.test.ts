@@ -124,7 +124,7 @@ test('writes the archive to an S3 server, and explains configuration errors', as
     code: 1,
     stderr: expect.stringContaining('AWS_SECRET_ACCESS_KEY does not belong to AWS_ACCESS_KEY_ID'),
   });
-  expect(await write()).toMatchObject({ code: 0, stdout: expect.stringContaining('1,500 spans were added') });
+  expect(await write()).toMatchObject({ code: 0, stdout: expect.stringContaining('Added 1,500 spans') });
   expect(await write()).toMatchObject({ code: 0, stdout: expect.stringContaining('has no new spans') });
   const list = await (await client.fetch(`${endpoint}/traces?list-type=2&prefix=quorate%2Fspans%2F`)).text();
   expect(list.match(/<Key>[^<]*\.parquet<\/Key>/g)).toHaveLength(1);
@@ -188,9 +188,9 @@ test('a deletion removes old object versions, and reports those that Object Lock
     );
   await setLegalHold('ON');
   expect(await runQuorate(['trace', 'delete', traceIds[0] ?? '', '--url', node.url])).toMatchObject({ code: 0 });
-  await waitForStatus(/archive +still being cleaned.*refuses to delete 1 old version.*Object Lock/);
+  await waitForStatus(/archive +purge in progress.*refuses to delete 1 old version.*Object Lock/);
   await setLegalHold('OFF');
-  await waitForStatus(/archive +1 file, clean since/);
+  await waitForStatus(/archive +1 file, purged at/);
   const after = await listVersions();
   expect(before.filter((version) => !after.includes(version))).toHaveLength(1);
   for (const traceId of traceIds.slice(1))

@@ -93,7 +93,7 @@ test.skipIf(!isRoot)('the package can be installed, upgraded under load, removed
   await run('systemctl stop quorate@n3');
   const before = await run('systemctl show --property=MainPID quorate');
   const upgrade = run(`dpkg --install ${newPackage} >/root/log; cat /root/log`);
-  await eventually('n1 to wait', async () => (await machine.run('cat /root/log')).text.includes('n1 waits: '));
+  await eventually('n1 to wait', async () => (await machine.run('cat /root/log')).text.includes('n1 is waiting: '));
   expect(await run('systemctl show --property=MainPID quorate')).toBe(before);
   await run('systemctl start quorate@n3');
   expect(await upgrade).toContain('n1 may stop');

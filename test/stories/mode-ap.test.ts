@@ -38,12 +38,12 @@ test('a lone survivor serves writes and reads across its own crash, and its span
   // Keep n3 down, and recover its unreplicated spans from its disk with `quorate export`.
   await cluster.node('n3').kill('SIGKILL');
   const { data } = cluster.node('n3');
-  expect(await run('verify', '--data', data)).toMatch(/^[23] blocks of spans may be on this disk alone/m);
+  expect(await run('verify', '--data', data)).toMatch(/^[23] blocks may exist only on this disk/m);
   for (const { id } of [n1, n2]) await cluster.node(id).start();
-  expect(await run('export', '--data', data, '--url', n1.url)).toMatch(/^[46] spans of [23] blocks were sent to /);
+  expect(await run('export', '--data', data, '--url', n1.url)).toMatch(/^Sent [46] spans in [23] blocks to /);
 
   expect(await run('cluster', 'mode', 'cp', '--url', n2.url)).toMatch(
-    /^The cluster is in mode cp now: .*\n.*n3 cannot be reached/,
+    /^The cluster is now in cp mode: .*\n.*n3 is unreachable/,
   );
   expect(await n2.export(inCpMode.body)).toMatchObject({ outcome: 'ok', mode: 'cp' });
   for (const { traceId, spanIds } of exports) expect(new Set(await n2.fetchSpanIds(traceId))).toEqual(new Set(spanIds));

@@ -150,7 +150,7 @@ test('serves a manually replaced file only after it is accepted, and audits the 
   copyFileSync(join(location, thirdFile), join(location, rewritten));
   const accept = (...flags: string[]): Promise<CliResult> =>
     quorate('archive', 'accept', join(location, rewritten), '--ticket', 'DSR-812', ...flags);
-  expect(await accept()).toMatchObject({ code: 0, stdout: containing('add --yes') });
+  expect(await accept()).toMatchObject({ code: 0, stdout: containing('Add --yes') });
   expect((await accept('--lost', '--yes')).code).toBe(1);
   expect((await get(`/api/v1/traces/${onlySecond}`)).status).toBe(503);
 
@@ -174,7 +174,7 @@ test('requires --lost to accept the loss of a missing file', async () => {
   expect(await accept()).toMatchObject({ code: 1, stderr: containing('--lost') });
   expect((await accept('--lost')).code).toBe(0);
   expect(await verify()).toMatchObject({ code: 0, stdout: containing('Archive: 2 files') });
-  expect(await accept('--lost')).toMatchObject({ code: 1, stderr: containing('has no file') });
+  expect(await accept('--lost')).toMatchObject({ code: 1, stderr: containing('not found in the archive') });
 });
 
 test.for([

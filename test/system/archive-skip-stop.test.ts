@@ -44,12 +44,12 @@ test('skipping a file and stopping the archive both unblock retention', { timeou
   await send();
   await waitForOutput(cluster, ['archive'], 'Mount its disk, or correct the place');
   const { url } = second;
-  expect((await runCli(['archive', 'skip', '--url', url])).stdout).toContain('Nothing was changed: add --yes');
+  expect((await runCli(['archive', 'skip', '--url', url])).stdout).toContain('Nothing was changed. Add --yes');
   expect((await runCli(['archive', 'stop', '--yes', '--url', url])).stderr).toContain(
     'first restart all nodes without',
   );
   expect(await runCli(['archive', 'skip', '--yes', '--url', url])).toMatchObject({ code: 0 });
-  await waitForOutput(cluster, ['archive'], 'Nothing expires before it is archived.');
+  await waitForOutput(cluster, ['archive'], 'Spans do not expire until they are archived.');
   expect((await runCli(['archive', 'skip', '--yes', '--url', url])).stderr).toContain('no file is due');
 
   await send();
@@ -58,10 +58,11 @@ test('skipping a file and stopping the archive both unblock retention', { timeou
     const { QUORATE_ARCHIVE: _, QUORATE_ARCHIVE_EVERY: __, ...remainingSettings } = node.environment;
     node.environment = remainingSettings;
     await node.start();
-    if (node.id === 'n1') await waitForOutput(cluster, ['cluster', 'status'], '--archive differs: n1 has none; n2 /');
+    if (node.id === 'n1')
+      await waitForOutput(cluster, ['cluster', 'status'], '--archive differs between nodes: n1 not set; n2 /');
   }
   expect(await waitForOutput(cluster, ['cluster', 'status'], 'ALARM')).toContain('`quorate archive stop`');
   expect(await runCli(['archive', 'stop', '--yes', '--url', url])).toMatchObject({ code: 0 });
-  expect(await waitForOutput(cluster, ['cluster', 'status'], 'Nothing more is archived')).not.toContain('ALARM');
+  expect(await waitForOutput(cluster, ['cluster', 'status'], 'Archiving is stopped')).not.toContain('ALARM');
   expect((await runCli(['archive', 'stop', '--yes', '--url', url])).stderr).toContain('nothing is archived');
 });

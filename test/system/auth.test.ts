@@ -41,7 +41,7 @@ test('with tokens, a span exported to one node is readable on the others, and ad
   const { stdout } = await runCli(['verify', '--url', `${first}`, '--token-file', tokenFile]);
   expect(stdout).toMatch(/^3 nodes at entry \d+: equal\./);
   const transfer = await runCli(['cluster', 'transfer', '--url', `${first}`, '--token-file', tokenFile]);
-  expect(transfer.stdout).toContain('is the leader now');
+  expect(transfer.stdout).toContain('is now the leader');
 });
 
 test('cluster/bootstrap forwards --auth to its nodes', async () => {

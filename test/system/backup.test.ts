@@ -68,7 +68,11 @@ test('restores a backup taken under load after all disks are lost', { timeout: 3
 
   for (const id of cluster.ids) {
     await writers.waitForAcks(100);
-    expect(await backUp(id)).toMatchObject({ code: 0, stderr: '', stdout: expect.stringContaining('and read back') });
+    expect(await backUp(id)).toMatchObject({
+      code: 0,
+      stderr: '',
+      stdout: expect.stringContaining('Added and verified'),
+    });
   }
   await writers.waitForAcks(100);
   await Promise.all(cluster.nodes.map(async (node) => node.kill('SIGKILL')));
@@ -79,7 +83,7 @@ test('restores a backup taken under load after all disks are lost', { timeout: 3
   expect(files).toHaveLength(3);
   const { stdout } = await runCli(['backup', 'verify', backup]);
   const [, cutoff = ''] =
-    /^The backup is intact: entries 1 to \d+, written until ([^,]+), 3 files, /.exec(stdout) ?? [];
+    /^The backup is intact: entries 1 to \d+, last written at ([^,]+), 3 files, /.exec(stdout) ?? [];
 
   // A flipped bit is reported with its file and entry, and prevents the restore.
   const corruptBackup = join(cluster.directory, 'broken');
@@ -127,6 +131,10 @@ test('restores a backup taken under load after all disks are lost', { timeout: 3
   });
   await cluster.node('n4').waitUntilReady();
   expect(await fetchSpanIds(cluster.client('n4'), writers.sent)).toEqual(storedSpanIds);
-  expect(await backUp('n4')).toMatchObject({ code: 0, stderr: '', stdout: expect.stringContaining('and read back') });
+  expect(await backUp('n4')).toMatchObject({
+    code: 0,
+    stderr: '',
+    stdout: expect.stringContaining('Added and verified'),
+  });
   expect(await runCli(['backup', 'verify', backup])).toMatchObject({ code: 0 });
 });

@@ -47,10 +47,10 @@ test(
 
     await quorate('trace', 'delete', deleted, '--url', url);
     const isArchivePurged = async (): Promise<boolean> =>
-      /archive .*clean since/.test(await quorate('deletions', '1', '--url', url));
+      /archive .*purged at/.test(await quorate('deletions', '1', '--url', url));
     await eventually('the archive to be purged', isArchivePurged, { timeoutMs: 90_000 });
     expect(await findStoredKeywords(location, [secret, harmless])).toEqual([harmless]);
-    expect(await quorate('backup', '--url', url, '--to', backup)).toContain('Deleted traces were taken out of a file');
+    expect(await quorate('backup', '--url', url, '--to', backup)).toContain('Purged deleted traces from 1 file.');
     expect(await findStoredKeywords(backup, [secret, harmless])).toEqual([harmless]);
     await quorate('backup', 'verify', backup);
     await quorate('deletions', '--export', deletionList, '--url', url);
@@ -68,7 +68,7 @@ test(
         [kept.slice(16)],
       ]);
       const isNodePurged = async (): Promise<boolean> =>
-        /n1 +clean/.test(await quorate('deletions', '1', '--url', url));
+        /n1 +purged/.test(await quorate('deletions', '1', '--url', url));
       await eventually('the restored node to be purged', isNodePurged, { timeoutMs: 90_000 });
       expect(await node.stop()).toBe('exit code 0');
       expect(await findStoredKeywords(node.data, [secret, harmless])).toEqual([harmless]);

@@ -135,7 +135,7 @@ test('two traces deleted under load while leaders are killed are purged everywhe
   for (const { data } of cluster.nodes)
     expect(await runCli(['verify', '--data', data])).toMatchObject({
       code: 0,
-      stdout: expect.stringContaining('No block has spans of the 2 deleted traces.'),
+      stdout: expect.stringContaining('No block contains spans of the 2 deleted traces.'),
     });
 });
 

@@ -23,16 +23,16 @@ test('verifies a proof offline, even after another trace in the same file was de
     const body = Buffer.concat([kept.body, deleted.body]);
     expect((await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body })).status).toBe(200);
     const early = await quorate('trace', 'prove', kept.traceId);
-    expect([early.code, early.stderr]).toEqual([1, expect.stringMatching(/can be proven from \d\d:\d\d on/)]);
+    expect([early.code, early.stderr]).toEqual([1, expect.stringMatching(/can be proven after \d\d:\d\d,/)]);
 
     const hasCheckpoint = async (): Promise<boolean> => (await quorate('checkpoint')).code === 0;
     await eventually('a file with proofs', hasCheckpoint, { timeoutMs: 90_000 });
     writeFileSync(checkpoints, (await quorate('checkpoint')).stdout);
     expect((await quorate('trace', 'delete', deleted.traceId)).code).toBe(0);
     const isPurged = async (): Promise<boolean> =>
-      /archive +1 file, clean/.test((await quorate('deletions', '1')).stdout);
+      /archive +1 file, purged/.test((await quorate('deletions', '1')).stdout);
     await eventually('the archive to be purged', isPurged, { timeoutMs: 90_000 });
-    expect((await quorate('trace', 'prove', deleted.traceId)).stderr).toContain('No span of trace');
+    expect((await quorate('trace', 'prove', deleted.traceId)).stderr).toContain(`trace ${deleted.traceId} not found`);
     writeFileSync(proof, (await quorate('trace', 'prove', kept.traceId)).stdout);
   } finally {
     await node.stop();

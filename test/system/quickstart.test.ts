@@ -66,7 +66,7 @@ it('the quick start stores a trace that another node returns, before and after a
   );
 
   const status = await runShell('bin/quorate cluster status', { QUORATE_URL: `http://127.0.0.1:${base + 1}` });
-  expect(status).toMatch(/^mode cp, leader n[123], term \d+, commit \d+, format level \d+, as n1 sees it$/m);
+  expect(status).toMatch(/^mode cp, leader n[123], term \d+, commit \d+, format level \d+, reported by n1$/m);
   expect(status.match(/ (leader|follower) +(not )?ready +yes /g)).toHaveLength(3);
 
   expect(await bootstrap?.stop()).toBe(0);

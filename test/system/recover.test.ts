@@ -52,7 +52,7 @@ test(
     expect(whilePeersRun).toMatchObject({
       code: 1,
       err: expect.stringMatching(
-        /^Nothing was changed\. n[23] still runs: something answers at its address 127\.0\.0\.1:\d+\. Stop it/,
+        /^recovery aborted: n[23] appears to be running, because 127\.0\.0\.1:\d+ accepts connections; stop it/,
       ),
     });
     // A paused node counts as running, because it may resume.
@@ -60,7 +60,7 @@ test(
     await n3.kill('SIGSTOP');
     expect(await run('recover', '--data', n1.data, '--cluster', members, '--yes')).toMatchObject({
       code: 1,
-      err: expect.stringContaining('Nothing was changed. n3 still runs'),
+      err: expect.stringContaining('recovery aborted: n3 appears to be running'),
     });
     await n3.kill('SIGKILL');
 
@@ -69,18 +69,18 @@ test(
 
     expect(await run('recover', '--data', n1.data)).toMatchObject({
       code: 1,
-      err: expect.stringContaining('The log does not say where n1 listens'),
+      err: expect.stringContaining('cannot check that n1 is stopped'),
     });
     const dryRun = await run('recover', '--data', n1.data, '--cluster', members);
     expect(dryRun.err).toBe('');
-    expect(dryRun.out).toMatch(/^n1 .*\n\nvoters: n1, n2 \(not given\), n3 \(not given\)\nlongest log: n1, /m);
-    expect(dryRun.out).toContain('may be lost: n2 and n3 could acknowledge spans without the given nodes');
-    expect(dryRun.out).toContain('Nothing was changed yet. To recover the cluster with the data of n1, run:');
+    expect(dryRun.out).toMatch(/^n1 .*\n\nvoters: n1, n2 \(not provided\), n3 \(not provided\)\nlongest log: n1, /m);
+    expect(dryRun.out).toContain('may be lost: n2 and n3 could have acknowledged spans without the provided nodes');
+    expect(dryRun.out).toContain('Nothing was changed. To recover the cluster from n1');
     const recovery = await run('recover', '--data', n1.data, '--cluster', members, '--yes');
     expect(recovery.out).toMatch(/^n1 is now the only node of cluster [0-9a-f]{32}\.1\.[0-9a-f]{16}\. /m);
     expect(await run('recover', '--data', n1.data, '--cluster', members, '--yes')).toMatchObject({
       code: 1,
-      err: 'Nothing was changed: n1 is the only voter of its cluster and lost nothing: start it, no recovery is needed.\n',
+      err: expect.stringMatching(/^recovery aborted: n1 .* only voter .* no recovery is needed\n$/),
     });
 
     await n1.start();

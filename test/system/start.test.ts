@@ -35,7 +35,7 @@ describe('quorate start', () => {
     const running = await prepare('well-behaved');
     await running.start();
     expect(await running.stop()).toBe('exit code 0');
-    expect(running.lastLines.join('\n')).toContain('"msg":"this node has stopped"');
+    expect(running.lastLines.join('\n')).toContain('"msg":"node stopped"');
   });
 
   it.each(['SIGINT', 'SIGHUP'] as const)('shuts down gracefully on %s', async (signal) => {
@@ -52,7 +52,7 @@ describe('quorate start', () => {
     // A process that responds has already received the signal.
     for (const _ of [1, 2]) expect(await running.isReady()).toBe(true);
     await running.kill('SIGTERM');
-    expect(await running.waitForLine('is stopping')).toContain('"signal":"SIGTERM"');
+    expect(await running.waitForLine('node stopping')).toContain('"signal":"SIGTERM"');
     expect(await running.exited).toBe('exit code 0');
   });
 

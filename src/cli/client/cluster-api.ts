@@ -58,8 +58,8 @@ export async function fetchMemberStatus(
   const isOtherNode = status.id !== id;
   const isOtherCluster = clusterId !== null && status.clusterId !== null && status.clusterId !== clusterId;
   if (!isOtherNode && !isOtherCluster) return status;
-  const responder = `${status.id}${isOtherCluster ? ' of another cluster' : ''}`;
+  const responder = `${status.id}${isOtherCluster ? ' from another cluster' : ''}`;
   throw new WrongNodeError(
-    `${id} cannot be asked: ${httpUrl} is answered by ${responder}. Start ${id} with --advertise HOST, an address at which every machine reaches it.`,
+    `failed to query ${id}: ${httpUrl} belongs to ${responder}; start ${id} with --advertise HOST, using an address that every machine can reach`,
   );
 }

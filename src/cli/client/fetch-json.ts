@@ -11,7 +11,7 @@ export const clientTimeoutMs = limits.readDeadlineMs + 5_000;
 
 /** What to do about archive files that failed verification. */
 export const archiveRepairHint =
-  'Restore each such file from a copy or from cold storage. If it was rewritten on purpose, run `quorate archive accept FILE`.';
+  'Restore the affected files from a copy or from cold storage. If a file was rewritten intentionally, run `quorate archive accept FILE`.';
 
 /** A node responded with a status other than 200. */
 export class ApiRequestError extends CommandError {
@@ -34,8 +34,8 @@ interface ErrorBody {
 }
 
 export interface FetchOptions {
-  /** The error message for 404. */
-  readonly notFoundMessage?: string;
+  /** The error message for 404, or a function that derives it from the response headers. */
+  readonly notFoundMessage?: string | ((headers: Headers) => string);
   readonly accept?: string;
   /** Sent with POST: bytes unchanged, and anything else as JSON. Without a body or a method, the request is a GET. */
   readonly body?: unknown;
@@ -60,7 +60,7 @@ export async function fetchResponse(url: string, path: string, options: FetchOpt
 /** Like `fetchResponse`, but returns as soon as the headers arrive, and leaves the body unread. */
 export async function openResponse(url: string, path: string, options: FetchOptions): Promise<Response> {
   const { method, body, accept = 'application/json', idleTimeoutMs = clientTimeoutMs } = options;
-  const { signal = AbortSignal.timeout(idleTimeoutMs) } = options;
+  const { signal = AbortSignal.timeout(idleTimeoutMs), notFoundMessage } = options;
   const isBytes = body instanceof Uint8Array;
   const contentType = isBytes ? 'application/octet-stream' : 'application/json';
   const headers = { ...(await getAuthHeaders(url)), accept };
@@ -79,7 +79,7 @@ export async function openResponse(url: string, path: string, options: FetchOpti
   throw createApiRequestError(url, path, {
     response,
     body: decodeUtf8(await readBody(url, response)),
-    notFoundMessage: options.notFoundMessage,
+    notFoundMessage: typeof notFoundMessage === 'function' ? notFoundMessage(response.headers) : notFoundMessage,
   });
 }
 
@@ -104,7 +104,7 @@ export async function* fetchChunks(
 ): AsyncGenerator<Uint8Array, void, undefined> {
   const controller = new AbortController();
   const startIdleTimer = (): NodeJS.Timeout =>
-    setTimeout(() => controller.abort(new DOMException('The node is silent.', 'TimeoutError')), idleTimeoutMs);
+    setTimeout(() => controller.abort(new DOMException('the connection is idle', 'TimeoutError')), idleTimeoutMs);
   let timer = startIdleTimer();
   try {
     const { headers, body } = await openResponse(url, path, {
@@ -133,27 +133,25 @@ export async function* fetchChunks(
 
 /** Creates the error for a response that ended prematurely. */
 export const createTruncatedResponseError = (url: string): CommandError =>
-  new CommandError(
-    `The answer of the node at ${url} broke off, so it is not complete. Run the command again, or ask another node with --url URL.`,
-  );
+  new CommandError(`incomplete response from ${url}: retry, or use --url to select another node`);
 
 /** Converts an error thrown by `fetch` into a message that suggests a fix. */
 export function createConnectionError(url: string, error: unknown, idleTimeoutMs = clientTimeoutMs): CommandError {
   const { code = '', message } = toError(error instanceof Error ? error.cause : error) as NodeJS.ErrnoException;
   if (code === 'ERR_TLS_CERT_ALTNAME_INVALID')
     return new CommandError(
-      `The certificate of the node at ${url} does not have that name (${message}). Use one of its names in --url URL.`,
+      `the certificate of ${url} does not match the host name (${message}): set --url to a name in the certificate`,
     );
   if (/CERT|UNABLE_TO|INVALID_PURPOSE/.test(code))
     return new CommandError(
-      `The certificate of the node at ${url} is refused: ${describeCertificateError(code)}. Give the right authority by --ca-file FILE.`,
+      `failed to verify the certificate of ${url}: ${describeCertificateError(code)}; specify the CA with --ca-file FILE`,
     );
   if (/^ERR_SSL_(WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG)$/.test(code))
-    return new CommandError(`The node at ${url} does not use TLS. Use http:// in --url URL.`);
+    return new CommandError(`the node at ${url} does not use TLS: use http:// in --url`);
   return new CommandError(
     error instanceof DOMException && error.name === 'TimeoutError'
-      ? `The node at ${url} did not answer within ${idleTimeoutMs / 1000} s. Ask another node with --url URL.`
-      : `No node answers at ${url} (${describeFetchError(error)}). Start that node, or ask another one with --url URL.`,
+      ? `request to ${url} timed out after ${idleTimeoutMs / 1000}s: use --url to select another node`
+      : `failed to connect to ${url} (${describeFetchError(error)}): start the node, or use --url to select another`,
   );
 }
 
@@ -175,29 +173,26 @@ function createApiRequestError(
     return new ApiRequestError(
       code === 'not-found' && notFoundMessage !== undefined
         ? notFoundMessage
-        : `The server at ${url} does not know ${path.replace(/\?.*/, '')}. Give --url the HTTP address of a Quorate node, without a path.`,
+        : `the server at ${url} has no route ${path.replace(/\?.*/, '')}: set --url to the HTTP address of a Quorate node, without a path`,
       details,
     );
   }
   // Do not suggest a retry, which cannot repair a file.
   if (details.skippedFiles !== undefined)
     return new ApiRequestError(
-      `The request to ${url} failed (${response.status}): ${message}. ${archiveRepairHint}`,
+      `request to ${url} failed (${response.status}): ${message}. ${archiveRepairHint}`,
       details,
     );
   if (response.status === 503) {
     const retryAfter = response.headers.get('retry-after');
-    const retryTime = retryAfter === null ? 'later' : `in ${retryAfter} s`;
-    return new ApiRequestError(
-      `The node at ${url} cannot answer now (503: ${message}). Try again ${retryTime}.`,
-      details,
-    );
+    const retryTime = retryAfter === null ? 'later' : `in ${retryAfter}s`;
+    return new ApiRequestError(`the node at ${url} is unavailable (503: ${message}): retry ${retryTime}`, details);
   }
   const hint =
     code === 'unauthenticated' || code === 'forbidden'
-      ? ' Commands send the token of --token-file. With --oidc, `quorate login` signs people in.'
+      ? '; pass a token with --token-file, or run `quorate login` if the cluster uses --oidc'
       : '';
-  return new ApiRequestError(`The node at ${url} refused this (${response.status}): ${message}.${hint}`, details);
+  return new ApiRequestError(`request to ${url} failed (${response.status}): ${message}${hint}`, details);
 }
 
 /** Like `fetchResponse`, but parses the body as JSON. */
@@ -242,7 +237,7 @@ export async function* fetchLines(
  */
 export function createNotANodeError(url: string, expectedContent: string): CommandError {
   return new CommandError(
-    `The server at ${url} is not a Quorate node: it did not answer with ${expectedContent}. Give --url the HTTP address of a Quorate node.`,
+    `the server at ${url} is not a Quorate node (expected ${expectedContent} in the response): set --url to a node's HTTP address`,
   );
 }
 

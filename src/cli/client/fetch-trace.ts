@@ -23,16 +23,23 @@ export interface FetchedTrace {
   readonly skippedFiles: readonly FileFault[];
 }
 
-/** Throws CommandError, with `notFoundMessage` if the trace is unknown. */
+export const formatTraceNotFound = (traceId: string): string =>
+  `trace ${traceId} not found: the ID may be wrong, or the trace may have expired`;
+
+/** Throws CommandError, including if the trace is not found. */
 export async function fetchTrace(
   url: string,
-  {
-    traceId,
-    consistency,
-    notFoundMessage,
-  }: { readonly traceId: string; readonly consistency: string | null; readonly notFoundMessage: string },
+  { traceId, consistency }: { readonly traceId: string; readonly consistency: string | null },
 ): Promise<FetchedTrace> {
   let incompleteReason: FetchedTrace['incompleteReason'] = null;
+  let lastHeaders = new Headers();
+  const notFoundMessage = (headers: Headers): string => {
+    if (consistency === 'stale')
+      return `trace ${traceId} not found on ${url}: retry without --consistency stale, because other nodes may have it`;
+    const replicationHint =
+      headers.get('quorate-mode') === 'ap' ? '; in ap mode, it may not have been replicated to this node yet' : '';
+    return formatTraceNotFound(traceId) + replicationHint;
+  };
   const pages: Uint8Array[] = [];
   const skippedFiles: FileFault[] = [];
   const requestedPaths = new Set<string>();
@@ -47,6 +54,7 @@ export async function fetchTrace(
     if (headers.get('content-type')?.startsWith(protobufContentType) !== true)
       throw createNotANodeError(url, 'a trace');
     pages.push(body);
+    lastHeaders = headers;
     skippedFiles.push(...parseSkippedHeader(headers.get('quorate-skipped-files')));
     path = parseNextLink(headers);
     const partialReasons = headers.get('quorate-partial')?.split(/\s*,\s*/) ?? [];
@@ -57,13 +65,13 @@ export async function fetchTrace(
         : incompleteReason;
     if (path === null ? partialReasons.includes('page') : requestedPaths.has(path)) {
       throw new CommandError(
-        `The node at ${url} sent page ${pages.length} of the trace, but did not say where the next page is. Ask another node with --url URL.`,
+        `the node at ${url} returned page ${pages.length} of the trace without a valid link to the next page: use --url to select another node`,
       );
     }
   }
   try {
     const trace = mergeTraceSync(pages, Buffer.from(traceId, 'hex'));
-    if (trace.length === 0) throw new CommandError(notFoundMessage);
+    if (trace.length === 0) throw new CommandError(notFoundMessage(lastHeaders));
     return { trace, incompleteReason, skippedFiles };
   } catch (error) {
     if (error instanceof WireError) throw createNotANodeError(url, 'a trace');

@@ -33,7 +33,7 @@ export async function* followStream(
         accept: 'text/event-stream',
         signal: controller.signal,
       });
-      if (isDisconnected) onNotice(`Reading on from ${nodeUrl}.`);
+      if (isDisconnected) onNotice(`Reconnected to ${nodeUrl}.`);
       isDisconnected = false;
       if (body !== null)
         for await (const { id, data } of readServerSentEvents(body)) {
@@ -44,14 +44,14 @@ export async function* followStream(
     } catch (error) {
       const code = error instanceof ApiRequestError ? error.details.code : null;
       if (code === 'expired') {
-        onNotice('Some traces have expired meanwhile and are left out.');
+        onNotice('Some traces expired before they could be shown.');
         lastEventId = null;
       } else if (lastEventId === null || (error instanceof ApiRequestError && !isTransient(code))) throw error;
     } finally {
       clearTimeout(idleTimer);
       controller.abort();
     }
-    if (!isDisconnected) onNotice(`The connection to ${nodeUrl} broke.`);
+    if (!isDisconnected) onNotice(`Lost connection to ${nodeUrl}.`);
     isDisconnected = true;
     await new Promise((resolve) => setTimeout(resolve, retryDelayMs));
   }

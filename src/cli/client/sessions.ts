@@ -53,7 +53,7 @@ export function saveSession(url: string, session: Session | null): void {
     renameSync(`${filePath}.${process.pid}`, filePath);
   } catch (error) {
     throw new CommandError(
-      `The session cannot be written to ${filePath} (${toError(error).message}). Set XDG_STATE_HOME to a directory of yours.`,
+      `failed to save the session to ${filePath} (${toError(error).message}): set XDG_STATE_HOME to a writable directory`,
     );
   }
 }

@@ -73,9 +73,7 @@ export class TracePager {
       }
       if (trailer === undefined) throw createTruncatedResponseError(this.#url);
       if (trailer.next !== null && trailer.next === this.#cursor) {
-        throw new CommandError(
-          `The node at ${this.#url} does not get on with this search. Ask another node with --url URL.`,
-        );
+        throw new CommandError(`the search is making no progress on ${this.#url}: use --url to select another node`);
       }
       this.#cursor = trailer.next;
       this.#searchedBackToNs = trailer.searchedTo;

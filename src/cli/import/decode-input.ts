@@ -25,12 +25,12 @@ const compressions: readonly (readonly [magic: string, open: () => Transform])[]
 
 /** The magic numbers of formats that users mistake for importable traces. */
 const unsupportedFormats: readonly (readonly [magic: string, message: string])[] = [
-  ['504b0304', 'is a ZIP archive: unpack it first'],
-  ['425a68', 'is packed with bzip2: unpack it first'],
-  ['fd377a585a00', 'is packed with xz: unpack it first'],
+  ['504b0304', 'is a ZIP archive: extract it first'],
+  ['425a68', 'is compressed with bzip2: decompress it first'],
+  ['fd377a585a00', 'is compressed with xz: decompress it first'],
   ['25504446', 'is a PDF file'],
-  ['504152', 'is a Parquet file: ask Tempo itself, with --from URL'],
-  ['53514c697465', 'is a database of SQLite'],
+  ['504152', 'is a Parquet file: import directly from Tempo with --from URL'],
+  ['53514c697465', 'is a SQLite database'],
 ];
 
 const startsWith = (bytes: Uint8Array, hex: string): boolean =>
@@ -45,7 +45,7 @@ export async function* decodeInput(rawChunks: Chunks, depth = 0): AsyncGenerator
   }
   const unsupportedFormat = unsupportedFormats.find(([magic]) => startsWith(prefix, magic));
   if (unsupportedFormat !== undefined) throw new SourceError(unsupportedFormat[1]);
-  if (prefix.toString('latin1', 257, 262) === 'ustar') throw new SourceError('is a tar archive: unpack it first');
+  if (prefix.toString('latin1', 257, 262) === 'ustar') throw new SourceError('is a tar archive: extract it first');
   const encoding = detectUtf16(prefix);
   if (encoding === null) {
     let bomBytes = startsWith(prefix, 'efbbbf') ? 3 : 0;
@@ -124,6 +124,6 @@ async function* decompress(chunks: Chunks, decompressor: Transform): AsyncGenera
   }
   const [error] = errors;
   if (error === undefined) return;
-  if (error.code === 'Z_BUF_ERROR') throw new SourceError('breaks off: its end is missing');
-  throw /^Z(STD)?_/.test(error.code ?? '') ? new SourceError(`is damaged (${error.message})`) : error;
+  if (error.code === 'Z_BUF_ERROR') throw new SourceError('is truncated');
+  throw /^Z(STD)?_/.test(error.code ?? '') ? new SourceError(`is corrupt (${error.message})`) : error;
 }

@@ -5,6 +5,7 @@
 import { createReadStream } from 'node:fs';
 import { resolve } from 'node:path';
 import { crc32 } from 'node:zlib';
+import { pluralize, formatCount } from '../../common/format.ts';
 import { hourMs, MiB } from '../../common/units.ts';
 import { CommandError } from '../command.ts';
 import { ProgressBar } from '../output/progress-bar.ts';
@@ -49,9 +50,6 @@ const startPosition: FilePosition = { pieces: 0, checksum: 0 };
 /** `hasLosses` records that data was skipped, so that a resumed import still exits with an error. */
 type Checkpoint<Position> = Position & { readonly hasLosses?: boolean };
 
-const formatCount = (count: number | string, noun: string): string =>
-  `${count} ${noun}${String(count) === '1' ? '' : 's'}`;
-
 export class ImportRun {
   readonly #url: string;
   readonly #clusterId: string | null;
@@ -87,7 +85,7 @@ export class ImportRun {
 
   async #importFile(file: InputFile, onProgress: (bytes: number) => void): Promise<void> {
     const { path, bytes, changedAtMs, isFile } = file;
-    const name = path === '-' ? 'The standard input' : path;
+    const name = path === '-' ? 'Standard input' : path;
     const checkpointFile = this.#openCheckpointFile<Checkpoint<FilePosition>>(path === '-' ? path : resolve(path));
     const checkpoint: Checkpoint<FilePosition> = checkpointFile.read() ?? startPosition;
     if (isFile && checkpoint.bytes === bytes && checkpoint.changedAtMs === changedAtMs) {
@@ -139,7 +137,7 @@ export class ImportRun {
       checkpointFile.remove();
       if (isFile) return this.#importFile(file, onProgress);
       throw new CommandError(
-        `${name} is not what it was when its import was stopped. Run the command again: it begins with the first trace.`,
+        `${name} has changed since the import was interrupted: run the command again to import it from the beginning`,
       );
     }
     await batcher.flush();
@@ -172,7 +170,7 @@ export class ImportRun {
         await batcher.flush();
         await this.#sender.flush();
         this.#showProgress(
-          `${name}, down to ${new Date(importedBackToMs).toISOString()}`,
+          `${name}, back to ${new Date(importedBackToMs).toISOString()}`,
           fullPeriod.toMs - importedBackToMs,
           fullPeriod.toMs - fullPeriod.fromMs,
         );
@@ -204,7 +202,7 @@ export class ImportRun {
   /** Saves the checkpoints and exits. Called on a signal. */
   stop(): void {
     this.saveCheckpoints();
-    this.#warn('Stopped. Run the same command again: it goes on here.');
+    this.#warn('Interrupted. Run the same command again to resume.');
     process.exit(130);
   }
 
@@ -218,17 +216,17 @@ export class ImportRun {
     this.#bar.clear();
     for (const checkpointFile of this.#checkpointFiles) checkpointFile.remove();
     const { acknowledgedSpanCount, traceCountText, rejectedSpanCounts } = this.#sender;
-    const resumeNote = this.#isResumed ? ' An import that was stopped had sent the others.' : '';
+    const resumeNote = this.#isResumed ? ' The rest had been sent before the import was interrupted.' : '';
     process.stdout.write(
       acknowledgedSpanCount === 0
         ? `Nothing was sent to ${this.#url}.${resumeNote}\n`
-        : `${formatCount(acknowledgedSpanCount, 'span')} of ${formatCount(traceCountText, 'trace')} ${acknowledgedSpanCount === 1 ? 'was' : 'were'} sent to ${this.#url}.${resumeNote}\n`,
+        : `Sent ${pluralize(acknowledgedSpanCount, 'span')} from ${traceCountText} to ${this.#url}.${resumeNote}\n`,
     );
     if (this.#sourceReader !== null) {
       const { name, counts } = this.#sourceReader;
       const skippedCount = counts.missing + this.#unreadableRecordCount;
       process.stdout.write(
-        `Found ${formatCount(counts.found, 'trace')} in ${name}: ${counts.found - skippedCount} imported, ${skippedCount} skipped.\n`,
+        `Found ${pluralize(counts.found, 'trace')} in ${name}: ${formatCount(counts.found - skippedCount)} imported, ${formatCount(skippedCount)} skipped.\n`,
       );
     }
     if (this.#hadLosses)
@@ -236,13 +234,13 @@ export class ImportRun {
         'The interrupted import skipped some data. Run the command again to retry everything and list what is missing.\n',
       );
     for (const [warning, spanCount] of this.#warningCounts)
-      process.stdout.write(`Warning: ${formatCount(spanCount, 'span')} had ${warning}.\n`);
+      process.stdout.write(`Warning: ${pluralize(spanCount, 'span')} had ${warning}.\n`);
     for (const [reason, rejectedSpans] of rejectedSpanCounts)
-      process.stdout.write(
-        `Rejected: ${formatCount(rejectedSpans, 'span')}, because ${sanitizeForTerminal(reason)}.\n`,
-      );
+      process.stdout.write(`Rejected: ${pluralize(rejectedSpans, 'span')}, because ${sanitizeForTerminal(reason)}.\n`);
     for (const [signal, exportCount] of this.#otherSignalCounts)
-      process.stdout.write(`Left out: ${formatCount(exportCount, 'export')} with ${signal}. Quorate stores traces.\n`);
+      process.stdout.write(
+        `Skipped: ${pluralize(exportCount, 'export')} with ${signal}. Quorate stores only traces.\n`,
+      );
     if (this.#hasLosses) process.exitCode = 1;
   }
 
@@ -295,7 +293,7 @@ export class ImportRun {
       if (report.count <= maxReportedProblems)
         this.#warn(location === '' ? `${name} ${problem}.` : `${name}, ${location}: ${problem}.`);
       else if (report.count === maxReportedProblems + 1)
-        this.#warn(`${name} has more such places, which are left out, too.`);
+        this.#warn(`${name} has more invalid records, which are skipped without further warnings.`);
     };
     report.count = 0;
     return report;
@@ -310,11 +308,11 @@ export class ImportRun {
     const nowMs = performance.now();
     if (nowMs - this.#waitReportedAtMs < 30_000) return;
     this.#waitReportedAtMs = nowMs;
-    this.#warn(`${reason.replace(/\.$/, '')}. The import waits, and goes on by itself.`);
+    this.#warn(`${reason.replace(/\.$/, '')}; retrying automatically`);
   }
 
   #showProgress(label: string, done: number, total: number): void {
-    const text = `${this.#sender.acknowledgedSpanCount} spans sent: ${sanitizeForTerminal(label)}`;
+    const text = `${pluralize(this.#sender.acknowledgedSpanCount, 'span')} sent: ${sanitizeForTerminal(label)}`;
     if (total > 0) this.#bar.show(text, done, total);
     else this.#bar.showStatus(text);
   }

@@ -206,7 +206,8 @@ class TagList {
 
 function parseMicrosToNs(us: string | number): bigint {
   const text = String(us);
-  if (!/^\d{1,17}$/.test(text)) throw new SyntaxError('a time must be a whole number of microseconds');
+  if (!/^\d{1,17}$/.test(text))
+    throw new SyntaxError('a timestamp or duration must be an integer number of microseconds');
   return BigInt(text) * nsPerUs;
 }
 

@@ -40,14 +40,14 @@ export async function* readRecords(chunks: AsyncIterable<Buffer>): AsyncGenerato
   else if (jsonStartPattern.test(text) || /^[\s\0]*$/.test(text)) yield* readJsonRecords(stream);
   else if (prefix[0] === recordTag) yield* readMessageFields(new ChunkReader(stream));
   else if (/^\s*</.test(text))
-    throw new SourceError('is a web page, perhaps one for the login: save the answer of the API');
+    throw new SourceError('is an HTML page, possibly a sign-in page: save the API response instead');
   // The first line may be a fragment, as in a file that was split by size.
   else if (/\n\s*[{[]/.test(text) || !/[\n\0]/.test(text.slice(0, -1))) yield* readJsonRecords(stream);
   else if (text.includes('{"resource') || text.includes('"scopeSpans"'))
     throw new SourceError(
       'is a log with OTLP JSON in its lines: remove the text before each `{`, for example with `grep -o "{.*"`',
     );
-  else throw new SourceError('has no traces in a known form: neither JSON nor protobuf');
+  else throw new SourceError('is not in a supported format: expected JSON or protobuf');
 }
 
 async function* readJsonRecords(chunks: AsyncIterable<Buffer>): AsyncGenerator<InputRecord, void, undefined> {
@@ -82,11 +82,11 @@ async function* readFramedMessages(reader: ChunkReader): AsyncGenerator<InputRec
     if (prefix.length === 0) return;
     const sizeBytes = prefix.length === lengthPrefixBytes ? prefix.readUInt32BE(0) : Number.NaN;
     if (sizeBytes > maxMessageBytes)
-      throw new SourceError(`is damaged: message ${messageNumber} cannot have ${sizeBytes} bytes`);
+      throw new SourceError(`is corrupt: message ${messageNumber} has an invalid length of ${sizeBytes} bytes`);
     const message = Number.isNaN(sizeBytes) ? prefix : await reader.read(sizeBytes);
     const location = `message ${messageNumber}`;
     if (message.length !== sizeBytes)
-      yield { format: 'protobuf', bytes: message, location, problem: 'the file ends in the middle of it' };
+      yield { format: 'protobuf', bytes: message, location, problem: 'the file ends in the middle of this message' };
     else if (sizeBytes > 0) yield decompressMessage(message, location);
   }
 }
@@ -101,7 +101,7 @@ function decompressMessage(message: Buffer, location: string): InputRecord {
       format: 'protobuf',
       bytes: message,
       location,
-      problem: `it cannot be unpacked (${(error as Error).message})`,
+      problem: `failed to decompress the message (${(error as Error).message})`,
     };
   }
 }
@@ -118,7 +118,7 @@ async function* readMessageFields(reader: ChunkReader): AsyncGenerator<InputReco
     if (tag === tempoStatusTag && value === 1)
       yield { format: 'protobuf', bytes: Buffer.alloc(0), location, problem: tempoTruncationMessage };
     if (sizeBytes == null || sizeBytes > maxRecordBytes)
-      throw new SourceError(`has no traces in a known form (${location})`);
+      throw new SourceError(`is not in a supported format (${location})`);
     const content = await reader.read(sizeBytes);
     const problem = content.length < sizeBytes ? 'the file ends in the middle of a message' : null;
     if (tag === recordTag)

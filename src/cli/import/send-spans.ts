@@ -3,6 +3,7 @@
  * the order of the exports, so that an import can resume after the last one.
  */
 import { setTimeout as delay } from 'node:timers/promises';
+import { pluralize } from '../../common/format.ts';
 import { MiB } from '../../common/units.ts';
 import { splitTraces } from '../../otlp/regroup-spans.ts';
 import { decodeExportResponse, decodeRpcStatus } from '../../otlp/responses.ts';
@@ -55,7 +56,9 @@ export class SpanSender {
 
   /** The number of distinct traces, formatted for display. Counting stops at `maxCountedTraces`. */
   get traceCountText(): string {
-    return this.#traceIds.size < maxCountedTraces ? String(this.#traceIds.size) : `more than ${maxCountedTraces}`;
+    return this.#traceIds.size < maxCountedTraces
+      ? pluralize(this.#traceIds.size, 'trace')
+      : `more than ${pluralize(maxCountedTraces, 'trace')}`;
   }
 
   /**
@@ -133,24 +136,24 @@ export class SpanSender {
         .catch((error: unknown) => createConnectionError(url, error));
       if (!(result instanceof Error) && result.response.status === 200) {
         if (result.response.headers.get('content-type')?.startsWith(protobufContentType) !== true)
-          throw createNotANodeError(url, 'an acknowledgement');
+          throw createNotANodeError(url, 'an acknowledgment');
         this.#recordAcknowledged(request, result.body);
         return null;
       }
       const reason =
         result instanceof Error
           ? result.message
-          : `${url} answered ${result.response.status}${formatStatusDetail(result.body)}`;
+          : `${url} returned ${result.response.status}${formatStatusDetail(result.body)}`;
       if (!(result instanceof Error)) {
         const { status } = result.response;
         if (status === 400 || status === 413) return `${status}${formatStatusDetail(result.body)}`;
         if (![408, 429, 500, 502, 503, 504].includes(status))
           throw new CommandError(
-            `${reason}. ${status < 404 ? 'Give a token with the role "write" by --token-file.' : 'Give --url the HTTP address of a Quorate node.'}`,
+            `${reason}: ${status < 404 ? 'pass a token with the "write" role in --token-file' : 'set --url to the HTTP address of a Quorate node'}`,
           );
       }
       if (performance.now() - startMs > maxOutageMs)
-        throw new CommandError(`${reason.replace(/\.$/, '')}. Run the same command again later: it goes on here.`);
+        throw new CommandError(`${reason.replace(/\.$/, '')}; run the same command again later to resume`);
       onRetry(reason);
       await delay(backoff.nextDelayMs());
     }

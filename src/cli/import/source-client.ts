@@ -21,7 +21,7 @@ export class RequestRejectedError extends CommandError {}
 
 /** Jaeger and Tempo return this gRPC error with status 500, although a retry cannot help. */
 const messageTooLargeText = 'larger than max';
-const resumeHint = 'Check --from and --from-headers, then run the same command again to resume.';
+const resumeHint = 'check --from and --from-headers, then run the same command again to resume';
 
 export class SourceClient {
   /** The base URL, without credentials. */
@@ -55,14 +55,14 @@ export class SourceClient {
           this.#hasResponded = true;
           return { status, headers, body, redirected };
         }
-        reason = `it answered ${status}`;
+        reason = `HTTP ${status}`;
       } catch (error) {
         const { cause, message } = error as Error;
         reason = cause instanceof Error && cause.message !== '' ? cause.message : message;
       }
       if (!this.#hasResponded || performance.now() - startMs > this.#maxOutageMs)
         throw new CommandError(
-          `${this.url} cannot be read (${reason}). Check --from, and run the same command again: it goes on where it was.`,
+          `failed to read from ${this.url} (${reason}): check --from, then run the same command again to resume`,
         );
       await delay(retryDelayMs);
     }
@@ -78,12 +78,12 @@ export class SourceClient {
       const cause = redirected
         ? 'redirected to a web page, so the session has probably expired'
         : 'returned a web page';
-      throw new CommandError(`${this.#formatUrl(path)} ${cause}. ${resumeHint}`);
+      throw new CommandError(`${this.#formatUrl(path)} ${cause}: ${resumeHint}`);
     }
     const [detail = ''] = /^[^<>\r\n]{1,200}/.exec(body.toString()) ?? [];
-    const message = `${this.#formatUrl(path)} returned ${status}${detail === '' ? '' : ` (${detail})`}.`;
+    const message = `${this.#formatUrl(path)} returned ${status}${detail === '' ? '' : ` (${detail})`}`;
     if ([400, 413, 422].includes(status) || status >= 500) throw new RequestRejectedError(message);
-    throw new CommandError(`${message} ${resumeHint}`);
+    throw new CommandError(`${message}: ${resumeHint}`);
   }
 
   /**
@@ -96,7 +96,7 @@ export class SourceClient {
     if (response !== null && parsed.success) return { ...response, value: parsed.data };
     const actualDescription =
       response === null ? '404' : `an unexpected response (${response.body.toString('utf8', 0, 100)})`;
-    throw new CommandError(`${this.#formatUrl(path)} returned ${actualDescription} instead of a list. ${resumeHint}`);
+    throw new CommandError(`${this.#formatUrl(path)} returned ${actualDescription} instead of a list: ${resumeHint}`);
   }
 
   #formatUrl(path: string): string {
@@ -123,9 +123,7 @@ export function readHeadersFile(filePath: string | null): Readonly<Record<string
   try {
     text = decodeTextFile(readFileSync(filePath));
   } catch (error) {
-    throw new ConfigError(
-      `--from-headers: the file ${filePath} cannot be read (${(error as Error).message}). Correct the path.`,
-    );
+    throw new ConfigError(`--from-headers: failed to read ${filePath}: ${(error as Error).message}`);
   }
   return Object.fromEntries(
     text.split(/\r?\n/).flatMap((line, index) => {
@@ -133,7 +131,7 @@ export function readHeadersFile(filePath: string | null): Readonly<Record<string
       const [, name, value = ''] = /^([\w-]+)\s*:\s*([\x20-\x7E]*?)\s*$/.exec(line) ?? [];
       if (name !== undefined) return [[name, value]];
       throw new ConfigError(
-        `--from-headers: line ${index + 1} of ${filePath} is no header. Write it as in "X-Scope-OrgID: shop".`,
+        `--from-headers: line ${index + 1} of ${filePath} must be a header, such as "X-Scope-OrgID: shop"`,
       );
     }),
   );

@@ -3,6 +3,7 @@
  * limit is repeated for each half of its period. Limits are inferred from rejections, and by comparing a result with
  * those of its halves. Whatever is still missing is recorded in `gaps`.
  */
+import { pluralize } from '../../common/format.ts';
 import { dayMs, hourMs, minuteMs } from '../../common/units.ts';
 import { CommandError } from '../command.ts';
 import type { ListedTrace, SearchPeriod, SourceAdapter } from './source-adapters.ts';
@@ -61,7 +62,7 @@ export class SourceReader {
     const adapter = await detectSource(client, (gap) => gaps.add(gap));
     if (adapter !== null) return new SourceReader(adapter, gaps);
     throw new CommandError(
-      `The server at ${client.url} answers neither as Jaeger, Tempo, Zipkin nor Quorate. Give --from the address of its API, for example http://jaeger:16686, and --from-headers if it wants a token or a tenant.`,
+      `the server at ${client.url} is not Jaeger, Tempo, Zipkin or Quorate: set --from to its API address, such as http://jaeger:16686, and use --from-headers if it requires a token or tenant`,
     );
   }
 
@@ -124,7 +125,7 @@ export class SourceReader {
     } else if (mayBeTruncated && listedCount >= limit) {
       const serviceSuffix = service === null ? '' : ` of ${service}`;
       this.gaps.add(
-        `returns only ${limit} traces${serviceSuffix} at ${new Date(fromMs).toISOString()}, and may have more`,
+        `returned only ${pluralize(limit, 'trace')}${serviceSuffix} at ${new Date(fromMs).toISOString()}, and may have more`,
       );
     }
     yield* this.#readUnseenTraces(traces ?? []);

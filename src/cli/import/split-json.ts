@@ -93,7 +93,7 @@ export class JsonSplitter {
       if (segmentEnd === nextExportOffset) this.#isSkippingLine = false;
       // An export may also be nested as a member's value, as in Tempo's responses.
       if (segmentEnd === nextExportOffset && (this.#isInString || (this.#depth > 0 && this.#lastCharacter !== ':')))
-        this.#records.push(this.#discardOpenValue('the value breaks off, and another one begins'));
+        this.#records.push(this.#discardOpenValue('the value is truncated and followed by another'));
     }
     const records = this.#records;
     this.#records = [];
@@ -152,7 +152,7 @@ export class JsonSplitter {
         else startOffset = this.#handleClosingBracket(bytes, offset, startOffset);
       } else if (this.#containers.length === 0) {
         this.#isSkippingLine = true;
-        this.#records.push({ text: Buffer.alloc(0), line: this.#lineNumber, problem: 'this is no trace in JSON' });
+        this.#records.push({ text: Buffer.alloc(0), line: this.#lineNumber, problem: 'not a JSON trace' });
       }
     }
     if (this.#isInRecord) this.#recordBuffer.add(bytes.subarray(startOffset));
@@ -254,7 +254,7 @@ class RecordBuffer {
     return {
       text: Buffer.concat(this.#parts),
       line: this.line,
-      problem: isTooLarge ? `one value has more than ${maxRecordBytes / 1024 ** 2} MiB` : null,
+      problem: isTooLarge ? `a value exceeds ${maxRecordBytes / 1024 ** 2} MiB` : null,
     };
   }
 }

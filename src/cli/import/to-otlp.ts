@@ -87,7 +87,7 @@ function parseJsonLossless(text: string): unknown {
   try {
     return JSON.parse(text, hasOnlySafeIntegers ? undefined : reviveLargeInteger) as unknown;
   } catch (error) {
-    throw new RecordError(`this is not JSON (${(error as Error).message.replace(/, ?".*/s, '')})`);
+    throw new RecordError(`invalid JSON (${(error as Error).message.replace(/, ?".*/s, '')})`);
   }
 }
 
@@ -121,7 +121,7 @@ function collectValue(value: JsonValue | null, collectedSpans: CollectedSpans): 
     for (const item of value) collectValue(item, collectedSpans);
     return;
   }
-  if (typeof value !== 'object' || value === null) throw new RecordError('this is no trace');
+  if (typeof value !== 'object' || value === null) throw new RecordError('not a trace');
   const list = value['resourceSpans'] ?? value['resource_spans'] ?? value['batches'];
   const wrappedValue = value['trace'] ?? value['result'] ?? value['data'] ?? value['_source'];
   if (Array.isArray(list))
@@ -167,7 +167,7 @@ function addJaegerTrace(trace: JaegerTrace, collectedSpans: CollectedSpans): voi
     if (trace.spans.length === 1) {
       incrementCount(
         collectedSpans.rejected,
-        error instanceof SyntaxError ? error.message : 'a span of Jaeger lacks an id or a time',
+        error instanceof SyntaxError ? error.message : 'a Jaeger span is missing an ID or a timestamp',
       );
       return;
     }
@@ -179,7 +179,7 @@ function encodeTraces(traces: JsonObject): Uint8Array {
   try {
     return writeObject(tracesData, traces);
   } catch (error) {
-    throw new RecordError(`a value is not what OTLP has there (${(error as Error).message})`);
+    throw new RecordError(`invalid OTLP value (${(error as Error).message})`);
   }
 }
 
@@ -236,7 +236,7 @@ function fromProtobuf(bytes: Buffer, collectedSpans: CollectedSpans): Uint8Array
     return request;
   } catch (error) {
     if (!(error instanceof QuorateError)) throw error;
-    throw new RecordError('this is no message with spans of OTLP, Tempo or Zipkin');
+    throw new RecordError('not an OTLP, Tempo or Zipkin span message');
   }
 }
 
@@ -308,11 +308,11 @@ function toHexId(text: string, digits: number): string {
   ).padStart(digits, '0');
 }
 
-const traceListHint = 'this is a list of traces without their spans: save each trace by its id';
+const traceListHint = 'this is a list of traces without their spans: save each trace by its ID';
 const dataFrameHint =
   'these are Grafana data frames: in Explore, download the trace with Inspector > Data > Download traces';
 const logLineHint =
-  'this is a log line: extract the OTLP JSON from it, or write traces with the file exporter of the Collector';
+  'this is a log line: extract the OTLP JSON from it, or write traces with the Collector file exporter';
 
 /** The fields that identify each unsupported format, and the hint to show for it. */
 const unsupportedFormats: readonly (readonly [fields: readonly string[], hint: string])[] = [
@@ -320,7 +320,7 @@ const unsupportedFormats: readonly (readonly [fields: readonly string[], hint: s
   [['startNs'], traceListHint],
   [
     ['context', 'start_time'],
-    'this is what the console exporter of an SDK prints: send the spans with its OTLP exporter, or by a Collector',
+    'this is SDK console exporter output: send the spans with an OTLP exporter or through a Collector',
   ],
   [['schema', 'data'], dataFrameHint],
   [['fields', 'meta'], dataFrameHint],
@@ -342,4 +342,4 @@ const findFormatHint = (value: JsonObject): string | null =>
 
 /** Recognizes JSON that users often mistake for an importable trace, and explains how to get a real one. */
 const describeUnsupported = (value: JsonObject): string =>
-  findFormatHint(value) ?? `this is no trace of a known form: it has ${Object.keys(value).slice(0, 5).join(', ')}`;
+  findFormatHint(value) ?? `unsupported trace format with the fields ${Object.keys(value).slice(0, 5).join(', ')}`;

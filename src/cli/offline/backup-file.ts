@@ -45,7 +45,7 @@ export function sortBackupFiles<File extends BackupFileRange & { readonly name: 
     const previousFile = sortedFiles[index - 1];
     if (previousFile !== undefined && file.first !== previousFile.last + 1)
       throw new Error(
-        `the backup is not whole: ${file.name} does not follow ${previousFile.name}. Put the missing file back, or begin another backup in an empty directory`,
+        `the backup is incomplete: ${file.name} does not follow ${previousFile.name}; restore the missing file, or start a new backup in an empty directory`,
       );
   }
   return sortedFiles;
@@ -63,7 +63,7 @@ export async function openBackupFile(file: BackupFile, previousFile: BackupFileR
   });
   const { index, hash } = base.position;
   if (index + 1 !== file.first || (previousFile !== null && hash !== previousFile.hash))
-    throw new CorruptionError(`the beginning of ${file.name}`, 'it does not follow the file before it');
+    throw new CorruptionError(`the beginning of ${file.name}`, 'it does not follow the previous file');
   return { base, entries: readFileEntries(file, entries) };
 }
 
@@ -80,9 +80,7 @@ async function* readFileEntries(file: BackupFile, entries: OpenedFile['entries']
   if (lastEntry?.index !== file.last || lastEntry.hash !== file.hash)
     throw new CorruptionError(
       `entry ${file.last} of ${file.name}`,
-      lastEntry !== null && lastEntry.index >= file.last
-        ? 'it is not the one in the name of the file'
-        : 'it is missing',
+      lastEntry !== null && lastEntry.index >= file.last ? 'it does not match the file name' : 'it is missing',
     );
 }
 

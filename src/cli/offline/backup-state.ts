@@ -85,7 +85,7 @@ export class BackupStateCollector {
         for await (const entry of (await openBackupFile(file, null)).entries) this.add(entry);
       } catch (error) {
         if (!(error instanceof CorruptionError)) throw error;
-        this.#losses.push(`deletions and holds that only ${file.name} records: ${error.message}`);
+        this.#losses.push(`deletions and holds recorded only in ${file.name}: ${error.message}`);
       }
   }
 

@@ -107,12 +107,12 @@ export function planCarryOver(sources: readonly Source[], chosenSource: Source):
     deletions: needsNewJournal ? deletions : null,
     deletionCount: groupCompleteDeletions(deletions).length,
     losses: [
-      ...(hasAllDeletions ? [] : ['deletions: the given directories lack a part of the list of deleted traces']),
-      ...(hasAllHolds ? [] : ['legal holds: the given directories lack a part of the list of holds']),
+      ...(hasAllDeletions ? [] : ['deletions: the list of deleted traces in the provided directories is incomplete']),
+      ...(hasAllHolds ? [] : ['legal holds: the list of holds in the provided directories is incomplete']),
       ...(archive === null || archive.chain?.isComplete === true ? [] : [incompleteJournalMessage]),
     ],
   };
 }
 
 export const incompleteJournalMessage =
-  'the list of archived files is incomplete: the other files are not readable until `quorate archive take-over` has adopted them, and existing checkpoints do not verify new proofs';
+  'the list of archived files is incomplete: unlisted files are not readable until `quorate archive take-over` has adopted them, and existing checkpoints do not verify new proofs';

@@ -74,7 +74,7 @@ export async function recoverDirectory(
       localBlockCount: expectedSource.localBlockCount,
     });
     if (source.end.hash !== expectedSource.end.hash || source.clusterId !== expectedSource.clusterId)
-      throw new Error(`${expectedSource.directory} has changed in the meantime: run \`quorate recover\` again`);
+      throw new Error(`${expectedSource.directory} changed during the recovery: run \`quorate recover\` again`);
     const generateRandomHex = (): string => Buffer.from(random.bytes(16)).toString('hex');
     const oldBase = requireBase(log);
     const requiredLevels = log.recoveryResult.formatLevelEntries.map(getRequiredFormatLevel);
@@ -159,7 +159,7 @@ const readConfiguration = (entry: Entry): Configuration => decodeConfiguration(e
 /** Encodes the configuration entry that makes the new incarnation the only voter. */
 function encodeRecovery(source: RecoverySource, incarnation: string): Uint8Array {
   const { replica, state, configuration } = source;
-  if (replica === null || state === null) throw new Error(`${source.directory} does not say which node it belongs to`);
+  if (replica === null || state === null) throw new Error(`cannot determine which node ${source.directory} belongs to`);
   const node = toNodeId(replica);
   const address = configuration.configuration.addresses[node];
   const addresses: Configuration['addresses'] = address === undefined ? {} : { [node]: address };
@@ -185,7 +185,7 @@ async function finishRecovery(
 ): Promise<RecoveryResult> {
   const configuration = readConfiguration(entry);
   const [replica] = configuration.voters;
-  if (replica === undefined) throw new Error('a recovery leaves one voter');
+  if (replica === undefined) throw new Error('a recovery entry must have one voter');
   await hardState.reinitialize({
     clusterId,
     incarnation: replica.slice(replica.indexOf('#') + 1),

@@ -3,6 +3,7 @@
  * possible data loss, and any reason to reject the recovery. It does no I/O, and compares logs as an election does
  * (rule A2 in docs/protocol.md).
  */
+import { pluralize } from '../../common/format.ts';
 import { listVoters, getVoterSets } from '../../raft/configuration.ts';
 import { RaftLog } from '../../raft/log.ts';
 import { countJointVotes, getQuorumSize } from '../../raft/quorum.ts';
@@ -44,11 +45,11 @@ export function planRecovery<Source extends RecoverySource>(
   const interruptedSources = allSources.filter(({ interruptedRecovery }) => interruptedRecovery !== null);
   const sources = interruptedSources.length > 0 ? interruptedSources : allSources;
   const [firstSource] = sources;
-  if (firstSource === undefined) throw new Error('no data directory is given: give --data at least one');
+  if (firstSource === undefined) throw new Error('--data requires at least one directory');
   const foreignSource = sources.find(({ clusterId }) => clusterId !== firstSource.clusterId);
   if (foreignSource !== undefined)
     throw new Error(
-      `${foreignSource.directory} belongs to cluster ${foreignSource.clusterId}, but ${firstSource.directory} to ${firstSource.clusterId}: give directories of one cluster`,
+      `${foreignSource.directory} belongs to cluster ${foreignSource.clusterId}, but ${firstSource.directory} belongs to ${firstSource.clusterId}: all directories must be from the same cluster`,
     );
   const longestSource = sources.reduce((best, source) => (RaftLog.isUpToDate(best.end, source.end) ? best : source));
   const chosenSource =
@@ -56,7 +57,7 @@ export function planRecovery<Source extends RecoverySource>(
       ? longestSource
       : sources.find(({ replica }) => replica !== null && toNodeId(replica) === keptNodeId);
   if (chosenSource === undefined)
-    throw new Error(`none of the given directories belongs to ${keptNodeId}: correct --keep or --data`);
+    throw new Error(`none of the provided directories belongs to ${keptNodeId}: check --keep and --data`);
   const voters = [...new Set(sources.flatMap(({ configuration }) => listVoters(configuration.configuration)))];
   const newestConfigurationSource = sources.reduce((best, source) =>
     source.configuration.index > best.configuration.index ? source : best,
@@ -89,23 +90,23 @@ function findRejectionReason(
   if (electableSource !== undefined) {
     const { voters } = electableSource.configuration.configuration;
     return voters.length === 1
-      ? `${getNodeName(electableSource)} is the only voter of its cluster and lost nothing: start it, no recovery is needed`
-      : `the given nodes are a majority of the voters, and ${getNodeName(electableSource)} has every log entry that they confirmed: start them, no recovery is needed`;
+      ? `${getNodeName(electableSource)} is the cluster's only voter and has lost no data: start it; no recovery is needed`
+      : `the provided nodes form a quorum, and ${getNodeName(electableSource)} has every log entry that they acknowledged: start them; no recovery is needed`;
   }
   if (chosenSource.replica === null)
     return (
-      `${chosenSource.directory} does not say which node it belongs to: its file hard-state is lost, or the node never was a member. ` +
-      'Give the directory of another node'
+      `cannot determine which node ${chosenSource.directory} belongs to: its hard-state file is missing, or the node was never a member; ` +
+      "use another node's directory"
     );
   const [hole] = chosenSource.holes;
   if (hole !== undefined)
     return (
-      `the log of ${getNodeName(chosenSource)} is damaged at entry ${hole.index} (${hole.reason}), and after a recovery no other node could repair it: ` +
-      'add the directory of another node to --data, and keep that one'
+      `${getNodeName(chosenSource)}'s log is corrupt at entry ${hole.index} (${hole.reason}), and could not be repaired after a recovery: ` +
+      "add another node's directory to --data, and keep that node"
     );
   if (chosenSource !== longestSource && !RaftLog.isUpToDate(chosenSource.end, longestSource.end) && !acceptLoss)
     return (
-      `${getNodeName(longestSource)} has a longer log (up to ${formatEntry(longestSource.end)}, that of ${getNodeName(chosenSource)} up to ${formatEntry(chosenSource.end)}): ` +
+      `${getNodeName(longestSource)} has a longer log (up to ${formatEntry(longestSource.end)}, while ${getNodeName(chosenSource)} ends at ${formatEntry(chosenSource.end)}): ` +
       `keep ${getNodeName(longestSource)}, or accept the loss with --accept-loss`
     );
   return null;
@@ -134,21 +135,21 @@ function describeLosses(sources: readonly RecoverySource[], chosenSource: Recove
     if (state !== null && !hasDurableTail && !RaftLog.isUpToDate(end, state.promised)) {
       const holder = sources.find((other) => other.hasDurableTail && RaftLog.isUpToDate(other.end, state.promised));
       losses.push(
-        `${getNodeName(source)} confirmed log entries up to ${formatEntry(state.promised)}, which ` +
+        `${getNodeName(source)} acknowledged log entries up to ${formatEntry(state.promised)}, which ` +
           (holder === undefined
-            ? 'no given directory has'
-            : `${getNodeName(holder)} has and ${getNodeName(chosenSource)} has not`) +
+            ? 'no provided directory has'
+            : `${getNodeName(holder)} has but ${getNodeName(chosenSource)} does not`) +
           `: spans acknowledged after ${formatEntry(end)} are lost`,
       );
     }
     if (truncationReason !== null && source === chosenSource)
-      losses.push(`the log of ${getNodeName(source)} ends where it is damaged: ${truncationReason}`);
+      losses.push(`${getNodeName(source)}'s log is truncated at a corrupt entry: ${truncationReason}`);
     for (const { index, reason } of holes)
-      losses.push(`entry ${index} of ${getNodeName(source)} is damaged: ${reason}`);
+      losses.push(`entry ${index} on ${getNodeName(source)} is corrupt: ${reason}`);
     if (source !== chosenSource && source.localBlockCount > 0)
       losses.push(
-        `${getNodeName(source)} acknowledged ${source.localBlockCount} blocks of spans in mode ap that may be on its disk alone: after the recovery, ` +
-          `send them with \`quorate export --data ${source.directory}\``,
+        `${getNodeName(source)} acknowledged ${pluralize(source.localBlockCount, 'block')} in ap mode that may exist only on its disk: after the recovery, ` +
+          `send the spans with \`quorate export --data ${source.directory}\``,
       );
     if (source !== chosenSource && !RaftLog.isUpToDate(end, source.end))
       losses.push(
@@ -164,8 +165,8 @@ function describeLosses(sources: readonly RecoverySource[], chosenSource: Recove
     );
   for (const absentVoters of absentQuorums)
     losses.push(
-      `${absentVoters.map(toNodeId).join(' and ')} could acknowledge spans without the given nodes: ` +
-        `those after ${formatEntry(end)} are lost, and no given directory shows how many`,
+      `${absentVoters.map(toNodeId).join(' and ')} could have acknowledged spans without the provided nodes: ` +
+        `any after ${formatEntry(end)} are lost, and their number is unknown`,
     );
   return losses;
 }

@@ -85,7 +85,7 @@ export async function buildRecoverySource(
   const { base, recoveryResult } = log;
   if (base === null) {
     const reason = recoveryResult.reason ?? 'it never belonged to a cluster';
-    throw new Error(`${directory} has no log to recover from (${reason}): give the directory of another node`);
+    throw new Error(`${directory} has no log to recover from (${reason}): use another node's directory`);
   }
   const decodedConfigurations = recoveryResult.configurations.map(({ index, payload }) => ({
     index,

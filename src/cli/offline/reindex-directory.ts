@@ -48,17 +48,16 @@ export async function reindexDirectory(options: ReindexOptions): Promise<Reindex
   try {
     if (state === null || log.base === null || !(await log.contains(state.promised)))
       throw new Error(
-        'the log lacks entries that this node had confirmed: start the node. It gets them from the other nodes, and rebuilds its index by itself',
+        'the log is missing entries that this node acknowledged: start the node, which will fetch them from its peers and rebuild its index',
       );
     // The next start rebuilds the index of the local log from its remaining blocks.
     await disk.destroyKeyValue(localStoreNames.index);
     return await replayLog(log, state, options);
   } catch (error) {
     if (!(error instanceof CorruptEntryError)) throw error;
-    throw new Error(
-      `${error.message}: start the node. It gets the entry from another node, and rebuilds its index by itself`,
-      { cause: error },
-    );
+    throw new Error(`${error.message}; start the node, which will fetch the entry from a peer and rebuild its index`, {
+      cause: error,
+    });
   } finally {
     await log.close();
   }

@@ -52,7 +52,7 @@ export interface RestoreResult extends RecoveryResult, CarriedState {
   readonly endTimeMs: number;
 }
 
-const missingHoldsMessage = 'the backup lacks the list of legal holds, so held traces could expire or be deleted';
+const missingHoldsMessage = 'the backup is missing the list of legal holds, so held traces could expire or be deleted';
 
 /** Rejects if `until` is outside the backup, and with `CorruptionError` at the first corrupt byte. */
 export async function restoreBackup(options: RestoreOptions): Promise<RestoreResult> {
@@ -65,7 +65,7 @@ export async function restoreBackup(options: RestoreOptions): Promise<RestoreRes
   const isMissingHolds = carriedState.archive?.hasAllHolds === false;
   if (isMissingHolds && !acceptLoss)
     throw new Error(
-      `${missingHoldsMessage}: put the backup's file \`archive\` back if it had one, or restore with --accept-loss and place the holds again`,
+      `${missingHoldsMessage}: put back the backup's \`archive\` file if it had one, or restore with --accept-loss and place the holds again`,
     );
   const incarnation = Buffer.from(platform.random.bytes(16)).toString('hex');
   const hardState = await HardStateFile.open(await platform.disk.openSlotFile('hard-state', hardStateSlots));
@@ -120,7 +120,7 @@ const isAtOrBefore = ({ index, timeMs }: Entry, until: RestorePoint): boolean =>
 async function findRestoreRange({ files, until }: RestoreOptions): Promise<RestoreRange> {
   const [firstIndex, lastIndex] = [files[0]?.first ?? 0, files.at(-1)?.last ?? 0];
   if (until !== null && 'index' in until && until.index > lastIndex)
-    throw new Error(`the backup ends with entry ${lastIndex}: give that one, or an earlier one, to --until`);
+    throw new Error(`the backup ends at entry ${lastIndex}: --until must not exceed it`);
   let endEntry: Entry | null = null;
   let base: BaseRecord | null = null;
   let clusterId: string | null = null;
@@ -143,9 +143,7 @@ async function findRestoreRange({ files, until }: RestoreOptions): Promise<Resto
     if (trimmedBase.position.index + 1 >= firstIndex) return { base: { ...trimmedBase, clusterId }, endEntry };
   }
   if (endEntry === null || base === null)
-    throw new Error(
-      `the backup begins with entry ${firstIndex}, which was written after --until: give a later --until`,
-    );
+    throw new Error(`the backup starts at entry ${firstIndex}, which is after --until: use a later --until`);
   return { base, endEntry };
 }
 
@@ -207,7 +205,7 @@ function prepareBase(base: BaseRecord, hasDeletionList: boolean): BaseRecord {
   if (base.facts?.erased === undefined && !hasDeletionList) return base;
   if (!hasDeletionList)
     throw new Error(
-      'traces were deleted in this cluster, and the backup lacks its file `deletions`, so they would come back: put that file back, or give --deletions FILE',
+      'the backup is missing its `deletions` file, so deleted traces would be restored: put the file back, or pass --deletions FILE',
     );
   const { erased: _, ...facts } = base.facts ?? { modeEpoch: 0, early: {} };
   return { ...base, facts, formatLevel: Math.max(base.formatLevel, minFormatLevelForDeletion) };

@@ -60,11 +60,11 @@ export interface VerifiedDirectory {
 const hardStateProblemMessages = {
   none: null,
   fresh: null,
-  'copy damaged': 'one of two copies is damaged; the next start of the node repairs it',
+  'copy damaged': 'one of the two copies is corrupt; the node will repair it when it starts',
   'generation lost':
-    'the newest state cannot be read: a power cut interrupted its write, or it is damaged. The state before it is used',
+    'the latest state is unreadable because of an interrupted write or corruption; the previous state will be used',
   unreadable:
-    'no copy can be read, so this node no longer knows what it confirmed. It does not vote any more; the leader adds it again by itself',
+    'no copy is readable, so the node has no record of what it acknowledged; it will not vote until the leader automatically adds it again',
 } as const;
 
 export async function verifyDirectory(options: VerifyOptions): Promise<VerifiedDirectory> {
@@ -154,7 +154,7 @@ async function openStore(
     onFinding({
       part: name === localStoreNames.log ? 'own log' : name,
       where: 'its store',
-      what: `it does not open: ${getRootCauseMessage(error)}`,
+      what: `failed to open: ${getRootCauseMessage(error)}`,
     });
     return null;
   }
@@ -227,21 +227,21 @@ function checkDurableTail(
     onFinding({ part: 'hard state', where: location, what: description });
   const { promised: durableTail, clusterId, commit } = state;
   if (clusterId !== log.base.clusterId)
-    report('its cluster', `it names cluster ${clusterId ?? 'none'}, but the log belongs to ${log.base.clusterId}`);
+    report('its cluster', `it belongs to cluster ${clusterId ?? 'none'}, but the log belongs to ${log.base.clusterId}`);
   if (isTailReplaced) return;
   const isBelowBase = durableTail.index < log.base.position.index;
   const storedPosition = positions.get(durableTail.index);
   if (durableTail.index > log.last)
     report(
       'the end of the log',
-      `this node confirmed entries up to ${durableTail.index}, but the log ends at entry ${log.last}`,
+      `this node acknowledged entries up to ${durableTail.index}, but the log ends at entry ${log.last}`,
     );
   else if (!isBelowBase && storedPosition === null)
-    report('the end of the log', `entry ${durableTail.index}, the last one that this node confirmed, is damaged`);
+    report('the end of the log', `entry ${durableTail.index}, the last one that this node acknowledged, is corrupt`);
   else if (!isBelowBase && (storedPosition?.hash !== durableTail.hash || storedPosition.term !== durableTail.term))
-    report('the end of the log', `entry ${durableTail.index} of the log is not the one that this node confirmed`);
+    report('the end of the log', `entry ${durableTail.index} of the log is not the one that this node acknowledged`);
   if (commit > Math.max(durableTail.index, log.base.position.index))
-    report('its commit index', `${commit} is above ${durableTail.index}, the last entry that this node confirmed`);
+    report('its commit index', `${commit} is above ${durableTail.index}, the last entry that this node acknowledged`);
 }
 
 function checkFlushRecord(
@@ -254,12 +254,12 @@ function checkFlushRecord(
   const report = (description: string): void =>
     onFinding({ part: 'index', where: 'the flush record', what: description });
   if (flushRecord.clusterId !== log.base.clusterId)
-    report(`the index belongs to cluster ${flushRecord.clusterId}, but the log to ${log.base.clusterId}`);
+    report(`the index belongs to cluster ${flushRecord.clusterId}, but the log belongs to ${log.base.clusterId}`);
   else if (state !== null && flushRecord.incarnation !== state.incarnation)
     report('the index belongs to another data directory');
   const appliedPosition = positions.get(flushRecord.applied);
   if (flushRecord.applied > log.last)
-    report(`the index goes up to entry ${flushRecord.applied}, but the log ends at ${log.last}`);
+    report(`the index covers entries up to ${flushRecord.applied}, but the log ends at ${log.last}`);
   else if (appliedPosition != null && appliedPosition.hash !== flushRecord.hash)
-    report(`the index was made from another entry ${flushRecord.applied} than the log has`);
+    report(`the index was built from a different entry ${flushRecord.applied} than the one in the log`);
 }

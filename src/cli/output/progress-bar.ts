@@ -18,7 +18,7 @@ export class ProgressBar {
     const fraction = total === 0 ? 1 : Math.min(1, done / total);
     const filledColumns = Math.round(fraction * barColumns);
     const bar = '█'.repeat(filledColumns) + '░'.repeat(barColumns - filledColumns);
-    this.#stream.write(`\r\u001B[K${bar} ${Math.floor(fraction * 100)} %  ${label}`);
+    this.#stream.write(`\r\u001B[K${bar} ${Math.floor(fraction * 100)}%  ${label}`);
   }
 
   /** Shows a status line instead of a bar, for work whose total is unknown. */

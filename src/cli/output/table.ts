@@ -7,7 +7,7 @@ export function formatTable(header: readonly string[], rows: readonly (readonly 
     Math.max(title.length, ...rows.map((row) => getDisplayWidth(row[column] ?? ''))),
   );
   const isNumericByColumn = header.map((_, column) =>
-    rows.every((row) => /^(-|<?[\d.]+( (%|[mµn]?s))?)$/.test(row[column] ?? '')),
+    rows.every((row) => /^(-|<?[\d.]+(%| [mµn]?s)?)$/.test(row[column] ?? '')),
   );
   const formatRow = (cells: readonly string[]): string =>
     cells

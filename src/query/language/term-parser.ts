@@ -258,8 +258,8 @@ export class TermParser {
           quoteQueryString(`${previousValue.text} ${word.text}`),
         ),
       );
-    // A word with digits is more likely an order or customer ID than a service name.
-    const field = word.isQuoted ? 'operation:' : /\d/.test(word.text) ? '*=' : 'service:';
+    // A word with digits is probably an order or customer ID. Any other word may be part of a longer value.
+    const field = word.isQuoted ? 'operation:' : /\d/.test(word.text) ? '*=' : 'text:';
     fixes.push(this.#source.replaceRange(word, `${field}${word.isQuoted ? quoteQueryString(word.text) : word.text}`));
     throw new ParseError(
       range,

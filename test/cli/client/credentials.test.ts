@@ -45,12 +45,10 @@ deepTest('each TLS misconfiguration produces an error that names its cause', asy
     runStatus(secure.url, '--ca-file', '/nowhere'),
   ]);
   expect(outcomes.map(({ stderr }) => stderr)).toEqual([
-    expect.stringMatching(
-      /^The certificate of the node at .* is refused: .* Give the right authority by --ca-file FILE/,
-    ),
+    expect.stringMatching(/^failed to verify the certificate of .* --ca-file FILE/),
     expect.stringContaining('a client certificate is required'),
     expect.stringContaining('this port requires TLS: use https://'),
-    expect.stringMatching(/^The node at .* does not use TLS\. Use http:\/\/ in --url URL\./),
+    expect.stringMatching(/does not use TLS: use http:\/\//),
     expect.stringMatching(/^--ca-file: failed to read \/nowhere/),
   ]);
 });

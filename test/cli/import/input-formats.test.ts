@@ -244,41 +244,41 @@ test.each<[string, Uint8Array | string, number, readonly string[]]>([
     'a Jaeger span with an invalid time',
     JSON.stringify({ data: [{ traceID: 'a1', spans: [elastic, { ...elastic, startTime: 'now' }] }] }),
     1,
-    ['a time must be a whole number of microseconds'],
+    ['a timestamp or duration must be an integer number of microseconds'],
   ],
   ['a truncated last line', text.slice(0, -200), 2, ['line 3: the file ends in the middle of a value']],
-  ['a partial first line', text.slice(200), 2, ['line 1: this is no trace in JSON']],
+  ['a partial first line', text.slice(200), 2, ['line 1: not a JSON trace']],
   [
     'a truncated middle line',
     `${lines[0]}${lines[1]?.slice(0, 200)}\n${lines[2]}`,
     2,
-    ['line 2: the value breaks off, and another one begins'],
+    ['line 2: the value is truncated and followed by another'],
   ],
   [
     'a truncated line without a newline',
     `${text.slice(0, 300)}${lines[2]}`,
     1,
-    ['line 1: the value breaks off, and another one begins'],
+    ['line 1: the value is truncated and followed by another'],
   ],
-  ['a truncated message', frameMessages(messages).subarray(0, -9), 2, ['message 3: the file ends in the middle of it']],
   [
-    'truncated gzip',
-    Buffer.concat([gzipSync(text), gzipSync(text).subarray(0, -60)]),
-    3,
-    ['breaks off: its end is missing'],
+    'a truncated message',
+    frameMessages(messages).subarray(0, -9),
+    2,
+    ['message 3: the file ends in the middle of this message'],
   ],
+  ['truncated gzip', Buffer.concat([gzipSync(text), gzipSync(text).subarray(0, -60)]), 3, ['is truncated']],
   ['an empty file', '', 0, []],
   ['only whitespace', ' \n\n', 0, []],
   [
     'an HTML page',
     '<!doctype html>\n<p>Sign in',
     0,
-    ['is a web page, perhaps one for the login: save the answer of the API'],
+    ['is an HTML page, possibly a sign-in page: save the API response instead'],
   ],
-  ['a ZIP archive', 'PK\u0003\u0004...', 0, ['is a ZIP archive: unpack it first']],
-  ['a CSV file', 'trace,ms\n1,2\n', 0, ['has no traces in a known form: neither JSON nor protobuf']],
-  ['null', 'null', 0, ['line 1: this is no trace in JSON']],
-  ['unrelated JSON', '{"name":"quorate"}', 0, ['line 1: this is no trace of a known form: it has name']],
+  ['a ZIP archive', 'PK\u0003\u0004...', 0, ['is a ZIP archive: extract it first']],
+  ['a CSV file', 'trace,ms\n1,2\n', 0, ['is not in a supported format: expected JSON or protobuf']],
+  ['null', 'null', 0, ['line 1: not a JSON trace']],
+  ['unrelated JSON', '{"name":"quorate"}', 0, ['line 1: unsupported trace format with the fields name']],
   [
     'an error response',
     '{"data":null,"errors":[{"code":404,"msg":"trace not found"}]}',
@@ -291,9 +291,7 @@ test.each<[string, Uint8Array | string, number, readonly string[]]>([
     "the output of Python's console exporter",
     '{"name":"x","context":{"trace_id":"0x01"},"start_time":"2025-01-09T14:21:04.800962Z"}',
     0,
-    [
-      'line 1: this is what the console exporter of an SDK prints: send the spans with its OTLP exporter, or by a Collector',
-    ],
+    ['line 1: this is SDK console exporter output: send the spans with an OTLP exporter or through a Collector'],
   ],
 ])('%s: imports the readable spans, and reports any problems', async (_, file, spans, problems) => {
   for (const chunkBytes of [7, 1_000_000]) {
@@ -312,7 +310,7 @@ test('decodes everything before the truncation in a nested gzip file', async () 
     const readAll = async (): Promise<void> => {
       for await (const chunk of decodeInput(Readable.from([file]))) bytes += chunk.length;
     };
-    await expect(readAll()).rejects.toThrow(new SourceError('breaks off: its end is missing'));
+    await expect(readAll()).rejects.toThrow(new SourceError('is truncated'));
     return bytes;
   };
   const truncate = (file: Buffer): Buffer => file.subarray(0, 0.6 * file.length);

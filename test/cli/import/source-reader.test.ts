@@ -203,9 +203,9 @@ test('an interrupted import resumes with the newer and then the older period', (
 test('reports an unrecognized or unreachable server', async () => {
   const url = await serve(() => '<!doctype html>');
   await expect(SourceReader.open(new SourceClient(url, {}, 0))).rejects.toThrow(
-    /answers neither as Jaeger, Tempo, Zipkin nor Quorate\. Give --from the address/,
+    /is not Jaeger, Tempo, Zipkin or Quorate: set --from/,
   );
   await expect(SourceReader.open(new SourceClient('http://me:secret@127.0.0.1:1', {}, 0))).rejects.toThrow(
-    /^http:\/\/127\.0\.0\.1:1 cannot be read \(.*\)\. Check --from/,
+    /^failed to read from http:\/\/127\.0\.0\.1:1 \(.*\): check --from/,
   );
 });

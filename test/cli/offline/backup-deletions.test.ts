@@ -125,7 +125,7 @@ test('a deletion that has expired from the log stays in force after a restore or
   const lateBackup = await createBackup(cluster, first);
   expect(lateBackup.first).toBeGreaterThan(deletions.parts[0]?.index ?? 0);
   // Without the deletion list, the restore could not tell which traces must stay deleted.
-  await expect(restore(cluster, [lateBackup], { id: 'n6', deletions: null })).rejects.toThrow('give --deletions FILE');
+  await expect(restore(cluster, [lateBackup], { id: 'n6', deletions: null })).rejects.toThrow('pass --deletions FILE');
   const restored = await restore(cluster, [oldBackup], { id: 'n7', deletions });
   expect(await countSpans(cluster, restored, [1, 2])).toEqual([1, 0]);
 

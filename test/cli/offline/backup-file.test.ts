@@ -63,7 +63,7 @@ test('a file name encodes the entry range and the hash', () => {
 test('detects a missing file', () => {
   expect(sortBackupFiles([createFile(5, 9), createFile(1, 4)]).map(({ first }) => first)).toEqual([1, 5]);
   expect(() => sortBackupFiles([createFile(5, 9), createFile(1, 3)])).toThrow(
-    /^the backup is not whole: 000000000005-.* does not follow/,
+    /^the backup is incomplete: 000000000005-.* does not follow/,
   );
 });
 
@@ -103,7 +103,7 @@ describe('a backup file', () => {
   test('is rejected if it belongs to another log', async () => {
     const foreignFile = { ...previous, hash: hashPayload(new Uint8Array(1)) };
     await expect(checkBackupFile(createFile(3, 5), foreignFile)).rejects.toThrow(
-      'it does not follow the file before it',
+      'it does not follow the previous file',
     );
   });
 });

@@ -105,7 +105,7 @@ test('verify passes if a kill falls between the two copies of the hard state', a
   leader.disk.overwriteSlot('hard-state', offset / slotBytes + 1, bytes.subarray(slotBytes));
   expect(await verifyDisk(leader.disk)).toEqual([]);
   leader.disk.overwriteSlot('hard-state', offset / slotBytes + 1, new Uint8Array(slotBytes));
-  expect(await verifyDisk(leader.disk)).toEqual([expect.stringMatching(/one of two copies is damaged/)]);
+  expect(await verifyDisk(leader.disk)).toEqual([expect.stringMatching(/one of the two copies is corrupt/)]);
 });
 
 describe('verify still reports corruption that resembles a crash', () => {

@@ -146,7 +146,7 @@ describe('a cluster recovered from one disk', () => {
   test('rejects a repeated recovery, because the node is already the only voter', async () => {
     const cluster = await createCrashedCluster();
     await recover(cluster, cluster.nodes[0]);
-    await expect(recover(cluster, cluster.nodes[0])).rejects.toThrow('the only voter of its cluster');
+    await expect(recover(cluster, cluster.nodes[0])).rejects.toThrow('only voter');
   });
 
   test('starts a second epoch when it is recovered after another loss', async () => {

@@ -1,4 +1,4 @@
-/** Tests the plan that `quorate recover` derives from the given directories (rule A2). */
+/** Tests the plan that `quorate recover` derives from the provided directories (rule A2). */
 import { expect, test } from 'vitest';
 import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
 import { asHash, asIndex, asNodeId, asReplicaId, asTerm, type LogPosition } from '../../../src/raft/types.ts';
@@ -69,7 +69,7 @@ test('reports the entry that no disk has if no candidate covers a majority of th
   ]);
   expect(rejectionReason).toBeNull();
   expect(losses[0]).toBe(
-    'n2 confirmed log entries up to entry 20 of term 2, which no given directory has: spans acknowledged after entry 10 of term 2 are lost',
+    'n2 acknowledged log entries up to entry 20 of term 2, which no provided directory has: spans acknowledged after entry 10 of term 2 are lost',
   );
 });
 
@@ -79,7 +79,7 @@ test('rejects a recovery if the given nodes can elect a leader', () => {
     createSource(2, { end: position(2, 8) }),
   ]);
   expect(rejectionReason).toBe(
-    'the given nodes are a majority of the voters, and n1 has every log entry that they confirmed: start them, no recovery is needed',
+    'the provided nodes form a quorum, and n1 has every log entry that they acknowledged: start them; no recovery is needed',
   );
 });
 
@@ -94,7 +94,7 @@ test('also checks a candidate against its own durable tail', () => {
 
 test('reports what the missing nodes may have acknowledged', () => {
   expect(plan([createSource(1, { end: position(2, 10) })]).losses).toEqual([
-    'n2 and n3 could acknowledge spans without the given nodes: those after entry 10 of term 2 are lost, and no given directory shows how many',
+    'n2 and n3 could have acknowledged spans without the provided nodes: any after entry 10 of term 2 are lost, and their number is unknown',
   ]);
 });
 
@@ -105,7 +105,7 @@ test('keeps a shorter log only with --accept-loss', () => {
   ];
   const rejected = plan(sources, { keep: 'n2' });
   expect(rejected.rejectionReason).toBe(
-    'n1 has a longer log (up to entry 10 of term 2, that of n2 up to entry 8 of term 2): keep n1, or accept the loss with --accept-loss',
+    'n1 has a longer log (up to entry 10 of term 2, while n2 ends at entry 8 of term 2): keep n1, or accept the loss with --accept-loss',
   );
   const accepted = plan(sources, { keep: 'n2', acceptLoss: true });
   expect(accepted.rejectionReason).toBeNull();
@@ -119,10 +119,10 @@ test('rejects a directory that has no node identity, or has a hole in its log', 
   expect(
     plan([createSource(1, { end: position(2, 10) }, { replica: null, state: null, hasDurableTail: false })])
       .rejectionReason,
-  ).toMatch(/^\/n1 does not say which node it belongs to/);
+  ).toMatch(/^cannot determine which node \/n1 belongs to/);
   const holes = [{ index: asIndex(4), reason: 'it is missing' }];
   expect(plan([createSource(1, { end: position(2, 10) }, { holes })]).rejectionReason).toMatch(
-    /is damaged at entry 4 \(it is missing\)/,
+    /is corrupt at entry 4 \(it is missing\)/,
   );
 });
 
@@ -131,7 +131,7 @@ test('rejects directories of different clusters, and an unknown node to keep', (
   expect(() => plan([first, createSource(2, { end: position(2, 10) }, { clusterId: 'c2' })])).toThrow(
     '/n2 belongs to cluster c2',
   );
-  expect(() => plan([first], { keep: 'n7' })).toThrow('none of the given directories belongs to n7');
+  expect(() => plan([first], { keep: 'n7' })).toThrow('none of the provided directories belongs to n7');
 });
 
 test('resumes an interrupted recovery, regardless of the other directories', () => {

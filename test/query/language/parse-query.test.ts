@@ -183,7 +183,7 @@ describe('syntax errors', () => {
     ['SERVICE:checkout', 'SERVICE', 'service:checkout'],
     ['host:web1', 'host', 'host=web1'],
     ['eror', 'eror', 'error'],
-    ['checkout', 'checkout', 'service:checkout'],
+    ['timeout', 'timeout', 'text:timeout'],
     ['pay_8812 error', 'pay_8812', '*=pay_8812 error'],
     ['4711', '4711', '*=4711'],
     ['4bf92f3577b34da6a3ce929d0e0e4736', '4bf92f3577b34da6a3ce929d0e0e4736', 'trace:4bf92f3577b34da6a3ce929d0e0e4736'],

@@ -15,10 +15,10 @@ export function QueryErrorMessage({ query, error }: { readonly query: string; re
   // The node's suggestion is purely syntactic: it has not checked whether such a service or attribute exists.
   const isBareWord = !/[:=]$/.test(query.slice(0, offset));
   const isUnverified =
-    isBareWord && [`service:${invalidText}`, `*=${invalidText}`].some((guess) => suggestion?.includes(guess));
+    isBareWord && [`text:${invalidText}`, `*=${invalidText}`].some((guess) => suggestion?.includes(guess));
   const isGuess = suggestion === null || isUnverified || suggestion.includes(`${invalidText}=`);
   const correctedQuery = isUnverified
-    ? (suggestion?.replace(`service:${invalidText}`, `*=${invalidText}`) ?? null)
+    ? (suggestion?.replace(`text:${invalidText}`, `*=${invalidText}`) ?? null)
     : suggestion;
   const verifiedQueries = isGuess ? (storedSuggestions ?? []).filter((candidate) => candidate !== query) : [];
   // Also offer a full-text search, because the word could be part of a longer value.

@@ -1,4 +1,5 @@
 /** `quorate archive accept`: makes the cluster trust an archive file that differs from its record in the log. */
+import { pluralize } from '../../../common/format.ts';
 import { describeFault } from '../../../common/archive-faults.ts';
 import { acceptTimeoutMs } from '../../../archive/file-acceptor.ts';
 import type { FileInspection } from '../../../archive/archive-integrity.ts';
@@ -14,13 +15,13 @@ const idleTimeoutMs = acceptTimeoutMs + clientTimeoutMs;
 
 export const archiveAccept = defineCommand({
   command: 'accept <file>',
-  describe: 'Accept an archive file that fails verification because it was rewritten by hand, or is lost',
-  args: { file: 'The name that `quorate verify --url` or an error reports' },
+  describe: 'Accept an archive file that fails verification because it was manually rewritten or lost',
+  args: { file: 'File name, as reported by `quorate verify --url` or in an error message' },
   settings: archiveAcceptSettings,
   run: async ({ url, ticket, lost, yes }, argv) => {
     const leaderUrl = await findLeaderUrl(url);
     const fileName = String(argv['file']);
-    const notFoundMessage = `The archive has no file ${fileName}. \`quorate verify --url\` lists the files that fail verification.`;
+    const notFoundMessage = `file ${fileName} not found in the archive: run \`quorate verify --url\` to list the files that fail verification`;
     const send = (body: object): Promise<unknown> =>
       fetchJson(leaderUrl, acceptPath, { body, notFoundMessage, idleTimeoutMs });
     const inspection = (await send({ file: fileName, ticket })) as FileInspection;
@@ -31,7 +32,7 @@ export const archiveAccept = defineCommand({
     process.stdout.write(`${describeInspection(inspection)}\n\n`);
     requireAcceptable(inspection, lost);
     if (!yes) {
-      process.stdout.write(`${describeEffect(inspection)} Nothing was changed: add --yes to do it.\n`);
+      process.stdout.write(`${describeEffect(inspection)} Nothing was changed. Add --yes to proceed.\n`);
       return;
     }
     const sha256 = inspection.stored?.sha256 ?? null;
@@ -40,7 +41,7 @@ export const archiveAccept = defineCommand({
     };
     process.stdout.write(
       replacedBy === null
-        ? 'Accepted. The file has no spans left, and is no longer a part of the archive.\n'
+        ? 'Accepted. The file has no remaining spans and is no longer part of the archive.\n'
         : `Accepted. Its spans are now in ${replacedBy}.\n`,
     );
   },
@@ -75,24 +76,24 @@ function describeInspection({ file: fileName, faults, stored: storedContents }: 
 
 function requireAcceptable({ stored }: FileInspection, isLost: boolean): void {
   if (stored === null && !isLost)
-    throw new CommandError('Restore the file from a copy. If it is lost for good, run this command with --lost.');
-  if (stored !== null && isLost) throw new CommandError('The file exists, so --lost does not apply.');
+    throw new CommandError('the file is missing: restore it from a copy, or add --lost if it is permanently lost');
+  if (stored !== null && isLost) throw new CommandError('--lost does not apply, because the file exists');
   if (stored?.spans === null)
     throw new CommandError(
-      'It is not a valid Parquet file. Restore it from a copy, or move it out of the archive and run this command with --lost.',
+      'not a valid Parquet file: restore it from a copy, or move it out of the archive and retry with --lost',
     );
 }
 
 function describeEffect({ file: fileName, faults, stored }: FileInspection): string {
   if (stored === null)
-    return `This gives up the file's ${fileName.spans} spans, and deletes any old versions of it from the bucket.`;
+    return `This discards the file's ${pluralize(fileName.spans, 'span')} and deletes any old versions of the file from the bucket.`;
   const mayLoseProofs = fileName.tree !== undefined && faults.some(({ name }) => name === toFilterKey(fileName.name));
-  const proofWarning = mayLoseProofs ? ' If the hash tree in the filter is damaged, they can no longer be proven.' : '';
+  const proofWarning = mayLoseProofs ? ' If the hash tree in the filter is corrupt, they can no longer be proven.' : '';
   if (stored.sha256 === fileName.sha256)
     return `The spans are intact. This rewrites them with a new filter.${proofWarning}`;
   const warning =
     stored.bytes === fileName.bytes
       ? 'The size is unchanged, which suggests corruption rather than a deliberate rewrite. '
       : '';
-  return `${warning}This serves the stored spans from now on, whatever was changed in them, and deletes the old file with all its versions.${proofWarning}`;
+  return `${warning}The stored spans will be served as they are, including any modifications, and all versions of the old file will be deleted.${proofWarning}`;
 }

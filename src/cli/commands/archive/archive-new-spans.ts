@@ -2,6 +2,7 @@
  * Copies the spans of a running cluster into Parquet files, and adds only those that the archive lacks. A file ends at
  * a size limit, or at the end of the hour in which its spans were stored.
  */
+import { pluralize } from '../../../common/format.ts';
 import { parseFileRange } from '../../../archive/file-name.ts';
 import { claimStore, readMarker, openObjectStore } from '../../../archive/process/object-store/store-ownership.ts';
 import type { ObjectStore } from '../../../archive/process/object-store/object-store.ts';
@@ -21,15 +22,12 @@ import { ProgressBar } from '../../output/progress-bar.ts';
  */
 const maxLogBytesPerFile = 128 * MiB;
 
-const formatCount = (count: number, noun: string): string =>
-  `${count.toLocaleString('en-GB')} ${noun}${count === 1 ? '' : 's'}`;
-
 export async function addNewSpans(url: string, location: string): Promise<void> {
   const store = openObjectStore(location);
   for (const signal of ['SIGINT', 'SIGTERM'])
     process.on(signal, () => {
       store.removeTempFilesSync();
-      process.stderr.write('Interrupted. The archive has whole files only. The next run goes on after them.\n');
+      process.stderr.write('Interrupted. The archive contains only complete files. Run the command again to resume.\n');
       process.exit(130);
     });
   const bar = new ProgressBar();
@@ -38,7 +36,7 @@ export async function addNewSpans(url: string, location: string): Promise<void> 
   let afterIndex = await findResumeIndex(url, store);
   let [targetIndex, mode] = [Number.POSITIVE_INFINITY, ''];
   for (;;) {
-    bar.showStatus(`${formatCount(sumField('spans'), 'span')} written`);
+    bar.showStatus(`${pluralize(sumField('spans'), 'span')} written`);
     const addedFile = await addArchiveFile(url, store, afterIndex);
     if (addedFile.file !== null) files.push(addedFile.file);
     // Entries that are committed during this run are left for the next one.
@@ -51,11 +49,11 @@ export async function addNewSpans(url: string, location: string): Promise<void> 
   process.stdout.write(
     files.length === 0
       ? `${url} has no new spans for ${location}.\n`
-      : `${formatCount(sumField('spans'), 'span')} ${sumField('spans') === 1 ? 'was' : 'were'} added to ${location}: ${formatCount(files.length, 'file')}, ${(sumField('bytes') / 1e6).toFixed(1)} MB.\n`,
+      : `Added ${pluralize(sumField('spans'), 'span')} to ${location} (${pluralize(files.length, 'file')}, ${(sumField('bytes') / 1e6).toFixed(1)} MB).\n`,
   );
   if (mode === 'ap')
     process.stdout.write(
-      'In mode ap, spans that only one node had until now are not in the archive yet. The next run adds them.\n',
+      'In ap mode, spans that have not been replicated yet are not archived. The next run will add them.\n',
     );
 }
 
@@ -71,7 +69,7 @@ async function findResumeIndex(url: string, store: ObjectStore): Promise<LogInde
   await claimStore(store, { cluster: base.clusterId, writer: 'command', isNew: lastArchivedIndex === null });
   if (lastArchivedIndex === null || lastArchivedIndex >= base.position.index) return lastArchivedIndex;
   process.stderr.write(
-    `Warning: ${store.name} lacks the spans of the entries ${lastArchivedIndex + 1} to ${base.position.index}, stored until ${new Date(base.timeMs).toISOString()}. They expired before this run. Run this command more often than --retention.\n`,
+    `Warning: ${store.name} is missing the spans in log entries ${lastArchivedIndex + 1} to ${base.position.index} (stored up to ${new Date(base.timeMs).toISOString()}), which expired before this run. Run this command at intervals shorter than --retention.\n`,
   );
   process.exitCode = 1;
   return null;

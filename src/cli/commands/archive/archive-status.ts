@@ -1,4 +1,5 @@
 /** Fetches and formats the status of the archive. */
+import { pluralize } from '../../../common/format.ts';
 import { describeFault, deduplicateFaults } from '../../../common/archive-faults.ts';
 import type { ArchiveStatus } from '../../../archive/archive-status.ts';
 import { formatDurationFlag } from '../../../config/flag-values.ts';
@@ -60,11 +61,11 @@ export function describeArchiveSettingsMismatch(reports: ReadonlyMap<string, Clu
   );
   return new Set(descriptions.map(([, text]) => text)).size < 2
     ? ''
-    : `\n--archive differs: ${descriptions.map((text) => text.join(' ')).join('; ')} (give all nodes the same value: the value of the leader counts)`;
+    : `\n--archive differs between nodes: ${descriptions.map((text) => text.join(' ')).join('; ')} (the leader's value applies; set the same value on all nodes)`;
 }
 
 function formatArchiveSettings(archive: ArchiveStatus | null): string {
-  if (archive?.place == null || archive.settings === null) return 'has none';
+  if (archive?.place == null || archive.settings === null) return 'not set';
   const { everyMs, keep } = archive.settings;
   const rules = keep.map(({ service, days }) => `${service}=${days}d`).join(',');
   return `${archive.place} every ${formatDurationFlag(everyMs)}${rules === '' ? '' : ` keeps ${rules}`}`;
@@ -74,13 +75,13 @@ export function formatArchiveStatus(archive: ArchiveStatus): string {
   const { place, files, bytes, spans, sinceMs, holdsBack, alarm, failure } = archive;
   const sinceSuffix = sinceMs === null ? '' : ` since ${formatShortTime(sinceMs)}`;
   const lines = [
-    `${place ?? 'archive'}: ${formatCount(files, 'file')}, ${formatSize(bytes)}, ${formatCount(spans, 'span')}${sinceSuffix}`,
-    holdsBack ? formatProgress(archive) : 'Nothing more is archived, and spans expire as if there were no archive.',
+    `${place ?? 'archive'}: ${pluralize(files, 'file')}, ${formatSize(bytes)}, ${pluralize(spans, 'span')}${sinceSuffix}`,
+    holdsBack ? formatProgress(archive) : 'Archiving is stopped. Spans expire without being archived.',
   ];
   if (archive.spansPerHour !== null)
-    lines.push(`The archive can take about ${formatCount(roundToTwoDigits(archive.spansPerHour), 'span')} an hour.`);
+    lines.push(`Estimated archive throughput: ${pluralize(roundToTwoDigits(archive.spansPerHour), 'span')} per hour.`);
   if (alarm !== null) lines.push(`ALARM: ${alarm}.`);
-  else if (failure !== null) lines.push(`The last try failed, and is repeated: ${failure}`);
+  else if (failure !== null) lines.push(`The last attempt failed and will be retried: ${failure}`);
   if (archive.versionsWarning != null)
     lines.push(`WARNING: expired files may not be erased: ${archive.versionsWarning}`);
   return [...lines, ...describeFaultyFiles(archive)].join('\n');
@@ -93,7 +94,7 @@ function describeFaultyFiles({ faults = [], faultyFiles = 0 }: ArchiveStatus): r
     ...faults.map((fault) => `ALARM: ${describeFault(fault)}.`),
     ...(unlistedFileCount > 0
       ? [
-          `ALARM: ${formatCount(unlistedFileCount, 'more file')} failed verification. \`quorate verify --url\` lists all.`,
+          `ALARM: ${pluralize(unlistedFileCount, 'more file')} failed verification. \`quorate verify --url\` lists them all.`,
         ]
       : []),
     archiveRepairHint,
@@ -103,14 +104,11 @@ function describeFaultyFiles({ faults = [], faultyFiles = 0 }: ArchiveStatus): r
 function formatProgress({ archivedToMs, nextMs, lagMs }: ArchiveStatus): string {
   const archivedNote =
     archivedToMs === null
-      ? 'Nothing is archived yet.'
-      : `Archived are spans stored up to ${formatShortTime(archivedToMs)}.`;
+      ? 'Nothing has been archived yet.'
+      : `Spans stored up to ${formatShortTime(archivedToMs)} are archived.`;
   const nextFileNote = nextMs === null ? '' : ` The next file is due at ${formatShortTime(nextMs)}.`;
-  return `${archivedNote}${lagMs > 0 ? ' A file is due now.' : nextFileNote} Nothing expires before it is archived.`;
+  return `${archivedNote}${lagMs > 0 ? ' A file is due now.' : nextFileNote} Spans do not expire until they are archived.`;
 }
-
-const formatCount = (count: number, noun: string): string =>
-  `${count.toLocaleString('en-GB')} ${noun}${count === 1 ? '' : 's'}`;
 
 /** Two significant digits are enough for an estimated rate. */
 const roundToTwoDigits = (value: number): number => Number(value.toPrecision(2));

@@ -1,5 +1,6 @@
 /** `quorate archive take-over`: makes a restored or recovered cluster the owner of its archive. docs/recover.md is the runbook. */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { pluralize } from '../../../common/format.ts';
 import type { OwnershipStatus } from '../../../archive/archive.ts';
 import type { ArchiveStatus } from '../../../archive/archive-status.ts';
 import type { TakeOverPreview } from '../../../archive/take-over-plan.ts';
@@ -9,7 +10,6 @@ import type { Hold, SkippedFile } from '../../../store/log/archive-record.ts';
 import { fetchArchiveStatus } from './archive-status.ts';
 import { defineCommand, CommandError } from '../../command.ts';
 import { fetchJson, ApiRequestError } from '../../client/fetch-json.ts';
-import { formatCountWithNoun } from '../data/inherited-state.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 
 const takeOverPath = '/api/v1/cluster/archive/take-over';
@@ -19,19 +19,19 @@ const failureTimeoutMs = 30_000;
 
 export const archiveTakeOver = defineCommand({
   command: 'take-over',
-  describe: 'After a restore or a recovery, fence off the previous cluster and adopt its archive',
+  describe: 'Fence off the previous cluster and adopt its archive after a restore or recovery',
   settings: takeOverSettings,
-  epilogue: `${getManualPagePath('recover')} explains the take-over.`,
+  epilogue: `See ${getManualPagePath('recover')} for details.`,
   run: async ({ url, yes, 'accept-loss': acceptLoss, 'in-place': inPlace }) => {
     const fetchPreview = async (): Promise<TakeOverPreview> =>
       (await fetchJson(url, `${takeOverPath}?acceptLoss=${acceptLoss}&inPlace=${inPlace}`).catch((error: unknown) => {
         if (!(error instanceof ApiRequestError && error.details.code === 'no-such-path')) throw error;
         throw new CommandError(
-          `The node at ${url} cannot take over an archive. Upgrade all nodes to Quorate 0.7.0 or newer.`,
+          `the node at ${url} does not support archive takeover: upgrade all nodes to Quorate 0.7.0 or later`,
         );
       })) as TakeOverPreview;
     const preview = await fetchPreview();
-    if (preview.refusal !== null) throw new CommandError(`Nothing was changed: ${preview.refusal}.`);
+    if (preview.refusal !== null) throw new CommandError(`cannot take over the archive: ${preview.refusal}`);
     process.stdout.write(`${formatPreview(preview)}\n\n`);
     if (!yes) {
       process.stdout.write('Nothing was changed. Add --yes to take over the archive.\n');
@@ -42,10 +42,9 @@ export const archiveTakeOver = defineCommand({
     const { last: lastTakeOver } = await fetchPreview();
     const problems = formatProblems(lastTakeOver?.skippedFiles ?? [], lastTakeOver?.warnings ?? []);
     process.stdout.write(
-      `${[`This cluster now owns the archive, which has ${formatCountWithNoun(fileCount, 'file')}.`, ...problems].join('\n')}\n`,
+      `${[`This cluster now owns the archive, which has ${pluralize(fileCount, 'file')}.`, ...problems].join('\n')}\n`,
     );
-    if (problems.length > 0)
-      throw new CommandError('The take-over is incomplete. Resolve the problems above, and run this command again.');
+    if (problems.length > 0) throw new CommandError('the takeover is incomplete: resolve the problems above and retry');
   },
 });
 
@@ -55,11 +54,11 @@ async function waitUntilOwned(url: string): Promise<ArchiveStatus> {
     for (let lastHealthyAtMs = performance.now(); ; await sleep(pollIntervalMs)) {
       const status = (await fetchArchiveStatus(url)) as (ArchiveStatus & OwnershipStatus) | null;
       if (status?.ownership === 'owned') return status;
-      bar.showStatus(`taking over: ${formatCountWithNoun(status?.files ?? 0, 'file')}`);
+      bar.showStatus(`taking over: ${pluralize(status?.files ?? 0, 'file')}`);
       if (status?.failure == null) lastHealthyAtMs = performance.now();
       else if (performance.now() - lastHealthyAtMs > failureTimeoutMs)
         throw new CommandError(
-          `The take-over is failing. The leader keeps retrying, and \`quorate archive\` shows its progress. The last error: ${status.failure}`,
+          `the takeover is failing: ${status.failure}; the leader will keep retrying, and \`quorate archive\` shows its progress`,
         );
     }
   } finally {
@@ -89,7 +88,7 @@ function formatPreview(preview: TakeOverPreview): string {
       : isOwner
         ? 'This cluster already owns the archive.'
         : `The archive belongs to cluster ${owner}, which will be fenced off: it will no longer write, rewrite or delete files there.`,
-    ...formatSection('Files to adopt, which the log of this cluster does not name', preview.newFiles),
+    ...formatSection("Files to adopt that are not recorded in this cluster's log", preview.newFiles),
     ...formatSection('Files to adopt in place of older revisions', preview.rewrittenFiles),
     ...formatSection(
       'Files that the previous cluster has expired or emptied, to be dropped from the list',
@@ -106,15 +105,15 @@ function formatPreview(preview: TakeOverPreview): string {
     ),
     ...lineIf(
       deletedTraces > 0,
-      `${formatCountWithNoun(deletedTraces, 'trace')} that the previous cluster deleted will be deleted here, too.`,
+      `${pluralize(deletedTraces, 'trace')} that the previous cluster deleted will be deleted here, too.`,
     ),
     ...lineIf(
       renamedFiles > 0,
-      `${formatCountWithNoun(renamedFiles, 'file')} will be copied to a new name, because a cluster that runs 0.6.0 or older could otherwise still delete them. If it can never run again, --in-place skips this.`,
+      `${pluralize(renamedFiles, 'file')} will be copied to a new name, because a cluster that runs 0.6.0 or older could otherwise still delete them. If it can never run again, --in-place skips this.`,
     ),
     ...lineIf(
       unverifiedFiles > 0,
-      `No checksum is recorded for ${formatCountWithNoun(unverifiedFiles, 'file')}, so the current content will be trusted.`,
+      `No checksum is recorded for ${pluralize(unverifiedFiles, 'file')}, so the current content will be trusted.`,
     ),
     ...lineIf(
       !hasState && !isOwner,

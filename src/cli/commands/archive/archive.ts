@@ -12,7 +12,7 @@ import { fetchJson } from '../../client/fetch-json.ts';
 
 const archiveWrite = defineCommand({
   command: 'write',
-  describe: 'Add the new spans of a running cluster to an archive',
+  describe: 'Export new spans from a running cluster to an archive',
   settings: archiveWriteSettings,
   run: async ({ url, to: location }) => {
     // Loaded on demand, because every command imports this file.
@@ -23,38 +23,37 @@ const archiveWrite = defineCommand({
 
 const archiveSkip = defineCommand({
   command: 'skip',
-  describe: 'Give up the next file, if it cannot be written: its spans expire without being archived',
+  describe: 'Skip the next file if it cannot be written; its spans expire without being archived',
   settings: archiveChangeSettings,
   run: ({ url, yes: isConfirmed }) =>
     applyArchiveChange(url, isConfirmed, 'skip', {
-      previewMessage:
-        'This gives up the oldest file that is due: its spans will expire, and will not be in the archive.',
-      successMessage: 'The file was given up. The archive goes on after it.',
+      previewMessage: 'This skips the oldest pending file. Its spans will expire without being archived.',
+      successMessage: 'Skipped the file. Archiving continues with the next one.',
     }),
 });
 
 const archiveStop = defineCommand({
   command: 'stop',
-  describe: 'End the archive: spans expire again without being archived. Its files stay',
+  describe: 'Stop archiving; existing files are kept, and other spans expire without being archived',
   settings: archiveChangeSettings,
   run: ({ url, yes: isConfirmed }) =>
     applyArchiveChange(url, isConfirmed, 'stop', {
-      previewMessage: 'This ends the archive: spans that are not in it yet will expire. The files in it stay.',
-      successMessage: 'The archive has ended. A node that is started with --archive begins it again.',
+      previewMessage: 'This stops archiving. Spans that have not been archived will expire. Existing files are kept.',
+      successMessage: 'Archiving stopped. It resumes when a node is started with --archive.',
     }),
 });
 
 export const archiveCommand = defineCommand({
   command: 'archive',
-  describe: 'Show how far the archive is: Parquet files, which DuckDB, ClickHouse and others read',
+  describe: 'Show the status of the Parquet archive, or manage it',
   settings: connectionSettings,
-  epilogue: `${getManualPagePath('archive')} explains the archive.`,
+  epilogue: `The archive consists of Parquet files that DuckDB, ClickHouse and other tools can read. See ${getManualPagePath('archive')} for details.`,
   subcommands: [archiveWrite, archiveAccept, archiveSkip, archiveStop, archiveTakeOver],
   run: async ({ url }) => {
     const status = await fetchArchiveStatus(url);
     process.stdout.write(
       status === null
-        ? 'There is no archive. Start all nodes with --archive DIR or --archive s3://BUCKET/PREFIX to begin one.\n'
+        ? 'No archive is configured. To enable one, start all nodes with --archive DIR or --archive s3://BUCKET/PREFIX.\n'
         : `${formatArchiveStatus(status)}\n`,
     );
   },
@@ -67,10 +66,10 @@ async function applyArchiveChange(
   { previewMessage, successMessage }: { readonly previewMessage: string; readonly successMessage: string },
 ): Promise<void> {
   const status = await fetchArchiveStatus(url);
-  if (status === null) throw new CommandError('There is no archive.');
+  if (status === null) throw new CommandError('no archive is configured');
   if (!isConfirmed) {
     process.stdout.write(
-      `${formatArchiveStatus(status)}\n\n${previewMessage} Nothing was changed: add --yes to do it.\n`,
+      `${formatArchiveStatus(status)}\n\n${previewMessage} Nothing was changed. Add --yes to proceed.\n`,
     );
     return;
   }

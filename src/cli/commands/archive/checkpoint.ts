@@ -8,7 +8,7 @@ import { fetchJson, getPartialResult } from '../../client/fetch-json.ts';
 import { sanitizeForTerminal } from '../../output/terminal-text.ts';
 
 const notFoundMessage =
-  'No file of the archive has proofs yet. Start all nodes with --archive and --archive-proofs, and wait for the next file.';
+  'no archive file has proofs yet: start all nodes with --archive and --archive-proofs, and wait for the next file';
 
 interface CheckpointResponse {
   /** A gateway returns one line per cell. */
@@ -18,7 +18,7 @@ interface CheckpointResponse {
 
 export const checkpointCommand = defineCommand({
   command: 'checkpoint',
-  describe: 'Print a line for an auditor, which proves archived traces later',
+  describe: 'Print an audit checkpoint for verifying archived traces',
   settings: connectionSettings,
   examples: { '$0 checkpoint >> auditor.txt': '' },
   run: async ({ url }) => {

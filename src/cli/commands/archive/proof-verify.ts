@@ -3,6 +3,7 @@
  * contacting a node.
  */
 import { readFile } from 'node:fs/promises';
+import { pluralize } from '../../../common/format.ts';
 import { type NumberedCheckpoint, parseCheckpoints } from '../../../archive/proofs/checkpoint.ts';
 import { countDistinctSpans, decodeProofs, verifyProofs } from '../../../archive/proofs/proof-set.ts';
 import type { ProvenPart } from '../../../archive/proofs/trace-proof.ts';
@@ -12,7 +13,6 @@ import { decodeTextFile } from '../../../platform/text-file.ts';
 import { encodeResourceSpans } from '../../../otlp/regroup-spans.ts';
 import { mergeTraceSync } from '../../../otlp/trace-merge.ts';
 import { defineCommand, CommandError } from '../../command.ts';
-import { pluralize } from '../trace/deletions.ts';
 import { formatZonedTime } from '../../output/local-time.ts';
 import { printAll } from '../../output/print.ts';
 import { shouldUseColor } from '../../output/terminal-text.ts';
@@ -22,13 +22,13 @@ const defaultWidth = 120;
 const proofCaveats = [
   'It does not prove that the trace is complete: other archive files, other cells or the log may have more spans, which can be left out of a proof.',
   'It does not prove that the spans were accurate or unchanged before the checkpoint, or that the trace is still stored.',
-  'It is evidence only if whoever made the proof could not alter the checkpoints.',
+  'It is evidence only if the author of the proof could not have altered the checkpoints.',
 ];
 
 export const proofVerify = defineCommand({
   command: 'verify <proof>',
-  describe: 'Check that the spans in a proof are unchanged since an auditor got a checkpoint',
-  args: { proof: 'The file that `quorate trace prove` has printed' },
+  describe: 'Verify that the spans in a proof are unchanged since an audit checkpoint',
+  args: { proof: 'Proof file from `quorate trace prove`' },
   settings: proofSettings,
   examples: { '$0 proof verify trace.proof --checkpoint auditor.txt': '' },
   run: async ({ checkpoint: checkpointPath }, argv) => {
@@ -39,14 +39,14 @@ export const proofVerify = defineCommand({
     try {
       parts = verifyProofs(proofs, checkpoints);
     } catch (error) {
-      throw new CommandError(`${proofPath} proves nothing: ${toError(error).message}.`);
+      throw new CommandError(`failed to verify ${proofPath}: ${toError(error).message}`);
     }
     const provenParts = parts.flatMap(({ checkpoint, ...part }) =>
       checkpoint === null ? [] : [{ ...part, checkpoint }],
     );
     if (provenParts.length === 0)
       throw new CommandError(
-        `No checkpoint in ${checkpointPath} names this trace. It must be of the same cluster, from after the trace was archived and before the proof was made. For a newer checkpoint, run \`quorate trace prove\` again.`,
+        `no checkpoint in ${checkpointPath} covers this trace: it must come from the same cluster, after the trace was archived and before the proof was created; to use a newer checkpoint, run \`quorate trace prove\` again`,
       );
     const hasSeveralClusters = new Set(checkpoints.map(({ epoch }) => epoch)).size > 1;
     const lines = provenParts.map(({ checkpoint: { line, timeMs }, epoch, scopes, firstMs, lastMs }) => {
@@ -65,7 +65,7 @@ export const proofVerify = defineCommand({
     });
     await printAll([`${lines.join('\n')}\n\n${tree}\n\n${describeGuarantee(provenParts, checkpoints)}\n`]);
     if (provenParts.length === parts.length) return;
-    process.stderr.write(`The proof has more spans of this trace, which no checkpoint in ${checkpointPath} names.\n`);
+    process.stderr.write(`The proof contains additional spans that no checkpoint in ${checkpointPath} covers.\n`);
     process.exitCode = 1;
   },
 });
@@ -90,11 +90,11 @@ function describeGuarantee(provenParts: readonly ProvenPart[], checkpoints: read
 
 async function readAndDecode<Value>(path: string, decode: (text: string) => Value): Promise<Value> {
   const text = await readFile(path).then(decodeTextFile, (error: unknown) => {
-    throw new CommandError(`${path} cannot be read: ${toError(error).message}.`);
+    throw new CommandError(`failed to read ${path}: ${toError(error).message}`);
   });
   try {
     return decode(text);
   } catch (error) {
-    throw new CommandError(`${path} cannot be trusted: ${toError(error).message}.`);
+    throw new CommandError(`invalid file ${path}: ${toError(error).message}`);
   }
 }

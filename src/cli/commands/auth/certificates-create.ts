@@ -22,7 +22,7 @@ const loopbackNames = ['localhost', '127.0.0.1', '::1'];
 
 export const certificatesCreate = defineCommand({
   command: 'create',
-  describe: 'Make certificates for nodes and clients, and the authority (CA) that signs them',
+  describe: 'Create node and client certificates, and the CA that signs them',
   settings: certificateSettings,
   examples: {
     '$0 certificates create --ca certificates --node n1=10.0.0.1,n2=10.0.0.2,n3=10.0.0.3': '',
@@ -31,11 +31,12 @@ export const certificatesCreate = defineCommand({
   epilogue: `${getManualPagePath('security')} explains how to use, renew and replace certificates.`,
   run: async ({ ca, node, client }) => {
     const [nodes, clients] = [node ?? new Map<string, string[]>(), client ?? []];
-    if (nodes.size + clients.length === 0)
-      throw new ConfigError('--node is missing. Give --node ID=HOST,... for nodes, or --client NAME,... for clients.');
+    if (nodes.size + clients.length === 0) throw new ConfigError('--node ID=HOST,... or --client NAME,... is required');
     const duplicateName = clients.find((name) => nodes.has(name));
     if (duplicateName !== undefined)
-      throw new ConfigError(`${duplicateName} is in --node and in --client. Give the client another name.`);
+      throw new ConfigError(
+        `${duplicateName} appears in both --node and --client: use a different name for the client`,
+      );
     const { isNewAuthority, certificates } = await createCertificates({ ca, nodes, clients });
     const rows = certificates.map(({ directory, expiresAt, names }) => [
       directory,
@@ -113,7 +114,7 @@ async function readAuthority(directory: string): Promise<CertificateWithKey | nu
   // there.
   if (!existsSync(certificatePath) || !existsSync(keyPath))
     throw new CommandError(
-      `${directory} does not hold both ca.crt and ca.key. Give --ca the directory where the authority was made, or a new one.`,
+      `${directory} must contain both ca.crt and ca.key: set --ca to the directory of an existing CA, or to a new directory`,
     );
   return { certificate: decodeTextFile(await readFile(certificatePath)), key: decodeTextFile(await readFile(keyPath)) };
 }

@@ -24,13 +24,13 @@ const timeoutMs = 60_000;
 
 export const loginCommand = defineCommand({
   command: 'login',
-  describe: 'Sign in with a browser, for all commands that ask this cluster',
+  describe: 'Sign in with a browser; later commands to this cluster use the session',
   settings: connectionSettings,
   examples: { '$0 login --url https://traces.example.com': '' },
   run: async ({ url }) => {
     const deviceAuthorization = (await fetchJson(url, '/sign-in/device', { body: {} }).catch((error: unknown) => {
       if (!(error instanceof ApiRequestError) || error.details.code !== 'no-such-path') throw error;
-      throw new CommandError(`Nobody can sign in at ${url}: its nodes need --oidc.`);
+      throw new CommandError(`single sign-on is not enabled at ${url}: start the nodes with --oidc`);
     })) as DeviceAuthorization;
     const {
       device: deviceCode,
@@ -58,12 +58,12 @@ export const loginCommand = defineCommand({
 
 export const logoutCommand = defineCommand({
   command: 'logout',
-  describe: 'Forget the session of `quorate login`',
+  describe: 'Sign out by removing the saved session',
   settings: connectionSettings,
   run: async ({ url }) => {
     const session = findSession(url);
-    if (session === null) throw new CommandError(`Nobody is signed in at ${url}.`);
+    if (session === null) throw new CommandError(`not signed in to ${url}`);
     saveSession(url, null);
-    await printAll([`${sanitizeForTerminal(session.name)} is signed out.\n`]);
+    await printAll([`Signed out ${sanitizeForTerminal(session.name)}.\n`]);
   },
 });

@@ -10,20 +10,20 @@ const tokenSizeBytes = 32;
 
 export const tokenCreate = defineCommand({
   command: 'create <name>',
-  describe: 'Make a token, and its line for the file of --auth',
-  args: { name: 'Who will use the token, for logs and metrics' },
+  describe: 'Create a token and its entry for the --auth file',
+  args: { name: 'Client name, shown in logs and metrics' },
   settings: tokenSettings,
   examples: {
-    '$0 token create shop --roles write > shop.token': 'The file gets the token, and the terminal the line',
+    '$0 token create shop --roles write > shop.token': 'Writes the token to stdout and its config entry to stderr',
   },
   run: ({ roles }, argv) => {
     const name = String(argv['name']);
     if (!isClientName(name))
-      throw new CommandError(`${JSON.stringify(name)} is no name for a client: it ${invalidClientNameMessage}.`);
+      throw new CommandError(`invalid client name ${JSON.stringify(name)}: it ${invalidClientNameMessage}`);
     const token = tokenPrefix + randomBytes(tokenSizeBytes).toString('base64url');
     const entry = { name, sha256: createHash('sha256').update(token).digest('hex'), roles };
-    process.stderr.write(`Add this to "tokens" in the file of --auth:\n${JSON.stringify(entry)}\n`);
-    if (process.stdout.isTTY) process.stderr.write('The token, which nobody can show again:\n');
+    process.stderr.write(`Add this entry to "tokens" in the --auth file:\n${JSON.stringify(entry)}\n`);
+    if (process.stdout.isTTY) process.stderr.write('Token (it cannot be shown again):\n');
     process.stdout.write(`${token}\n`);
   },
 });

@@ -1,4 +1,5 @@
 /** `quorate cluster add`, `replace` and `remove`: change the membership of a running cluster. */
+import { pluralize } from '../../../common/format.ts';
 import { removeMemberSettings, connectionSettings } from '../../../config/command-flags.ts';
 import { fetchClusterStatus } from '../../client/cluster-api.ts';
 import { defineCommand } from '../../command.ts';
@@ -14,8 +15,8 @@ const membersPath = '/api/v1/cluster/members';
 
 export const clusterAdd = defineCommand({
   command: 'add <id>',
-  describe: 'Add a node that was started with --join. It becomes a voter by itself once it has caught up',
-  args: { id: 'Id of the node to add' },
+  describe: 'Add a node that was started with --join; it becomes a voter once it has caught up',
+  args: { id: 'ID of the node to add' },
   settings: connectionSettings,
   ignoredFlags: ['force'],
   examples: {
@@ -27,8 +28,8 @@ export const clusterAdd = defineCommand({
 
 export const clusterReplace = defineCommand({
   command: 'replace <id> <by>',
-  describe: 'Replace a member by a node that was started with --join, once that node has caught up',
-  args: { id: 'Id of the member to remove', by: 'Id of the node that takes its place' },
+  describe: 'Replace a member with a node that was started with --join, once that node has caught up',
+  args: { id: 'ID of the member to remove', by: 'ID of the replacement node' },
   settings: removeMemberSettings,
   run: async ({ url, force }, { id, by: replacementId }) => {
     if (force) await warnOfUnreplicatedSpans(url, String(id));
@@ -44,8 +45,8 @@ export const clusterReplace = defineCommand({
 
 export const clusterRemove = defineCommand({
   command: 'remove <id>',
-  describe: 'Remove a member. Afterwards stop that node and delete its --data',
-  args: { id: 'Id of the member to remove' },
+  describe: 'Remove a member; afterward, stop the node and delete its data directory',
+  args: { id: 'ID of the member to remove' },
   settings: removeMemberSettings,
   run: async ({ url, force }, argv) => {
     const id = String(argv['id']);
@@ -73,6 +74,6 @@ async function warnOfUnreplicatedSpans(url: string, memberId: string): Promise<v
   const text = formatUnreplicated(memberId, backlog);
   if (text !== null)
     process.stdout.write(
-      `${text}, ${backlog?.spans} spans. Keep its --data: \`quorate export\` sends them to the cluster.\n`,
+      `${text}, ${pluralize(backlog?.spans ?? 0, 'span')}. Keep its data directory, and run \`quorate export\` to send them to the cluster.\n`,
     );
 }

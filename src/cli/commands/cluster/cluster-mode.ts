@@ -8,8 +8,8 @@ import { formatUnreplicated } from './unreplicated.ts';
 import { getManualPagePath } from '../../../common/program-files.ts';
 
 const modeDescriptions: Readonly<Record<Mode, string>> = {
-  cp: 'an acknowledged export is on the disks of a majority of the nodes, and every lookup finds it',
-  ap: 'an acknowledged export is on the disk of the node that took it, and the others get it soon',
+  cp: 'exports are acknowledged once a quorum has stored them, and are visible to every lookup',
+  ap: 'exports are acknowledged once the receiving node has stored them, and are replicated asynchronously',
 };
 const pollIntervalMs = 250;
 /** Progress is printed only if the switch takes longer than this. */
@@ -17,23 +17,23 @@ const progressDelayMs = 1_000;
 
 export const clusterMode = defineCommand({
   command: 'mode <mode>',
-  describe: 'Switch what an acknowledged export means: cp (a majority has it) or ap (one node has it)',
+  describe: 'Set the mode: acknowledge exports once stored by a quorum (cp) or by one node (ap)',
   args: { mode: modes.join(' or ') },
   settings: connectionSettings,
-  epilogue: `${getManualPagePath('modes')} says what each mode promises, and when to choose it.`,
+  epilogue: `See ${getManualPagePath('modes')} for the guarantees of each mode and when to choose it.`,
   run: async ({ url }, argv) => {
     const mode = modes.find((candidate) => candidate === argv['mode']);
     if (mode === undefined)
-      throw new CommandError(`${JSON.stringify(argv['mode'])} is not a mode. Use ${modes.join(' or ')}.`);
+      throw new CommandError(`mode must be ${modes.join(' or ')}, got ${JSON.stringify(argv['mode'])}`);
     const { modeEpoch } = await fetchClusterStatus(url).catch((error: unknown) => {
       throw error instanceof ApiRequestError && error.details.code === 'forbidden'
-        ? new CommandError(`${error.message} A switch of the mode needs the roles read and admin.`)
+        ? new CommandError(`${error.message} (switching modes requires the read and admin roles)`)
         : error;
     });
     const request = { body: { mode, modeEpoch } };
     const switchResponse = (await fetchJson(url, '/api/v1/cluster/mode', request)) as Pick<ClusterStatus, 'modeEpoch'>;
     const adverb = switchResponse.modeEpoch === modeEpoch ? ' already' : ' now';
-    process.stdout.write(`The cluster is in mode ${mode}${adverb}: ${modeDescriptions[mode]}.\n`);
+    process.stdout.write(`The cluster is${adverb} in ${mode} mode: ${modeDescriptions[mode]}.\n`);
     process.stdout.write(`${formatSwitchOutcome(await waitForModeSwitch(url, switchResponse.modeEpoch), mode)}\n`);
   },
 });
@@ -57,7 +57,7 @@ async function waitForModeSwitch(url: string, targetModeEpoch: number): Promise<
     );
     if (pendingVoters.length === 0 || status.modeEpoch > targetModeEpoch) return status;
     const line = pendingVoters
-      .map(({ id, uncopied: backlog }) => formatUnreplicated(id, backlog) ?? `${id} follows`)
+      .map(({ id, uncopied: backlog }) => formatUnreplicated(id, backlog) ?? `waiting for ${id}`)
       .join('; ');
     if (performance.now() - startMs > progressDelayMs && line !== lastLine)
       process.stdout.write(`${(lastLine = line)}\n`);
@@ -78,10 +78,12 @@ function formatSwitchOutcome(status: ClusterStatus, mode: Mode): string {
     .map(({ id }) => id);
   return [
     laggingIds.length === 0
-      ? 'Every node has followed.'
-      : `${laggingIds.join(' and ')} cannot be reached, and will follow once connected again.`,
+      ? 'All nodes have switched.'
+      : `${laggingIds.join(' and ')} ${laggingIds.length === 1 ? 'is' : 'are'} unreachable and will switch after reconnecting.`,
     ...(outdatedIds.length === 0
       ? []
-      : [`--mode of ${outdatedIds.join(' and ')} names the other mode. It has no effect any more: correct it there.`]),
+      : [
+          `The --mode flag on ${outdatedIds.join(' and ')} no longer matches the cluster and is ignored. Update it to ${mode}.`,
+        ]),
   ].join('\n');
 }

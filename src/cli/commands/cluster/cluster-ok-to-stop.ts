@@ -11,10 +11,9 @@ const pollIntervalMs = 500;
 
 export const clusterOkToStop = defineCommand({
   command: 'ok-to-stop',
-  describe: 'Wait until a node may stop: one at a time, and only if the others go on',
+  describe: 'Wait until a node can stop without losing quorum, one node at a time',
   settings: okToStopSettings,
-  epilogue:
-    'The exit code is 0 if the node may stop. After its restart, the next node may stop as soon as it is ready.',
+  epilogue: 'Exits with code 0 if the node may stop. The next node may stop once this one has restarted and is ready.',
   run: async ({ url, wait: waitMs, all: shouldStopAll }) => {
     if (shouldStopAll) {
       const { nodes, forMs: gracePeriodMs } = (await requestOkToStop(url, {
@@ -23,7 +22,7 @@ export const clusterOkToStop = defineCommand({
         readonly nodes: readonly string[];
       };
       process.stdout.write(
-        `All nodes may stop within ${formatGracePeriod(gracePeriodMs)}. Told: ${nodes.join(', ')}\n`,
+        `All nodes may stop within ${formatGracePeriod(gracePeriodMs)}. Notified: ${nodes.join(', ')}\n`,
       );
       return;
     }
@@ -37,9 +36,9 @@ export const clusterOkToStop = defineCommand({
       }
       if (performance.now() + pollIntervalMs > deadlineMs)
         throw new CommandError(
-          `${id} should not stop now: ${reason}. To shut down the whole cluster, run \`quorate cluster ok-to-stop --all\`.`,
+          `it is not safe to stop ${id}: ${reason}; to shut down the whole cluster, run \`quorate cluster ok-to-stop --all\``,
         );
-      if (reason !== lastReason) process.stdout.write(`${id} waits: ${(lastReason = reason)}\n`);
+      if (reason !== lastReason) process.stdout.write(`${id} is waiting: ${(lastReason = reason)}\n`);
       await sleep(pollIntervalMs);
     }
   },
@@ -56,4 +55,4 @@ interface OkToStopResponse {
 const requestOkToStop = async (url: string, body: object): Promise<OkToStopResponse> =>
   (await fetchJson(url, '/api/v1/cluster/ok-to-stop', { body })) as OkToStopResponse;
 
-const formatGracePeriod = (ms: number): string => `the next ${ms / 1_000} s`;
+const formatGracePeriod = (ms: number): string => `the next ${ms / 1_000}s`;

@@ -12,19 +12,21 @@ import { formatTable } from '../../output/table.ts';
 import { formatUnreplicated } from './unreplicated.ts';
 import { getManualPagePath } from '../../../common/program-files.ts';
 
-const columnLegend = `What the columns say of a node:
-  APPLIED   the last log entry that can be looked up there
-  MATCH     the last log entry on its disk
-  LAG       how long ago it had everything that is committed
-  WRITE     median time of a write to its disk; WAIT: how long a write waited before
-  FREE      space on its disk; "low": it refuses exports, "full": it stores nothing
-  LOOP      delay of its event loop
-  EXPORTS   exports that wait to be stored; BLOCKS: blocks that wait for a majority
-${getManualPagePath('health')} tells more.`;
+const columnLegend = `Columns:
+  APPLIED   last log entry visible to queries on the node
+  MATCH     last log entry on the node's disk
+  LAG       time since the node last had every committed entry
+  WRITE     median disk write latency
+  WAIT      median time that a write is queued
+  FREE      free disk space ("low": exports are rejected; "full": all writes are rejected)
+  LOOP      event loop delay (p99)
+  EXPORTS   exports waiting to be stored
+  BLOCKS    blocks waiting for a quorum
+See ${getManualPagePath('health')} for details.`;
 
 export const clusterStatusCommand = defineCommand({
   command: 'status',
-  describe: 'Show the nodes of the cluster, the leader, and the health of each node',
+  describe: "Show the cluster's members, leader and node health",
   settings: connectionSettings,
   epilogue: columnLegend,
   run: async ({ url }) => {
@@ -59,8 +61,8 @@ async function collectMemberReports(status: ClusterStatus): Promise<MemberReport
         error instanceof WrongNodeError
           ? error.message
           : error instanceof ApiRequestError && wasSessionWithheld(http)
-            ? `${id} does not say how it is: this command does not send your session to ${http}, where others could read it. Sign in there, too (\`quorate login --url ${http}\`), or start the nodes with TLS.`
-            : `${id} is connected to ${status.id}, but does not answer this command at ${http}. If this machine cannot reach that address, start ${id} with --advertise HOST.`,
+            ? `failed to query ${id}: your session is not sent to ${http}, because the connection is unencrypted; run \`quorate login --url ${http}\`, or enable TLS on the nodes`
+            : `${id} is connected to ${status.id}, but the request to ${http} failed: if that address is unreachable from this machine, start ${id} with --advertise HOST`,
       );
     }
   };
@@ -89,9 +91,7 @@ function formatVoterRole({ voter, learner, replaces, matchIndex }: MemberStatus,
   if (voter) return 'yes';
   if (!learner) return 'no';
   const progress =
-    matchIndex === null || commitIndex === 0
-      ? ''
-      : `, ${Math.min(100, Math.floor((100 * matchIndex) / commitIndex))} %`;
+    matchIndex === null || commitIndex === 0 ? '' : `, ${Math.min(100, Math.floor((100 * matchIndex) / commitIndex))}%`;
   return `${replaces === null ? 'learner' : `learner for ${replaces}`}${progress}`;
 }
 
@@ -105,9 +105,9 @@ function formatVersions(members: readonly MemberStatus[]): string {
 function renderUnreplicated({ mode, members, unsettled: undrainedIds = [] }: ClusterStatus): string {
   const lines = members.flatMap(({ id, voter, connected, uncopied: backlog }) => {
     const text = formatUnreplicated(id, backlog);
-    if (text !== null) return [connected ? text : `${text}, when it was last heard`];
+    if (text !== null) return [connected ? text : `${text} (at last contact)`];
     return !connected && voter && (mode === 'ap' || undrainedIds.includes(id))
-      ? [`${id} may have spans that the others lack: they come in by themselves once it is connected`]
+      ? [`${id} may have unreplicated spans, which will be replicated when it reconnects`]
       : [];
   });
   return lines.length === 0 ? '' : `\n\n${lines.join('\n')}`;
@@ -117,7 +117,7 @@ function renderStatus(status: ClusterStatus, reports: ReadonlyMap<string, Cluste
   const leader = status.leader === null ? 'no leader' : `leader ${status.leader}`;
   const level = status.formatLevel === null ? '' : `, format level ${status.formatLevel}`;
   const headline = `mode ${status.mode}, ${leader}, term ${status.term}, commit ${status.commitIndex}${level}`;
-  const perspective = `as ${status.id} sees it${status.waiting === null ? '' : `; ${status.id} is not ready: ${status.waiting}`}`;
+  const perspective = `reported by ${status.id}${status.waiting === null ? '' : `; ${status.id} is not ready: ${status.waiting}`}`;
   const rows = status.members.map((member) => [
     member.id,
     member.role ?? '-',
@@ -128,16 +128,16 @@ function renderStatus(status: ClusterStatus, reports: ReadonlyMap<string, Cluste
     member.matchIndex === null ? '-' : String(member.matchIndex),
     member.lagMs === null ? '-' : `${member.lagMs} ms`,
   ]);
-  const jointSuffix = status.joint ? '; the members are being changed' : '';
+  const jointSuffix = status.joint ? '; membership change in progress' : '';
   const applicants = status.applicants.map(
-    ({ id, peer }) => `\n${id} at ${peer} waits to be added: quorate cluster add ${id}`,
+    ({ id, peer }) => `\n${id} at ${peer} is waiting to be added: quorate cluster add ${id}`,
   );
   const table = formatTable(['ID', 'ROLE', 'STATE', 'VOTER', 'PEER', 'APPLIED', 'MATCH', 'LAG'], rows);
   const lastTransfer = status.lastHandOver ?? null;
   const transfer =
     lastTransfer === null
       ? ''
-      : `\n\nlast hand-over: ${lastTransfer.from} to ${lastTransfer.to}, ${new Date(lastTransfer.atMs).toISOString()} (${lastTransfer.why})`;
+      : `\n\nlast leadership transfer: ${lastTransfer.from} to ${lastTransfer.to}, ${new Date(lastTransfer.atMs).toISOString()} (${lastTransfer.why})`;
   const health = renderHealth(status.members, reports);
   const unreplicated = renderUnreplicated(status);
   const retention = renderRetention(status.id, reports);
@@ -180,7 +180,7 @@ function formatFreeSpace({ freeBytes, totalBytes, level }: Required<ClusterStatu
   const freeGiB = freeBytes / 2 ** 30;
   const size = freeGiB < 1 ? `${(1_024 * freeGiB).toFixed(0)} MiB` : `${freeGiB.toFixed(freeGiB < 100 ? 1 : 0)} GiB`;
   const levelSuffix = { ample: '', low: ' low', reserve: ' full' }[level] ?? '';
-  return `${size} ${Math.floor((100 * freeBytes) / totalBytes)} %${levelSuffix}`;
+  return `${size} ${Math.floor((100 * freeBytes) / totalBytes)}%${levelSuffix}`;
 }
 
 /**
@@ -203,14 +203,14 @@ function renderRetention(queriedId: string, reports: ReadonlyMap<string, Cluster
   ) {
     const description = areAllEqual
       ? firstDescription.text
-      : `${descriptions.map(({ id, text }) => `${id} ${text}`).join('; ')} (give all nodes the same value: the value of the leader counts)`;
+      : `${descriptions.map(({ id, text }) => `${id} ${text}`).join('; ')} (the leader's value applies; set the same value on all nodes)`;
     lines.push(`retention: ${description}${queriedRetention === undefined ? '' : formatExpiry(queriedRetention)}`);
   }
   for (const [id, { clockAlarm }] of reports) if (clockAlarm != null) lines.push(`clock alarm on ${id}: ${clockAlarm}`);
   return lines.map((line) => `\n\n${line}`).join('');
 }
 
-const unlimitedRetention = 'for ever';
+const unlimitedRetention = 'unlimited';
 
 function formatRetention({ ageMs, bytes }: RetentionStatus): string {
   const parts = [

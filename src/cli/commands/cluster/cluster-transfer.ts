@@ -5,16 +5,16 @@ import { fetchJson } from '../../client/fetch-json.ts';
 
 export const clusterTransfer = defineCommand({
   command: 'transfer',
-  describe: 'Make another node the leader',
+  describe: 'Transfer leadership to another node',
   settings: transferSettings,
   run: async ({ url, to: targetId }) => {
     const body = targetId === null ? {} : { to: targetId };
     const { leader, term } = (await fetchJson(url, '/api/v1/cluster/leader', { body })) as LeaderResponse;
     if (targetId !== null && leader !== targetId)
       throw new CommandError(
-        `${targetId} did not become the leader; ${leader} is the leader now (term ${term}). Run the command again.`,
+        `failed to transfer leadership to ${targetId}: ${leader} is the leader (term ${term}); retry the command`,
       );
-    process.stdout.write(`${leader} is the leader now (term ${term})\n`);
+    process.stdout.write(`${leader} is now the leader (term ${term})\n`);
   },
 });
 

@@ -5,7 +5,7 @@ import { fetchJson } from '../../client/fetch-json.ts';
 
 export const readyCommand = defineCommand({
   command: 'ready',
-  describe: 'Check that a node takes spans and answers lookups. If it does not, the exit code is 1',
+  describe: 'Check that a node is ready for writes and reads; exits with code 1 if it is not',
   settings: connectionSettings,
   run: async ({ url }) => {
     await fetchJson(url, '/readyz');

@@ -26,7 +26,7 @@ export async function backUpJournal(url: string, directory: string): Promise<voi
   if (response === null) {
     if ((await fetchClusterStatus(url)).archive != null)
       process.stdout.write(
-        'This node runs Quorate 0.6.0 or older, so the backup may lack legal holds and the list of archived files. Upgrade it, and back up again.\n',
+        'This node runs Quorate 0.6.0 or earlier, so the backup may be missing legal holds and the list of archived files. Upgrade the node and back up again.\n',
       );
     return;
   }
@@ -50,7 +50,7 @@ export async function readBackupJournal(directory: string): Promise<readonly Ent
   } catch (error) {
     if (!(error instanceof CorruptionError)) throw error;
     throw new CommandError(
-      `${error.message}. Delete that file: the next \`quorate backup\` writes it again, and a restore without it reports what is missing.`,
+      `${error.message}; delete the file, and the next \`quorate backup\` will recreate it (a restore without it reports what is missing)`,
     );
   }
 }

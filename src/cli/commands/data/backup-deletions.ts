@@ -7,6 +7,7 @@
  */
 import { readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { pluralize } from '../../../common/format.ts';
 import { toError } from '../../../common/errors.ts';
 import { traceIdBytes } from '../../../otlp/constants.ts';
 import { type BackupFile, openBackupFile } from '../../offline/backup-file.ts';
@@ -45,7 +46,7 @@ export const readBackupDeletions = (directory: string): ReturnType<typeof readDe
   readDeletions(join(directory, fileName)).catch((error: unknown) => {
     if (!(error instanceof CorruptionError)) throw error;
     throw new CommandError(
-      `${error.message}. Delete that file: the next \`quorate backup\` writes it again. Without the cluster, restore with --deletions FILE.`,
+      `${error.message}; delete the file, and the next \`quorate backup\` will recreate it (if the cluster is gone, restore with --deletions FILE)`,
     );
   });
 
@@ -78,12 +79,12 @@ async function fetchDeletions(url: string): Promise<DeletionList | null> {
 /** Implements `quorate deletions --export`. */
 export async function exportDeletions(url: string, path: string): Promise<void> {
   const list = await fetchDeletions(url);
-  if (list === null) throw new CommandError(`The node at ${url} runs an earlier version, which cannot delete traces.`);
+  if (list === null) throw new CommandError(`the node at ${url} runs an older version that does not support deletion`);
   await writeFileAtomically(path, encodeDeletions(list)).catch((error: unknown) => {
-    throw new CommandError(`${path} cannot be written (${toError(error).message}). Give another file to --export.`);
+    throw new CommandError(`failed to write the --export file ${path}: ${toError(error).message}`);
   });
   const traceCount = list.parts.reduce((sum, { traceIds }) => sum + traceIds.length / traceIdBytes, 0);
-  process.stdout.write(`${path} has the ids of ${traceCount.toLocaleString('en-GB')} deleted traces.\n`);
+  process.stdout.write(`Wrote ${pluralize(traceCount, 'deleted trace ID')} to ${path}.\n`);
 }
 
 /**
@@ -153,7 +154,7 @@ async function purgeFiles(
   await syncDirectory(directory);
   if (corruptionError === null) return rewrittenFileCount;
   throw new CommandError(
-    `${corruptionError.message}. Damaged files may still have deleted traces; the others have none. Begin another backup with --to EMPTY, then delete ${directory}.`,
+    `${corruptionError.message}; deleted traces were purged from the intact files, but corrupt files may still contain them: start a new backup in an empty directory, then delete ${directory}`,
   );
 }
 
@@ -172,7 +173,7 @@ async function purgeBackupFile(
     check: async (read) => {
       const rewrittenFile = { ...file, read };
       if (await purger.needsPurge(rewrittenFile, previousFile))
-        throw new CommandError(`${file.name} still has deleted traces.`);
+        throw new CommandError(`failed to purge deleted traces from ${file.name}`);
       return file;
     },
   });

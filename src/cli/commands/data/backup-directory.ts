@@ -25,9 +25,7 @@ const abandonedAfterMs = 4 * clientTimeoutMs;
 /** Returns the files of the backup in log order. Throws CommandError. */
 export async function listBackupFiles(directory: string): Promise<readonly BackupFile[]> {
   const names = await readdir(directory).catch((error: unknown) => {
-    throw new CommandError(
-      `${directory} cannot be read (${(error as Error).message}). Give the directory of a backup.`,
-    );
+    throw new CommandError(`failed to read backup directory ${directory}: ${(error as Error).message}`);
   });
   const files = names.flatMap((name) => {
     const range = parseBackupFileName(name);
@@ -40,7 +38,9 @@ export async function listBackupFiles(directory: string): Promise<readonly Backu
 export async function requireBackupFiles(directory: string): Promise<readonly BackupFile[]> {
   const files = await listBackupFiles(directory);
   if (files.length === 0)
-    throw new CommandError(`${directory} holds no backup. Give the directory that \`quorate backup --to\` had.`);
+    throw new CommandError(
+      `no backup found in ${directory}: specify the directory that was passed to \`quorate backup --to\``,
+    );
   return files;
 }
 
@@ -105,7 +105,7 @@ async function createPartialFile(directory: string, partialPath: string): Promis
     if (!(error instanceof Error && 'code' in error && error.code === 'EEXIST'))
       throw toDiskError(error, directory, '--to');
     throw new CommandError(
-      `Another \`quorate backup\` writes to ${directory}. Wait until it has ended. If it was killed, try again in a minute.`,
+      `another \`quorate backup\` is writing to ${directory}: wait for it to finish, or retry in a minute if it was killed`,
     );
   }
 }

@@ -4,6 +4,7 @@
  */
 import type { FileHandle } from 'node:fs/promises';
 import { resolve } from 'node:path';
+import { pluralize } from '../../../common/format.ts';
 import { MiB } from '../../../common/units.ts';
 import { backupSettings } from '../../../config/command-flags.ts';
 import { checkBackupFile, type BackupFileRange } from '../../offline/backup-file.ts';
@@ -28,14 +29,14 @@ class BackupGapError extends CommandError {}
 function reportPurgedFiles(fileCount: number): void {
   if (fileCount === 0) return;
   process.stdout.write(
-    `Deleted traces were taken out of ${fileCount === 1 ? 'a file' : `${fileCount} files`}. Copies of this backup still have them.\n`,
+    `Purged deleted traces from ${pluralize(fileCount, 'file')}. Copies of this backup still contain them.\n`,
   );
 }
 
 const backupVerify = defineCommand({
   command: 'verify <dir>',
-  describe: 'Read every byte of a backup, and name what is damaged',
-  args: { dir: 'Directory of the backup' },
+  describe: 'Read a whole backup and report any corruption',
+  args: { dir: 'Backup directory' },
   settings: {},
   run: async (_, argv) => {
     const directory = resolve(String(argv['dir']));
@@ -69,18 +70,18 @@ const backupVerify = defineCommand({
     const [first, last] = [files[0]?.first, files.at(-1)?.last];
     if (corruptFileCount > 0)
       process.stdout.write(
-        `${corruptFileCount} of ${files.length} files are damaged. While the cluster runs, begin another backup in an empty directory.\n`,
+        `${corruptFileCount} of ${pluralize(files.length, 'file')} ${corruptFileCount === 1 ? 'is' : 'are'} corrupt. If the cluster is still running, start a new backup in an empty directory.\n`,
       );
     else if (isMetadataIntact)
       process.stdout.write(
-        `The backup is intact: entries ${first} to ${last}, written until ${formatTime(endTimeMs)}, ${files.length} files, ${formatMegabytes(bytes)}.\n`,
+        `The backup is intact: entries ${first} to ${last}, last written at ${formatTime(endTimeMs)}, ${pluralize(files.length, 'file')}, ${formatMegabytes(bytes)}.\n`,
       );
   },
 });
 
 export const backupCommand = defineCommand({
   command: 'backup',
-  describe: 'Back up a running cluster, and check a backup',
+  describe: 'Back up a running cluster, or verify a backup',
   subcommands: [backupVerify],
   settings: backupSettings,
   run: async ({ url, to: directory }) => {
@@ -115,13 +116,13 @@ export const backupCommand = defineCommand({
       allFiles.length === 0
         ? `${url} has nothing to back up yet.\n`
         : addedFileCount === 0
-          ? `${url} has nothing new. ${directory} has ${range}.\n`
-          : `${formatMegabytes(bytes)} were added to ${directory} and read back. It has ${range}, written until ${formatTime(endTimeMs)}.\n`,
+          ? `${url} has no new entries. ${directory} contains ${range}.\n`
+          : `Added and verified ${formatMegabytes(bytes)}. ${directory} now contains ${range}, last written at ${formatTime(endTimeMs)}.\n`,
     );
     reportPurgedFiles(purgedFileCount);
     if (mode === 'ap')
       process.stdout.write(
-        'In mode ap, spans that only one node had until now are not in this backup. The next one has them.\n',
+        'In ap mode, spans that have not been replicated yet are not backed up. The next backup will include them.\n',
       );
   },
 });
@@ -164,7 +165,7 @@ async function downloadNextFile(
       const { base, entries } = await readSegment(read());
       if (previousRange !== null && base.position.hash !== previousRange.hash)
         throw new BackupGapError(
-          `The node at ${url} has another entry ${previousRange.last} than the backup in ${directory}: it belongs to another cluster, or was restored to an earlier time. Begin another backup with --to EMPTY.`,
+          `entry ${previousRange.last} on ${url} differs from the backup in ${directory}: the node belongs to another cluster or was restored to an earlier point; start a new backup in an empty directory`,
         );
       let endPosition = base.position;
       for await (const entry of entries) {
@@ -216,7 +217,7 @@ async function downloadLogEntries(
   } catch (error) {
     if (error instanceof ApiRequestError && error.details.code === 'expired')
       throw new BackupGapError(
-        `The backup in ${directory} ends with entry ${afterIndex}, and the cluster has deleted entries after it: they have expired. Keep that backup as it is, and begin another one with --to EMPTY.`,
+        `the backup in ${directory} ends at entry ${afterIndex}, and the entries that follow have expired: keep this backup, and start a new one in an empty directory`,
       );
     throw error;
   }

@@ -3,6 +3,7 @@
  * meant for the disk of a node that will not return. A node that restarts replicates them automatically.
  */
 import { setTimeout as delay } from 'node:timers/promises';
+import { pluralize } from '../../../common/format.ts';
 import { exportSettings } from '../../../config/command-flags.ts';
 import { exportLocalLog } from '../../offline/export-local-log.ts';
 import { withDirectoryCopy } from '../../../platform/real/directory-copy.ts';
@@ -17,7 +18,7 @@ const timeoutMs = 30_000;
 
 export const exportSpans = defineCommand({
   command: 'export',
-  describe: 'Send the spans that only a stopped node has (mode ap) to a cluster',
+  describe: "Send a stopped node's unreplicated spans (ap mode) to a cluster",
   settings: exportSettings,
   examples: { '$0 export --data ./data/n1 --url http://10.0.0.2:4318': '' },
   run: async ({ data: dataDir, url }) => {
@@ -32,8 +33,8 @@ export const exportSpans = defineCommand({
     for (const problem of corruptBlocks) process.stderr.write(`Not sent: ${problem}.\n`);
     process.stdout.write(
       blocks + corruptBlocks.length === 0
-        ? `Nothing was sent: the other nodes have all spans that ${dataDir} acknowledged.\n`
-        : `${spans} spans of ${blocks} blocks were sent to ${url}. Nothing in ${dataDir} was changed.\n`,
+        ? `Nothing to send: all spans acknowledged by ${dataDir} have been replicated.\n`
+        : `Sent ${pluralize(spans, 'span')} in ${pluralize(blocks, 'block')} to ${url}. ${dataDir} was not modified.\n`,
     );
     if (corruptBlocks.length > 0) process.exitCode = 1;
   },
@@ -53,10 +54,10 @@ async function sendExport(url: string, request: Uint8Array): Promise<void> {
       if (response.status === 200) return;
     }
     const isTransient = !(response instanceof Response) || [429, 502, 503, 504].includes(response.status);
-    const reason = response instanceof Response ? `it answered ${response.status}` : 'it did not answer';
+    const reason = response instanceof Response ? `HTTP ${response.status}` : 'no response';
     if (!isTransient || attempt === maxAttempts)
       throw new CommandError(
-        `The node at ${url} did not take the spans: ${reason}. Run this command again; spans that are sent twice appear once.`,
+        `failed to send spans to ${url} (${reason}): retry the command; spans that are sent twice are deduplicated`,
       );
     await delay(retryDelayMs);
   }

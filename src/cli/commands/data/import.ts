@@ -14,8 +14,8 @@ import { readHeadersFile, SourceClient } from '../../import/source-client.ts';
 
 export const importTraces = defineCommand({
   command: 'import [file..]',
-  describe: 'Send traces of the Collector, Jaeger, Tempo or Zipkin to a cluster',
-  args: { file: 'Files, or directories with files; - is the standard input' },
+  describe: 'Import traces from the OpenTelemetry Collector, Jaeger, Tempo or Zipkin',
+  args: { file: 'Files or directories to import; use - for standard input' },
   settings: importSettings,
   examples: {
     '$0 import traces*.json --url http://10.0.0.2:4318': '',
@@ -24,9 +24,11 @@ export const importTraces = defineCommand({
   run: async ({ url, from: sourceUrl, 'from-headers': fromHeaders, last: lookbackMs }, argv) => {
     const paths = getArgumentValues(argv, 'file', 1);
     if (paths.length === 0 && sourceUrl === null)
-      throw new CommandError('A file is missing. Run `quorate import FILE...`, or `quorate import --from URL`.');
+      throw new CommandError(
+        'a file or --from is required: run `quorate import FILE...` or `quorate import --from URL`',
+      );
     if (paths.length > 0 && sourceUrl !== null)
-      throw new CommandError('Traces come either from files or from --from URL. Run the command once for each.');
+      throw new CommandError('files and --from cannot be combined: run the command once for each');
     const files = [...new Map(paths.flatMap(listInputFiles).map((file) => [resolve(file.path), file])).values()];
     const headers = readHeadersFile(fromHeaders);
     const importRun = new ImportRun(url, await fetchClusterId(url));
@@ -59,7 +61,7 @@ function listInputFiles(path: string): readonly InputFile[] {
         .filter((name) => !/(^|\/)\./.test(name))
         .map((name) => join(path, name))
         .filter((file) => statSync(file, { throwIfNoEntry: false })?.isFile() === true);
-      if (nestedPaths.length === 0) throw new CommandError(`The directory ${path} has no files. Nothing was sent.`);
+      if (nestedPaths.length === 0) throw new CommandError(`directory ${path} contains no files; nothing was imported`);
       return nestedPaths.flatMap(listInputFiles);
     }
     return [{ path, bytes: stats.size, changedAtMs: stats.mtimeMs, isFile: stats.isFile() }];
@@ -68,8 +70,8 @@ function listInputFiles(path: string): readonly InputFile[] {
     const { code, message } = error as NodeJS.ErrnoException;
     throw new CommandError(
       code === 'ENOENT'
-        ? `There is no file ${path}. Nothing was sent.`
-        : `${path} cannot be read (${message}). Nothing was sent.`,
+        ? `file ${path} not found; nothing was imported`
+        : `failed to read ${path} (${message}); nothing was imported`,
     );
   }
 }

@@ -30,27 +30,27 @@ type Source = Awaited<ReturnType<typeof readRecoverySource>>;
 
 export const recoverCommand = defineCommand({
   command: 'recover',
-  describe: 'Last resort when a majority of the nodes is lost for good: go on with the data of one node',
+  describe: "Rebuild a cluster from one node's data after permanent loss of quorum (last resort)",
   settings: recoverSettings,
-  epilogue: `This command can lose acknowledged spans. Read ${getManualPagePath('recover')} first: it says when to use it, step by step.`,
+  epilogue: `This command can lose acknowledged spans. Read ${getManualPagePath('recover')} first for when and how to use it.`,
   run: async (settings) => {
     // yargs would use only the last `--data`, and silently ignore the others.
     if (process.argv.filter((arg) => /^--data(=|$)/.test(arg)).length > 1)
-      throw new CommandError('--data is given more than once. Give it once, with commas between the directories.');
+      throw new CommandError('--data must be specified only once: separate the directories with commas');
     const { keep: keptNodeId, 'accept-loss': acceptLoss } = settings;
     if (acceptLoss && keptNodeId === null)
-      throw new ConfigError('--keep is missing. With --accept-loss, give --keep ID, the node whose data is kept.');
+      throw new ConfigError('--accept-loss requires --keep ID, the node whose data to keep');
     const sources: Source[] = [];
     for (const directory of settings.data) sources.push(await readDirectoryCopy(directory));
     const plan = planRecovery(sources, { keep: keptNodeId === null ? null : asNodeId(keptNodeId), acceptLoss });
     const carryOver = planCarryOver(sources, plan.chosen);
     process.stdout.write(`${formatReport(sources, plan, carryOver)}\n\n`);
-    if (plan.rejectionReason !== null) throw new CommandError(`Nothing was changed: ${plan.rejectionReason}.`);
+    if (plan.rejectionReason !== null) throw new CommandError(`recovery aborted: ${plan.rejectionReason}`);
     if (plan.chosen.interruptedRecovery === null) await assertVotersStopped(plan, settings);
     if (settings.yes) await executeRecovery(plan.chosen, carryOver);
     else
       process.stdout.write(
-        `Nothing was changed yet. To recover the cluster with the data of ${getNodeName(plan.chosen)}, run:\n\n  ${formatCommandLine(settings)} --yes\n`,
+        `Nothing was changed. To recover the cluster from ${getNodeName(plan.chosen)}'s data, run:\n\n  ${formatCommandLine(settings)} --yes\n`,
       );
   },
 });
@@ -74,7 +74,7 @@ function formatReport(
   const rows = sources.map((source) => {
     const { state, end, endTimeMs, hasDurableTail, directory } = source;
     const missingData =
-      state === null ? 'its hard state' : hasDurableTail ? '-' : `up to ${formatPosition(state.promised)}`;
+      state === null ? 'hard state' : hasDurableTail ? '-' : `up to ${formatPosition(state.promised)}`;
     return [
       getNodeName(source),
       state?.incarnation.slice(0, 8) ?? '?',
@@ -89,9 +89,9 @@ function formatReport(
   });
   const header = ['NODE', 'INCARNATION', 'TERM', 'PROMISED', 'LOG END', 'WRITTEN AT', 'COMMIT', 'MISSING', 'DIRECTORY'];
   const providedReplicas = new Set(sources.map(({ replica }) => replica));
-  const members = voters.map((voter) => `${toNodeId(voter)}${providedReplicas.has(voter) ? '' : ' (not given)'}`);
+  const members = voters.map((voter) => `${toNodeId(voter)}${providedReplicas.has(voter) ? '' : ' (not provided)'}`);
   const lines = [
-    `cluster ${chosen.clusterId}; PROMISED is the last log entry that a node confirmed to the others, LOG END the last one on its disk, both as term/index`,
+    `cluster ${chosen.clusterId}; PROMISED is the last log entry that a node acknowledged, and LOG END is the last one on its disk (both as term/index)`,
     '',
     formatTable(header, rows),
     '',
@@ -110,8 +110,8 @@ function formatReport(
 
 const describeLaterChanges = ({ archive }: CarryOverPlan): string =>
   archive === null
-    ? 'deletions that no given directory has: repeat them after the recovery'
-    : 'deletions and legal holds that no given directory has: `quorate archive take-over` adds those that are recorded in the archive';
+    ? 'deletions that are not in any provided directory: repeat them after the recovery'
+    : 'deletions and legal holds that are not in any provided directory: `quorate archive take-over` restores those recorded in the archive';
 
 /**
  * Probes every voter, even one whose directory was provided, because that directory may be a copy. Any accepted
@@ -123,8 +123,8 @@ async function assertVotersStopped(plan: RecoveryPlan, { cluster }: RecoverSetti
     const address = cluster?.get(node) ?? parseHostPort(plan.addresses[node] ?? '');
     if (address == null)
       throw new CommandError(
-        `Nothing was changed. The log does not say where ${node} listens, so this command cannot check that ${node} is stopped. ` +
-          `Give --cluster ID=HOST:PORT,... with the addresses of ${nodes.join(', ')}, as \`quorate start\` had them.`,
+        `recovery aborted: cannot check that ${node} is stopped, because its address is not in the log; ` +
+          `pass --cluster ID=HOST:PORT,... with the addresses that ${nodes.join(', ')} were started with`,
       );
     return { node, address };
   });
@@ -135,7 +135,7 @@ async function assertVotersStopped(plan: RecoveryPlan, { cluster }: RecoverSetti
       if (pipe === null) return;
       pipe.close();
       throw new CommandError(
-        `Nothing was changed. ${node} still runs: something answers at its address ${formatAddress(address)}. Stop it, and add its data directory to --data if it has one.`,
+        `recovery aborted: ${node} appears to be running, because ${formatAddress(address)} accepts connections; stop it, and add its data directory (if any) to --data`,
       );
     }),
   );
@@ -156,7 +156,7 @@ export const formatNextSteps = (node: string, dataDir: string): string =>
   `Start it, then add other nodes with empty data directories:
 
   quorate start --id ${node} --data ${dataDir} --cluster ${node}=HOST:PORT ...
-  quorate start --id ID --data EMPTY --join HOST:PORT --peer ...
+  quorate start --id ID --data EMPTY_DIR --join HOST:PORT --peer ...
   quorate cluster add ID
 `;
 

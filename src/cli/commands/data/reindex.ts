@@ -8,7 +8,7 @@ import { ProgressBar } from '../../output/progress-bar.ts';
 
 export const reindexCommand = defineCommand({
   command: 'reindex',
-  describe: 'Rebuild the index of a stopped node from its log',
+  describe: "Rebuild a stopped node's index from its log",
   settings: reindexSettings,
   examples: { '$0 reindex --data ./data/n1': '' },
   run: async ({ data: dataDir }) => {
@@ -23,9 +23,10 @@ export const reindexCommand = defineCommand({
     }).finally(() => bar.clear());
     if (indexedTo < last) {
       process.stdout.write(
-        `Stopped at log entry ${indexedTo} of ${last}. The node indexes the rest when it starts, or run this command again.\n`,
+        `Stopped at log entry ${indexedTo} of ${last}. Run the command again to resume, or start the node to index the rest.\n`,
       );
       process.exitCode = 130;
-    } else process.stdout.write(`The index of ${dataDir} is complete, up to log entry ${last}. Start the node.\n`);
+    } else
+      process.stdout.write(`Rebuilt the index of ${dataDir} up to log entry ${last}. You can now start the node.\n`);
   },
 });

@@ -16,15 +16,13 @@ import { formatNextSteps } from './recover.ts';
 
 export const restoreCommand = defineCommand({
   command: 'restore',
-  describe: 'Begin a new cluster with the data of a backup',
+  describe: 'Create a new cluster from a backup',
   settings: restoreSettings,
   run: async ({ from: backupDir, data: dataDir, id, until, deletions: deletionsPath, 'accept-loss': acceptLoss }) => {
     const files = await requireBackupFiles(backupDir);
     const providedDeletions = deletionsPath === null ? null : await readDeletions(deletionsPath);
     if (deletionsPath !== null && providedDeletions === null)
-      throw new CommandError(
-        `${deletionsPath} does not exist. \`quorate deletions --export FILE\` writes such a file.`,
-      );
+      throw new CommandError(`file ${deletionsPath} not found: create it with \`quorate deletions --export FILE\``);
     const deletionLists = [await readBackupDeletions(backupDir), providedDeletions].filter((list) => list !== null);
     const deletions = mergeDeletionLists(deletionLists);
     const journal = await readBackupJournal(backupDir);
@@ -48,15 +46,15 @@ export const restoreCommand = defineCommand({
     ];
     if (summary.length > 0) process.stdout.write(`${summary.join('\n')}\n\n`);
     process.stdout.write(
-      `${dataDir} has entries ${first} to ${lastRetained.index}, written until ${new Date(endTimeMs).toISOString()}. ${id} is the only node of the new cluster ${clusterId}. ${formatNextSteps(id, dataDir)}`,
+      `Restored entries ${first} to ${lastRetained.index} (last written at ${new Date(endTimeMs).toISOString()}) to ${dataDir}. ${id} is the only node of the new cluster ${clusterId}. ${formatNextSteps(id, dataDir)}`,
     );
     if (archive !== null)
       process.stdout.write(
-        `${takeOverInstructions}\nHolds and deletions made after the last backup are not in force until then. The take-over adds those that the previous cluster recorded in the archive.\n`,
+        `${takeOverInstructions}\nHolds and deletions made after the last backup do not apply until then. The takeover restores those that the previous cluster recorded in the archive.\n`,
       );
     if (providedDeletions === null)
       process.stdout.write(
-        `If traces were deleted after ${new Date(deletions?.atMs ?? endTimeMs).toISOString()}, they are back: this backup does not know of it. Then delete ${dataDir}, and restore with --deletions FILE. \`quorate deletions --export FILE\` writes that file.\n`,
+        `Any traces deleted after ${new Date(deletions?.atMs ?? endTimeMs).toISOString()} have been restored, because the backup predates their deletion. To exclude them, delete ${dataDir} and restore again with --deletions FILE, using a file from \`quorate deletions --export FILE\`.\n`,
       );
   },
 });

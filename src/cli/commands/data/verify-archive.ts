@@ -1,4 +1,5 @@
 /** The part of `quorate verify --url` in which a node downloads every archive file and compares it with the log. */
+import { pluralize } from '../../../common/format.ts';
 import type { FileFault } from '../../../common/archive-faults.ts';
 import type { VerificationPage } from '../../../archive/archive-integrity.ts';
 import { acceptTimeoutMs } from '../../../archive/file-acceptor.ts';
@@ -8,7 +9,6 @@ import { CommandError } from '../../command.ts';
 import { fetchJson, archiveRepairHint } from '../../client/fetch-json.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 import { formatTable } from '../../output/table.ts';
-import { formatNonzeroCount } from '../trace/trace-tree.ts';
 
 export interface ArchiveVerdict {
   /** The number of files that were checked, and their total size including filters. */
@@ -33,9 +33,9 @@ export async function verifyArchive(url: string): Promise<ArchiveVerdict | null>
   const capableReport = reportsWithArchive.find((report) => report.status.archive?.faults !== undefined);
   if (capableReport !== undefined) return verifyOnNode(capableReport.url, archive.bytes);
   if (reportsWithArchive.length > 0)
-    return { ...emptyTotals, incomplete: 'this needs a node with version 0.7.0 or newer', sound: false };
+    return { ...emptyTotals, incomplete: 'a node running 0.7.0 or later is required', sound: false };
   if (archive.holdsBack) return { ...emptyTotals, incomplete: 'no reachable node runs with --archive', sound: false };
-  return { ...emptyTotals, incomplete: 'it was stopped, and no reachable node runs with --archive', sound: true };
+  return { ...emptyTotals, incomplete: 'archiving is stopped, and no reachable node runs with --archive', sound: true };
 }
 
 async function verifyOnNode(url: string, totalBytes: number): Promise<ArchiveVerdict> {
@@ -62,12 +62,12 @@ async function verifyOnNode(url: string, totalBytes: number): Promise<ArchiveVer
 }
 
 export function renderArchiveVerdict({ files, bytes, faults, incomplete: incompleteReason }: ArchiveVerdict): string {
-  const scannedSummary = `${formatNonzeroCount(files, 'file')}, ${bytes} bytes`;
-  const result = faults.length === 0 ? 'sound' : formatNonzeroCount(faults.length, 'finding');
+  const scannedSummary = `${pluralize(files, 'file')}, ${bytes} bytes`;
+  const result = faults.length === 0 ? 'intact' : pluralize(faults.length, 'finding');
   const headline =
     incompleteReason === null
       ? `Archive: ${scannedSummary}: ${result}.`
-      : `The archive was ${files === 0 ? 'not verified' : `verified only in part (${scannedSummary})`}: ${incompleteReason}.`;
+      : `The archive was ${files === 0 ? 'not verified' : `only partially verified (${scannedSummary})`}: ${incompleteReason}.`;
   if (faults.length === 0) return headline;
   const rows = faults
     .toSorted((a, b) => a.name.localeCompare(b.name))

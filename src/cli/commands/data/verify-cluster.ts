@@ -1,5 +1,6 @@
 /** Compares the nodes of a running cluster at one log index, using digests that each node computes. */
 import { setTimeout as delay } from 'node:timers/promises';
+import { pluralize } from '../../../common/format.ts';
 import type { MemberStatus } from '../../../replication/membership/status.ts';
 import { fetchClusterStatus, fetchMemberStatus, WrongNodeError } from '../../client/cluster-api.ts';
 import { CommandError } from '../../command.ts';
@@ -97,7 +98,7 @@ async function fetchDigest(
   if (http === null)
     return {
       digest: null,
-      fault: `${id} could not be compared: it is not connected to the node that was asked. Start it, or run this command with the --url of another node`,
+      fault: `${id} could not be compared: it is not connected to the queried node; start it, or use --url to select another node`,
     };
   for (;;) {
     try {
@@ -105,8 +106,8 @@ async function fetchDigest(
       return { digest: (await fetchJson(http, `/api/v1/cluster/digest?index=${index}`)) as NodeDigest, fault: null };
     } catch (error) {
       if (!(error instanceof CommandError)) throw error;
-      if (error instanceof WrongNodeError) return { digest: null, fault: error.message.replace(/\.$/, '') };
-      if (performance.now() > deadlineMs || error.message.startsWith('No node answers'))
+      if (error instanceof WrongNodeError) return { digest: null, fault: error.message };
+      if (performance.now() > deadlineMs || error.message.startsWith('failed to connect'))
         return { digest: null, fault: `${id} could not be compared: ${error.message}` };
     }
     await delay(retryDelayMs);
@@ -120,12 +121,12 @@ function describeDifference(
   if (digest === null || reference === undefined || reference.digest === null) return null;
   const { id } = reference;
   if (digest.begins !== reference.digest.begins)
-    return `it could not be compared: its entries have expired up to ${digest.begins}, those of ${id} up to ${reference.digest.begins}. Run this command again later`;
+    return `could not be compared: its log is trimmed up to entry ${digest.begins}, but ${id}'s up to entry ${reference.digest.begins}; retry later`;
   if (digest.logHash !== reference.digest.logHash)
-    return `its log differs from that of ${id}. Stop it and run \`quorate verify --data DIR\` on its data directory`;
+    return `log differs from ${id}: stop the node and run \`quorate verify --data DIR\``;
   const { indexDigest, references, rowsDigest } = reference.digest;
   if (digest.indexDigest !== indexDigest || digest.references !== references || digest.rowsDigest !== rowsDigest)
-    return `its index differs from that of ${id}. To rebuild it, stop the node, run \`quorate reindex --data DIR\` on its data directory, and start it again`;
+    return `index differs from ${id}: stop the node, run \`quorate reindex --data DIR\`, and restart it`;
   return null;
 }
 
@@ -140,6 +141,6 @@ export function renderVerdict({ index, nodes, sound }: ClusterVerdict): string {
   const unreachableIds = nodes.filter(({ digest }) => digest === null).map(({ id }) => id);
   const isDifferent = nodes.some(({ digest, fault: problem }) => digest !== null && problem !== null);
   const result = sound ? 'equal' : isDifferent ? 'not equal' : `${unreachableIds.join(' and ')} could not be compared`;
-  const headline = `${nodes.length} nodes at entry ${index}: ${result}.`;
+  const headline = `${pluralize(nodes.length, 'node')} at entry ${index}: ${result}.`;
   return `${headline}\n\n${formatTable(['ID', 'LOG', 'INDEX', 'REFERENCES', 'RESULT'], rows)}`;
 }

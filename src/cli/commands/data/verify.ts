@@ -3,6 +3,7 @@
  * identical data and an intact archive. It exits with code 1 if there are findings.
  */
 import { fork } from 'node:child_process';
+import { pluralize } from '../../../common/format.ts';
 import { verifySettings } from '../../../config/command-flags.ts';
 import { ConfigError } from '../../../config/settings.ts';
 import { verifyWorkerUrl } from '../../../common/program-files.ts';
@@ -21,16 +22,16 @@ import type { WorkerMessage } from './verify-worker.ts';
 
 export const verifyCommand = defineCommand({
   command: 'verify',
-  describe: 'Check the data directory of a stopped node, or the nodes and the archive of a running cluster',
+  describe: "Verify a stopped node's data directory, or a running cluster and its archive",
   settings: verifySettings,
   examples: {
-    '$0 verify --data ./data/n1': 'the files of a stopped node',
-    '$0 verify --url http://10.0.0.1:4318': 'the nodes and the archive of a running cluster',
+    '$0 verify --data ./data/n1': "Check a stopped node's files",
+    '$0 verify --url http://10.0.0.1:4318': 'Compare the nodes of a running cluster and check its archive',
   },
   run: async ({ data: dataDir, url, json, 'skip-archive': shouldSkipArchive }, argv) => {
     if (argv['data'] !== undefined && argv['url'] !== undefined)
       throw new ConfigError(
-        '--data and --url are both given. Give --data alone to check a directory, or --url alone to compare the nodes of a cluster.',
+        '--data and --url cannot be combined: use --data to check a data directory, or --url to compare running nodes',
       );
     // A flag overrides the environment, even when one sets `--data` and the other `--url`.
     if (url !== null && argv['data'] === undefined && (dataDir === null || argv['url'] !== undefined))
@@ -38,7 +39,7 @@ export const verifyCommand = defineCommand({
     else if (dataDir !== null) await verifyData(dataDir, json);
     else
       throw new ConfigError(
-        '--data or --url is missing. Give --data DIR to check the directory of a stopped node, or --url URL to compare the nodes of a running cluster.',
+        '--data or --url is required: use --data DIR to check a stopped node, or --url URL to compare running nodes',
       );
   },
 });
@@ -71,7 +72,7 @@ async function verifyData(dataDir: string, json: boolean): Promise<void> {
     .catch((error: unknown) => {
       if (!(error instanceof DiskError) || error.code !== 'locked') throw error;
       throw new CommandError(
-        `A node runs on ${dataDir}. To compare the running nodes, use \`quorate verify --url http://HOST:4318\`. To check the files of this one, stop it first.`,
+        `${dataDir} is in use by a running node: stop it first, or compare running nodes with \`quorate verify --url http://HOST:4318\``,
       );
     })
     .finally(() => bar.clear());
@@ -87,7 +88,7 @@ async function checkFiles(path: string, bar: ProgressBar): Promise<Finding[]> {
   for (const storeName of ['log', 'index', localStoreNames.log]) {
     const totalBytes = await measureLevelStore(`${path}/${storeName}`);
     let checkedBytes = 0;
-    const onRead = (bytes: number): void => bar.show(`files of the ${storeName}`, (checkedBytes += bytes), totalBytes);
+    const onRead = (bytes: number): void => bar.show(`${storeName} files`, (checkedBytes += bytes), totalBytes);
     const faults = await checkLevelFiles(`${path}/${storeName}`, { read: onRead });
     findings.push(...faults.map(({ file, what }): Finding => ({ part: 'files', where: `${storeName}/${file}`, what })));
   }
@@ -119,8 +120,8 @@ async function checkContents(
   if (failure !== null) throw new Error(failure);
   if (summary === null) {
     const assertion = /Assertion.*failed/.exec(stderr)?.[0] ?? stderr.trim().split('\n').at(-1) ?? '';
-    const description = `reading it crashes LevelDB (${exitStatus}: ${assertion}), so the data after it was not checked`;
-    findings.push({ part: 'files', where: 'a damaged table', what: description });
+    const description = `LevelDB crashed while reading it (${exitStatus}: ${assertion}), so the remaining data was not checked`;
+    findings.push({ part: 'files', where: 'a corrupt table', what: description });
   }
   return { findings, verified: summary };
 }
@@ -131,33 +132,33 @@ function formatDeletionStatus({
   lacksDeletions,
 }: VerifiedDirectory): string {
   if (lacksDeletions)
-    return '\nThe list of deleted traces is incomplete, so blocks may still hold such traces. The node fetches it from the other nodes when it runs.';
+    return '\nThe list of deleted traces is incomplete, so blocks may still contain deleted traces. The node will fetch the list from its peers when it starts.';
   if (deletedTraces === 0) return '';
-  const traces = `${deletedTraces} deleted ${deletedTraces === 1 ? 'trace' : 'traces'}`;
+  const traces = pluralize(deletedTraces, 'deleted trace');
   return unpurgedBlockCount === 0
-    ? `\nNo block has spans of the ${traces}.`
-    : `\n${unpurgedBlockCount} blocks still have spans of the ${traces}. The node removes them when it runs.`;
+    ? `\nNo block contains spans of the ${traces}.`
+    : `\nSpans of the ${traces} remain in ${pluralize(unpurgedBlockCount, 'block')}. The node will purge them when it starts.`;
 }
 
 const repairHint =
-  'Start this node while the other nodes run: it repairs damage with their help, or says what else to do. Nothing was changed.';
+  'Nothing was changed. Start this node while its peers are running: it will repair the corruption from their data, or log the steps to take.';
 
 function formatReport(dataDir: string, findings: readonly Finding[], summary: VerifiedDirectory | null): string {
   const checkedSummary =
     summary === null
-      ? `${dataDir}: checked in part`
+      ? `${dataDir}: partially checked`
       : summary.entries === 0
         ? `${dataDir}: no entries`
-        : `${dataDir}: entries ${summary.firstIndex} to ${summary.lastIndex}, ${summary.blocks} blocks, ` +
+        : `${dataDir}: entries ${summary.firstIndex} to ${summary.lastIndex}, ${pluralize(summary.blocks, 'block')}, ` +
           `${summary.bytes} bytes; index up to ${summary.indexedTo}`;
   const localBlockCount = summary?.ownBlocks ?? 0;
   const unreplicatedNote =
     localBlockCount === 0
       ? ''
-      : `\n${localBlockCount} blocks of spans may be on this disk alone. The node copies them when it runs.`;
+      : `\n${pluralize(localBlockCount, 'block')} may exist only on this disk. Replication resumes when the node starts.`;
   const deletionNote = summary === null ? '' : formatDeletionStatus(summary);
-  if (findings.length === 0) return `${checkedSummary}: sound.${unreplicatedNote}${deletionNote}`;
+  if (findings.length === 0) return `${checkedSummary}: intact.${unreplicatedNote}${deletionNote}`;
   const rows = findings.map(({ part, where, what }) => [part, where, what]);
-  const findingCountText = `${findings.length} ${findings.length === 1 ? 'finding' : 'findings'}`;
-  return `${checkedSummary}: ${findingCountText}.\n\n${formatTable(['PART', 'WHERE', 'WHAT'], rows)}\n\n${repairHint}`;
+  const findingCountText = pluralize(findings.length, 'finding');
+  return `${checkedSummary}: ${findingCountText}.\n\n${formatTable(['PART', 'LOCATION', 'PROBLEM'], rows)}\n\n${repairHint}`;
 }

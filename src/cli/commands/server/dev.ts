@@ -5,13 +5,13 @@ import { extractFlags, toYargsOptions } from '../../command.ts';
 
 export const devCommand: CommandModule = {
   command: 'dev',
-  describe: 'Try Quorate: run three nodes on this machine, with the web UI',
+  describe: 'Run a local three-node cluster with the web UI, for trying out Quorate',
   builder: (parser) =>
     parser
       .options(toYargsOptions(devSettings))
-      .example('$0 dev --sample', 'with traces to look at')
+      .example('$0 dev --sample', 'Start with sample traces')
       .epilogue(
-        'The nodes keep 1 GB of spans at most. Other settings come from the environment, such as QUORATE_RETENTION=7d.',
+        'The nodes keep at most 1 GB of spans. Set other node options through the environment, for example QUORATE_RETENTION=7d.',
       ),
   handler: async (argv) => {
     const config = readDevConfig({ flags: extractFlags(argv), environment: process.env });

@@ -10,7 +10,7 @@ import { waitForStopSignal, stopAndExit } from '../../shutdown.ts';
 
 export const gatewayCommand: CommandModule = {
   command: 'gateway',
-  describe: 'Run a gateway: one address for all nodes',
+  describe: 'Run a gateway, which provides a single address for all nodes',
   builder: (parser) =>
     parser
       .options(toYargsOptions(gatewaySettings))
@@ -19,7 +19,7 @@ export const gatewayCommand: CommandModule = {
         '',
       )
       .epilogue(
-        'A gateway keeps nothing. Run as many as you need, for example one on each machine, or behind a load balancer.',
+        'Gateways are stateless. Run as many as you need, for example one per machine or several behind a load balancer.',
       ),
   handler: async (argv) => {
     tuneHeapForIngest();
@@ -34,12 +34,12 @@ export const gatewayCommand: CommandModule = {
     let runningGateway: RunningGateway | null = null;
     const hasReloadableFiles = config.auth !== null || config.cells !== null || config.tls !== null;
     const stopSignal = waitForStopSignal(
-      'this gateway',
+      'gateway',
       log,
       hasReloadableFiles ? () => void runningGateway?.reloadFiles() : null,
     );
     const { startGateway } = await import('../../../gateway.ts');
     runningGateway = await startGateway(config, log);
-    await stopAndExit('this gateway', { running: runningGateway, signal: await stopSignal, log });
+    await stopAndExit('gateway', { running: runningGateway, signal: await stopSignal, log });
   },
 };

@@ -11,7 +11,7 @@ import { waitForStopSignal, stopAndExit } from '../../shutdown.ts';
 
 export const startCommand: CommandModule = {
   command: 'start',
-  describe: 'Run one node',
+  describe: 'Run a node',
   builder: (parser) =>
     Object.entries(flagGroups)
       .reduce(
@@ -41,16 +41,13 @@ export const startCommand: CommandModule = {
     const log = createLogger({ id: config.id, level: config.logLevel });
     for (const warning of warnings) log.warn(warning);
     process.on('uncaughtException', (error) => {
-      log.fatal(
-        error,
-        'this node stopped because of a bug in Quorate, to protect its data. Start it again, and report this line',
-      );
+      log.fatal(error, 'node stopped to protect its data after an internal error: restart it and report this bug');
       process.exit(1);
     });
     let runningNode: RunningNode | null = null;
     const hasReloadableFiles = [config.auth, config.audit, config.tls, config.peerTls].some((files) => files !== null);
     const stopSignal = waitForStopSignal(
-      'this node',
+      'node',
       log,
       hasReloadableFiles ? () => void runningNode?.reloadFiles() : null,
     );
@@ -59,13 +56,13 @@ export const startCommand: CommandModule = {
     const { startNode } = await import('../../../node.ts');
     const node = await startNode(config, log, stopController.signal).catch((error: unknown) => {
       if (error !== stopController.signal.reason) throw error;
-      log.info('this node was told to stop before it had started, and has stopped');
+      log.info('node stopped during startup');
       process.exit(0);
     });
     runningNode = node;
-    void stopSignal.then((signal) => stopAndExit('this node', { running: node, signal, log }));
+    void stopSignal.then((signal) => stopAndExit('node', { running: node, signal, log }));
     void node.failed.then((error) => {
-      log.fatal(error, 'this node stopped, because it could not go on safely: its error says why, and what to do');
+      log.fatal(error, 'node stopped after an unrecoverable error');
       process.stderr.write(`${error.message}\n`);
       process.exit(1);
     });

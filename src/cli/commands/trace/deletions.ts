@@ -1,4 +1,5 @@
 /** `quorate deletions`: shows who deleted what, and which disks still hold the data. */
+import { pluralize } from '../../../common/format.ts';
 import { deletionsSettings } from '../../../config/command-flags.ts';
 import type { ArchivePurgeStatus, NodePurgeStatus, Deletion } from '../../../common/api-types.ts';
 import { exportDeletions } from '../data/backup-deletions.ts';
@@ -10,10 +11,7 @@ import { sanitizeForTerminal, formatJsonLine } from '../../output/terminal-text.
 
 /** Lists the copies that operators must delete themselves. */
 const uncoveredCopiesNote =
-  'Not reached: backups (run `quorate backup` again for each), older lines of --audit, and what NATS, webhooks and people have copied.';
-
-export const pluralize = (count: number, noun: string): string =>
-  `${count.toLocaleString('en-GB')} ${noun}${count === 1 ? '' : 's'}`;
+  'Not covered: backups (run `quorate backup` again for each), earlier --audit log entries, and copies held by NATS, webhook receivers or users.';
 
 /** Returns a phrase such as `312 traces with 4,870 spans`. */
 export const formatTraceCount = (traceCount: number, spanCount: number | null = null): string =>
@@ -21,8 +19,8 @@ export const formatTraceCount = (traceCount: number, spanCount: number | null = 
 
 export const deletionsCommand = defineCommand({
   command: 'deletions [number]',
-  describe: 'Show what was deleted, and which disks still have it',
-  args: { number: 'Shows one deletion' },
+  describe: 'List deletions and their purge status',
+  args: { number: 'Deletion to show in detail' },
   settings: deletionsSettings,
   run: async ({ url, json, export: exportPath }, argv) => {
     if (exportPath !== null) {
@@ -32,10 +30,10 @@ export const deletionsCommand = defineCommand({
     const number = typeof argv['number'] === 'string' ? argv['number'] : null;
     if (number !== null && !/^[1-9]\d{0,14}$/.test(number))
       throw new CommandError(
-        `${JSON.stringify(number)} is not the number of a deletion. \`quorate deletions\` lists them.`,
+        `invalid deletion number ${JSON.stringify(number)}: run \`quorate deletions\` to list them`,
       );
     const path = `/api/v1/deletions${number === null ? '' : `/${number}`}`;
-    const notFoundMessage = `There is no deletion ${number}. \`quorate deletions\` lists them.`;
+    const notFoundMessage = `deletion ${number} not found: run \`quorate deletions\` to list them`;
     const response = (await fetchJson(url, path, { notFoundMessage })) as
       | Deletion
       | { readonly deletions: readonly Deletion[] };
@@ -45,7 +43,7 @@ export const deletionsCommand = defineCommand({
 });
 
 function formatDeletionList(records: readonly Deletion[]): string {
-  if (records.length === 0) return 'Nothing was deleted.';
+  if (records.length === 0) return 'No deletions found.';
   const hasCells = records.some(({ cell }) => cell !== undefined);
   const rows = records.map((record) => [
     ...(hasCells ? [sanitizeForTerminal(record.cell ?? '')] : []),
@@ -77,7 +75,7 @@ function formatDeletion(deletion: Deletion): string {
   if (archive !== null) locations.push(['archive', formatArchivePurge(archive)]);
   const width = Math.max(0, ...locations.map(([name]) => name.length));
   return [
-    `${formatTraceCount(traces, spans)}, deleted${attribution}. Nobody can read ${traces === 1 ? 'it' : 'them'} since then.`,
+    `${formatTraceCount(traces, spans)}, deleted${attribution} and no longer readable.`,
     ...locations.map(([name, text]) => `${name.padEnd(width)}  ${text}`),
     uncoveredCopiesNote,
   ].join('\n');
@@ -88,25 +86,26 @@ function formatDeletion(deletion: Deletion): string {
  * unreachable.
  */
 const stateFormatters = {
-  clean: (since: string) => `clean${since}`,
-  cleaning: () => 'still being cleaned',
-  away: (since: string) => `down${since}: it still has them on its disk`,
+  clean: (time: string) => `purged${time && ` at ${time}`}`,
+  cleaning: () => 'purge in progress',
+  away: (time: string) => `down${time && ` since ${time}`}: the data is still on disk`,
 } as const;
 
 /** Returns one line for each group of nodes with the same purge status. */
 function groupByPurgeState(nodes: readonly NodePurgeStatus[]): [names: string, text: string][] {
   const idsByText = new Map<string, string[]>();
   for (const { id, state, sinceMs } of nodes) {
-    const text = stateFormatters[state](sinceMs === null ? '' : ` since ${formatShortTime(sinceMs)}`);
+    const text = stateFormatters[state](sinceMs === null ? '' : formatShortTime(sinceMs));
     idsByText.set(text, [...(idsByText.get(text) ?? []), id]);
   }
   return [...idsByText].map(([text, ids]) => [ids.join(', '), text]);
 }
 
 function formatArchivePurge({ files, left: remainingFileCount, sinceMs, failure }: ArchivePurgeStatus): string {
-  const failureNote = failure === null ? '' : `. The last try failed, and is repeated: ${sanitizeForTerminal(failure)}`;
-  if (remainingFileCount > 0) return `${pluralize(remainingFileCount, 'file')} still to be written again${failureNote}`;
+  const failureNote =
+    failure === null ? '' : `. The last attempt failed and will be retried: ${sanitizeForTerminal(failure)}`;
+  if (remainingFileCount > 0) return `${pluralize(remainingFileCount, 'file')} left to rewrite${failureNote}`;
   return sinceMs === null
-    ? `still being cleaned${failureNote}`
-    : `${files === 0 ? '' : `${pluralize(files, 'file')}, `}clean since ${formatShortTime(sinceMs)}`;
+    ? `purge in progress${failureNote}`
+    : `${files === 0 ? '' : `${pluralize(files, 'file')}, `}purged at ${formatShortTime(sinceMs)}`;
 }

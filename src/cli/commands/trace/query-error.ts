@@ -18,7 +18,7 @@ export function reportQueryError(query: string, error: unknown): void {
 /** Renders the query, carets under the invalid part, and the message. Returns null if `error` has no position. */
 function renderQueryError(query: string, error: unknown, width: number): string | null {
   if (!(error instanceof ApiRequestError)) return null;
-  const { position, length, message = 'The query has a mistake', suggestion } = error.details;
+  const { position, length, message = 'invalid query', suggestion } = error.details;
   if (typeof position !== 'number') return null;
   const end = position + (typeof length === 'number' ? length : 1);
   const prefixCharacters = [...sanitizeForTerminal(query.slice(0, position))];

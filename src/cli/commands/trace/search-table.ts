@@ -3,12 +3,11 @@
  * on the terminal's width.
  */
 import type { TraceOverview } from '../../../common/api-types.ts';
-import { formatDuration } from '../../../common/format.ts';
+import { formatDuration, pluralize } from '../../../common/format.ts';
 import { nsPerMs } from '../../../common/units.ts';
 import { formatLocalDate, formatLocalTime, formatShortTime } from '../../output/local-time.ts';
 import { renderSparkline, downsample, sumNumbers } from '../../output/sparkline.ts';
 import { sanitizeForTerminal, getDisplayWidth, truncateToWidth, createColorizer } from '../../output/terminal-text.ts';
-import { formatNonzeroCount } from './trace-tree.ts';
 
 export interface SearchTableOptions {
   readonly width: number;
@@ -119,7 +118,7 @@ export interface Histogram {
 
 const maxHistogramColumns = 60;
 
-/** Returns a line such as `13:00 ▁▂█▅ 14:00  1234 spans, 12 errors`, or null if there are no spans. */
+/** Returns a line such as `13:00 ▁▂█▅ 14:00  1,234 spans, 12 errors`, or null if there are no spans. */
 export function renderHistogram(histogram: Histogram, { width, color }: SearchTableOptions): string | null {
   const { stepMs, searchedTo } = histogram;
   const searchedToMs = searchedTo === null ? 0 : Number(BigInt(searchedTo) / nsPerMs);
@@ -130,9 +129,8 @@ export function renderHistogram(histogram: Histogram, { width, color }: SearchTa
   const errors = histogram.errors.slice(firstStep);
   const fromMs = histogram.fromMs + firstStep * stepMs;
   const [fromLabel, toLabel] = [formatShortTime(fromMs), formatShortTime(fromMs + counts.length * stepMs)];
-  const summary = [formatNonzeroCount(total, 'span'), formatNonzeroCount(sumNumbers(errors), 'error')]
-    .filter((part) => part !== '')
-    .join(', ');
+  const errorCount = sumNumbers(errors);
+  const summary = pluralize(total, 'span') + (errorCount === 0 ? '' : `, ${pluralize(errorCount, 'error')}`);
   const columns = Math.max(
     8,
     Math.min(maxHistogramColumns, width - fromLabel.length - toLabel.length - summary.length - 4),

@@ -58,8 +58,8 @@ const minNameColumns = 15;
 
 export const servicesCommand = defineCommand({
   command: 'services [name]',
-  describe: 'Show calls, errors and durations of each service, or of each operation of one service',
-  args: { name: 'A service: its operations are shown' },
+  describe: 'Show request rate, errors and latency by service, or by operation for one service',
+  args: { name: 'Service whose operations to show' },
   settings: servicesSettings,
   run: async ({ url, last: lookbackMs, json }, argv) => {
     const name = typeof argv['name'] === 'string' ? argv['name'] : null;
@@ -91,13 +91,17 @@ export const servicesCommand = defineCommand({
       const period = `in the last ${formatDurationFlag(lookbackMs)}`;
       await printAll([
         hasMoreNames === true
-          ? `The node did not count the calls of each name ${period}, because their names were very long, or too many. \`quorate trace search\` finds them.\n`
-          : `${subject} was called ${period}. Try a longer time with --last${name === null ? '' : ', or look for the name with `quorate services`'}.\n`,
+          ? `No per-name statistics are available ${period}, because there are too many names or they are too long. Use \`quorate trace search\` to find the calls.\n`
+          : `${subject} was called ${period}. Widen the time range with --last${name === null ? '' : ', or check the name with `quorate services`'}.\n`,
       ]);
     } else {
       const notes = [
-        hasMoreNames === true ? 'Some calls are missing here, because their names are very long, or too many.\n' : '',
-        countAccuracy === 'all' ? '' : `Some exports came twice: these are ${formatCountAccuracy(countAccuracy)}.\n`,
+        hasMoreNames === true
+          ? 'Some calls are not shown, because there are too many names or they are too long.\n'
+          : '',
+        countAccuracy === 'all'
+          ? ''
+          : `Some exports were received twice, so these counts are approximate (${formatCountAccuracy(countAccuracy)}).\n`,
         (countedFromMs ?? 0) > nowMs - lookbackMs
           ? `Since ${formatShortTime(countedFromMs ?? 0)}.${incompleteCountsHint}\n`
           : '',
@@ -148,7 +152,7 @@ function renderRows(rows: readonly SeriesSummary[], title: string): string {
   /** Appends the span kind if an operation has several kinds. */
   const formatName = ({ name, kind }: SeriesSummary): string => {
     const isUnique = kind === undefined || names.indexOf(name) === names.lastIndexOf(name);
-    return `${sanitizeForTerminal(name) || '(without a name)'}${isUnique ? '' : ` (${kind})`}`;
+    return `${sanitizeForTerminal(name) || '(unnamed)'}${isUnique ? '' : ` (${kind})`}`;
   };
   return formatTable(
     [title, 'CALLS/S', 'ERRORS', 'P50', 'P95', 'P99', ...(hasSparkline ? [sparklineTitle] : [])],

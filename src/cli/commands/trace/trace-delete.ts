@@ -3,6 +3,8 @@
  * the matches, and deletes exactly those once the user confirms their number. It prints every coverage gap, and exits
  * with code 1 if a match may remain readable.
  */
+import { formatTraceNotFound } from '../../client/fetch-trace.ts';
+import { pluralize } from '../../../common/format.ts';
 import { readGaps, summarizeGaps } from '../../../api/deletion/gaps.ts';
 import { deleteSettings, type ResolvedSettings } from '../../../config/command-flags.ts';
 import { ConfigError } from '../../../config/settings.ts';
@@ -12,7 +14,7 @@ import { invalidTraceIdMessage, extractTraceId } from '../../../otlp/trace-id.ts
 import { TraceIdList } from '../../../service/trace-id-list.ts';
 import { promptUser } from '../../output/prompt.ts';
 import { defineCommand, CommandError } from '../../command.ts';
-import { pluralize, formatTraceCount } from './deletions.ts';
+import { formatTraceCount } from './deletions.ts';
 import { createTruncatedResponseError, fetchJson, fetchLines, clientTimeoutMs } from '../../client/fetch-json.ts';
 import { formatShortTime } from '../../output/local-time.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
@@ -27,33 +29,33 @@ const deletionsPath = '/api/v1/deletions';
 const idleTimeoutMs = clientTimeoutMs + limits.archiveSearchMs;
 
 const examples = `Examples:
-  quorate trace delete 4bf92f3577b34da6a3ce929d0e0e4736          at once
-  quorate trace delete --where user.id=4711 --ticket DSR-812     first says what it found`;
+  quorate trace delete 4bf92f3577b34da6a3ce929d0e0e4736          delete one trace immediately
+  quorate trace delete --where user.id=4711 --ticket DSR-812     preview the matches, then confirm`;
 
 export const traceDelete = defineCommand({
   command: 'delete [trace-id]',
-  describe: 'Delete a trace, or all traces that match --where, on every node and in the archive',
-  args: { 'trace-id': 'As any tool shows it: hex digits, a UUID, or a whole traceparent' },
+  describe: 'Delete a trace, or all traces that match --where, from every node and the archive',
+  args: { 'trace-id': 'Trace ID as hex digits, a UUID or a traceparent header' },
   settings: deleteSettings,
   epilogue: examples,
   run: async (settings, argv) => {
     const traceIdArgument = typeof argv['trace-id'] === 'string' ? argv['trace-id'] : null;
     const { where: condition } = settings;
     if ((traceIdArgument === null) === (condition === null))
-      throw new ConfigError('Give a trace id, or --where CONDITION for all traces that match.');
+      throw new ConfigError('specify either a trace ID or --where CONDITION');
     if (condition !== null) return deleteWhere(condition, settings);
     if (settings.from !== null || settings.to !== null || settings.confirm !== null)
       throw new ConfigError(
-        '--from, --to and --confirm need --where. With a trace id, the whole trace is deleted at once.',
+        '--from, --to and --confirm require --where: a trace ID deletes the whole trace immediately',
       );
     const traceId = extractTraceId(traceIdArgument ?? '');
     if (traceId === null)
       throw new CommandError(
-        `${JSON.stringify(traceIdArgument)} ${invalidTraceIdMessage}. For a condition, use --where.`,
+        `${JSON.stringify(traceIdArgument)} ${invalidTraceIdMessage}; to delete by condition, use --where`,
       );
     const { url, ticket } = settings;
     // Only a server older than 0.7.0 responds with 404.
-    const notFoundMessage = `No span of trace ${traceId} was found. Check the trace id; the trace may also have expired.`;
+    const notFoundMessage = formatTraceNotFound(traceId);
     const body = { traceId, ...(ticket === null ? {} : { ticket }) };
     const result = (await fetchJson(url, deletionsPath, { body, notFoundMessage, idleTimeoutMs })) as DeletionResult;
     // An older server reports no gaps. If it has no archive, its tombstone covers the whole cluster, so none are
@@ -64,7 +66,7 @@ export const traceDelete = defineCommand({
     if (result.spans > 0) printResult(result, isComplete);
     else
       process.stdout.write(
-        `No span of trace ${traceId} was found. Its ID was recorded as deletion ${result.deletion}, so backups drop the trace and new spans of it are rejected. If you expected it to be stored, check the ID.\n`,
+        `Trace ${traceId} was not found. Its ID was recorded as deletion ${result.deletion}, so the trace will be purged from backups and its new spans will be rejected. If you expected it to exist, check the ID.\n`,
       );
     printGaps(gaps);
     requireCompleteDeletion(gaps);
@@ -84,7 +86,7 @@ async function deleteWhere(condition: string, settings: DeleteSettings): Promise
   if (confirmedCount !== null && confirmedCount !== traces && confirmedCount !== unfinishedDeletion?.confirm) {
     printGaps(searchGaps);
     throw new CommandError(
-      `${formatTraceCount(traces)} match, not ${confirmedCount}, so nothing was deleted. Look at them, then confirm their number.`,
+      `--confirm is ${confirmedCount}, but the condition matches ${formatTraceCount(traces)}: nothing was deleted; review the matches and confirm their count`,
     );
   }
   process.stdout.write(`${isEmpty ? formatNoMatch(searchGaps) : formatMatches(preview)}\n`);
@@ -111,7 +113,7 @@ async function promptForConfirmation(traceCount: number): Promise<boolean> {
     process.stdout.write(`Nothing was deleted. Add --confirm ${traceCount} to delete them.\n`);
     return false;
   }
-  if ((await promptUser(`Type ${traceCount} to go on: `)) === String(traceCount)) return true;
+  if ((await promptUser(`Type ${traceCount} to confirm: `)) === String(traceCount)) return true;
   process.stdout.write('Nothing was deleted.\n');
   return false;
 }
@@ -131,7 +133,7 @@ async function findMatches(
       traceIds.add(chunk.traceIds);
       if (traceIds.size > limits.deletionTracesMax)
         throw new CommandError(
-          `More than ${limits.deletionTracesMax} traces match. Delete them in several parts, by --from and --to.`,
+          `more than ${limits.deletionTracesMax} traces match: delete them in batches with --from and --to`,
         );
       const searchedRange =
         chunk.searchedTo === null ? '' : `, searched back to ${formatShortTime(Number(chunk.searchedTo) / 1e6)}`;
@@ -173,12 +175,11 @@ function formatMatches({
 }
 
 function printResult({ deletion, cell, traces, spans }: DeletionResult, isComplete: boolean): void {
-  const pronoun = traces === 1 ? 'it' : 'them';
-  const unreadableNote = isComplete ? ` Nobody can read ${pronoun} any more.` : '';
+  const unreadableNote = isComplete ? ' and can no longer be read' : '';
   // Each cell numbers its own deletions, so a number is ambiguous at a gateway.
   const statusCommand = `quorate deletions${cell === undefined ? ` ${deletion}` : ''}`;
   process.stdout.write(
-    `${formatTraceCount(traces, spans)} ${traces === 1 ? 'was' : 'were'} deleted.${unreadableNote} \`${statusCommand}\` says which disks still have ${pronoun}.\n`,
+    `${formatTraceCount(traces, spans)} ${traces === 1 ? 'was' : 'were'} deleted${unreadableNote}. Run \`${statusCommand}\` to check the purge status.\n`,
   );
 }
 
@@ -197,6 +198,6 @@ function requireCompleteDeletion(gaps: readonly DeletionGap[]): void {
   const reasons = new Set(gaps.filter((gap) => gap.mayRemainReadable).map(({ reason }) => reason));
   if (reasons.size > 0)
     throw new CommandError(
-      `Matching spans may remain readable in the cluster or its archive (${sanitizeForTerminal([...reasons].join(', '))}).`,
+      `matching spans may remain readable in the cluster or its archive (${sanitizeForTerminal([...reasons].join(', '))})`,
     );
 }

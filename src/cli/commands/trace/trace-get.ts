@@ -19,19 +19,19 @@ import { renderTrace } from './trace-tree.ts';
 
 const defaultWidth = 120;
 const incompleteMessages = {
-  expired: 'A part of this trace has expired. These are the spans that are left.',
-  archive: 'The archive does not answer, and may have more of this trace. Run the command again later.',
+  expired: 'Part of this trace has expired. Only the remaining spans are shown.',
+  archive: 'The archive is unavailable, so this trace may be incomplete. Retry later.',
 };
 
 export const traceGet = defineCommand({
   command: 'get <trace-id>',
-  describe: 'Show one trace',
-  args: { 'trace-id': 'As any tool shows it: hex digits, a UUID, or a whole traceparent' },
+  describe: 'Show a trace',
+  args: { 'trace-id': 'Trace ID as hex digits, a UUID or a traceparent header' },
   settings: traceGetSettings,
   run: async ({ url, consistency, format, json }, argv) => {
     const argument = String(argv['trace-id']);
     const traceId = extractTraceId(argument);
-    if (traceId === null) throw new CommandError(`${JSON.stringify(argument)} ${invalidTraceIdMessage}.`);
+    if (traceId === null) throw new CommandError(`${JSON.stringify(argument)} ${invalidTraceIdMessage}`);
     await showTrace(url, { traceId, consistency, format: json ? 'json' : format });
   },
 });
@@ -47,17 +47,10 @@ export interface ShowTraceOptions {
  * Fetches and prints a trace. Sets the exit code to 1 if part of the archive could not be read. Throws CommandError.
  */
 export async function showTrace(url: string, { traceId, consistency, format }: ShowTraceOptions): Promise<void> {
-  const { trace, incompleteReason, skippedFiles } = await fetchTrace(url, {
-    traceId,
-    consistency,
-    notFoundMessage:
-      consistency === 'stale'
-        ? `The node at ${url} has no span of trace ${traceId}. Other nodes may have some: ask without --consistency stale.`
-        : `No span of trace ${traceId} was found. Check the trace id; the trace may also have expired. In mode ap, another node may have it already.`,
-  });
+  const { trace, incompleteReason, skippedFiles } = await fetchTrace(url, { traceId, consistency });
   const message =
     skippedFiles.length > 0
-      ? `A part of this trace may be missing: ${describeFaults(skippedFiles)}. ${archiveRepairHint}`
+      ? `Part of this trace may be missing: ${describeFaults(skippedFiles)}. ${archiveRepairHint}`
       : incompleteReason && incompleteMessages[incompleteReason];
   if (incompleteReason === 'archive') process.exitCode = 1;
   if (format === 'json') {

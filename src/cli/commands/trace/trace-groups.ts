@@ -1,6 +1,6 @@
 /** `quorate trace search --by KEY`: groups the matching spans by the value of a field or attribute. */
 import type { ResolvedSettings, searchSettings } from '../../../config/command-flags.ts';
-import { formatCountAccuracy, formatDuration } from '../../../common/format.ts';
+import { formatCountAccuracy, formatDuration, pluralize } from '../../../common/format.ts';
 import { sumCalls, sumErrors, groupOrders } from '../../../common/group-orders.ts';
 import type { GroupStatistics, GroupsResponse } from '../../../common/api-types.ts';
 import { fetchJson } from '../../client/fetch-json.ts';
@@ -10,7 +10,6 @@ import { computeColumnLayout, renderSparkline, sparklineTitle, downsample } from
 import { formatTable } from '../../output/table.ts';
 import { sanitizeForTerminal, truncateToWidth, formatJsonLine } from '../../output/terminal-text.ts';
 import { formatQueryString, type SearchParameters } from '../../client/trace-pages.ts';
-import { formatNonzeroCount } from './trace-tree.ts';
 
 /** The maximum number of groups that a node returns. */
 const maxGroups = 1_000;
@@ -20,12 +19,12 @@ const statisticsWidth = 53;
 const minNameColumns = 10;
 
 /** Appended when the node has not yet counted the whole time range. */
-export const incompleteCountsHint = ' Older spans are not counted yet: try a shorter time.';
+export const incompleteCountsHint = ' Older spans have not been counted yet: try a shorter time range.';
 
-/** Returns a percentage such as `1.0 %`. A nonzero rate is never rounded to zero. */
+/** Returns a percentage such as `1.0%`. A nonzero rate is never rounded to zero. */
 export function formatErrorRate(errorCount: number, callCount: number): string {
   const percent = (100 * errorCount) / callCount;
-  return errorCount === 0 ? '-' : percent < 0.1 ? '<0.1 %' : `${percent.toFixed(1)} %`;
+  return errorCount === 0 ? '-' : percent < 0.1 ? '<0.1%' : `${percent.toFixed(1)}%`;
 }
 
 type GroupSettings = Pick<ResolvedSettings<typeof searchSettings>, 'url' | 'sort' | 'json' | 'limit'>;
@@ -61,7 +60,7 @@ export async function showGroups(
   const fromMs = Math.max(response.fromMs, response.summarisedFrom ?? 0);
   const sinceText = `since ${formatShortTime(fromMs)}`;
   if (rows.length === 0) {
-    await printAll([`No span matches ${sinceText}. Try a longer time, for example last:1d.\n`]);
+    await printAll([`No span matches ${sinceText}. Try a wider time range, for example last:1d.\n`]);
     return;
   }
   const header = [
@@ -96,10 +95,10 @@ function formatRow(title: string, group: GroupStatistics): string[] {
   ];
 }
 
-/** Returns a phrase such as `20 of 34 values, estimated from 12 % of the spans,`. */
+/** Returns a phrase such as `20 of 34 values, estimated from 12% of the spans,`. */
 function describeCoverage({ groups, counted, more: hasUncountedSpans }: GroupsResponse, shownCount: number): string {
   if (groups.length === 0) return 'No matching span has this key';
-  const values = `${shownCount === groups.length ? '' : `${shownCount} of `}${formatNonzeroCount(groups.length, 'value')}`;
+  const values = `${shownCount === groups.length ? '' : `${shownCount} of `}${pluralize(groups.length, 'value')}`;
   const accuracy = formatCountAccuracy(counted);
   return `${values}${hasUncountedSpans === true ? ', some with more spans than were counted,' : ''}${accuracy === '' ? '' : `, ${accuracy},`}`;
 }

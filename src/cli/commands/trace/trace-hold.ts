@@ -1,4 +1,5 @@
 /** `quorate trace hold`, `release` and `holds`: manage legal holds, which keep traces from expiring in the archive. */
+import { formatTraceNotFound } from '../../client/fetch-trace.ts';
 import type { Hold } from '../../../store/log/archive-record.ts';
 import { holdSettings, holdsSettings, releaseSettings } from '../../../config/command-flags.ts';
 import { invalidTraceIdMessage, extractTraceId } from '../../../otlp/trace-id.ts';
@@ -15,16 +16,16 @@ interface HoldsResponse {
 }
 
 const holdsPath = '/api/v1/cluster/holds';
-const args = { 'trace-id': 'As any tool shows it: hex digits, a UUID, or a whole traceparent' };
+const args = { 'trace-id': 'Trace ID as hex digits, a UUID or a traceparent header' };
 
 export const traceHold = defineCommand({
   command: 'hold <trace-id>',
-  describe: 'Keep a trace in the archive, whatever --archive-keep says, until it is released',
+  describe: 'Place a legal hold that keeps a trace in the archive regardless of --archive-keep',
   args,
   settings: holdSettings,
   run: async ({ url, ticket }, argv) => {
     const traceId = parseTraceIdArgument(argv);
-    const notFoundMessage = `No span of trace ${traceId} was found. Check the trace id; the trace may also have expired.`;
+    const notFoundMessage = formatTraceNotFound(traceId);
     const holds = await requestHolds(url, holdsPath, { body: { traceId, ticket }, notFoundMessage });
     process.stdout.write(`Trace ${traceId} is held for ${formatTickets(holds)}.\n`);
   },
@@ -32,7 +33,7 @@ export const traceHold = defineCommand({
 
 export const traceRelease = defineCommand({
   command: 'release <trace-id>',
-  describe: 'End the hold of a trace. It expires again as --archive-keep says',
+  describe: 'Release a legal hold, so that --archive-keep applies to the trace again',
   args,
   settings: releaseSettings,
   run: async ({ url, ticket }, argv) => {
@@ -40,26 +41,26 @@ export const traceRelease = defineCommand({
     const query = ticket === null ? '' : `?ticket=${encodeURIComponent(ticket)}`;
     const remainingHolds = await requestHolds(url, `${holdsPath}/${traceId}${query}`, {
       method: 'DELETE',
-      notFoundMessage: `Trace ${traceId} is not held. \`quorate trace holds\` lists all that are.`,
+      notFoundMessage: `trace ${traceId} is not held: run \`quorate trace holds\` to list legal holds`,
     });
     process.stdout.write(
       remainingHolds.length === 0
-        ? `Trace ${traceId} is released.\n`
-        : `That hold has ended. Trace ${traceId} is still held for ${formatTickets(remainingHolds)}.\n`,
+        ? `Released trace ${traceId}.\n`
+        : `Released the hold. Trace ${traceId} is still held for ${formatTickets(remainingHolds)}.\n`,
     );
   },
 });
 
 export const traceHolds = defineCommand({
   command: 'holds',
-  describe: 'List the traces that are held',
+  describe: 'List traces under legal hold',
   settings: holdsSettings,
   run: async ({ url, json }) => {
     const holds = await requestHolds(url, holdsPath, {}).catch(async (error: unknown) => {
       await printHolds(getPartialResult<HoldsResponse>(error).holds ?? [], json);
       throw error;
     });
-    if (holds.length === 0 && !json) process.stdout.write('No trace is held.\n');
+    if (holds.length === 0 && !json) process.stdout.write('No legal holds found.\n');
     await printHolds(holds, json);
   },
 });
@@ -84,7 +85,7 @@ async function printHolds(holds: HoldsResponse['holds'], json: boolean): Promise
 function parseTraceIdArgument(argv: Readonly<Record<string, unknown>>): string {
   const argument = String(argv['trace-id']);
   const traceId = extractTraceId(argument);
-  if (traceId === null) throw new CommandError(`${JSON.stringify(argument)} ${invalidTraceIdMessage}.`);
+  if (traceId === null) throw new CommandError(`${JSON.stringify(argument)} ${invalidTraceIdMessage}`);
   return traceId;
 }
 

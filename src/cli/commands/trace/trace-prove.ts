@@ -1,9 +1,10 @@
 /** `quorate trace prove`: prints a proof with which an auditor can verify an archived trace offline. */
+import { formatTraceNotFound } from '../../client/fetch-trace.ts';
+import { pluralize } from '../../../common/format.ts';
 import { describeFaults, type FileFault } from '../../../common/archive-faults.ts';
 import { connectionSettings } from '../../../config/command-flags.ts';
 import { invalidTraceIdMessage, extractTraceId } from '../../../otlp/trace-id.ts';
 import { defineCommand, CommandError } from '../../command.ts';
-import { pluralize } from './deletions.ts';
 import { fetchJson, archiveRepairHint } from '../../client/fetch-json.ts';
 import { formatShortTime } from '../../output/local-time.ts';
 import { printAll } from '../../output/print.ts';
@@ -22,15 +23,15 @@ interface ProofResponse {
 
 export const traceProve = defineCommand({
   command: 'prove <trace-id>',
-  describe: 'Print a proof of an archived trace, for an auditor',
-  args: { 'trace-id': 'As any tool shows it: hex digits, a UUID, or a whole traceparent' },
+  describe: 'Print an integrity proof for an archived trace, for offline verification',
+  args: { 'trace-id': 'Trace ID as hex digits, a UUID or a traceparent header' },
   settings: connectionSettings,
   examples: { '$0 trace prove TRACE_ID > trace.proof': '' },
   run: async ({ url }, argv) => {
     const argument = String(argv['trace-id']);
     const traceId = extractTraceId(argument);
-    if (traceId === null) throw new CommandError(`${JSON.stringify(argument)} ${invalidTraceIdMessage}.`);
-    const notFoundMessage = `No span of trace ${traceId} was found. Check the trace id; the trace may also have expired.`;
+    if (traceId === null) throw new CommandError(`${JSON.stringify(argument)} ${invalidTraceIdMessage}`);
+    const notFoundMessage = formatTraceNotFound(traceId);
     const response = (await fetchJson(url, `/api/v1/cluster/proofs/${traceId}`, {
       notFoundMessage,
     })) as ProofResponse;
@@ -42,15 +43,15 @@ export const traceProve = defineCommand({
       pendingCells.length === 0 ? '' : ` in ${pendingCells.length === 1 ? 'cell' : 'cells'} ${pendingCells.join(', ')}`;
     const reason =
       provableFromMs === null
-        ? 'cannot be proven: that needs nodes with --archive and --archive-proofs when spans are stored.'
-        : `can be proven from ${formatShortTime(provableFromMs)} on, once the next file of the archive is written.`;
+        ? 'cannot be proven: nodes must run with --archive and --archive-proofs when the spans are stored'
+        : `can be proven after ${formatShortTime(provableFromMs)}, once the next archive file is written`;
     if (proof !== null) await printAll([proof]);
     if (skippedFiles.length > 0)
       throw new CommandError(
-        `Spans of this trace may be missing from the proof: ${sanitizeForTerminal(describeFaults(skippedFiles))}. ${archiveRepairHint}`,
+        `spans of this trace may be missing from the proof: ${sanitizeForTerminal(describeFaults(skippedFiles))}. ${archiveRepairHint}`,
       );
-    if (proof === null) throw new CommandError(`Trace ${traceId} ${reason}`);
+    if (proof === null) throw new CommandError(`trace ${traceId} ${reason}`);
     if (unprovenSpanCount > 0)
-      process.stderr.write(`${pluralize(unprovenSpanCount, 'more span')} of this trace${location} ${reason}\n`);
+      process.stderr.write(`${pluralize(unprovenSpanCount, 'more span')} of this trace${location} ${reason}.\n`);
   },
 });

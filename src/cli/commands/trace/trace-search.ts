@@ -1,4 +1,5 @@
 /** `quorate trace search`: prints the traces that match a query as they are found. */
+import { pluralize } from '../../../common/format.ts';
 import { describeFaults } from '../../../common/archive-faults.ts';
 import type { TraceOverview } from '../../../common/api-types.ts';
 import { type ResolvedSettings, searchSettings } from '../../../config/command-flags.ts';
@@ -26,24 +27,23 @@ import {
   type SearchParameters,
   TracePager,
 } from '../../client/trace-pages.ts';
-import { formatNonzeroCount } from './trace-tree.ts';
 
 /** How long the first row waits for the histogram, which is printed above it. */
 const histogramTimeoutMs = 300;
 
 const examples = `Examples:
   quorate trace search                                the newest traces
-  quorate trace search service:checkout error         a failed span of this service
-  quorate trace search service:checkout '>200ms'      quotes, because > has a meaning for the shell
-  quorate trace search 'operation:"GET /cart"'        quotes, because the query has some, too
+  quorate trace search service:checkout error         traces with a failed span in this service
+  quorate trace search service:checkout '>200ms'      quote > to protect it from the shell
+  quorate trace search 'operation:"GET /cart"'        quote a query that contains quotes
   quorate trace search '*=4711'                       any attribute with this value
   quorate trace search root --by tenant.id --sort p95 the slowest tenants
   quorate trace search user.id=4711 --archive --from 2026-03-01`;
 
 export const traceSearch = defineCommand({
   command: 'search [query..]',
-  describe: 'Find traces',
-  args: { query: 'What to look for. Without it, the newest traces are shown' },
+  describe: 'Search for traces',
+  args: { query: 'Search query; omit it to show the newest traces' },
   settings: searchSettings,
   epilogue: examples,
   run: async (flags, argv) => {
@@ -52,15 +52,14 @@ export const traceSearch = defineCommand({
     const { from, to, consistency, archive } = settings;
     if (archive && settings.by !== null)
       throw new ConfigError(
-        '--by counts only what is in the log. Leave out --archive, or query the files with DuckDB.',
+        '--by cannot be combined with --archive: omit --archive, or query the archive files with DuckDB',
       );
     const parameters = { q: query, from, to, consistency, archive: archive ? 'true' : null };
     if (settings.by !== null) {
       await showGroups(settings.by, parameters, settings).catch((error: unknown) => reportQueryError(query, error));
       return;
     }
-    if (settings.sort !== 'calls')
-      throw new ConfigError('--sort orders the rows of --by. Add --by KEY, for example --by service.');
+    if (settings.sort !== 'calls') throw new ConfigError('--sort requires --by, for example --by service');
     if (archive)
       await printArchiveScanEstimate(settings.url, { q: query, from, to }).catch((error: unknown) =>
         reportQueryError(query, error),
@@ -78,7 +77,7 @@ export const traceSearch = defineCommand({
       reportQueryError(query, error);
     }
     if (pager.skippedFiles.length > 0)
-      throw new CommandError(`The result is incomplete: ${describeFaults(pager.skippedFiles)}. ${archiveRepairHint}`);
+      throw new CommandError(`the result is incomplete: ${describeFaults(pager.skippedFiles)}. ${archiveRepairHint}`);
   },
 });
 
@@ -90,11 +89,9 @@ const formatSize = (bytes: number): string =>
 /** Reports how much will be read, so that the user can still cancel. */
 async function printArchiveScanEstimate(url: string, parameters: SearchParameters): Promise<void> {
   const { hasArchive, files: fileCount, bytes } = await fetchArchiveScanEstimate(url, parameters);
-  if (!hasArchive) throw new CommandError('This cluster has no archive. Search without --archive.');
+  if (!hasArchive) throw new CommandError('this cluster has no archive: omit --archive');
   const scanSummary =
-    fileCount === 0
-      ? 'no file to read'
-      : `${formatNonzeroCount(fileCount, 'file')}, at most ${formatSize(bytes)} to read`;
+    fileCount === 0 ? 'no files to read' : `${pluralize(fileCount, 'file')}, at most ${formatSize(bytes)} to read`;
   process.stderr.write(`The archive has ${scanSummary}.\n`);
 }
 
@@ -157,7 +154,7 @@ async function browseResults(pager: TracePager, { settings, parameters, bar }: B
     const result =
       traces.length === 0 && pager.skippedFiles.length === 0
         ? describeEmptyResult(parameters)
-        : `\n${formatNonzeroCount(traces.length, 'trace')}.`;
+        : `\n${pluralize(traces.length, 'trace')}.`;
     yield `${result} ${describeCoverage(pager)}${pager.hasMore && !isInteractive ? moreHint : ''}\n`;
   };
 
@@ -165,7 +162,9 @@ async function browseResults(pager: TracePager, { settings, parameters, bar }: B
   if (!isPrinted || !isInteractive || traces.length === 0) return;
   for (;;) {
     const input = await promptUser(
-      pager.hasMore ? 'Number: open the trace. Enter: more traces. q: end. ' : 'Number: open the trace. Enter: end. ',
+      pager.hasMore
+        ? 'Row number to open a trace, Enter for more, q to quit: '
+        : 'Row number to open a trace, Enter to quit: ',
     );
     const isNextPageRequested = input === '' || input === 'm';
     if (input === null || input === 'q' || (isNextPageRequested && !pager.hasMore)) return;
@@ -177,7 +176,7 @@ async function browseResults(pager: TracePager, { settings, parameters, bar }: B
       traces[Number(input) - 1] ??
       traces.find(({ traceId }) => abbreviateTraceId(traceId) === `…${input.replace('…', '')}`);
     try {
-      if (selectedTrace === undefined) throw new CommandError(`Type a number from 1 to ${traces.length}.`);
+      if (selectedTrace === undefined) throw new CommandError(`Enter a number from 1 to ${traces.length}.`);
       await showTrace(url, { traceId: selectedTrace.traceId, consistency, format: 'tree' });
     } catch (error) {
       if (!(error instanceof CommandError)) throw error;
@@ -196,26 +195,25 @@ function describeCoverage({
   skippedFiles,
 }: TracePager): string {
   const patternNote =
-    patternBytes === null ? '' : ` The pattern saw only the first ${patternBytes} bytes of each value.`;
+    patternBytes === null ? '' : ` The pattern was matched against only the first ${patternBytes} bytes of each value.`;
   if (skippedFiles.length > 0)
-    return `The search skipped ${formatNonzeroCount(skippedFiles.length, 'archive file')}.${patternNote}`;
-  if (searchedBackToMs !== null)
-    return `Everything after ${formatShortTime(searchedBackToMs)} was searched.${patternNote}`;
+    return `The search skipped ${pluralize(skippedFiles.length, 'archive file')}.${patternNote}`;
+  if (searchedBackToMs !== null) return `Searched back to ${formatShortTime(searchedBackToMs)}.${patternNote}`;
   if (olderTracesState !== null) return `${olderTracesMessages[olderTracesState]}${patternNote}`;
-  return `${hasMore ? 'There are more.' : 'The whole time range was searched.'}${patternNote}`;
+  return `${hasMore ? 'More results are available.' : 'Searched the whole time range.'}${patternNote}`;
 }
 
 const olderTracesMessages = {
   expired: 'Older traces have expired.',
-  archived: 'Older traces are in the archive: add --archive to search them, too.',
+  archived: 'Older traces are in the archive: add --archive to include them.',
 } as const;
-const moreHint = ' To go on, use --all or a higher --limit.';
+const moreHint = ' Use --all or a higher --limit to see more.';
 
 function describeEmptyResult({ q, from, to }: SearchParameters): string {
-  const rangeHint = from === null && to === null ? '' : ', or a longer time';
+  const rangeHint = from === null && to === null ? '' : ' or a wider time range';
   return q === ''
-    ? `No trace was found. Try ${rangeHint === '' ? '`quorate cluster status`, to see if the cluster works' : 'a longer time'}.`
-    : `No trace matches. Try fewer words${rangeHint}; \`quorate services\` lists the names of all services.`;
+    ? `No traces found. Try ${rangeHint === '' ? '`quorate cluster status` to check that the cluster is healthy' : 'a wider time range'}.`
+    : `No trace matches. Try fewer conditions${rangeHint}, or run \`quorate services\` to list service names.`;
 }
 
 /** Returns the rendered histogram, or null if the request fails or is too slow. The table does not depend on it. */

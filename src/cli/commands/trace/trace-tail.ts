@@ -1,4 +1,5 @@
 /** `quorate trace tail`: prints the traces that match a query as their spans arrive. */
+import { pluralize } from '../../../common/format.ts';
 import { tailSettings } from '../../../config/command-flags.ts';
 import { defineCommand, getArgumentValues } from '../../command.ts';
 import { followStream } from '../../client/follow-stream.ts';
@@ -7,11 +8,10 @@ import { reportQueryError, defaultTableWidth } from './query-error.ts';
 import { SearchTable } from './search-table.ts';
 import { formatJsonLine, shouldUseColor } from '../../output/terminal-text.ts';
 import type { TraceOverview } from '../../../common/api-types.ts';
-import { formatNonzeroCount } from './trace-tree.ts';
 
 const examples = `Examples:
   quorate trace tail                             every trace
-  quorate trace tail service:payment error       those in which this service fails`;
+  quorate trace tail service:payment error       traces with a failed span in this service`;
 
 /** A message of `GET /api/v1/tail`. */
 interface TailMessage {
@@ -22,8 +22,8 @@ interface TailMessage {
 
 export const traceTail = defineCommand({
   command: 'tail [query..]',
-  describe: 'Show traces as they come in',
-  args: { query: 'Which traces. Without it, all are shown' },
+  describe: 'Stream traces as they arrive',
+  args: { query: 'Search query; omit it to show all traces' },
   settings: tailSettings,
   epilogue: examples,
   run: async ({ url, json }, argv) => {
@@ -56,9 +56,11 @@ async function* renderRows(
   const width = process.stdout.columns ?? defaultTableWidth;
   const table = new SearchTable({ width, color: shouldUseColor(process.stdout), isCompact: false });
   let rowCount = 0;
+  let isHeaderPrinted = false;
   for await (const message of messages) {
     // Print the header only after the first message, so that a query error does not appear below an empty table.
-    if (rowCount === 0) yield `${table.renderHeader()}\n`;
+    if (!isHeaderPrinted) yield `${table.renderHeader()}\n`;
+    isHeaderPrinted = true;
     for (const trace of message.traces) {
       rowCount += 1;
       yield `${table.renderRow(rowCount, trace)}\n`;
@@ -71,6 +73,6 @@ function reportSkipped(
   { skipped: skippedCount, truncated: isTruncated }: TailMessage,
   notify: (message: string) => void,
 ): void {
-  if (isTruncated === true) notify('     ... more came than this node had time to look at');
-  else if (skippedCount > 0) notify(`     ... ${formatNonzeroCount(skippedCount, 'more trace')}`);
+  if (isTruncated === true) notify('     ... some traces were skipped, because the node could not keep up');
+  else if (skippedCount > 0) notify(`     ... ${pluralize(skippedCount, 'more trace')}`);
 }

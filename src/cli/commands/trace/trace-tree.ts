@@ -2,7 +2,7 @@
  * Renders a trace as text: a tree of spans, each with its service, its duration and a bar on a shared timeline. Every
  * span is shown exactly once, even if its parent is missing or the parent links form a cycle.
  */
-import { formatDuration } from '../../../common/format.ts';
+import { formatDuration, pluralize } from '../../../common/format.ts';
 import { nsPerMs } from '../../../common/units.ts';
 import { statusCode } from '../../../otlp/constants.ts';
 import { type Attributes, type DecodedSpan, iterateSpans } from '../../../otlp/read-trace.ts';
@@ -64,7 +64,7 @@ function getStringAttribute(attributes: Attributes, name: string): string | unde
 export function renderTrace(trace: Uint8Array, { width, color }: TreeOptions): string {
   const spans = Array.from(iterateSpans(trace), toTreeSpan);
   const [firstSpan] = spans;
-  if (firstSpan === undefined) return 'An empty trace.';
+  if (firstSpan === undefined) return 'The trace is empty.';
   const colorize = createColorizer(color);
   const startNs = spans.reduce((min, span) => (span.startNs < min ? span.startNs : min), firstSpan.startNs);
   // An open span has no end time, so the timeline ends at the latest start or end of any span.
@@ -103,12 +103,12 @@ export function renderTrace(trace: Uint8Array, { width, color }: TreeOptions): s
   });
   const errorCount = spans.filter(({ isError }) => isError).length;
   const summary = [
-    formatNonzeroCount(spans.length, 'span'),
-    formatNonzeroCount(services.length, 'service'),
-    formatNonzeroCount(errorCount, 'error'),
-  ]
-    .filter((part) => part !== '')
-    .concat(formatDuration(endNs - startNs), `from ${formatTime(startNs)}`);
+    pluralize(spans.length, 'span'),
+    pluralize(services.length, 'service'),
+    ...(errorCount === 0 ? [] : [pluralize(errorCount, 'error')]),
+    formatDuration(endNs - startNs),
+    `from ${formatTime(startNs)}`,
+  ];
   return [`${colorize('bold', 'trace')} ${firstSpan.traceId}`, summary.join(', '), '', ...lines].join('\n');
 }
 
@@ -118,9 +118,9 @@ const maxBigInt = (...values: bigint[]): bigint => values.reduce((max, value) =>
 function formatLabel({ span, branch }: TreeRow): string {
   const isOrphan = span.parentSpanId !== '' && branch === '';
   const notes = [
-    formatNonzeroCount(span.events, 'event'),
-    formatNonzeroCount(span.links, 'link'),
-    isOrphan ? 'its parent is missing' : '',
+    span.events === 0 ? '' : pluralize(span.events, 'event'),
+    span.links === 0 ? '' : pluralize(span.links, 'link'),
+    isOrphan ? 'missing parent' : '',
   ]
     .filter((note) => note !== '')
     .join(', ');
@@ -159,7 +159,3 @@ function layOutBar(span: TreeSpan, startNs: bigint, endNs: bigint, columns: numb
 
 /** Uses the local time zone, as trace lists do. */
 const formatTime = (ns: bigint): string => formatZonedTime(Number(ns / nsPerMs));
-
-/** Returns `3 spans` or `1 span`, and '' for zero. */
-export const formatNonzeroCount = (count: number, noun: string): string =>
-  count === 0 ? '' : `${count} ${noun}${count === 1 ? '' : 's'}`;

@@ -35,10 +35,10 @@ test('each run adds only the new spans', async () => {
   expect(await write()).toMatchObject({
     code: 0,
     stderr: '',
-    stdout: expect.stringMatching(/^3 spans were added to .*: 1 file, /),
+    stdout: expect.stringMatching(/^Added 3 spans to .* \(1 file, /),
   });
   await store(1);
-  expect(await write()).toMatchObject({ code: 0, stdout: expect.stringMatching(/^1 span was added to .*: 1 file, /) });
+  expect(await write()).toMatchObject({ code: 0, stdout: expect.stringMatching(/^Added 1 span to .* \(1 file, /) });
   expect(await write()).toMatchObject({ code: 0, stdout: expect.stringContaining('has no new spans for') });
   expect(listFiles('spans')).toHaveLength(2);
   expect(

@@ -37,12 +37,12 @@ test.each([
   [
     'the same name for a node and a client',
     ['--ca', directory, '--node', 'n1=a', '--client', 'n1'],
-    'n1 is in --node and in --client.',
+    'n1 appears in both --node and --client',
   ],
   [
     "a node's directory as --ca",
     ['--ca', join(directory, 'n1'), '--node', 'n1=a'],
-    'does not hold both ca.crt and ca.key',
+    'must contain both ca.crt and ca.key',
   ],
 ])('rejects %s', async (_, args, message) => {
   const { code, stderr } = await create(...args);

@@ -30,7 +30,7 @@ afterAll(async () => {
 test('a user signs in, queries the cluster, and signs out', async () => {
   const runStatus = (url: string) => runCli(['cluster', 'status', '--url', url], environment);
   const before = await runStatus(node.url);
-  expect([before.code, before.stderr]).toEqual([1, expect.stringContaining('`quorate login` signs people in')]);
+  expect([before.code, before.stderr]).toEqual([1, expect.stringContaining('run `quorate login`')]);
 
   const command = spawn(quorateExecutable, ['login', '--url', node.url], {
     env: { ...createCleanEnvironment(), ...environment },
@@ -53,12 +53,15 @@ test('a user signs in, queries the cluster, and signs out', async () => {
   // The session would be valid there too, but it is not sent to another address, which may be untrusted.
   expect((await runStatus(nodeWithoutOidc.url)).code).toBe(1);
 
-  expect((await runCli(['logout', '--url', node.url], environment)).stdout).toBe('ada@example.com is signed out.\n');
+  expect((await runCli(['logout', '--url', node.url], environment)).stdout).toBe('Signed out ada@example.com.\n');
   expect((await runStatus(node.url)).code).toBe(1);
-  expect((await runCli(['logout', '--url', node.url], environment)).stderr).toContain('Nobody is signed in at');
+  expect((await runCli(['logout', '--url', node.url], environment)).stderr).toContain('not signed in to');
 });
 
 test('reports that the cluster has no identity provider', async () => {
   const { code, stderr } = await runCli(['login', '--url', nodeWithoutOidc.url], environment);
-  expect([code, stderr]).toEqual([1, `Nobody can sign in at ${nodeWithoutOidc.url}: its nodes need --oidc.\n`]);
+  expect([code, stderr]).toEqual([
+    1,
+    `single sign-on is not enabled at ${nodeWithoutOidc.url}: start the nodes with --oidc\n`,
+  ]);
 });

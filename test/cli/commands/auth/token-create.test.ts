@@ -38,7 +38,7 @@ test('a mode switch reports the roles that it requires', async () => {
   writeFileSync(admin, deriveTestToken('switch'));
   const { code, stderr } = await runCli(['cluster', 'mode', 'ap', '--url', node.url, '--token-file', admin]);
   expect([code, stderr]).toEqual([1, expect.stringContaining('(403): ')]);
-  expect(stderr).toContain('A switch of the mode needs the roles read and admin.');
+  expect(stderr).toContain('requires the read and admin roles');
 });
 
 test.each(
@@ -59,7 +59,7 @@ test.each(
   expect((await runCli(args, { QUORATE_TOKEN_FILE: file })).stderr).not.toContain('(401)');
   const { code, stderr } = await runCli(args);
   expect([code, stderr]).toEqual([1, expect.stringContaining('(401): this needs a token with the ')]);
-  expect(stderr).toContain('Commands send the token of --token-file.');
+  expect(stderr).toContain('pass a token with --token-file');
 });
 
 test('names an invalid token file without printing its contents', async () => {

@@ -66,14 +66,14 @@ test('a corrupt file does not prevent purging the others', async () => {
   const { code, stderr } = await backUp(backup);
   expect(await findStoredKeywords(backup, [secret])).toEqual([]);
   expect([code, stderr]).toEqual([1, expect.stringContaining(`${first} is damaged`)]);
-  expect(stderr).toContain('may still have deleted traces');
+  expect(stderr).toContain('corrupt files may still contain them');
 });
 
 deepTest('detects a corrupt deletion list before a restore needs it', async () => {
   const backup = copyOldBackup('list');
   expect((await backUp(backup)).code).toBe(0);
   corruptFile(join(backup, 'deletions'));
-  const advice = expect.stringMatching(/deletions is damaged.*Delete that file/);
+  const advice = expect.stringMatching(/deletions is damaged.*delete the file/);
   expect(await runCli(['backup', 'verify', backup])).toMatchObject({ code: 1, stdout: advice });
   expect(await backUp(backup)).toMatchObject({ code: 1, stderr: advice });
 });
@@ -91,7 +91,7 @@ test('purges the trace even if the backup cannot be extended because the deletio
   node = await TestNode.start({}, data);
   const backup = copyOldBackup('behind');
   const { code, stderr } = await backUp(backup);
-  expect([code, stderr]).toEqual([1, expect.stringContaining('they have expired')]);
+  expect([code, stderr]).toEqual([1, expect.stringContaining('that follow have expired')]);
   expect(await findStoredKeywords(backup, [secret, survivorWord])).toEqual([survivorWord]);
 
   const restored = join(directory, 'restored');
@@ -142,6 +142,6 @@ test('purges nothing from the backup of another cluster', async () => {
   await store(otherCluster, deletedId, secret);
   expect((await backUp(backup, otherCluster)).code).toBe(0);
   const before = readdirSync(backup);
-  expect(await backUp(backup)).toMatchObject({ code: 1, stderr: expect.stringContaining('they have expired') });
+  expect(await backUp(backup)).toMatchObject({ code: 1, stderr: expect.stringContaining('that follow have expired') });
   expect([readdirSync(backup), await findStoredKeywords(backup, [secret])]).toEqual([before, [secret]]);
 });

@@ -58,10 +58,11 @@ test('backups are incremental, and a restore can stop at any entry', async () =>
   const early = await store(node);
   await waitForReplication(node);
   expect((await backUp(node)).stdout).toMatch(
-    /were added to .* It has entries 1 to \d+, written until .*\nIn mode ap, spans that only one node had until now are not in this backup\./,
+    /Added and verified .* contains entries 1 to \d+, last written at .*\nIn ap mode, spans .* are not backed up\./,
   );
+  expect((await runCli(['backup', 'verify', backup])).stdout).toContain(', 1 file, ');
   const end = getLastBackupIndex();
-  expect((await backUp(node)).stdout).toMatch(/ has nothing new\. .* has entries 1 to \d+\./);
+  expect((await backUp(node)).stdout).toMatch(/ has no new entries\. .* contains entries 1 to \d+\./);
   const late = await store(node);
   await waitForReplication(node);
   expect((await backUp(node)).code).toBe(0);
@@ -72,11 +73,11 @@ test('backups are incremental, and a restore can stop at any entry', async () =>
   expect([await hasTrace(past, early), await hasTrace(past, late)]).toEqual([true, false]);
 
   // The restored log is first shorter than the backup, and then diverges from it.
-  expect((await backUp(past)).stderr).toMatch(/has the log only up to entry \d+|has another entry/);
+  expect((await backUp(past)).stderr).toMatch(/has the log only up to entry \d+|differs from the backup/);
   for (let entries = 0; entries < 6; entries += 1) await store(past);
   await waitForReplication(past);
   expect((await backUp(past)).stderr).toMatch(
-    /has another entry \d+ than the backup in .*: it belongs to another cluster/,
+    /entry \d+ on \S+ differs from the backup in .*: the node belongs to another cluster/,
   );
   expect((await runCli(['backup', 'verify', backup])).code).toBe(0);
 });
@@ -85,7 +86,7 @@ test.each(
   sampleCases(3, [
     [['restore', '--from', backup], /^--data is required\./],
     [['restore', '--data', join(directory, 'new')], /^--from is required\./],
-    [['restore', '--from', directory, '--data', join(directory, 'new')], /holds no backup\./],
+    [['restore', '--from', directory, '--data', join(directory, 'new')], /no backup found in/],
     [['restore', '--from', backup, '--data', directory], /is not empty \(it holds [^)]+\), and nothing is overwritten/],
     [
       ['restore', '--from', backup, '--data', join(directory, 'new'), '--until', 'noon'],
@@ -93,13 +94,10 @@ test.each(
     ],
     [
       ['restore', '--from', backup, '--data', join(directory, 'new'), '--until', '9999999'],
-      /the backup ends with entry \d+/,
+      /the backup ends at entry \d+/,
     ],
-    [
-      ['restore', '--from', backup, '--data', join(directory, 'new'), '--until', '2020-01-01'],
-      /was written after --until/,
-    ],
-    [['backup', 'verify', join(directory, 'nowhere')], /cannot be read/],
+    [['restore', '--from', backup, '--data', join(directory, 'new'), '--until', '2020-01-01'], /is after --until/],
+    [['backup', 'verify', join(directory, 'nowhere')], /failed to read backup directory/],
   ]),
 )('rejects %j', async (args, message) => {
   expect(await runCli(args)).toMatchObject({ code: 1, stderr: expect.stringMatching(message) });
@@ -108,7 +106,7 @@ test.each(
 test('rejects a concurrent backup to the same directory', async () => {
   writeFileSync(join(backup, 'partial'), '');
   onTestFinished(() => rmSync(join(backup, 'partial')));
-  expect((await backUp(node)).stderr).toMatch(/^Another `quorate backup` writes to /);
+  expect((await backUp(node)).stderr).toMatch(/^another `quorate backup` is writing to /);
 });
 
 test.each(
@@ -120,7 +118,7 @@ test.each(
   writeFileSync(join(directory, 'file'), 'old');
   const { code, stderr } = await runCli(['backup', '--url', node.url, '--to', join(directory, target)]);
   expect({ code, stderr }).toEqual({ code: 1, stderr: expect.stringContaining(message) });
-  expect(stderr).not.toMatch(/Another|--data/);
+  expect(stderr).not.toMatch(/another `quorate backup`|--data/);
 });
 
 test.each(

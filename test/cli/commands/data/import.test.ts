@@ -85,12 +85,12 @@ test('a killed import resumes from its checkpoint, but sends everything to a dif
   const [sameCluster, otherCluster] = [await startMockCluster(), await startMockCluster(() => 200, 'c2')];
   const resumed = await runCli(['import', file, '--url', sameCluster.url], { XDG_STATE_HOME: stateDirectory });
   expect(resumed).toMatchObject({ code: 0, stderr: '' });
-  expect(resumed.stdout).toMatch(/An import that was stopped had sent the others\.\n$/);
+  expect(resumed.stdout).toMatch(/sent before the import was interrupted\.\n$/);
   expect(sameCluster.exports.flat()).not.toContain('s0');
   expect(new Set([...stalled.exports.flat(), ...sameCluster.exports.flat()])).toEqual(new Set(names));
   expect(listCheckpoints()).toEqual([]);
   const full = await runCli(['import', file, '--url', otherCluster.url], { XDG_STATE_HOME: stateDirectory });
-  expect(full.stdout).toBe(`12 spans of 12 traces were sent to ${otherCluster.url}.\n`);
+  expect(full.stdout).toBe(`Sent 12 spans from 12 traces to ${otherCluster.url}.\n`);
 });
 const listCheckpoints = (): string[] => {
   try {
@@ -139,9 +139,9 @@ test('waits for a busy cluster, and reports rejected spans and unreadable files'
     XDG_STATE_HOME: stateDirectory,
   });
   expect(exports.flat()).toEqual(['a', 'odd', 'b']);
-  expect(stdout).toBe(`2 spans of 3 traces were sent to ${url}.\nRejected: 1 span, because it is odd.\n`);
+  expect(stdout).toBe(`Sent 2 spans from 3 traces to ${url}.\nRejected: 1 span, because it is odd.\n`);
   expect(stderr).toBe(
-    `${bad}, line 1: the file ends in the middle of a value.\n${url} answered 503. The import waits, and goes on by itself.\n`,
+    `${bad}, line 1: the file ends in the middle of a value.\n${url} returned 503; retrying automatically\n`,
   );
   expect(code).toBe(1);
 });
@@ -151,8 +151,8 @@ deepTest('reports a usage error before sending anything', async () => {
   const file = writeExportFile('one.json', ['a']);
   const getStderr = async (...args: string[]): Promise<string> =>
     (await runCli(['import', ...args, '--url', url])).stderr;
-  expect(await getStderr(file, 'none.json')).toBe('There is no file none.json. Nothing was sent.\n');
-  expect(await getStderr()).toMatch(/^A file is missing\./);
-  expect(await getStderr(file, '--from', url)).toMatch(/^Traces come either from files or from --from URL\./);
+  expect(await getStderr(file, 'none.json')).toBe('file none.json not found; nothing was imported\n');
+  expect(await getStderr()).toMatch(/^a file or --from is required/);
+  expect(await getStderr(file, '--from', url)).toMatch(/^files and --from cannot be combined/);
   expect(exports).toEqual([]);
 });

@@ -83,14 +83,14 @@ it('reports equal nodes, even if they are not ready at first', async () => {
 
 it('reports a node whose log or index differs', async () => {
   expect(await compareDigests([{ ...digest, logHash: 'cc' }, digest, digest])).toEqual([
-    'its log differs from that of n2. Stop it and run `quorate verify --data DIR` on its data directory',
+    'log differs from n2: stop the node and run `quorate verify --data DIR`',
     null,
     null,
   ]);
   for (const difference of [{ indexDigest: 'cc' }, { references: 6 }])
     expect(await compareDigests([digest, { ...digest, ...difference }, digest])).toEqual([
       null,
-      'its index differs from that of n1. To rebuild it, stop the node, run `quorate reindex --data DIR` on its data directory, and start it again',
+      'index differs from n1: stop the node, run `quorate reindex --data DIR`, and restart it',
       null,
     ]);
 });
@@ -102,7 +102,7 @@ it('compares rollups only if all nodes use the same rollup version', async () =>
   ];
   expect(await compareDigests([digestA, digestB, digestA])).toEqual([
     null,
-    expect.stringContaining('its index differs'),
+    expect.stringContaining('index differs'),
     null,
   ]);
   // An older version, a newer version, and a node that is still building its rollups.
@@ -113,20 +113,20 @@ it('compares rollups only if all nodes use the same rollup version', async () =>
 it('reports a node that could not be compared', async () => {
   expect(await compareDigests([digest, null, digest])).toEqual([
     null,
-    expect.stringMatching(/^n2 could not be compared: No node answers/),
+    expect.stringMatching(/^n2 could not be compared: failed to connect/),
     null,
   ]);
   expect(await compareDigests([digest, digest, { ...digest, begins: 4 }], 0, 700)).toEqual([
     null,
     null,
-    'it could not be compared: its entries have expired up to 4, those of n1 up to 0. Run this command again later',
+    "could not be compared: its log is trimmed up to entry 4, but n1's up to entry 0; retry later",
   ]);
 });
 
 it('does not count a node as equal if another node responds at its address', async () => {
   expect(await compareDigests([digest, 'address of n1', digest])).toEqual([
     null,
-    expect.stringMatching(/^n2 cannot be asked: http:\S+ is answered by n1\. Start n2 with --advertise HOST/),
+    expect.stringMatching(/^failed to query n2: http:\S+ belongs to n1; start n2 with --advertise HOST/),
     null,
   ]);
 });

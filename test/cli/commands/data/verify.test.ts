@@ -123,7 +123,7 @@ describe('verify --data', () => {
   it('finds nothing in an intact directory, both in process and from the command line (invariant X8)', async () => {
     expect(await listFindings()).toEqual([]);
     const { code, stdout } = await runCli(['verify', '--data', data]);
-    expect(stdout).toMatch(/entries 1 to 102, 100 blocks, \d+ bytes; index up to 102: sound\.\n$/);
+    expect(stdout).toMatch(/entries 1 to 102, 100 blocks, \d+ bytes; index up to 102: intact\.\n$/);
     expect(code).toBe(0);
     expect(readdirSync(root).toSorted()).toEqual(['data', 'whole']);
   });
@@ -133,7 +133,7 @@ describe('verify --data', () => {
     try {
       // Use a child process, because the lock excludes only other processes.
       const { code, stderr } = await runCli(['verify', '--data', data]);
-      expect(stderr).toMatch(/^A node runs on .*`quorate verify --url http:\/\/HOST:4318`/);
+      expect(stderr).toMatch(/is in use by a running node.*`quorate verify --url http:\/\/HOST:4318`/);
       expect(code).toBe(1);
     } finally {
       await node.stopAndKeepData();
@@ -161,17 +161,17 @@ describe('verify --data', () => {
     [
       'a truncated write-ahead log',
       () => corruptFile('log', '.log', 'cut'),
-      [/^hard state the end of the log: this node confirmed entries up to 102, but the log ends at entry \d+/],
+      [/^hard state the end of the log: this node acknowledged entries up to 102, but the log ends at entry \d+/],
     ],
     [
       'a missing write-ahead log',
       () => corruptFile('log', '.log', 'delete'),
       [
         /^hard state the end of the log: /,
-        /^index the flush record: the index goes up to entry 102, but the log ends at/,
+        /^index the flush record: the index covers entries up to 102, but the log ends at/,
       ],
     ],
-    ['a missing table', () => corruptFile('log', '.ldb', 'delete'), [/^log its store: it does not open/]],
+    ['a missing table', () => corruptFile('log', '.ldb', 'delete'), [/^log its store: failed to open/]],
     [
       'a flipped bit in MANIFEST',
       () => corruptFile('log', 'MANIFEST', 'flip'),
@@ -269,7 +269,7 @@ describe('verify --data', () => {
     const table = await runCli(['verify', '--data', data]);
     expect(table.code).toBe(1);
     expect(table.stdout).toMatch(
-      /: 2 findings\.\n\nPART +WHERE +WHAT\nfiles +log\/\d+\.ldb .*\nlog +entry \d+ .*\n\nStart this node while .*\n$/,
+      /: 2 findings\.\n\nPART +LOCATION +PROBLEM\nfiles +log\/\d+\.ldb .*\nlog +entry \d+ .*\n\nNothing was changed\. Start this node while .*\n$/,
     );
     const json = await runCli(['verify', '--json', '--data', data]);
     expect(json.code).toBe(1);
@@ -298,7 +298,7 @@ describe('reindex', () => {
   it('rebuilds a corrupt index, and the next start uses it', async () => {
     corruptFile('index', 'MANIFEST', 'flip');
     const { code, stdout } = await runCli(['reindex', '--data', data]);
-    expect(stdout).toMatch(/^The index of .* is complete, up to log entry 10[12]\. Start the node\.\n$/);
+    expect(stdout).toMatch(/^Rebuilt the index of .* up to log entry 10[12]\. You can now start the node\.\n$/);
     expect(code).toBe(0);
     expect(await listFindings()).toEqual([]);
     await expectIndexUsed();
@@ -318,7 +318,7 @@ describe('reindex', () => {
     corruptFile('log', '.log', 'delete');
     const platform = await openRealPlatform({ dataDir: data });
     await expect(reindexDirectory({ platform, shouldStop: () => false })).rejects.toThrow(
-      /start the node\. It gets them from the other nodes/,
+      /start the node, which will fetch them from its peers/,
     );
   });
 });

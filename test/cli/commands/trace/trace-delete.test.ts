@@ -69,7 +69,7 @@ describe('quorate trace delete', () => {
     const mismatch = await runQuorate('trace', 'delete', ...flags, '3');
     expect([mismatch.code, mismatch.stderr]).toEqual([
       1,
-      expect.stringMatching(/^2 traces match, not 3, so nothing was deleted/),
+      expect.stringMatching(/^--confirm is 3, but the condition matches 2 traces: nothing was deleted/),
     ]);
     expect(requests).toHaveLength(1);
     const { stdout } = await runQuorate('trace', 'delete', ...flags, '2');
@@ -91,7 +91,7 @@ describe('quorate trace delete', () => {
     ['no match in an incomplete search', where, 0, [unreadable], [], 1, /was incomplete\.\nIncomplete/, false],
     ['no match on a server that reports no gaps', where, 0, undefined, [], 1, /older than/, false],
     ['an incomplete dry run', where, 2, [unreadable], [], 1, /Incomplete \(cell b\): a\.parquet/, false],
-    ['an incomplete search', confirmed, 2, [unreadable], [], 1, /a\.parquet.*were deleted\. `/s, true],
+    ['an incomplete search', confirmed, 2, [unreadable], [], 1, /a\.parquet.*were deleted\. Run/s, true],
     ['a node that is down', confirmed, 2, [], [down], 0, /Note: Not connected: n3/, true],
     ['a node that is behind', confirmed, 2, [], [behind], 1, /Incomplete: Not applied on n3/, true],
     ['an ID in an unreadable file', [ids[0] ?? ''], 0, [], [unreadable], 1, /a\.parquet/, true],
@@ -102,7 +102,7 @@ describe('quorate trace delete', () => {
     const { code, stdout } = await runQuorate('trace', 'delete', ...args);
     expect([code, stdout]).toEqual([exitCode, expect.stringMatching(output)]);
     expect(requests.some(([request]) => !request.endsWith('/found'))).toBe(shouldDelete);
-    if (exitCode !== 0) expect(stdout).not.toMatch(/nothing to delete|Nobody can read/);
+    if (exitCode !== 0) expect(stdout).not.toMatch(/nothing to delete|can no longer be read/);
   });
 
   it('completes an unfinished deletion although nothing matches any more', async () => {
@@ -123,19 +123,19 @@ describe('quorate trace delete', () => {
   it('reports that it recorded the ID of a trace without spans', async () => {
     result = { ...result, traces: 1, spans: 0 };
     const { code, stdout } = await runQuorate('trace', 'delete', ids[0] ?? '');
-    expect([code, stdout]).toEqual([0, expect.stringMatching(/No span .* recorded as deletion 17/)]);
+    expect([code, stdout]).toEqual([0, expect.stringMatching(/was not found.* recorded as deletion 17/)]);
   });
 
   it('deletes nothing if the search response is truncated', async () => {
     searchLines.pop();
     const { code, stderr } = await runQuorate('trace', 'delete', '--where', 'user.id=4711', '--confirm', '2');
-    expect([code, stderr]).toEqual([1, expect.stringContaining('broke off')]);
+    expect([code, stderr]).toEqual([1, expect.stringContaining('incomplete response')]);
     expect(requests).toHaveLength(1);
   });
 
   it('rejects a time range combined with a trace ID', async () => {
     const { code, stderr } = await runQuorate('trace', 'delete', ids[0] ?? '', '--to', '1h');
-    expect([code, stderr, requests]).toEqual([1, expect.stringContaining('need --where'), []]);
+    expect([code, stderr, requests]).toEqual([1, expect.stringContaining('require --where'), []]);
   });
 
   it('deletes a trace by its ID', async () => {
@@ -160,12 +160,11 @@ describe('quorate deletions', () => {
 
   it('shows the purge status of one deletion, and the copies that it cannot reach', async () => {
     const { stdout } = await runQuorate('deletions', '17');
-    expect(stdout)
-      .toBe(`2 traces with 4,870 spans, deleted by ada on 2026-11-25 13:52 (DSR-812). Nobody can read them since then.
-n1, n2   clean since 2026-11-25 13:53
-n3       down: it still has them on its disk
-archive  9 files, clean since 2026-11-25 13:54
-Not reached: backups (run \`quorate backup\` again for each), older lines of --audit, and what NATS, webhooks and people have copied.
+    expect(stdout).toBe(`2 traces with 4,870 spans, deleted by ada on 2026-11-25 13:52 (DSR-812) and no longer readable.
+n1, n2   purged at 2026-11-25 13:53
+n3       down: the data is still on disk
+archive  9 files, purged at 2026-11-25 13:54
+Not covered: backups (run \`quorate backup\` again for each), earlier --audit log entries, and copies held by NATS, webhook receivers or users.
 `);
   });
 });

@@ -103,7 +103,7 @@ describe('quorate trace search', () => {
   2  2026-11-25 13:52:05.123  4bf92f3577b34da6a3ce929d0e0e4702    812 ms     14    3  チェックアウト ab c ... frontend, payment
   3  2026-11-25 13:52:04.123  4bf92f3577b34da6a3ce929d0e0e4703    812 ms     14    -  (no root span) ... frontend, payment
 
-3 traces. The whole time range was searched.
+3 traces. Searched the whole time range.
 `);
   });
 
@@ -118,7 +118,7 @@ describe('quorate trace search', () => {
     const basePath = '/api/v1/traces?q=error&from=2026-11-25T13:00:00.000Z';
     expect(requests).toEqual([`${basePath}&limit=3`, `${basePath}&limit=2&after=a`, `${basePath}&limit=2&after=b`]);
     expect(stdout).toMatch(
-      /\n\n3 traces\. Everything after 2026-11-25 13:52 was searched\. To go on, use --all or a higher --limit\.\n$/,
+      /\n\n3 traces\. Searched back to 2026-11-25 13:52\. Use --all or a higher --limit to see more\.\n$/,
     );
   });
 
@@ -128,7 +128,7 @@ describe('quorate trace search', () => {
     const { code, stderr } = await search(url);
     expect({ code, stderr }).toEqual({
       code: 1,
-      stderr: `The node at ${url} does not get on with this search. Ask another node with --url URL.\n`,
+      stderr: `the search is making no progress on ${url}: use --url to select another node\n`,
     });
   });
 
@@ -151,7 +151,7 @@ describe('quorate trace search', () => {
     ]);
     const { stdout, stderr } = await search(url, '--json', '--limit', '1');
     expect(stdout).toBe(`${JSON.stringify(createTrace(1))}\n`);
-    expect(stderr).toBe('Everything after 2026-11-25 13:52 was searched. To go on, use --all or a higher --limit.\n');
+    expect(stderr).toBe('Searched back to 2026-11-25 13:52. Use --all or a higher --limit to see more.\n');
   });
 
   it.each(
@@ -171,7 +171,7 @@ describe('quorate trace search', () => {
     expect(stdout).toContain(toTraceId(1));
     expect({ code, stderr }).toEqual({
       code: 1,
-      stderr: `The answer of the node at ${url} broke off, so it is not complete. Run the command again, or ask another node with --url URL.\n`,
+      stderr: `incomplete response from ${url}: retry, or use --url to select another node\n`,
     });
   });
 
@@ -191,14 +191,14 @@ There is no term "eror". Did you mean error?
   deepTest('prints a hint when nothing matches', async () => {
     const { url } = await startMockNode([respondWithLines(finalTrailer), respondWithLines(finalTrailer)]);
     expect((await search(url, 'error', '--from', '1h')).stdout).toBe(
-      'No trace matches. Try fewer words, or a longer time; `quorate services` lists the names of all services. The whole time range was searched.\n',
+      'No trace matches. Try fewer conditions or a wider time range, or run `quorate services` to list service names. Searched the whole time range.\n',
     );
-    expect((await search(url)).stdout).toMatch(/^No trace was found\. /);
+    expect((await search(url)).stdout).toMatch(/^No traces found\. /);
   });
 
   it.each(
     sampleCases(4, [
-      ['Older traces are in the archive: add --archive to search them, too.', { hasArchive: true, files: 2 }, []],
+      ['Older traces are in the archive: add --archive to include them.', { hasArchive: true, files: 2 }, []],
       ['Older traces have expired.', { hasArchive: true, files: 2 }, ['--archive']],
       ['Older traces have expired.', { hasArchive: false, files: 0 }, []],
       ['Older traces have expired.', null, []],
@@ -211,7 +211,7 @@ There is no term "eror". Did you mean error?
           ? {}
           : { '/api/v1/traces/archived': respondWithJson(200, { ...archiveExtent, bytes: 1 }) };
       const { url } = await startMockNode([respondWithLines({ ...finalTrailer, expired: true })], routes);
-      expect((await search(url, 'error', ...flags)).stdout.split('services. ')[1]).toBe(`${text}\n`);
+      expect((await search(url, 'error', ...flags)).stdout.split('service names. ')[1]).toBe(`${text}\n`);
     },
   );
 
@@ -239,10 +239,10 @@ There is no term "eror". Did you mean error?
     expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
     expect(requests).toEqual(['/api/v1/groups?q=service:loans&by=tenant.id&limit=100']);
     expect(`\n${stdout}`).toBe(`
-TENANT.ID  CALLS   ERRORS      P50      P95  LONGEST  CALLS OVER TIME
-kes trel      80        -   243 ms   486 ms   729 ms   █
-elm         9000   <0.1 %  50.0 ms   100 ms   150 ms  ▇█
-(not set)      1  100.0 %  9.00 ms  18.0 ms  27.0 ms  █
+TENANT.ID  CALLS  ERRORS      P50      P95  LONGEST  CALLS OVER TIME
+kes trel      80       -   243 ms   486 ms   729 ms   █
+elm         9000   <0.1%  50.0 ms   100 ms   150 ms  ▇█
+(not set)      1  100.0%  9.00 ms  18.0 ms  27.0 ms  █
 
 2 values since 2026-11-25 13:52.
 `);
@@ -256,7 +256,10 @@ elm         9000   <0.1 %  50.0 ms   100 ms   150 ms  ▇█
 
   deepTest('rejects --sort without --by', async () => {
     const { code, stderr } = await search('http://127.0.0.1:1', 'service:loans', '--sort', 'p95');
-    expect({ code, stderr }).toMatchObject({ code: 1, stderr: expect.stringContaining('Add --by KEY') as string });
+    expect({ code, stderr }).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining('--sort requires --by') as string,
+    });
   });
 
   deepTest('rejects an invalid time', async () => {
@@ -298,14 +301,14 @@ elm         9000   <0.1 %  50.0 ms   100 ms   150 ms  ▇█
       let handledPrompts = 0;
       terminal.stdout.setEncoding('utf8').on('data', (text: string) => {
         output += text;
-        const prompts = output.split(/Enter: (?:more traces\. q: )?end\. /).length - 1;
+        const prompts = output.split(/ to quit: /).length - 1;
         for (; handledPrompts < prompts; handledPrompts += 1)
           terminal.stdin.write(keystrokes[handledPrompts] ?? '\u0003');
       });
       const code = await new Promise((resolve) => terminal.once('close', resolve));
       expect(code).toBe(0);
       expect(requests.slice(1)).toEqual([`/api/v1/traces/${toTraceId(2)}`, '/api/v1/traces?limit=2&after=a']);
-      expect(output).toContain(`No span of trace ${toTraceId(2)} was found.`);
+      expect(output).toContain(`trace ${toTraceId(2)} not found`);
       expect(output).toContain(
         '\r\n2026-11-25\r\n  1  13:52:06.123  …0e0e4701    812 ms     14    -  frontend POST /checkout\r\n',
       );
@@ -341,7 +344,7 @@ describe('quorate services', () => {
     expect(requests[0]).toMatch(/^\/api\/v1\/services\?from=[\dT:.-]+Z&to=[\dT:.-]+Z$/);
     expect(`\n${stdout}`).toBe(`
 SERVICE   CALLS/S  ERRORS      P50      P95      P99  CALLS OVER TIME
-checkout     11.0   1.0 %  1.38 ms  2.23 ms  2.23 ms  ▁█
+checkout     11.0    1.0%  1.38 ms  2.23 ms  2.23 ms  ▁█
 cart         0.01       -  1.05 ms  1.05 ms  1.05 ms   █
 `);
   });

@@ -47,6 +47,16 @@ async function startMockNode(id: string, messages: readonly object[], { disconne
   return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, members, requests };
 }
 
+test('prints the header once, even if empty messages precede the first trace', async () => {
+  const messages = [[], [], [createTrace('a')]].map((traces) => ({ traces, skipped: 0 }));
+  const { url } = await startMockNode('n1', messages, { disconnects: false });
+  const command = spawn(quorateExecutable, ['trace', 'tail', '--url', url], { env: createCleanEnvironment() });
+  let stdout = '';
+  for await (const text of command.stdout) if ((stdout += String(text)).includes('Charge a')) break;
+  command.kill('SIGINT');
+  expect(stdout.match(/DURATION/g)).toHaveLength(1);
+});
+
 test('resumes on another node after the last event ID that it received', async () => {
   const second = await startMockNode('n2', [{ traces: [createTrace('b')], skipped: 0 }], { disconnects: false });
   const first = await startMockNode('n1', [{ traces: [createTrace('a')], skipped: 3 }], { disconnects: true });
@@ -60,7 +70,7 @@ test('resumes on another node after the last event ID that it received', async (
   command.kill('SIGINT');
   expect(stdout.match(/Charge ./g)).toEqual(['Charge a', 'Charge b']);
   expect(stderr).toContain('3 more traces');
-  expect(stderr).toContain(`Reading on from ${second.url}.`);
+  expect(stderr).toContain(`Reconnected to ${second.url}.`);
   expect([...first.requests, ...second.requests]).toEqual([
     '/api/v1/tail?q=service%3Apay+error',
     '/api/v1/tail?q=service%3Apay+error&after=e-2',

@@ -118,7 +118,7 @@ web  GET /checkout       100 ms
 describe('a malformed trace still shows every span once', () => {
   it('marks a span whose parent is missing, and shows it as a root', () => {
     const json = createTraceJson({ id: 'b1', parent: 'ee', name: 'orphan', startUs: 0, endUs: 10 });
-    expect(getSpanLines(render(json))[0]).toMatch(/^shop {2}orphan \(its parent is missing\) /);
+    expect(getSpanLines(render(json))[0]).toMatch(/^shop {2}orphan \(missing parent\) /);
   });
 
   it('handles a cycle of parents', () => {
@@ -187,7 +187,7 @@ describe('a malformed trace still shows every span once', () => {
   });
 
   it('handles an empty trace', () => {
-    expect(render('{}')).toBe('An empty trace.');
+    expect(render('{}')).toBe('The trace is empty.');
   });
 });
 
