@@ -68,28 +68,25 @@ async function verifyTablesAfterCrashLoop(
 ): Promise<void> {
   logger.warn(
     { ends: crashDetector.recentCrashCount },
-    'this node crashed several times in the last ten minutes, so it checks all its files before it opens them',
+    'node crashed repeatedly in the last ten minutes; verifying all data files before opening them',
   );
   for (const indexStoreName of ['index', localStoreNames.index] as const) {
     const [indexProblem] = await crashDetector.findCorruptTables(indexStoreName);
     if (indexProblem === undefined) continue;
-    logger.warn(
-      {},
-      `the index is rebuilt from the log, because its file ${indexProblem.file} is damaged (${indexProblem.what}); no action is needed`,
-    );
+    logger.warn({ file: indexProblem.file, reason: indexProblem.what }, 'rebuilding the index from the log');
     await platform.disk.destroyKeyValue(indexStoreName);
   }
   const [logProblem] = await crashDetector.findCorruptTables('log');
   if (logProblem !== undefined)
     throw new Error(
-      `the log in ${config.data} is damaged (${logProblem.what} in file ${logProblem.file}), and this node crashes when it reads it. ` +
-        'If the other nodes run, start this node with an empty --data: they send it all spans. `quorate verify --data DIR` shows the damage.',
+      `the log in ${config.data} is corrupt (${logProblem.file}: ${logProblem.what}), and reading it crashes this node. ` +
+        'If the other nodes are running, start this node with an empty data directory to resync from them. Run `quorate verify --data DIR` for details.',
     );
   const [localLogProblem] = await crashDetector.findCorruptTables(localStoreNames.log);
   if (localLogProblem !== undefined)
     throw new Error(
-      `the log of spans that only this node may have is damaged (${localLogProblem.what} in file ${localLogProblem.file}), and this node crashes when it reads it. ` +
-        `Move ${config.data}/${localStoreNames.log} elsewhere and start the node: it goes on without the spans that had not been copied.`,
+      `the local log is corrupt (${localLogProblem.file}: ${localLogProblem.what}), and reading it crashes this node. ` +
+        `Move ${config.data}/${localStoreNames.log} aside and restart the node to continue without its unreplicated spans.`,
     );
 }
 
@@ -108,7 +105,7 @@ async function startOnPlatform(
     clock: platform.clock,
     random: platform.random,
     log: (line) => logger.info({}, line),
-    logUnknownPeer: (line) => warnings.warn('the port for nodes', line),
+    logUnknownPeer: (line) => warnings.warn('the peer port', line),
   });
   const redactor = config.redaction && new Redactor(config.redaction);
   const { promise: failed, resolve: fail } = Promise.withResolvers<Error>();
@@ -153,7 +150,7 @@ async function startOnPlatform(
   const peer = transport.address ?? config.peer;
   logger.info(
     { http: formatAddress(http), grpc: formatAddress(grpc), peer: formatAddress(peer), data: config.data },
-    'this node has started',
+    'node started',
   );
   return {
     http,

@@ -17,21 +17,21 @@ import {
   createRejection,
 } from './legal-holds.ts';
 
-const checkStatusHint = 'look at `quorate archive`, then retry if needed';
+const checkStatusHint = 'check `quorate archive` and retry if needed';
 const busyResult: ArchiveChangeResult = {
   outcome: 'waits',
-  sentence: `the archive is being changed: ${checkStatusHint}`,
+  sentence: `another archive change is in progress: ${checkStatusHint}`,
 };
 
 export const noLeaderRejection = createRejection(
   'unavailable',
-  'this node cannot reach a leader, so nothing was changed: retry, or ask another node',
+  'no leader is reachable, so nothing was changed: retry or try another node',
 );
 export const leaderTimeoutRejection = createRejection(
   'unavailable',
-  `the leader did not answer in time: ${checkStatusHint}`,
+  `timed out waiting for the leader: ${checkStatusHint}`,
 );
-export const slowChangeMessage = `this takes longer than usual: ${checkStatusHint}`;
+export const slowChangeMessage = `timed out waiting for the change to be applied: ${checkStatusHint}`;
 
 /** Validates a change and proposes it if this node is the leader. `archiver` is null without --archive. */
 export async function proposeArchiveChange(
@@ -45,11 +45,14 @@ export async function proposeArchiveChange(
   const archive = getArchiveState(group.metadata.current, log.clusterId);
   const isTakeOver = change.what === 'take-over';
   if (isTakeOver && archiver === null)
-    return createRejection('conflict', 'the leader runs without --archive: start all nodes with the same --archive');
+    return createRejection(
+      'conflict',
+      'the leader is running without --archive: start all nodes with the same --archive',
+    );
   if (isTakeOver && group.replica.status.formatLevel < minFormatLevelForTakeOver)
     return createRejection(
       'conflict',
-      'some members run an older version, which cannot take over an archive: upgrade them first',
+      'some members run an older version that does not support archive take-over: upgrade them first',
     );
   // The archive is not active yet, but the leader is about to append its `begin` entry.
   if ((isTakeOver || change.what === 'hold') && archiver !== null && archive?.holdsBack !== true) return busyResult;
@@ -60,13 +63,13 @@ export async function proposeArchiveChange(
     return createRejection(
       'conflict',
       isHoldChange
-        ? 'a held trace stays in the archive, and this cluster has none: start all nodes with --archive'
-        : 'nothing is archived, so there is nothing to give up',
+        ? 'legal holds require an archive, and this cluster has none: start all nodes with --archive'
+        : 'archiving is not active, so there is nothing to skip or stop',
     );
   try {
     await archiveJournal.loadThrough(archive);
   } catch {
-    return createRejection('unavailable', 'the leader still copies the list of archived files: retry');
+    return createRejection('unavailable', 'the leader is still fetching the list of archived files: retry');
   }
   const { to: archivedThrough, holdsBack, newest: latestEntry, epoch } = archive;
   let step: ArchiveStep;
@@ -82,7 +85,7 @@ export async function proposeArchiveChange(
     step = { ...change, to: archivedThrough, atMs: Math.round(context.platform.clock.nowMs()) };
   } else {
     if (archivedThrough !== change.expected)
-      return createRejection('conflict', `the archive has gone on in the meantime: ${checkStatusHint}`);
+      return createRejection('conflict', `the archive has advanced since the request was made: ${checkStatusHint}`);
     const abandonment = planAbandonment(change.what, archiver);
     if ('outcome' in abandonment) return abandonment;
     const firstIndex = abandonment.what === 'skip' ? abandonment.first : asIndex(archivedThrough + 1);
@@ -102,7 +105,7 @@ export async function proposeArchiveChange(
     latestEntry.index,
   );
   if (result !== 'appended') return busyResult;
-  if (!isHoldChange && !isTakeOver) logger.warn({ ...step }, 'an operator gives up a part of the archive');
+  if (!isHoldChange && !isTakeOver) logger.warn({ ...step }, "abandoning unarchived entries at an operator's request");
   archiver?.wake();
   return { outcome: 'begun', index: group.replica.status.last };
 }
@@ -117,7 +120,7 @@ function planAbandonment(
   if (action === 'stop' && archiver !== null)
     return createRejection(
       'conflict',
-      'the leader runs with --archive, and would begin again: first restart all nodes without --archive',
+      'the leader is running with --archive and would resume archiving: restart all nodes without --archive first',
     );
   if (action === 'stop') return { what: action };
   const range = archiver?.skippableRange ?? null;
@@ -125,7 +128,7 @@ function planAbandonment(
   return createRejection(
     'conflict',
     archiver === null
-      ? 'the leader runs without --archive, so no file is due: give it back --archive, or use `quorate archive stop`'
-      : 'no file is due, so there is nothing to skip',
+      ? 'the leader is running without --archive, so no file is pending: restart it with --archive, or run `quorate archive stop`'
+      : 'no archive file is pending, so there is nothing to skip',
   );
 }

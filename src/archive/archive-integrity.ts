@@ -138,7 +138,7 @@ export class ArchiveIntegrity {
     if (file === undefined)
       throw new QuorateError(
         'not-found',
-        `the archive has no file ${JSON.stringify(pathOrName)}: give the name as \`quorate verify --url\` prints it`,
+        `file ${JSON.stringify(pathOrName)} not found in the archive: use the name printed by \`quorate verify --url\``,
       );
     const faults = await reader.verify(file);
     const isIntact = !faults.some(({ name }) => name === toSpansKey(file.name));
@@ -155,7 +155,7 @@ export class ArchiveIntegrity {
   #requireReader(): NonNullable<IntegrityOptions['reader']> {
     const { reader } = this.#options;
     if (reader !== null) return reader;
-    throw new QuorateError('conflict', 'this node runs without --archive, so it cannot read the archive');
+    throw new QuorateError('conflict', 'this node cannot read the archive because it is running without --archive');
   }
 
   get #filesByKey(): ReadonlyMap<string, ArchivedFile> {
@@ -179,7 +179,7 @@ export class ArchiveIntegrity {
     }
     const { name, fault } = event;
     if (fault === null) {
-      if (this.#faults.delete(name)) logger.info({ file: name }, 'an archive file is intact again');
+      if (this.#faults.delete(name)) logger.info({ file: name }, 'archive file is intact again');
       return;
     }
     const file = this.#filesByKey.get(name);
@@ -187,7 +187,7 @@ export class ArchiveIntegrity {
     const backoff = new Backoff(minRecheckDelayMs, maxRecheckDelayMs);
     const recheckAtMs = platform.clock.monotonicMs() + backoff.nextDelayMs();
     this.#faults.set(name, { file, fault, backoff, recheckAtMs });
-    logger.error({ file: name, problem: fault.problem, reason: fault.reason }, 'an archive file failed verification');
+    logger.error({ file: name, problem: fault.problem, reason: fault.reason }, 'archive file failed verification');
     if (this.#cancelRecheck === null) this.#scheduleRecheck();
   }
 

@@ -115,7 +115,7 @@ export class ArchivePurger {
       if (message !== this.#failureMessage)
         this.#options.node.context.logger.warn(
           { error: message },
-          'deleted traces are still in the archive: it is tried again',
+          'failed to purge deleted traces from the archive; will retry',
         );
       this.#failureMessage = message;
       this.#retryAtMs = this.#nowMs + this.#backoff.nextDelayMs();

@@ -106,5 +106,5 @@ export async function requireStillArchived(
   const toKeys = (files: readonly ArchivedFile[]): Set<string> => new Set(files.map(({ name }) => toSpansKey(name)));
   const removedKeys = toKeys(filesAtStart).difference(toKeys(await archive.files()));
   if (skippedFiles.some(({ name }) => removedKeys.has(name)))
-    throw new QuorateError('unavailable', 'an archive file expired or was rewritten while it was read: retry');
+    throw new QuorateError('unavailable', 'an archive file expired or was rewritten during the read: retry');
 }

@@ -52,7 +52,7 @@ export interface ArchiveStatus extends ArchiverProgress, Partial<IntegrityStatus
 export const idleProgress: ArchiverProgress = { nextMs: null, lagMs: 0, failure: null, spansPerHour: null };
 
 const missingFlagMessage =
-  'the leader runs without --archive, and the log still waits for the archive. Give all nodes the same --archive, or end the archive with `quorate archive stop`';
+  'the leader is running without --archive, but retention is still waiting for the archive. Start all nodes with the same --archive, or run `quorate archive stop`';
 
 /** Returns the progress that a leader without --archive reports while retention waits for the archive. */
 export const createStalledProgress = (lagMs: number): ArchiverProgress => ({
@@ -89,9 +89,9 @@ export function formatArchiveAlarm(
 ): string | null {
   if (lagMs < limits.archiveLagMsMax && failure !== missingFlagMessage) return null;
   const formatMs = (ms: number): string => formatLongDuration(Math.round(ms / 1_000));
-  const reason = failure === null ? 'it is slower than the spans come in' : failure.replace(/\.$/, '');
+  const reason = failure === null ? 'archiving is slower than ingestion' : failure.replace(/\.$/, '');
   const diskWarning =
-    timeToDiskFullMs === null ? '' : `, and the disk of the leader will be full in about ${formatMs(timeToDiskFullMs)}`;
-  if (failure === missingFlagMessage) return `${missingFlagMessage}. Nothing expires until then${diskWarning}`;
-  return `the archive is ${formatMs(lagMs)} behind: ${reason}. Nothing expires until it has caught up${diskWarning}`;
+    timeToDiskFullMs === null ? '' : `, and the leader's disk will be full in about ${formatMs(timeToDiskFullMs)}`;
+  if (failure === missingFlagMessage) return `${missingFlagMessage}. Retention is paused until then${diskWarning}`;
+  return `the archive is ${formatMs(lagMs)} behind: ${reason}. Retention is paused until it catches up${diskWarning}`;
 }

@@ -44,7 +44,7 @@ export interface OwnershipStatus {
 }
 
 const notTakenOverMessage =
-  'this cluster was restored or recovered, and has not taken over its archive: run `quorate archive take-over`';
+  'this cluster was restored or recovered and has not taken over its archive: run `quorate archive take-over`';
 const inheritedAlarmMessage = `${notTakenOverMessage}. Until then, nothing is archived, unarchived spans do not expire, and deleted traces stay in the archive's files`;
 
 export class Archive {
@@ -85,7 +85,7 @@ export class Archive {
         void proposeArchiveChange(node, this.#archiver, change).then(
           (result) => link.send(sender.node, { kind: 'archive-changed', requestId, result }),
           (error: unknown) =>
-            node.context.logger.warn({ error: toError(error).message }, 'the archive was not changed'),
+            node.context.logger.warn({ error: toError(error).message }, 'failed to apply an archive change'),
         ),
     });
   }

@@ -240,7 +240,7 @@ export class Archiver {
     if (isNewError)
       logger.warn(
         { error: error.message, place: this.#options.location },
-        'the archive cannot be written: it is tried again, and nothing expires until then',
+        'failed to write to the archive; will retry. Retention is paused until it succeeds',
       );
     return this.#backoff.nextDelayMs();
   }
@@ -326,7 +326,8 @@ export class Archiver {
   async #takeOver(): Promise<void> {
     const { settings, worker } = this.#options;
     const request = this.#node.context.archiveJournal.entries.findLast((entry) => entry.what === 'take-over');
-    if (request === undefined || worker.control === undefined) throw new Error('this archive cannot be taken over');
+    if (request === undefined || worker.control === undefined)
+      throw new Error('this archive does not support take-over');
     // Discard the purger and the publisher, because their backoff and cached state predate the take-over.
     this.#purger = null;
     this.#publisher = null;
@@ -506,7 +507,7 @@ export class Archiver {
         const { message } = toError(error);
         this.#node.context.logger.warn(
           { error: message, file: file.name },
-          'a file of the archive does not expire, because held traces cannot be copied out of it',
+          'cannot expire an archive file: failed to copy traces under legal hold out of it',
         );
       }
     }
@@ -567,7 +568,7 @@ export class Archiver {
     );
     if (Math.max(...archivedIndexes) >= range.first)
       throw new NotInLogError(
-        `another node has archived the entries from ${range.first} on, or an operator gave them up`,
+        `entries from ${range.first} onward were already archived by another node or skipped by an operator`,
       );
     return readAdjacentBlocks(range, {
       marginMs: nodeLimits.archiveAroundMs,
@@ -586,7 +587,7 @@ export class Archiver {
     return logReader.readRange(first, last, limits.appendBytesMax, deadlineMs).catch((error: unknown) => {
       if (logReader.getRepairError(first) === null) throw error;
       throw new Error(
-        `log entry ${first} is damaged, and no node has sent a copy: start all nodes, or give up what is not archived up to there with \`quorate archive skip\``,
+        `log entry ${first} is corrupt, and no peer has provided a copy: start all nodes, or run \`quorate archive skip\` to abandon the unarchived entries up to it`,
       );
     });
   }
@@ -598,7 +599,7 @@ export class Archiver {
       const batch = await this.#readEntries(nextIndex, last);
       // After a new deletion, this node may have started to purge its blocks while another writer has not.
       if (this.#node.requireGroup().tombstones.newestIndex !== tombstones.newestIndex)
-        throw new Error('traces were deleted while a file of the archive was written, so it is written again');
+        throw new Error('traces were deleted while an archive file was being written, so it will be rewritten');
       nextIndex = asIndex(nextIndex + batch.length);
       const blocks: Entry[] = [];
       for (const entry of batch.filter(({ kind }) => kind === 'block')) {

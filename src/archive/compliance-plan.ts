@@ -59,7 +59,7 @@ const isCoveredBy = (publishedVersion: LogVersion, logEnd: LogVersion): boolean 
 export function planCompliance(input: ComplianceInput): CompliancePlan {
   const { publishedStates, holds, tombstones, inheritedAtMs, nowMs } = input;
   const deletionParts = publishedStates.flatMap((state) =>
-    state.kind === 'deletions' ? decodeDeletions(state.list, 'the published list of deletions').parts : [],
+    state.kind === 'deletions' ? decodeDeletions(state.list, 'published deletion list').parts : [],
   );
   const deletedTraces = toTraceSet(Buffer.concat(deletionParts.map(({ traceIds }) => traceIds)));
   const affectedHolds = holds.filter(({ traceId }) => deletedTraces.has(toIdBytes(traceId)));

@@ -74,12 +74,9 @@ export class FileAcceptor {
     if (removalEntry !== undefined) throw new QuorateError('conflict', `archive file ${logFields.file} has expired`);
     const [failure] = failures;
     if (failure === undefined)
-      throw new QuorateError(
-        'unavailable',
-        'the change was not confirmed: inspect the file again, and retry if needed',
-      );
-    logger.warn({ ...logFields, error: failure.message }, 'an archive file was not accepted');
-    throw new QuorateError('conflict', `${logFields.file} was not accepted: ${failure.message}`);
+      throw new QuorateError('unavailable', 'the change was not confirmed: inspect the file again and retry if needed');
+    logger.warn({ ...logFields, error: failure.message }, 'failed to accept an archive file');
+    throw new QuorateError('conflict', `failed to accept ${logFields.file}: ${failure.message}`);
   }
 
   close(): void {
@@ -94,10 +91,13 @@ export class FileAcceptor {
     if (!this.#isLeader)
       throw new QuorateError(
         'conflict',
-        'only the leader can accept an archive file: send this request to the leader that `quorate cluster status` shows',
+        'only the leader can accept an archive file: send the request to the leader shown by `quorate cluster status`',
       );
     if (this.#node.requireGroup().replica.status.formatLevel < minFormatLevelForDeletion)
-      throw new QuorateError('conflict', 'a node runs a version older than 0.6.0: upgrade all nodes first');
+      throw new QuorateError(
+        'conflict',
+        'accepting an archive file requires Quorate 0.6.0 or newer on every member: upgrade them first',
+      );
     if (this.#pendingRequest !== null)
       throw new QuorateError('conflict', 'another archive file is being accepted: retry when that has finished');
   }

@@ -109,10 +109,10 @@ export class FilterReader {
     this.#errorContext = errorContext;
     const headerEnd =
       file.length < headerOffsetBytes ? Infinity : headerOffsetBytes + toDataView(file).getUint32(checksumBytes);
-    if (headerEnd > file.length) throw new CorruptionError(errorContext, 'it is cut');
+    if (headerEnd > file.length) throw new CorruptionError(errorContext, 'data is truncated');
     this.#groups = parseHeader(file.subarray(headerOffsetBytes, headerEnd), errorContext);
     this.prefixBytes = this.#groups.reduce((sum, { traceBytes }) => sum + traceBytes, headerEnd);
-    if (this.prefixBytes > file.length) throw new CorruptionError(errorContext, 'it is cut');
+    if (this.prefixBytes > file.length) throw new CorruptionError(errorContext, 'data is truncated');
     verifyChecksum(file.subarray(0, this.prefixBytes), errorContext);
     let offset = headerEnd;
     this.#fingerprintViews = this.#groups.map(({ traceBytes }) => {
@@ -157,12 +157,12 @@ function parseHeader(header: Uint8Array, errorContext: string): readonly GroupHe
   try {
     parsedHeader = JSON.parse(Buffer.from(header).toString()) as typeof parsedHeader;
   } catch {
-    throw new CorruptionError(errorContext, 'its header cannot be read');
+    throw new CorruptionError(errorContext, 'invalid header');
   }
   if (parsedHeader.format === formatVersion) return parsedHeader.groups;
   const reason =
     parsedHeader.format < formatVersion
-      ? 'a development version of Quorate wrote it, so this archive needs a new place'
-      : 'a newer version of Quorate wrote it';
+      ? 'written by a development version of Quorate, so the archive needs a new location'
+      : 'written by a newer version of Quorate';
   throw new CorruptionError(errorContext, reason);
 }

@@ -20,7 +20,7 @@ export const createRejection = (code: Rejection['code'], message: string): Rejec
   sentence: message,
 });
 export const createNotHeldRejection = ({ traceId }: Pick<HoldRequest, 'traceId'>): Rejection =>
-  createRejection('not-found', `trace ${traceId} is not held`);
+  createRejection('not-found', `trace ${traceId} is not under legal hold`);
 
 /** Returns the next `holds` entry, a rejection, or null if the trace is already held for this ticket. */
 export function planHoldChange(
@@ -37,23 +37,23 @@ export function planHoldChange(
     if (match === undefined)
       return createRejection(
         'conflict',
-        `trace ${traceId} is not held for that ticket, but for ${formatTickets(traceHolds)}`,
+        `trace ${traceId} has no legal hold with that ticket: it is held for ${formatTickets(traceHolds)}`,
       );
     if (secondMatch !== undefined)
       return createRejection(
         'conflict',
-        `trace ${traceId} is held for ${formatTickets(matchingHolds)}: give the ticket that has ended`,
+        `trace ${traceId} is held for ${formatTickets(matchingHolds)}: specify which ticket to release`,
       );
     return createHoldsUpdate(holdsEntries, { added: [], ended: [{ traceId, ticket: match.ticket }] });
   }
   if (matchingHolds.length > 0) return null;
   // The trace may have been in a file that has expired since the caller looked it up.
   if (entries.some(({ index, what: action }) => index > change.seen && (action === 'expire' || action === 'skip')))
-    return createRejection('unavailable', 'a part of the archive has expired in the meantime: retry');
+    return createRejection('unavailable', 'part of the archive expired during the request: retry');
   if (holds.length >= limits.holdsMax)
     return createRejection(
       'conflict',
-      `there are ${limits.holdsMax} holds, and there cannot be more: release some first`,
+      `the limit of ${limits.holdsMax} legal holds has been reached: release some first`,
     );
   return createHoldsUpdate(holdsEntries, {
     added: [{ traceId, ticket: change.ticket, sinceMs: nowMs, by: change.by }],
@@ -84,12 +84,12 @@ export async function findHoldsInRange(
 
 /** Explains that an operator cannot skip a range or stop the archive, because held traces would lose spans. */
 export const formatHoldConflict = (action: 'skip' | 'stop', affectedHolds: readonly Hold[]): string =>
-  `traces that are held for ${formatTickets(affectedHolds)} would lose spans: ${action === 'stop' ? 'start all nodes with --archive until these are archived, or release the traces' : 'first release them'} (\`quorate trace holds\` lists them)`;
+  `traces held for ${formatTickets(affectedHolds)} would lose spans: ${action === 'stop' ? 'run all nodes with --archive until they are archived, or release the holds' : 'release the holds first'} (see \`quorate trace holds\`)`;
 
 const maxListedTickets = 5;
 
 function formatTickets(holds: readonly Hold[]): string {
   const tickets = [...new Set(holds.map(({ ticket }) => JSON.stringify(ticket)))];
-  const overflowNote = tickets.length > maxListedTickets ? [`${tickets.length - maxListedTickets} more tickets`] : [];
+  const overflowNote = tickets.length > maxListedTickets ? [`${tickets.length - maxListedTickets} more`] : [];
   return new Intl.ListFormat('en-GB').format([...tickets.slice(0, maxListedTickets), ...overflowNote]);
 }

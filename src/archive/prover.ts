@@ -34,7 +34,7 @@ export class Prover {
     if (!files.some(hasTree))
       throw new QuorateError(
         'not-found',
-        'no file of the archive has proofs yet: start all nodes with --archive and --archive-proofs, and wait for the next file',
+        'no archive file has proofs yet: start all nodes with --archive and --archive-proofs, then wait for the next file',
       );
     const { archiveJournal, log, platform } = this.#node.context;
     const payloads = await archiveJournal.readPayloads();

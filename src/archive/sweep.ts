@@ -135,7 +135,7 @@ async function isAdoptedOrphan(
 async function mayHaveTrace(store: SweepStore, name: string, traceId: string): Promise<boolean> {
   const filter = await store.read(toFilterKey(name), 0, maxFilterBytes);
   const fingerprint = computeFingerprint(Buffer.from(traceId, 'hex'));
-  return filter === null || new FilterReader(filter, `the filter ${name}`).findGroupsWithTrace(fingerprint).length > 0;
+  return filter === null || new FilterReader(filter, `filter file ${name}`).findGroupsWithTrace(fingerprint).length > 0;
 }
 
 async function removeMatchingFiles(

@@ -147,15 +147,15 @@ function findRejectionReason(
 ): string | null {
   const { archiveJournal, log } = node.context;
   if (node.requireGroup().replica.status.formatLevel < minFormatLevelForTakeOver)
-    return `a take-over needs Quorate ${firstReleaseByFormatLevel[minFormatLevelForTakeOver]} or newer on every member: upgrade them first`;
+    return `a take-over requires Quorate ${firstReleaseByFormatLevel[minFormatLevelForTakeOver]} or newer on every member: upgrade them first`;
   if (owner?.writer === 'command')
-    return 'this location was written by `quorate archive write`, and cannot be taken over: choose another one for --archive';
+    return 'this location was written by `quorate archive write` and cannot be taken over: choose another location for --archive';
   if (owner !== null && !isSameLineage(owner.cluster, log.clusterId ?? ''))
-    return `the archive belongs to the unrelated cluster ${owner.cluster}: correct --archive`;
+    return `the archive belongs to unrelated cluster ${owner.cluster}: check --archive`;
   if (owner !== null || acceptLoss) return null;
   if (plan.missingFiles.length > 0)
-    return `the location has no quorate-archive.json and lacks ${plan.missingFiles.length} of the archived files: mount its disk or correct --archive, or drop these files with --accept-loss`;
+    return `the location has no quorate-archive.json and is missing ${plan.missingFiles.length} of the archived files: mount its disk, check --archive, or use --accept-loss to drop these files`;
   if (names.length > 0 && listLiveFiles(archiveJournal.entries).length === 0)
-    return "the location has no quorate-archive.json, so its files may be an unrelated cluster's: check --archive, and add --accept-loss to adopt them";
+    return 'the location has no quorate-archive.json, so its files may belong to an unrelated cluster: check --archive, then use --accept-loss to adopt them';
   return null;
 }

@@ -38,7 +38,7 @@ export class TakeOverService {
     if (this.#control === null)
       throw new QuorateError(
         'conflict',
-        'this node runs without --archive: start all nodes with the location to take over',
+        'this node is running without --archive: start all nodes with --archive set to the location to take over',
       );
     await this.#node.requireGroup().replica.linearize();
     const survey = await this.#control

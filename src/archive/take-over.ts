@@ -88,7 +88,7 @@ export class TakeOverAttempt {
     const warnings = [...plan.warnings, ...this.#warnings];
     await this.#commitArchiveEntry(() => {
       if (archiveJournal.entries.findLast(({ what }) => what === 'take-over')?.index !== request.index)
-        throw new Error('the take-over was requested again, so it starts over');
+        throw new Error('the take-over was requested again and will restart');
       return { what: 'taken-over', skipped, warnings };
     });
     const counts = { adopted: plan.adoptions.length - this.#skippedFiles.length, missing: plan.missingFiles.length };
@@ -118,7 +118,7 @@ export class TakeOverAttempt {
         tombstoneState === undefined ? undefined : (await tombstoneJournal.loadThrough(tombstoneState)).at(-1);
       await this.#readJournal();
       if (archiveJournal.holds.some(({ traceId }) => traces.has(Buffer.from(traceId, 'hex'))))
-        throw new Error('a hold was placed during the take-over, so it starts over');
+        throw new Error('a legal hold was placed during the take-over, which will restart');
       const { index, hash } = latestTombstone ?? emptyLog;
       const record = {
         ...deletion,
@@ -240,7 +240,7 @@ export class TakeOverAttempt {
       const notBeforeMs = isAppended ? 0 : clock.monotonicMs() + pollIntervalMs;
       const isReady = (): boolean => replica.status.applied >= lastIndex && clock.monotonicMs() >= notBeforeMs;
       if (!(await waitUntil(clock, isReady, { deadlineMs, pollIntervalMs })))
-        throw new Error('a step of the take-over was not committed in time');
+        throw new Error('timed out waiting for a take-over step to commit');
     }
     this.#assertLeading();
   }
@@ -249,7 +249,7 @@ export class TakeOverAttempt {
     const { archiveJournal, log } = this.#deps.node.context;
     for (;;) {
       const archive = getArchiveState(this.#group.metadata.current, log.clusterId);
-      if (archive === null) throw new Error('the log has no archive');
+      if (archive === null) throw new Error('the log has no archive state');
       if (archiveJournal.hasLoaded(archive)) return archive;
       await archiveJournal.loadThrough(archive);
     }
@@ -258,6 +258,6 @@ export class TakeOverAttempt {
   #assertLeading(): void {
     const { role, term } = this.#group.replica.status;
     if (this.#deps.isStopped() || role !== 'leader' || term !== this.#term)
-      throw new Error('this node stopped leading during the take-over');
+      throw new Error('this node lost leadership during the take-over');
   }
 }

@@ -26,17 +26,17 @@ export const keyUsageOids = { server: '1.3.6.1.5.5.7.3.1', client: '1.3.6.1.5.5.
 /** Descriptions of certificate verification errors, by OpenSSL error code. */
 const verificationErrors: Readonly<Record<string, string>> = {
   CERT_HAS_EXPIRED: 'it has expired',
-  CERT_NOT_YET_VALID: 'it is not valid yet (check the clocks of both machines)',
-  INVALID_PURPOSE: 'it is made for another purpose (its extended key usage)',
-  CERT_SIGNATURE_FAILURE: 'its signature is wrong',
+  CERT_NOT_YET_VALID: 'it is not yet valid (check the clocks on both machines)',
+  INVALID_PURPOSE: 'its extended key usage does not allow this purpose',
+  CERT_SIGNATURE_FAILURE: 'its signature is invalid',
 };
 /**
  * The description for all other codes. A chain that does not end at a trusted root yields one of many codes, depending
  * on which certificates the peer sent.
  */
-const untrustedIssuerMessage = 'it is not signed by an authority (CA) that this side trusts';
+const untrustedIssuerMessage = 'it is not signed by a trusted CA';
 
-/** Returns a clause that completes the message `the certificate is refused: ...`. */
+/** Returns a clause that completes the message `the certificate was rejected: ...`. */
 export const describeCertificateError = (code: string): string => verificationErrors[code] ?? untrustedIssuerMessage;
 
 /**
@@ -45,5 +45,5 @@ export const describeCertificateError = (code: string): string => verificationEr
  */
 export const formatCertificateNames = (names: readonly string[]): string => {
   const sanitized = names.slice(0, 5).join(', ').slice(0, 200).replaceAll(/\p{C}/gu, '?');
-  return `${sanitized || 'nobody'}${names.length > 5 ? ', ...' : ''}`;
+  return `${sanitized || '(no name)'}${names.length > 5 ? ', ...' : ''}`;
 };

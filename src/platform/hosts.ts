@@ -5,7 +5,7 @@ import type { Address } from './pipe.ts';
 export const allInterfaces = '::';
 
 /** Included in every name resolution error, to distinguish it from a failure of the named node. */
-export const unresolvedNameMessage = 'this machine cannot resolve the name';
+export const unresolvedNameMessage = 'failed to resolve host';
 
 /** Whether `host` is an IP address rather than a name. */
 export const isIpLiteral = (host: string): boolean => host.includes(':') || /^\d+(\.\d+){3}$/.test(host);

@@ -15,7 +15,7 @@ export function parseSnappyHeader(block: Uint8Array): { readonly rawBytes: numbe
     rawBytes += (byte & 127) * 128 ** index;
     if (byte < 128) return { rawBytes, dataOffset: index + 1 };
   }
-  throw new RangeError('a snappy block without a length');
+  throw new RangeError('snappy block has no length header');
 }
 
 /** Throws a RangeError if the block is malformed or does not match its declared length. */
@@ -50,7 +50,7 @@ export function* snappyDecompressInto(block: Uint8Array, raw: Uint8Array): Gener
       const lengthBytes = Math.max(0, upperBits - 59);
       const length = 1 + (lengthBytes === 0 ? upperBits : readLittleEndian(block, position, lengthBytes));
       position += lengthBytes;
-      if (position + length > block.length) throw new RangeError('a snappy block is cut');
+      if (position + length > block.length) throw new RangeError('snappy block is truncated');
       raw.set(block.subarray(position, position + length), outputOffset);
       position += length;
       outputOffset += length;
@@ -62,10 +62,10 @@ export function* snappyDecompressInto(block: Uint8Array, raw: Uint8Array): Gener
     const offset = readLittleEndian(block, position, offsetBytes) + (isShort ? (upperBits >>> 3) * 256 : 0);
     position += offsetBytes;
     if (offset === 0 || offset > outputOffset || outputOffset + length > rawBytes)
-      throw new RangeError('a snappy copy from nowhere');
+      throw new RangeError('snappy copy is out of bounds');
     // Copy byte by byte, because the source and destination may overlap.
     for (let k = 0; k < length; k += 1) raw[outputOffset + k] = raw[outputOffset + k - offset] as number;
     outputOffset += length;
   }
-  if (outputOffset !== rawBytes) throw new RangeError('a snappy block is shorter than it says');
+  if (outputOffset !== rawBytes) throw new RangeError('snappy block is shorter than its declared length');
 }

@@ -16,7 +16,7 @@ export function loadWebAssembly(file: URL): () => unknown {
   try {
     module = new WebAssembly.Module(readFileSync(file));
   } catch (error) {
-    throw new Error(`${file.pathname} is missing or damaged. Run \`make install\` to make it.`, { cause: error });
+    throw new Error(`${file.pathname} is missing or corrupt: run \`make install\` to build it`, { cause: error });
   }
   return () => new WebAssembly.Instance(module).exports;
 }

@@ -41,19 +41,19 @@ export function findClusterMismatch(local: Member, peer: Member): ClusterMismatc
   if (!isSameLineage(local.clusterId, peer.clusterId))
     return {
       code: 'other-cluster',
-      sentence: `${peer.node} belongs to cluster ${peer.clusterId}, but ${local.node} to ${local.clusterId}: correct --cluster or --data of the wrong node`,
+      sentence: `cluster ID mismatch: ${peer.node} belongs to cluster ${peer.clusterId}, but ${local.node} belongs to ${local.clusterId}. Check --cluster and --data on both nodes`,
     };
   const [localEpoch, peerEpoch] = [parseEpoch(local.clusterId), parseEpoch(peer.clusterId)];
   if (localEpoch === peerEpoch)
     return {
       code: 'other-cluster',
-      sentence: `${local.node} and ${peer.node} were both recovered from the same cluster, each for itself: keep one of them, and put the --data of the other aside`,
+      sentence: `${local.node} and ${peer.node} were recovered independently from the same cluster: keep one of them, and move the other's data directory aside`,
     };
   const [older, newer] = localEpoch < peerEpoch ? [local, peer] : [peer, local];
   return {
     code: older === peer ? 'recovered-without-you' : 'other-cluster',
     sentence:
-      `\`quorate recover\` or \`quorate restore\` continued the cluster with the data of ${newer.node}, without ${older.node}: ` +
-      `put the --data of ${older.node} aside, and start ${older.node} with an empty one and --join`,
+      `the cluster was recovered or restored on ${newer.node} and no longer includes ${older.node}: ` +
+      `move the data directory of ${older.node} aside, then start it with an empty one and --join`,
   };
 }

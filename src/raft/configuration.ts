@@ -67,12 +67,12 @@ export function applyConfigurationChange(
   const node = toNodeId(change.replica);
   if (change.kind === 'add') {
     const { replica, replaces } = change;
-    if (hasMember(current, replica)) return `${node} is a member already: no action is needed`;
+    if (hasMember(current, replica)) return `${node} is already a member`;
     if (replaces !== null && !voters.includes(replaces))
-      return `${toNodeId(replaces)} is not a voter, so no node can take its place: \`quorate cluster status\` lists the voters`;
+      return `cannot replace ${toNodeId(replaces)} because it is not a voter: run \`quorate cluster status\` to list the voters`;
     const voterOnSameNode = voters.find((voter) => toNodeId(voter) === node);
     if (voterOnSameNode !== undefined && voterOnSameNode !== replaces)
-      return `${node} is a voter already, with the data directory that it lost: wait until the leader has replaced that by itself`;
+      return `${node} is already a voter under its previous data directory: wait for the leader to replace it automatically`;
     // If a learner is on the same node or would replace the same voter, the disk has been replaced a second time, so
     // the new learner supersedes it.
     const otherLearners = learners.filter(
@@ -80,7 +80,7 @@ export function applyConfigurationChange(
     );
     const additionalMembers = otherLearners.filter((learner) => learner.replaces === null);
     if (replaces === null && voters.length + additionalMembers.length >= maxMembers)
-      return `the cluster has ${maxMembers} members, and cannot have more: remove one first`;
+      return `the cluster already has the maximum of ${maxMembers} members: remove one first`;
     return pruneAddresses({
       voters,
       outgoing: [],
@@ -90,10 +90,10 @@ export function applyConfigurationChange(
   }
   const { replica } = change;
   if (!hasMember(current, replica))
-    return `${node} is not a member of this cluster: \`quorate cluster status\` lists the members`;
+    return `${node} is not a member of this cluster: run \`quorate cluster status\` to list the members`;
   const remainingLearners = learners.filter((learner) => learner.replica !== replica && learner.replaces !== replica);
   if (!voters.includes(replica)) return pruneAddresses({ ...current, learners: remainingLearners });
-  if (voters.length === 1) return `${node} is the last voter: add another node first`;
+  if (voters.length === 1) return `cannot remove ${node} because it is the last voter: add another node first`;
   return {
     ...current,
     voters: voters.filter((voter) => voter !== replica),

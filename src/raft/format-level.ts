@@ -63,7 +63,10 @@ export const encodeFormatLevel = (level: number): Uint8Array => Uint8Array.of(le
 
 export function decodeFormatLevel(payload: Uint8Array): number {
   const [level] = payload;
-  invariant(payload.length === 1 && level !== undefined && level > 0, 'a format-level entry holds one level');
+  invariant(
+    payload.length === 1 && level !== undefined && level > 0,
+    'a format-level entry must contain exactly one level',
+  );
   return level;
 }
 

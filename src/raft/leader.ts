@@ -162,7 +162,7 @@ export class Leader {
   #sendAppend(peer: ReplicaId, progress: Progress, previousIndex: LogIndex, lastIndex: LogIndex): void {
     const { log } = this.#context;
     const previousTerm = log.termAt(previousIndex);
-    invariant(previousTerm !== undefined, `no term for entry ${previousIndex}, which precedes an append`);
+    invariant(previousTerm !== undefined, `term not found for entry ${previousIndex}, which precedes an append`);
     progress.sentCommit = log.commit;
     this.#context.send({
       ...this.#createEnvelope(peer),
@@ -243,7 +243,10 @@ export class Leader {
     const { log } = this.#context;
     const { result } = message;
     if (result.accepted) {
-      invariant(result.match <= log.last.index, `${message.from} acknowledged ${result.match}, which was never sent`);
+      invariant(
+        result.match <= log.last.index,
+        `${message.from} acknowledged entry ${result.match}, which was never sent`,
+      );
       progress.onAppendAccepted(result.match);
       this.advanceCommit();
       this.#maybeSendTimeoutNow();

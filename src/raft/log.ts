@@ -60,7 +60,7 @@ export class RaftLog {
     /** Decodes the payload of a configuration entry. */
     decodeConfiguration: (payload: Uint8Array) => Configuration;
   }) {
-    invariant(stored.configurations.length > 0, 'a log has a configuration from its base on');
+    invariant(stored.configurations.length > 0, 'the stored log must have a configuration at its base');
     this.#configurations = [...stored.configurations];
     this.#decodeConfiguration = stored.decodeConfiguration;
     this.formatLevels = new FormatLevelTracker(stored.formatLevel);
@@ -73,7 +73,7 @@ export class RaftLog {
     this.formatLevels.commitTo(this.#commit);
     this.#recentEntries.set(stored.last.index, { hash: stored.last.hash, bytes: unknownEntryBytes });
     this.#recentEntries.set(position.index, { hash: position.hash, bytes: unknownEntryBytes });
-    invariant(this.termAt(this.#last.index) === this.#last.term, 'term runs must reach to the last entry');
+    invariant(this.termAt(this.#last.index) === this.#last.term, 'term runs must extend to the last entry');
   }
 
   /** The snapshot metadata from which the log starts. The first entry follows it. */
@@ -93,13 +93,13 @@ export class RaftLog {
   /** The configuration in effect. */
   get configuration(): IndexedConfiguration {
     const newest = this.#configurations.at(-1);
-    invariant(newest !== undefined, 'a log has a configuration');
+    invariant(newest !== undefined, 'the log must have a configuration');
     return newest;
   }
   /** Returns the configuration that was in effect at `index`, or the oldest known one if `index` precedes it. */
   configurationAsOf(index: LogIndex): IndexedConfiguration {
     const [first] = this.#configurations;
-    invariant(first !== undefined, 'a log has a configuration');
+    invariant(first !== undefined, 'the log must have a configuration');
     return this.#configurations.findLast((candidate) => candidate.index <= index) ?? first;
   }
   /** Discards the configurations before the latest one that is both committed and durable. */
@@ -162,7 +162,7 @@ export class RaftLog {
     entries.forEach((entry, offset) => {
       invariant(
         entry.index === previousIndex + 1 + offset,
-        'entries of an append must follow its previous index (bug e14)',
+        'appended entries must be contiguous and start right after the previous index',
       );
     });
     const base = this.#base.position;
@@ -188,7 +188,7 @@ export class RaftLog {
   }
 
   #truncate(from: LogIndex): void {
-    if (from <= this.#commit) throw new InvariantError(`entry ${from} is committed and conflicts with the leader's`);
+    if (from <= this.#commit) throw new InvariantError(`committed entry ${from} conflicts with the leader's log`);
     for (let index = from; index <= this.#last.index; index = asIndex(index + 1)) this.#recentEntries.delete(index);
     while ((this.#termRuns.at(-1)?.first ?? 0) >= from) this.#termRuns.pop();
     this.#durable = asIndex(Math.min(this.#durable, from - 1));
@@ -199,18 +199,21 @@ export class RaftLog {
     const index = asIndex(from - 1);
     const base = this.#base.position;
     const term = index === base.index ? base.term : this.#termRuns.at(-1)?.term;
-    invariant(term !== undefined, `no term for entry ${index} below a truncation`);
+    invariant(term !== undefined, `term not found for entry ${index}, which precedes the truncation point`);
     // The hash of an entry from before a restart may be unknown. In that case `#push` skips the chain check for the
     // next entry.
     this.#last = { index, term, hash: this.#recentEntries.get(index)?.hash ?? ('' as EntryHash) };
   }
 
   #push(entry: Entry): void {
-    invariant(entry.index === this.#last.index + 1, `entry ${entry.index} does not follow ${this.#last.index}`);
-    invariant(entry.term >= this.#last.term, `term ${entry.term} of entry ${entry.index} is below the term before it`);
+    invariant(entry.index === this.#last.index + 1, `entry ${entry.index} does not follow entry ${this.#last.index}`);
+    invariant(
+      entry.term >= this.#last.term,
+      `term ${entry.term} of entry ${entry.index} is lower than the previous entry's term`,
+    );
     if (this.#last.hash !== '' && entry.previousHash !== this.#last.hash) {
       throw new InvariantError(
-        `entry ${entry.index} does not chain to this node's entry ${this.#last.index}: the logs diverged`,
+        `logs have diverged: entry ${entry.index} does not chain to local entry ${this.#last.index}`,
       );
     }
     if (entry.term !== this.#last.term || this.#termRuns.length === 0)
@@ -233,10 +236,10 @@ export class RaftLog {
   trimTo(base: LogBase): void {
     const { index, term, hash } = base.position;
     if (index <= this.#base.position.index) return;
-    invariant(index <= this.#commit, `entry ${index} is trimmed before it is committed`);
+    invariant(index <= this.#commit, `cannot trim uncommitted entry ${index}`);
     const localHash = this.#recentEntries.get(index)?.hash ?? hash;
     if (this.termAt(index) !== term || localHash !== hash)
-      throw new InvariantError(`entry ${index} is not the one that the cluster trims its log up to: the logs diverged`);
+      throw new InvariantError(`logs have diverged: local entry ${index} does not match the cluster's trim point`);
     this.#termRuns =
       index === this.#last.index
         ? []
@@ -250,7 +253,7 @@ export class RaftLog {
    */
   installSnapshot(base: LogBase): void {
     const { position, configuration, configurationIndex, formatLevel } = base;
-    invariant(position.index > this.#commit, `a base at ${position.index} would take back what is committed`);
+    invariant(position.index > this.#commit, `a base at index ${position.index} would roll back committed entries`);
     this.#last = position;
     this.#commit = position.index;
     this.#termRuns = [];
@@ -278,7 +281,10 @@ export class RaftLog {
 
   /** Advances the commit index. Never lowers it. */
   commitTo(index: LogIndex): void {
-    invariant(index <= this.#last.index, `commit ${index} is beyond the last entry ${this.#last.index} (bug e15)`);
+    invariant(
+      index <= this.#last.index,
+      `commit index ${index} is beyond the last log index ${this.#last.index}: the log may have been truncated or lost`,
+    );
     if (index <= this.#commit) return;
     this.#commit = index;
     this.formatLevels.commitTo(index);

@@ -121,7 +121,7 @@ export class Progress {
     this.state = 'replicate';
     this.next = asIndex(Math.max(match, this.match) + 1);
     this.#resetInflight();
-    invariant(this.match < this.next, 'match must stay below next');
+    invariant(this.match < this.next, 'the match index must be less than the next index');
   }
 
   #resetInflight(): void {

@@ -309,7 +309,7 @@ export class Raft {
     const { index, configuration } = this.configuration;
     const isStable = index <= this.#log.commit && !isJoint(configuration) && this.transferTarget === null;
     if (!isStable || this.#log.formatLevels.hasPendingRaise) return 'busy';
-    invariant(level > this.formatLevel, `format level ${level} would not raise ${this.formatLevel}`);
+    invariant(level > this.formatLevel, `new format level ${level} must be higher than ${this.formatLevel}`);
     this.#appendAsLeader([this.#createProposal('format-level', encodeFormatLevel(level))]);
     this.#role.leaderState.replicate();
     return 'appended';
@@ -346,7 +346,7 @@ export class Raft {
     const entries = proposals.map((proposal) => {
       invariant(
         proposal.kind === 'format-level' || getRequiredFormatLevel(proposal) <= this.formatLevel,
-        `a ${proposal.kind} entry at format level ${this.formatLevel}`,
+        `cannot append a ${proposal.kind} entry at format level ${this.formatLevel}`,
       );
       this.#lastEntryTimeMs = Math.max(this.#lastEntryTimeMs, this.#options.nowMs());
       const unhashed = {
@@ -403,7 +403,7 @@ export class Raft {
   }
 
   step(message: Message): void {
-    invariant(message.to === this.#options.self, `a message for ${message.to} reached ${this.#options.self}`);
+    invariant(message.to === this.#options.self, `a message for ${message.to} was delivered to ${this.#options.self}`);
     if (message.term > this.#term) {
       const isVoteRequest = message.type === 'pre-vote' || (message.type === 'vote' && !message.transfer);
       if (isVoteRequest && this.#hasActiveLeader()) return;
@@ -726,8 +726,8 @@ export class Raft {
 
   #setTermAndVote(term: Term, vote: ReplicaId | null): void {
     if (term === this.#term && vote === this.#vote) return;
-    invariant(term > this.#term || this.#vote === null, 'a vote is never changed within its term (bug e4)');
-    invariant(term >= this.#term, 'the term never goes back');
+    invariant(term > this.#term || this.#vote === null, 'a vote must not change within a term');
+    invariant(term >= this.#term, 'the term must not decrease');
     if (term > this.#term) {
       this.#matchIndex = asIndex(0);
       this.#acknowledgedIndex = asIndex(0);

@@ -37,7 +37,7 @@ export function toNodeId(replica: ReplicaId): NodeId {
 export const zeroHash = asHash('0'.repeat(32));
 
 function checkTermOrIndex(value: number): number {
-  if (!Number.isSafeInteger(value) || value < 0) throw new RangeError(`not a term or index: ${value}`);
+  if (!Number.isSafeInteger(value) || value < 0) throw new RangeError(`invalid term or index: ${value}`);
   return value;
 }
 

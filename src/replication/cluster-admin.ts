@@ -192,8 +192,7 @@ export class ClusterAdmin {
   /** Requests permission for this node to stop. See `StopCoordinator.requestStop`. */
   async requestStop(): Promise<StopDecision> {
     const { group, stoppingError } = this.#node;
-    if (group === null || stoppingError !== null)
-      return { okToStop: true, reason: 'the other nodes do not count on it' };
+    if (group === null || stoppingError !== null) return { okToStop: true, reason: 'it is not needed for quorum' };
     return group.stopCoordinator.requestStop();
   }
 
@@ -217,14 +216,14 @@ export class ClusterAdmin {
     const { replica, index: indexer, unpurgedBlocks } = this.#node.requireGroup();
     const { applied } = replica.status;
     if ((await unpurgedBlocks.listBlocks()).length > 0)
-      throw new QuorateError('not-ready', 'this node is removing deleted traces from its disk: retry later');
+      throw new QuorateError('not-ready', 'this node is purging deleted traces: retry later');
     if (index > applied)
       throw new QuorateError(
         'not-ready',
-        `this node has applied the log up to entry ${applied}, not yet to ${index}: retry later`,
+        `this node has not applied entry ${index} yet (applied index is ${applied}): retry later`,
       );
     if (this.#isComputingDigest)
-      throw new QuorateError('overloaded', 'this node is computing another digest: retry later');
+      throw new QuorateError('overloaded', 'this node is already computing a digest: retry later');
     this.#isComputingDigest = true;
     try {
       const { platform, log, logReader } = this.#node.context;

@@ -39,19 +39,19 @@ export async function openDataDirectory(options: DataDirectoryOptions): Promise<
   const log = await BlockLog.open({ kvStore, durableTail, newestFormat, verifyBytes: logVerifyBytes });
   if (log.recoveryResult.reason !== null) {
     logger.warn(
-      { dropped: log.recoveryResult.droppedCount, end: log.last.index },
-      `the log is damaged (${log.recoveryResult.reason}), so this node keeps the entries up to ${log.last.index}. It gets the others from the other nodes by itself`,
+      { dropped: log.recoveryResult.droppedCount, end: log.last.index, reason: log.recoveryResult.reason },
+      'truncated corrupt log; the dropped entries will be fetched from other nodes',
     );
   }
   const recordedClusterId = hardState.state?.clusterId ?? log.clusterId;
   if (log.clusterId !== null && recordedClusterId !== log.clusterId) {
     if (isInterruptedRecovery(log, recordedClusterId)) {
       throw new Error(
-        '`quorate recover` was interrupted in the data directory of this node: run it again to complete it',
+        '`quorate recover` was interrupted on this data directory: run it again to complete the recovery',
       );
     }
     throw new Error(
-      `--data holds files of two clusters (the log is of ${log.clusterId}, the file hard-state of ${recordedClusterId}): restore the whole directory from one backup, or start the node with an empty --data, and the other nodes give it all data again`,
+      `the data directory contains files from two clusters (log: ${log.clusterId}, hard-state: ${recordedClusterId}): restore the whole directory from a single backup, or start the node with an empty data directory to resync from the other nodes`,
     );
   }
   const configurations = [log.configuration, hardState.state?.configuration?.configuration ?? null];
@@ -60,13 +60,13 @@ export async function openDataDirectory(options: DataDirectoryOptions): Promise<
   );
   const owner = replicas.find((replica) => replica.endsWith(`#${hardState.state?.incarnation}`));
   if (owner !== undefined && toNodeId(owner) !== node) {
-    throw new Error(`--data is the data directory of ${toNodeId(owner)}, not of ${node}: correct --id or --data`);
+    throw new Error(`the data directory belongs to ${toNodeId(owner)}, not ${node}: check --id and --data`);
   }
   if (hardState.state === null) {
     if (hardState.problem === 'unreadable' || log.base !== null) {
       logger.error(
         {},
-        'the file hard-state is lost or unreadable, so this node does not vote any more. The leader adds it again by itself',
+        'hard-state file is missing or unreadable; this node cannot vote until the leader re-adds it automatically',
       );
     }
     await hardState.write({
@@ -85,7 +85,7 @@ export async function openDataDirectory(options: DataDirectoryOptions): Promise<
     });
   }
   const { state } = hardState;
-  if (state === null) throw new Error('the hard state could not be written');
+  if (state === null) throw new Error('failed to write the hard state');
   return { log, hardState, incarnation: state.incarnation };
 }
 

@@ -33,12 +33,12 @@ export async function copyLog(
   const { log, filteredLog, platform } = node.context;
   const { commit, configuration, formatLevel } = replica.status;
   const { base } = log;
-  if (base === null) throw new QuorateError('not-ready', 'this node has no log yet: ask another node');
+  if (base === null) throw new QuorateError('not-ready', 'this node has no log yet: try another node');
   const startIndex = afterIndex ?? base.position.index;
   if (startIndex > commit)
     throw new QuorateError(
       'not-ready',
-      `this node has the log only up to entry ${commit}, not yet to ${startIndex}: retry later, or ask another node`,
+      `this node has not committed entry ${startIndex} yet (commit index is ${commit}): retry later or try another node`,
     );
   const readRange = (firstIndex: LogIndex, lastIndex: LogIndex): Promise<Entry[]> =>
     filteredLog.readRange(
@@ -49,7 +49,7 @@ export async function copyLog(
     );
   const readEntry = async (index: LogIndex): Promise<Entry> => {
     const [entry] = await readRange(index, index);
-    if (entry === undefined) throw new NotInLogError(`entry ${index} is not in the log any more`);
+    if (entry === undefined) throw new NotInLogError(`entry ${index} is no longer in the log`);
     return entry;
   };
   const { clusterId } = base;
@@ -60,7 +60,7 @@ export async function copyLog(
           if (!(error instanceof NotInLogError)) throw error;
           throw new QuorateError(
             'expired',
-            `the log of this node begins after entry ${log.base?.position.index}: what came after entry ${startIndex} has expired`,
+            `entries after ${startIndex} have expired: this node's log now starts after entry ${log.base?.position.index}`,
           );
         });
   async function* generateSegment(): LogCopy['segment'] {

@@ -50,7 +50,7 @@ export class LogGroupStarter {
   get notReadyReason(): string {
     if (this.#bootstrapper !== null) return this.#bootstrapper.notReadyReason;
     return this.#context.logReader.corruptCount > 0
-      ? 'this node gets a damaged log entry from another node'
+      ? 'this node is repairing a corrupt log entry from another node'
       : 'this node is starting';
   }
 
@@ -68,7 +68,7 @@ export class LogGroupStarter {
 
   get #hardState(): HardState {
     const { state } = this.#context.hardState;
-    if (state === null) throw new Error('the hard state is gone');
+    if (state === null) throw new Error('hard state is missing');
     return state;
   }
 
@@ -213,7 +213,7 @@ export class LogGroupStarter {
     if (mode === null || mode === localWrites.appliedMode) return;
     this.#context.logger.warn(
       { mode: localWrites.appliedMode },
-      `the cluster is in mode ${localWrites.appliedMode}, so --mode ${mode} of this node has no effect. Correct --mode, or switch the cluster with \`quorate cluster mode ${mode}\``,
+      `ignoring --mode ${mode} because the cluster is in ${localWrites.appliedMode} mode; update the flag, or run \`quorate cluster mode ${mode}\``,
     );
   }
 
@@ -260,8 +260,8 @@ async function findTermRunsOrTruncate(
     if (!(termRuns instanceof CorruptEntryError)) return termRuns;
     if (termRuns.index <= commit && (await log.contains(durableTail))) return termRuns;
     logger.warn(
-      { end: termRuns.index - 1 },
-      `the log is damaged (${termRuns.message}), so this node keeps the entries up to ${termRuns.index - 1}. It gets the others from the other nodes by itself`,
+      { end: termRuns.index - 1, reason: termRuns.message },
+      'truncating corrupt log; the dropped entries will be fetched from other nodes',
     );
     await log.deleteFrom(termRuns.index);
   }

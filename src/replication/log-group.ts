@@ -319,8 +319,8 @@ export class LogGroup {
       // A newly added node learns of its membership from the log, so it must catch up first.
       const isBehind = status.applied === 0 || (status.leader !== null && !isCaughtUp);
       return hasMember(configuration, self) || isBehind
-        ? 'this node is catching up with the log, and becomes a voter by itself once it has'
-        : 'this node is not a member of the cluster: add it with `quorate cluster add`, or stop it and delete its --data';
+        ? 'this node is catching up with the log and will then be promoted to voter'
+        : 'this node is not a member of the cluster: add it with `quorate cluster add`, or stop it and delete its data directory';
     }
     if (this.#isShuttingDown) return 'this node is stopping';
     const catchingUpReason = 'this node is catching up with the log';
@@ -335,7 +335,7 @@ export class LogGroup {
     if (rebuildingReason !== null) return rebuildingReason;
     if (!isCaughtUp) return catchingUpReason;
     return this.localWrites.isUndrained && this.localWrites.mode === 'cp'
-      ? `this node is copying spans that it took in mode ap to the other nodes: ${this.localWrites.unreplicated.spans} are left`
+      ? `this node is replicating spans that it accepted in ap mode (${this.localWrites.unreplicated.spans} remaining)`
       : null;
   }
 
@@ -357,7 +357,7 @@ export class LogGroup {
     } catch (error) {
       logger.error(
         { peer: from.node, error: toError(error).message },
-        'a block of spans from another node is damaged and was not stored. Its clients get no acknowledgement and send the spans again',
+        'dropped a corrupt block forwarded by a peer; its exports were not acknowledged, so clients will retry',
       );
       return false;
     }

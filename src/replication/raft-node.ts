@@ -184,7 +184,7 @@ export class RaftNode {
     if (tombstoneTracker?.isRebuilding !== true) return tombstones;
     throw new QuorateError(
       'not-ready',
-      `this node is rebuilding its ${tombstoneTracker.name}: ask another node, or retry later`,
+      `this node is rebuilding its ${tombstoneTracker.name}: retry later or try another node`,
     );
   }
 
@@ -221,7 +221,7 @@ export class RaftNode {
 
   /** The error for requests once this node is stopping, or null until then. */
   get stoppingError(): QuorateError | null {
-    return this.#stopped ? new QuorateError('not-ready', 'this node is stopping: ask another node') : null;
+    return this.#stopped ? new QuorateError('not-ready', 'this node is stopping: try another node') : null;
   }
 
   /** The reason why this node cannot serve linearizable reads and writes, or null if it can. */

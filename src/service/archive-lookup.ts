@@ -131,7 +131,7 @@ export async function addArchivedSpans<Page extends TraceLookupPage>(
       );
     throw new QuorateError(
       'unavailable',
-      `the log no longer has this trace, but the archive may, and it cannot be read now: retry later (${toError(error).message})`,
+      `this trace is not in the log, and the archive is unavailable (${toError(error).message}): retry later`,
     );
   }
 }
@@ -274,6 +274,6 @@ const toCursorPosition = ({ first }: { readonly first: LogIndex }, group: number
 function withArchiveTimeout<Result>(promise: Promise<Result>, clock: Clock): Promise<Result> {
   return withTimeout(clock, promise, {
     timeoutMs: limits.archiveReadMs,
-    createError: () => new Error('it did not answer in time'),
+    createError: () => new Error('read timed out'),
   });
 }

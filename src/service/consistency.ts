@@ -77,9 +77,9 @@ export async function readWithConsistency<Result extends object>(
     if (!(error instanceof CorruptionError || error instanceof DiskError)) throw error;
     logger.error(
       { error: error.message },
-      'a lookup failed, because data on the disk of this node is damaged: run `quorate verify` if this repeats',
+      'read failed because of corrupt data on disk; run `quorate verify` if this recurs',
     );
-    throw new QuorateError('damaged', `${error.message}: ask another node, and run \`quorate verify\` on this one`);
+    throw new QuorateError('damaged', `${error.message}. Try another node, and run \`quorate verify\` on this one`);
   }
 }
 
@@ -97,7 +97,7 @@ function withDeadline<Result>(
     let isExpired = false;
     const cancelTimer = clock.after(Math.max(0, deadlineMs - clock.monotonicMs()) + graceMs, () => {
       isExpired = true;
-      reject(new QuorateError('unavailable', 'the disk of this node did not answer in time: ask another node'));
+      reject(new QuorateError('unavailable', "timed out reading from this node's disk: try another node"));
     });
     promise.then(
       (result) => {
@@ -128,7 +128,7 @@ async function linearize(
     if (localWrites.appliedMode === 'ap')
       throw new QuorateError(
         'conflict',
-        'the cluster is in mode ap, where no read is linearizable: ask without consistency, or switch with `quorate cluster mode cp`',
+        'linearizable reads are unavailable in ap mode: omit the consistency parameter, or run `quorate cluster mode cp`',
       );
     // Capture the undrained members before obtaining the read index, because spans that a member replicates later may
     // be missing from the result.
@@ -150,7 +150,10 @@ async function awaitLocalReplay(
   const { localWrites, replica } = group;
   const hasCompleteLog = replica.status.lostTail === null;
   if (localWrites.modeEpoch > 0 && hasCompleteLog && !(await group.waitUntilReplayed(deadlineMs)))
-    throw new QuorateError('not-ready', 'this node still reads its log after its start: ask another node, or retry');
+    throw new QuorateError(
+      'not-ready',
+      'this node is still replaying its log after startup: retry or try another node',
+    );
   // Without this wait, blocks that are in both the local log and the Raft log would be counted twice.
   await localWrites.waitUntilProgressKnown(deadlineMs);
   return { applied: replica.status.applied, undrainedMembers: [] };

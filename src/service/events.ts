@@ -174,12 +174,12 @@ export class EventFeed {
     if (!idPattern.test(id))
       throw new QuorateError(
         'bad-request',
-        `${JSON.stringify(id.slice(0, 64))} is not the id of an event: give the id of the last one that you have, or 0 for all events that are left`,
+        `invalid event ID ${JSON.stringify(id.slice(0, 64))}: use the ID of the last event you received, or 0 for all retained events`,
       );
     const index = this.parseId(id);
     if (index === null)
       throw this.#createExpiredError(
-        'this id is of another cluster, or of this one before it was restored from a backup',
+        'this event ID is from another cluster, or from before this cluster was restored from a backup',
       );
     this.#requireRetained(index);
     return index;
@@ -260,18 +260,14 @@ export class EventFeed {
 
   #requireRetained(index: LogIndex): void {
     if (index < this.baseIndex)
-      throw this.#createExpiredError(`some of the events after ${this.formatId(index)} have expired`);
+      throw this.#createExpiredError(`some events after ${this.formatId(index)} have expired`);
   }
 
   #createExpiredError(problem: string): QuorateError {
     const oldestId = this.formatId(this.baseIndex);
-    return new QuorateError(
-      'expired',
-      `${problem}: to go on with the oldest event that is left, ask with ?after=${oldestId}`,
-      {
-        details: { oldest: oldestId },
-      },
-    );
+    return new QuorateError('expired', `${problem}: use ?after=${oldestId} to resume from the oldest retained event`, {
+      details: { oldest: oldestId },
+    });
   }
 
   get #base(): BaseRecord {

@@ -156,16 +156,13 @@ export class IngestBatcher {
     outcome: ProposalOutcome,
   ): void {
     if (outcome === 'committed' && this.#options.isFetchingTombstones())
-      throw new QuorateError(
-        'unavailable',
-        'this node is still fetching the list of deleted traces: send the spans again',
-      );
+      throw new QuorateError('unavailable', 'this node is still fetching the list of deleted traces: retry the export');
     const tombstones = this.#options.getTombstones();
     if (tombstones === null || tombstones.newestIndex === knownDeletionIndex) return;
     if (walked.spans.traceIdOffset.subarray(0, walked.spanCount).some((offset) => tombstones.has(request, offset)))
       throw new QuorateError(
         'unavailable',
-        'a trace in this export was deleted while the export was being stored: send it again to learn which spans are rejected',
+        'a trace in this export was deleted while the export was being stored: retry to find out which spans are rejected',
       );
   }
 
@@ -225,7 +222,7 @@ export class IngestBatcher {
       if (error instanceof WireError)
         throw new QuorateError(
           'bad-request',
-          `the request is damaged, or holds logs or metrics instead of traces: ${error.message}`,
+          `the request is malformed, or contains logs or metrics instead of traces: ${error.message}`,
         );
       throw error;
     }

@@ -111,7 +111,7 @@ export const createLargeLookupSemaphore = (clock: Clock, permits: number = limit
   new Semaphore({
     clock,
     permits,
-    timeoutMessage: 'too many large traces are being read on this node: retry later, or ask another node',
+    timeoutMessage: 'too many large traces are being read on this node: retry later or try another node',
   });
 
 /** The number of blocks that one lookup reads concurrently. */
@@ -138,7 +138,7 @@ export async function lookUpTrace(request: LookupRequest, options: LookupOptions
         pin = newPin;
         if (!isTrimmed(error, base, newPin.base)) throw error;
         if (clock.monotonicMs() >= request.deadlineMs)
-          throw new QuorateError('unavailable', 'a part of the trace expired while it was read: retry');
+          throw new QuorateError('unavailable', 'part of the trace expired during the read: retry');
       }
     }
   } finally {
@@ -240,7 +240,7 @@ class TraceLookup {
       return { trace: isNotFound ? null : trace, next, release: () => this.#releasePermit?.() };
     } catch (error) {
       this.#releasePermit?.();
-      if (error instanceof WireError) throw new CorruptionError('a stored span', error.message, { cause: error });
+      if (error instanceof WireError) throw new CorruptionError('stored span', error.message, { cause: error });
       throw error;
     }
   }

@@ -42,12 +42,12 @@ export class ReadResources {
     this.searchSemaphore = new Semaphore({
       clock,
       permits: limits.searchesAtOnce,
-      timeoutMessage: 'too many searches are running on this node: retry later, or ask another node',
+      timeoutMessage: 'too many searches are running on this node: retry later or try another node',
     });
     this.archiveSearchSemaphore = new Semaphore({
       clock,
       permits: 1,
-      timeoutMessage: 'another search of the archive is running on this node: retry later, or ask another node',
+      timeoutMessage: 'another archive search is running on this node: retry later or try another node',
     });
     this.throttle = new QueryThrottle({
       ...platform,
@@ -156,7 +156,10 @@ export class ReadViewFactory {
 }
 
 export const createNodeBehindError = (): QuorateError =>
-  new QuorateError('not-ready', 'this node is behind the one that answered before: ask another node, or retry');
+  new QuorateError(
+    'not-ready',
+    'this node is behind the node that served the previous request: retry or try another node',
+  );
 
 /** The blocks that still hold deleted traces on disk. */
 type UnpurgedBlocks = Readonly<Record<'raft' | 'local', readonly LogIndex[]>>;

@@ -393,7 +393,7 @@ export function decodePageToken({
   if (Number(hash) !== hashQuery(query))
     throw new QuorateError(
       'bad-request',
-      'after belongs to another query: ask without it, or with the query of the page before',
+      'the `after` cursor belongs to a different query: omit it, or repeat the query from the previous page',
     );
   const operandIndexes = operands === '' ? [] : operands.split('.').map(Number);
   if (!areOperandIndexesValid(ensureRanked(query.traces), operandIndexes)) throw createInvalidTokenError();
@@ -410,4 +410,4 @@ export function decodePageToken({
 }
 
 export const createInvalidTokenError = (): QuorateError =>
-  new QuorateError('bad-request', 'after is not the start of a page: take it from `next` of the page before');
+  new QuorateError('bad-request', 'invalid `after` cursor: use the `next` value from the previous page');

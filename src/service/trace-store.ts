@@ -185,7 +185,7 @@ export class TraceStore {
     if (group.replica.isLeaderless && !group.localWrites.canAckLocally) return group.replica.createUnavailableError();
     if (!this.#ingest.isOverloaded) return null;
     if (!this.ready) return group.replica.createUnavailableError();
-    return new QuorateError('overloaded', 'too many exports wait on this node: send this one again later', {
+    return new QuorateError('overloaded', 'too many exports are queued on this node: retry later', {
       limit: 'queueWaitMsMax',
     });
   }
@@ -233,7 +233,7 @@ export class TraceStore {
       if (page === null) break;
       page.release();
       if (page.lacksArchive === true && page.skippedFiles === undefined)
-        throw new QuorateError('unavailable', 'the archive does not answer: retry later');
+        throw new QuorateError('unavailable', 'the archive is unavailable: retry later');
       if (page.trace !== null) slices.push(page.trace);
       skippedFiles.push(...(page.skippedFiles ?? []));
       isArchived ||= page.isArchived === true;

@@ -40,9 +40,10 @@ export function writeChecksum(record: Uint8Array, seed = 0): void {
 
 /** Returns a view of the bytes after the checksum. Throws `CorruptionError` if the checksum does not match. */
 export function verifyChecksum(record: Uint8Array, location: string, seed = 0): Uint8Array {
-  if (record.length <= checksumBytes) throw new CorruptionError(location, `it has only ${record.length} bytes`);
+  if (record.length <= checksumBytes)
+    throw new CorruptionError(location, `record is too short (${record.length} bytes)`);
   const body = record.subarray(checksumBytes);
-  if (getUint32(record, 0) !== crc32(body, seed)) throw new CorruptionError(location, 'its checksum does not match');
+  if (getUint32(record, 0) !== crc32(body, seed)) throw new CorruptionError(location, 'checksum mismatch');
   return body;
 }
 
@@ -58,7 +59,7 @@ export function encodeJsonRecord(fields: object, seed = 0): Uint8Array {
 /** Decodes a record from `encodeJsonRecord` without validating its fields. Throws `CorruptionError`. */
 export function decodeJsonRecord(record: Uint8Array, location: string, seed = 0): Record<string, unknown> {
   const fields = parseJson(verifyChecksum(record, location, seed), location);
-  if (typeof fields !== 'object' || fields === null) throw new CorruptionError(location, 'it has no fields');
+  if (typeof fields !== 'object' || fields === null) throw new CorruptionError(location, 'record is not a JSON object');
   return fields as Record<string, unknown>;
 }
 
@@ -67,7 +68,7 @@ export function parseJson(bytes: Uint8Array, location: string): unknown {
   try {
     return JSON.parse(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('utf8'));
   } catch (error) {
-    throw new CorruptionError(location, 'it is not JSON', { cause: error });
+    throw new CorruptionError(location, 'invalid JSON', { cause: error });
   }
 }
 

@@ -44,7 +44,7 @@ export class ShapeError extends Error {
   readonly #path: readonly string[];
 
   constructor(reason: string, path: readonly string[] = []) {
-    super(`${path.length === 0 ? 'it' : path.join(' in ')} ${reason}`);
+    super(`${path.length === 0 ? 'value' : path.toReversed().join('.')} ${reason}`);
     this.#reason = reason;
     this.#path = path;
   }
@@ -64,14 +64,14 @@ const isRecord = (value: unknown): value is Record<string, unknown> =>
 function toMap(value: unknown): ReadonlyMap<unknown, unknown> {
   if (value instanceof Map) return value;
   if (isRecord(value)) return new Map(Object.entries(value));
-  throw new ShapeError('is not a map');
+  throw new ShapeError('must be a map');
 }
 
 export function shape<Schema extends Readers>(readers: Schema): Reader<Fields<Schema>> {
   const fields = Object.entries(readers).map(([name, read]) => ({ name, read }));
   return (value) => {
     const isMap = value instanceof Map;
-    if (!isMap && !isRecord(value)) throw new ShapeError('is not a map');
+    if (!isMap && !isRecord(value)) throw new ShapeError('must be a map');
     const result: Record<string, unknown> = {};
     let currentField = '';
     try {
@@ -131,24 +131,24 @@ export const nullable =
 
 /** An integer from 0 to 2^53 - 1. */
 export const wholeNumber: Reader<number> = (value) => {
-  if (!Number.isSafeInteger(value) || (value as number) < 0) throw new ShapeError('is not a whole number');
+  if (!Number.isSafeInteger(value) || (value as number) < 0) throw new ShapeError('must be a non-negative integer');
   return value as number;
 };
 
 export const boolean: Reader<boolean> = (value) => {
-  if (typeof value !== 'boolean') throw new ShapeError('is not true or false');
+  if (typeof value !== 'boolean') throw new ShapeError('must be a boolean');
   return value;
 };
 
 export const literal =
   <const T extends boolean>(expected: T): Reader<T> =>
   (value) => {
-    if (value !== expected) throw new ShapeError(`is not ${expected}`);
+    if (value !== expected) throw new ShapeError(`must be ${expected}`);
     return expected;
   };
 
 export const string: Reader<string> = (value) => {
-  if (typeof value !== 'string') throw new ShapeError('is not a string');
+  if (typeof value !== 'string') throw new ShapeError('must be a string');
   return value;
 };
 
@@ -156,22 +156,22 @@ export const boundedString =
   (maxLength: number): Reader<string> =>
   (value) => {
     if (typeof value === 'string' && value.length <= maxLength) return value;
-    throw new ShapeError(`is not a string of at most ${maxLength} characters`);
+    throw new ShapeError(`must be a string of at most ${maxLength} characters`);
   };
 
 export const oneOf =
   <const Choice extends string>(choices: readonly Choice[]): Reader<Choice> =>
   (value) => {
     const chosen = choices.find((candidate) => candidate === value);
-    if (chosen === undefined) throw new ShapeError(`is none of ${choices.join(', ')} (${describeValue(value)})`);
+    if (chosen === undefined) throw new ShapeError(`must be one of ${choices.join(', ')}, got ${describeValue(value)}`);
     return chosen;
   };
 
 export const list =
   <T>(readItem: Reader<T>, maxLength = Infinity): Reader<readonly T[]> =>
   (value) => {
-    if (!Array.isArray(value)) throw new ShapeError('is not a list');
-    if (value.length > maxLength) throw new ShapeError(`is a list of more than ${maxLength} items`);
+    if (!Array.isArray(value)) throw new ShapeError('must be a list');
+    if (value.length > maxLength) throw new ShapeError(`must have at most ${maxLength} items`);
     return value.map((element) => readItem(element));
   };
 
@@ -195,12 +195,12 @@ export const replicaId: Reader<ReplicaId> = (value) => {
   const replica = shortString(value);
   const separator = replica.indexOf('#');
   if (separator < 1 || separator === replica.length - 1 || replica.includes('#', separator + 1))
-    throw new ShapeError('does not name a replica');
+    throw new ShapeError('must be a replica ID');
   return replica as ReplicaId;
 };
 
 export const hash: Reader<EntryHash> = (value) => {
-  if (typeof value !== 'string' || !/^[0-9a-f]{32}$/.test(value)) throw new ShapeError('is not a hash');
+  if (typeof value !== 'string' || !/^[0-9a-f]{32}$/.test(value)) throw new ShapeError('must be a hash');
   return value as EntryHash;
 };
 

@@ -7,13 +7,13 @@ import type { LogIndex } from '../raft/types.ts';
 /** Stored bytes differ from what was written: a checksum, length or hash does not match, or a record is malformed. */
 export class CorruptionError extends Error {
   override readonly name = 'DamagedError';
-  /** Identifies the record, for example `entry 17 of the log`. */
+  /** Identifies the record, for example `log entry 17`. */
   readonly location: string;
-  /** Describes the corruption, for example `its checksum does not match`. */
+  /** Describes the corruption, for example `checksum mismatch`. */
   readonly reason: string;
 
   constructor(location: string, reason: string, options?: ErrorOptions) {
-    super(`${location} is damaged: ${reason}`, options);
+    super(`${location} is corrupt: ${reason}`, options);
     this.location = location;
     this.reason = reason;
   }
@@ -24,7 +24,7 @@ export class CorruptEntryError extends CorruptionError {
   readonly index: LogIndex;
 
   constructor(index: LogIndex, reason: string, options?: ErrorOptions) {
-    super(`entry ${index} of the log`, reason, options);
+    super(`log entry ${index}`, reason, options);
     this.index = index;
   }
 }

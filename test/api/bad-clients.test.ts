@@ -91,7 +91,7 @@ describe('malformed protobuf', () => {
     expect(decodeReference('RpcStatus', Buffer.from(await response.arrayBuffer()))).toMatchObject({
       code: 3,
       message: expect.stringMatching(
-        /^the request is damaged, or holds logs or metrics instead of traces: .+ \(at byte \d+\)$/,
+        /^the request is malformed, or contains logs or metrics instead of traces: .+ \(at byte \d+\)$/,
       ),
     });
     expect(await isStored(good)).toBe(false);

@@ -267,13 +267,7 @@ describe('/api/v1/cluster/members', () => {
       'conflict',
       /^n9 is not connected to the leader/,
     ],
-    [
-      'adding an existing member',
-      () => add('{"id":"n1"}'),
-      409,
-      'conflict',
-      'n1 is a member already: no action is needed',
-    ],
+    ['adding an existing member', () => add('{"id":"n1"}'), 409, 'conflict', 'n1 is already a member'],
     ['a missing ID', () => add('{}'), 400, 'bad-request', 'id must be a node ID such as n4, got null'],
     ['an invalid ID', () => add('{"id":"n 1"}'), 400, 'bad-request', 'id must be a node ID such as n4, got "n 1"'],
     [
@@ -293,14 +287,14 @@ describe('/api/v1/cluster/members', () => {
     ['an unknown field', () => add('{"id":"n9","voter":true}'), 400, 'bad-request', /^the body must be/],
     ['an array as the body', () => add('["n9"]'), 400, 'bad-request', /^the body must be/],
     ['a missing body', () => add(), 400, 'bad-request', /^the body must be/],
-    ['removing the last voter', () => remove('n1'), 409, 'conflict', /^n1 is the last voter/],
+    ['removing the last voter', () => remove('n1'), 409, 'conflict', /^cannot remove n1 because it is the last voter/],
     ['removing a non-member', () => remove('n9'), 409, 'conflict', /^n9 is not a member/],
     [
       'a removal with an outdated configuration index',
       () => remove('n1?configurationIndex=5'),
       409,
       'conflict',
-      /^the members have changed/,
+      /^the membership was changed concurrently/,
     ],
     [
       'a removal with an invalid configuration index',
@@ -326,7 +320,7 @@ describe('POST /api/v1/cluster/ok-to-stop', () => {
 
   test('always allows a single node to stop, and reports the consequence', async () => {
     const response = await requestStop('{}');
-    const reason = 'clients must wait until it is back, because no majority is left';
+    const reason = 'the cluster is too small to keep a quorum, so it will be unavailable until this node is back';
     expect(await response.json()).toEqual({ id: 'n1', okToStop: true, reason, forMs: limits.stopPermitMs });
     expect(await (await requestStop('{"all":true}')).json()).toMatchObject({ okToStop: true, nodes: ['n1'] });
   });
@@ -341,14 +335,14 @@ describe('POST /api/v1/cluster/leader', () => {
     fetch(`${url}/api/v1/cluster/leader`, { method: 'POST', ...(body === undefined ? {} : { body, headers: json }) });
 
   test.each([
-    ['a transfer to the current leader', '{"to":"n1"}', 409, 'conflict', 'n1 is the leader already'],
-    ['a transfer when there is no other voter', '{}', 409, 'conflict', /^no other voter can become the leader now/],
+    ['a transfer to the current leader', '{"to":"n1"}', 409, 'conflict', 'n1 is already the leader'],
+    ['a transfer when there is no other voter', '{}', 409, 'conflict', /^no other voter is ready to become leader/],
     [
       'a transfer without a body when there is no other voter',
       undefined,
       409,
       'conflict',
-      /^no other voter can become the leader now/,
+      /^no other voter is ready to become leader/,
     ],
     [
       'a transfer to a non-member',

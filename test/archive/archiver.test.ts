@@ -92,7 +92,7 @@ test('nothing expires while the object store is down; afterward the archive catc
   const getTrimmedIndex = (): number => cluster.leader?.runningStore.cluster.status.retention.trimmedTo ?? 0;
   expect(getTrimmedIndex()).toBe(0);
   expect(
-    cluster.leader?.logLines.filter((line) => line.startsWith('warn: the archive cannot be written')),
+    cluster.leader?.logLines.filter((line) => line.startsWith('warn: failed to write to the archive')),
   ).toHaveLength(1);
 
   worker.failureMessage = null;
@@ -262,7 +262,7 @@ test('a leader without --archive warns that expiry is blocked, until the archive
   expect(getStatus()?.alarm).toContain('`quorate archive stop`');
   expect(getStatus()?.lagMs).toBeGreaterThan(5_000);
   const warnings = cluster.leader?.logLines.filter((line) =>
-    line.startsWith('warn: the leader runs without --archive'),
+    line.startsWith('warn: the leader is running without --archive'),
   );
   expect(warnings).toHaveLength(1);
   const getTrimmedIndex = (): number => cluster.leader?.runningStore.cluster.status.retention.trimmedTo ?? 0;
@@ -297,7 +297,7 @@ test('a lagging archive reports its throughput, and when the disk will be full',
   for (const { skew } of cluster.nodes) skew.offsetMs = 1_200_000;
   await cluster.runFor(5_000);
   expect(getStatus()?.alarm).toMatch(
-    /^the archive is 2\d min(?: \d+ s)? behind: the bucket does not answer\. .* and the disk of the leader will be full in about \d+ /,
+    /^the archive is 2\d min(?: \d+ s)? behind: the bucket does not answer\. .* and the leader's disk will be full in about \d+ /,
   );
   expect(cluster.leader?.logLines.filter((line) => line.startsWith('warn: the archive is 2'))).toHaveLength(1);
 });
@@ -350,7 +350,7 @@ test('followers write files for a lagging archive, and a late or incorrect write
   await cluster.runFor(90_000);
   expect(writerIds).toContain(faultyNode.id);
   expect(writerIds).not.toContain(slowNode.id);
-  expect(rejections).toEqual([expect.stringContaining('another node has archived the entries from')]);
+  expect(rejections).toEqual([expect.stringContaining('already archived by another node')]);
   expect(cluster.spans).toHaveLength(52);
 
   workers.set(faultyNode.id, {

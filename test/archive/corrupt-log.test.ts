@@ -32,7 +32,7 @@ test('reports an entry that is corrupt on all nodes, and lets an operator skip t
   await cluster.runUntil(() => cluster.leader !== null);
   await cluster.runFor(15_000);
   const getStatus = (): ArchiveStatus | null => cluster.leader?.runningStore.archive.status ?? null;
-  expect(getStatus()?.failure).toContain(`log entry ${corruptIndex} is damaged`);
+  expect(getStatus()?.failure).toContain(`log entry ${corruptIndex} is corrupt`);
   expect(getStatus()?.lagMs).toBeGreaterThan(5_000);
 
   const expected = getStatus()?.archivedTo ?? node.runningStore.archive.status?.archivedTo;

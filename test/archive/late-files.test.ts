@@ -58,7 +58,7 @@ test('the entry that replaces one late file does not mark the other as purged', 
     by: null,
   });
   await cluster.scheduler.complete(deletion, () => {
-    if (leader.logLines.includes('info: traces are deleted')) response.resolve();
+    if (leader.logLines.includes('info: deleting traces')) response.resolve();
     return false;
   });
   await cluster.runFor(60_000);

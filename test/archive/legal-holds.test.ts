@@ -123,11 +123,11 @@ test('a trace can be held under several tickets, which are released independentl
   await cluster.runFor(500);
   expect(listTickets(archive.holds)).toEqual(['a', 'b']);
   expect(await cluster.release(1)).toContain('is held for "a" and "b"');
-  expect(await cluster.release(1, 'c')).toContain('not held for that ticket, but for "a" and "b"');
+  expect(await cluster.release(1, 'c')).toContain('no legal hold with that ticket: it is held for "a" and "b"');
   expect(await cluster.release(1, 'a')).toBeNull();
   expect(await cluster.release(1)).toBeNull();
   expect(archive.holds).toEqual([]);
-  expect(await cluster.release(1)).toContain('is not held');
+  expect(await cluster.release(1)).toContain('is not under legal hold');
 });
 
 test('rejects a hold without an archive, and suggests --archive', async () => {

@@ -118,11 +118,11 @@ test('writes the archive to an S3 server, and explains configuration errors', as
   const { url } = await startNodeWithSpans();
   const write = (overrides: Readonly<Record<string, string>> = {}): Promise<CliResult> =>
     runQuorate(['archive', 'write', '--url', url, '--to', 's3://traces/quorate'], { ...environment, ...overrides });
-  expect(await write()).toMatchObject({ code: 1, stderr: expect.stringContaining('the bucket traces does not exist') });
+  expect(await write()).toMatchObject({ code: 1, stderr: expect.stringContaining('bucket traces does not exist') });
   expect((await client.fetch(`${endpoint}/traces`, { method: 'PUT' })).status).toBe(200);
   expect(await write({ AWS_SECRET_ACCESS_KEY: 'wrong' })).toMatchObject({
     code: 1,
-    stderr: expect.stringContaining('AWS_SECRET_ACCESS_KEY does not belong to AWS_ACCESS_KEY_ID'),
+    stderr: expect.stringContaining('AWS_SECRET_ACCESS_KEY does not match AWS_ACCESS_KEY_ID'),
   });
   expect(await write()).toMatchObject({ code: 0, stdout: expect.stringContaining('Added 1,500 spans') });
   expect(await write()).toMatchObject({ code: 0, stdout: expect.stringContaining('has no new spans') });
@@ -188,7 +188,7 @@ test('a deletion removes old object versions, and reports those that Object Lock
     );
   await setLegalHold('ON');
   expect(await runQuorate(['trace', 'delete', traceIds[0] ?? '', '--url', node.url])).toMatchObject({ code: 0 });
-  await waitForStatus(/archive +purge in progress.*refuses to delete 1 old version.*Object Lock/);
+  await waitForStatus(/archive +purge in progress.*failed to delete 1 old object version.*Object Lock/);
   await setLegalHold('OFF');
   await waitForStatus(/archive +1 file, purged at/);
   const after = await listVersions();

@@ -41,7 +41,7 @@ test('reports a full disk, and later records how many lines were lost', async ()
 test('fails at startup with the path if the file cannot be written', async () => {
   const path = join(tmpdir(), 'no', 'such', 'directory', 'audit.log');
   await expect(AuditFile.open(path, { node: 'n1', clock, logger: silentLogger })).rejects.toThrow(
-    `--audit: ${path} cannot be written (ENOENT)`,
+    `--audit: cannot write to ${path} (ENOENT)`,
   );
 });
 

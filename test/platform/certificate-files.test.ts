@@ -37,17 +37,13 @@ test.each([
   [
     'a file is missing',
     async () => rmSync(join(directory, 'tls.key')),
-    /tls\.key is missing\. `quorate certificates create` makes/,
+    /tls\.key is missing\. Run `quorate certificates create`/,
   ],
-  [
-    'a file is not PEM',
-    async () => writeFileSync(join(directory, 'ca.crt'), 'x'),
-    /ca\.crt is not a certificate as PEM/,
-  ],
+  ['a file is not PEM', async () => writeFileSync(join(directory, 'ca.crt'), 'x'), /ca\.crt is not a PEM certificate/],
   [
     'the certificate is signed by another authority',
     async () => writeFileSync(join(directory, 'ca.crt'), otherAuthority.certificate),
-    /ca\.crt does not hold the authority that signed tls\.crt/,
+    /ca\.crt does not contain the CA that signed tls\.crt/,
   ],
   [
     'the certificate belongs to another node',
@@ -57,7 +53,7 @@ test.each([
         await authority.issueNodeCertificate('n2', { names: ['n2'] }),
         authority.certificate,
       ),
-    /tls\.crt does not name n1, but n2, so the other nodes would refuse this one/,
+    /tls\.crt is valid for n2, not n1, so other nodes would reject this node/,
   ],
   [
     'the certificate is valid only for servers',
@@ -67,7 +63,7 @@ test.each([
         await authority.issueNodeCertificate('n1', { purposes: ['server'] }),
         authority.certificate,
       ),
-    /tls\.crt is not for servers and clients/,
+    /tls\.crt does not allow both server and client authentication/,
   ],
 ])('a node does not start if %s', async (_, breakFiles, message) => {
   await breakFiles();
@@ -83,7 +79,7 @@ test('keeps the current certificate if its replacement has expired', async () =>
     authority.certificate,
   );
   await files.reload();
-  expect(lines).toEqual([expect.stringMatching(/are wrong, so the old ones stay in force: tls\.crt has expired/)]);
+  expect(lines).toEqual([expect.stringMatching(/keeping the previous ones: tls\.crt has expired/)]);
   expect(files.expiresMs).toBe(expiresMs);
 });
 
@@ -94,7 +90,7 @@ test('reports no error if the key and the certificate are replaced one at a time
   await files.reload(false);
   writeFileSync(join(directory, 'tls.crt'), certificate);
   await files.reload(false);
-  expect(lines).toEqual([expect.stringContaining('have changed: new connections use the new ones')]);
+  expect(lines).toEqual([expect.stringContaining('reloaded the --peer-tls certificates')]);
   expect(files.failureCount).toBe(0);
 });
 
@@ -111,6 +107,6 @@ test('warns once, 14 days before the certificate expires', async () => {
     due?.();
     await expect.poll(() => timers.length).toBe(count + 1);
   }
-  expect(lines).toEqual([expect.stringMatching(/^the certificate of --peer-tls expires at .*: replace the files/)]);
+  expect(lines).toEqual([expect.stringMatching(/^the --peer-tls certificate expires at .*; replace its files/)]);
   files.close();
 });

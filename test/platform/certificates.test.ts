@@ -14,7 +14,7 @@ test.each([
 });
 
 test('truncates the list of names, and replaces terminal control characters', () => {
-  expect(formatCertificateNames([])).toBe('nobody');
+  expect(formatCertificateNames([])).toBe('(no name)');
   expect(formatCertificateNames(['n1', '\u001B[2J', '3', '4', '5', '6'])).toBe('n1, ?[2J, 3, 4, 5, ...');
   expect(formatCertificateNames(['x'.repeat(1_000)])).toHaveLength(200);
 });

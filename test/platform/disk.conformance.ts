@@ -220,7 +220,7 @@ export function describeSlotFileConformance(name: string, open: () => Promise<Di
     scenario('rejects concurrent writes', async (subject) => {
       const file = await subject.disk().openSlotFile('slots', slotLayout);
       const firstWrite = file.write(0, fillSlots(1));
-      await expectRejection(file.write(1, fillSlots(2)), { message: /one write at a time/ });
+      await expectRejection(file.write(1, fillSlots(2)), { message: /already in progress/ });
       await firstWrite;
       await file.write(1, fillSlots(3));
       await file.close();

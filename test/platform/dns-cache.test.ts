@@ -39,13 +39,13 @@ function createNetwork(...responses: readonly (() => Promise<LookupAddress[]>)[]
 test('reports a resolution failure as a DNS error, not as a peer failure', async () => {
   const dnsError = Object.assign(new Error('getaddrinfo EAI_AGAIN m2'), { code: 'EAI_AGAIN', syscall: 'getaddrinfo' });
   const { connect } = createNetwork(() => Promise.reject(dnsError));
-  expect(await connect('m2')).toBe('this machine cannot resolve the name m2');
+  expect(await connect('m2')).toBe('failed to resolve host m2');
 });
 
 test('queries an unresponsive DNS server once per name, however many attempts are made', async () => {
   const { connect, queries } = createNetwork(() => neverResolves);
   const results = await Promise.all(['m2', 'm2', 'm3'].map((name) => connect(name, 10)));
-  expect(results).toEqual(['m2', 'm2', 'm3'].map((name) => `this machine cannot resolve the name ${name}`));
+  expect(results).toEqual(['m2', 'm2', 'm3'].map((name) => `failed to resolve host ${name}`));
   expect(queries).toEqual(['m2', 'm3']);
 });
 

@@ -86,7 +86,7 @@ describe('data directory', () => {
     await writeFile(join(dataDir, 'file'), '');
     await expectRejection(openRealPlatform({ dataDir: join(dataDir, 'file') }), {
       code: 'not-a-directory',
-      message: /is a file; choose a directory for --data$/,
+      message: /is not a directory: set --data to a directory$/,
     });
     await expectRejection(openRealPlatform({ dataDir: join(dataDir, 'file', 'below') }), { code: 'not-a-directory' });
   });
@@ -207,14 +207,14 @@ describe('behavior outside the conformance suites', () => {
 describe('system error messages', () => {
   const createSystemError = (code: string, message = code): Error => Object.assign(new Error(message), { code });
   it.each([
-    ['EACCES', 'permission', 'this user cannot write to DIR: give it write access, or choose another --data'],
-    ['ENOSPC', 'full', 'the disk that holds DIR is full: free disk space, then start again'],
+    ['EACCES', 'permission', 'no permission to write to DIR: grant this user write access, or choose another --data'],
+    ['ENOSPC', 'full', 'no space left on the disk that holds DIR: free up space and try again'],
     [
       'EMFILE',
       'resources',
-      'this process may not open more files (DIR): raise the limit with `ulimit -n 65536`, then start again',
+      'too many open files while accessing DIR: raise the limit with `ulimit -n 65536` and try again',
     ],
-    ['EIO', 'io', 'the disk that holds DIR failed (EIO): check the disk, then start again, or use an empty --data'],
+    ['EIO', 'io', 'I/O error on DIR (EIO): check the disk and try again, or use an empty --data'],
   ])('maps %s to %s', (code, expected, message) => {
     expect(toDiskError(createSystemError(code), 'DIR')).toMatchObject({ code: expected, message });
   });
@@ -247,7 +247,7 @@ describe('a LevelDB store without a valid CURRENT file', () => {
     const before = (await readdir(path)).toSorted();
     await expect(openLevel(path, options)).rejects.toMatchObject({
       code: 'damaged',
-      message: expect.stringMatching(/its file CURRENT is missing or wrong.*Write the line MANIFEST-\d+ into/),
+      message: expect.stringMatching(/CURRENT file is missing or invalid.*Write the line MANIFEST-\d+ to/),
     });
     // If a handle had been created anyway, it would open itself during this delay.
     await new Promise((resolve) => setTimeout(resolve, 50));

@@ -173,13 +173,13 @@ describe('elections and persistence', () => {
   test('bug e13: throws if a leader tries to replace a committed entry', () => {
     const replica = createReplica(createDisk({ terms: [1, 1], commit: 2 }));
     const message = appendRequest({ term: 2, previous: [1, 1], entries: createLog([1, 2]).slice(1) });
-    expect(() => replica.step(message)).toThrow('entry 2 is committed');
+    expect(() => replica.step(message)).toThrow('committed entry 2 conflicts');
   });
 
   test('bug e14: throws if the entries of an append do not follow its previous index', () => {
     const replica = createReplica(createDisk({ terms: [1, 1, 1] }));
     const message = appendRequest({ term: 2, previous: [0, 0], entries: createLog([1, 1, 1]).slice(1) });
-    expect(() => replica.step(message)).toThrow('entries of an append must follow');
+    expect(() => replica.step(message)).toThrow('appended entries must be contiguous');
   });
 
   test('bug e15: does not advance the commit index beyond the entries that match the leader', () => {

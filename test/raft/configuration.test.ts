@@ -57,17 +57,17 @@ describe('adding a learner', () => {
 
   test('is rejected at the member limit, unless the learner replaces a voter', () => {
     expect(addLearner(threeVoters, 'n4#d', null, 3)).toBe(
-      'the cluster has 3 members, and cannot have more: remove one first',
+      'the cluster already has the maximum of 3 members: remove one first',
     );
     expect(expectValid(addLearner(threeVoters, 'n4#d', 'n3#c', 3)).learners).toHaveLength(1);
   });
 
   test('is rejected on the node of an existing voter, unless it replaces that voter', () => {
     expect(addLearner(threeVoters, 'n3#d', null)).toBe(
-      'n3 is a voter already, with the data directory that it lost: wait until the leader has replaced that by itself',
+      'n3 is already a voter under its previous data directory: wait for the leader to replace it automatically',
     );
     expect(addLearner(threeVoters, 'n3#d', 'n2#b')).toBe(
-      'n3 is a voter already, with the data directory that it lost: wait until the leader has replaced that by itself',
+      'n3 is already a voter under its previous data directory: wait for the leader to replace it automatically',
     );
   });
 });

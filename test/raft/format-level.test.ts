@@ -35,9 +35,9 @@ test('a leader appends no entry of a newer kind before the raise to its level is
   const cluster = createCluster();
   const leader = cluster.at(1);
   const toAp = { kind: 'mode', payload: encodeMode(1), payloadHash: asHash('00000001') } as const;
-  expect(() => leader.raft.propose([toAp])).toThrow('a mode entry at format level 1');
+  expect(() => leader.raft.propose([toAp])).toThrow('cannot append a mode entry at format level 1');
   leader.raiseFormatLevel(2);
-  expect(() => leader.raft.propose([toAp])).toThrow('a mode entry at format level 1');
+  expect(() => leader.raft.propose([toAp])).toThrow('cannot append a mode entry at format level 1');
   cluster.stabilize();
   expect(leader.raft.propose([toAp])).toBe('appended');
 });

@@ -152,7 +152,7 @@ describe('log', () => {
     const other = createLog([1, 1, 2, 3])
       .slice(3)
       .map((entry) => ({ ...entry, index: asIndex(3) }));
-    expect(() => log.tryAppend(asIndex(2), asTerm(2), other)).toThrow('the logs diverged');
+    expect(() => log.tryAppend(asIndex(2), asTerm(2), other)).toThrow('logs have diverged');
   });
 
   test('markDurable never advances past the common prefix of the disk and the log (bugs e8, e9)', () => {

@@ -54,7 +54,7 @@ describe('a follower', () => {
     expect(low.runningStore.admissionError).toMatchObject({
       code: 'no-space',
       message:
-        'the disk of this node has 50 MiB free (4.9 %), and the node refuses exports below 64 MiB: free disk space, lower --free-space-min, or send the spans to another node',
+        'this node is low on disk space (50 MiB free, 4.9%) and rejects exports below 64 MiB: free up space, lower --free-space-min, or export to another node',
     });
     expect(await tryWrite(fixture, low, 1)).toBe('no-space');
     expect(await tryWrite(fixture, healthy, 2)).toBe('ok');
@@ -67,7 +67,7 @@ describe('a follower', () => {
     await cluster.runFor(1_000);
     expect(low.runningStore.admissionError).toBeNull();
     expect(await tryWrite(fixture, low, 3)).toBe('ok');
-    expect(low.logLines.filter((line) => /refuses exports|takes exports again/.test(line))).toHaveLength(2);
+    expect(low.logLines.filter((line) => /rejecting exports|accepting exports again/.test(line))).toHaveLength(2);
   });
 
   test('with only its reserve left stops appending blocks, and resumes once there is space', async () => {
@@ -168,7 +168,7 @@ describe('a completely full disk', () => {
     expect(await tryWrite(fixture, healthy, 1)).toBe('ok');
     await cluster.runUntil(() => full.failure !== null);
     expect(full.failure?.message).toBe(
-      'the log could not be written, because the disk is full: restart the node. It deletes its ballast file to have room, and takes exports again once disk space is free',
+      'failed to write the log: the disk is full. Restart the node: it will delete its ballast file to make room, and accept exports again once space is freed',
     );
 
     full.crash();
@@ -186,7 +186,7 @@ describe('a completely full disk', () => {
     const starting = full.start();
     await cluster.runFor(30_000);
     expect([full.store, full.failure]).toEqual([null, null]);
-    expect(full.logLines.filter((line) => line.includes('This node goes on by itself once'))).toHaveLength(1);
+    expect(full.logLines.filter((line) => line.includes('waiting for free space before starting'))).toHaveLength(1);
 
     full.disk.heal();
     await cluster.scheduler.complete(starting);

@@ -29,8 +29,8 @@ test('without a quorum, fails pending requests before their deadline and new one
   leader.crash();
   otherFollower.crash();
   const noMajority = [
-    expect.stringContaining('no majority of the voters can be reached'),
-    expect.stringContaining('no majority of the voters can be reached'),
+    expect.stringContaining('no quorum is reachable'),
+    expect.stringContaining('no quorum is reachable'),
   ];
   const sentMs = cluster.scheduler.nowMs;
   const waiting = startWriteAndRead(survivor);

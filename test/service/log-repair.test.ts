@@ -55,7 +55,7 @@ const faults = [
 function expectRepaired(node: ClusterNode, reference: ClusterNode, index: number): void {
   expect(node.readEntryFromDisk(index)).toBe(reference.readEntryFromDisk(index));
   expect(node.store?.cluster.logRepairs).toMatchObject({ damaged: 0 });
-  expect(node.logLines).toContain('info: a damaged log entry was repaired');
+  expect(node.logLines).toContain('info: repaired a corrupt log entry');
   expect(node.failure).toBeNull();
 }
 
@@ -93,7 +93,7 @@ describe.each(faults)('an old entry %s', (_, logVerifyBytes, injectFault) => {
     expect(late.store?.cluster.replicaStatus?.last).toBe(oldIndex - 1);
     expect(leader.store?.cluster.logRepairs).toEqual({ damaged: 1, repaired: 0 });
     expect(leader.logLines.filter((line) => line.startsWith('error'))).toEqual([
-      'error: no other node has given this node an intact copy of a damaged log entry. It keeps asking; start all nodes',
+      'error: no peer has provided an intact copy of a corrupt log entry; will retry. Make sure that all nodes are running',
     ]);
     await cluster.start(third);
     await cluster.waitUntilCaughtUp();
@@ -109,7 +109,7 @@ describe.each(faults)('an old entry %s', (_, logVerifyBytes, injectFault) => {
     const startMs = cluster.scheduler.nowMs;
     await expect(cluster.read(leader, 4, 'stale')).rejects.toMatchObject({
       code: 'unavailable',
-      message: `log entry ${oldIndex} is damaged on this node, which is getting it from another node: ask another node, or retry later`,
+      message: `log entry ${oldIndex} is corrupt on this node and is being repaired: retry later or try another node`,
     });
     // Round to nanoseconds, because simulated times are floating-point numbers.
     const waitedMs = Math.round(1e6 * (cluster.scheduler.nowMs - startMs)) / 1e6;
@@ -167,14 +167,14 @@ describe('several corrupt entries', () => {
     await expect(cluster.read(leader, 4)).rejects.toMatchObject({ code: 'unavailable' });
     await expect(cluster.read(victim, 5)).rejects.toMatchObject({
       code: 'unavailable',
-      message: expect.stringContaining(`log entry ${oldIndex} is damaged on this node`),
+      message: expect.stringContaining(`log entry ${oldIndex} is corrupt on this node`),
     });
     expect(victim.store?.cluster.replicaStatus).toMatchObject({ applied: oldIndex - 1, lostTail: null });
     await cluster.write(leader, [13]);
     expect(await cluster.readSpanNames(leader, 13)).toEqual(['span of 13']);
     expect(cluster.nodes.map(({ failure }) => failure)).toEqual([null, null, null]);
     await cluster.scheduler.complete(victim.runningStore.close());
-    expect(victim.logLines).not.toContainEqual(expect.stringContaining('could not be rebuilt'));
+    expect(victim.logLines).not.toContainEqual(expect.stringContaining('failed to rebuild the index'));
   });
 
   test('repairs entries although messages are lost, duplicated and delayed', async () => {
@@ -281,7 +281,7 @@ describe('corruption at a term boundary below the verified tail', () => {
     leader.corruptEntry(1);
     await cluster.start(leader);
     await cluster.runFor(1_000);
-    expect(leader.store?.cluster.status.waiting).toBe('this node gets a damaged log entry from another node');
+    expect(leader.store?.cluster.status.waiting).toBe('this node is repairing a corrupt log entry from another node');
     await expect(cluster.read(leader, 1, 'stale')).rejects.toMatchObject({ code: 'not-ready' });
     await cluster.scheduler.complete(leader.runningStore.close());
     expect(leader.failure).toBeNull();
@@ -322,6 +322,6 @@ describe('corruption in the verified tail', () => {
     await cluster.start(victim);
     await cluster.runUntil(() => victim.store?.cluster.logRepairs.repaired === 2);
     for (const index of [oldIndex, flushedIndex]) expectRepaired(victim, healthy, index);
-    expect(victim.logLines.filter((line) => line.includes('the index is rebuilt'))).toEqual([]);
+    expect(victim.logLines.filter((line) => line.includes('rebuilding the index'))).toEqual([]);
   });
 });

@@ -555,7 +555,7 @@ describe('lookups through a trace store', () => {
     expect(listSpanNames(first)).toEqual(['1', '2']);
     await expect(node.machine.wait(store.read(traceId, 'stale', { after: first.next }))).rejects.toMatchObject({
       code: 'unavailable',
-      message: expect.stringContaining('is damaged on this node'),
+      message: expect.stringContaining('is corrupt on this node'),
     });
   });
 });

@@ -60,7 +60,7 @@ test.each(['1'.repeat(60), '1.'.repeat(60), '..'])(
   (end) => {
     const after = Buffer.from(`1 1 1 1 1 1  1 ${end}x`).toString('base64url');
     expect(() => fixture.leader.runningStore.searches.readPage(createRequest({ after }), null)).toThrow(
-      'after is not the start of a page',
+      'invalid `after` cursor',
     );
   },
 );
@@ -70,6 +70,6 @@ test('immediately rejects a token that refers to a group that the query does not
   const hash = crc32(Buffer.from(formatQuery(query)));
   const after = Buffer.from(`1 ${hash} 1 0 1 1  1 9`).toString('base64url');
   expect(() => fixture.leader.runningStore.searches.readPage(createRequest({ query, after }), null)).toThrow(
-    'after is not the start of a page',
+    'invalid `after` cursor',
   );
 });

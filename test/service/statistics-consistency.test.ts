@@ -110,7 +110,7 @@ test('all nodes return identical results, including after restarts, after an ind
     rebuilt.disk.flipBit('index', { gte: Uint8Array.of(0), lt: Uint8Array.of(255) });
   await cluster.start(rebuilt);
   await cluster.waitUntilCaughtUp();
-  expect(rebuilt.logLines.filter((line) => line.includes('the index is rebuilt'))).not.toEqual([]);
+  expect(rebuilt.logLines.filter((line) => line.includes('rebuilding the index'))).not.toEqual([]);
   await check(rebuilt, 'after an index rebuild');
 
   const newMember = cluster.createJoiningNode('n4');

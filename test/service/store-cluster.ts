@@ -33,6 +33,8 @@ export class ClusterNode {
   readonly skew = new ClockSkew();
   /** The lines that the node has logged, as `level: message`. */
   readonly logLines: string[] = [];
+  /** The fields of each line in `logLines`. */
+  readonly logFields: object[] = [];
   store: TraceStore | null = null;
   failure: Error | null = null;
   /**
@@ -76,8 +78,10 @@ export class ClusterNode {
       random.fork(`${this.id}.${this.bootCount}`),
     );
     this.#platform = platform;
-    const createLogMethod = (level: string) => (_: object, message: string) =>
+    const createLogMethod = (level: string) => (fields: object, message: string) => {
       this.logLines.push(`${level}: ${message}`);
+      this.logFields.push(fields);
+    };
     this.store = await TraceStore.open({
       platform,
       transport: new ObservedTransport(connect(this, platform), platform.process, {

@@ -214,7 +214,7 @@ test('rejects requests asynchronously, instead of throwing, before the node is r
   for (const request of sendRequests())
     await expect(request).rejects.toMatchObject({
       code: 'not-ready',
-      message: 'this node is stopping: ask another node',
+      message: 'this node is stopping: try another node',
     });
 });
 

@@ -758,12 +758,13 @@ class Simulation {
 
   #createLogger(id: NodeId): Logger {
     const createLogFn = (level: string) => (fields: object, message: string) => {
-      if (message.startsWith('the index is rebuilt')) this.#marks.add('index rebuild');
-      if (message === 'this node handed over to a new leader') this.#onLeadershipTransferred(id, fields);
-      if (message === 'a damaged log entry was repaired') this.#marks.add('repaired entry');
-      if (message === 'traces are deleted') this.#archive.onTombstoneAppended();
-      if (message.startsWith('the scrub found damage')) this.#marks.add('damage met by the scrub');
-      if (/founded the cluster|of the new cluster/.test(message)) this.#nemesis.onBootstrapStarted(this.#getNode(id));
+      if (message.startsWith('rebuilding the index')) this.#marks.add('index rebuild');
+      if (message === 'transferred leadership') this.#onLeadershipTransferred(id, fields);
+      if (message === 'repaired a corrupt log entry') this.#marks.add('repaired entry');
+      if (message === 'deleting traces') this.#archive.onTombstoneAppended();
+      if (message.startsWith('log scrub found a corrupt entry')) this.#marks.add('damage met by the scrub');
+      if (/bootstrapped a new cluster|joined the new cluster|initial members/.test(message))
+        this.#nemesis.onBootstrapStarted(this.#getNode(id));
       if (this.#options.trace !== undefined) this.#journal.log(`${id} ${level}: ${message} ${JSON.stringify(fields)}`);
     };
     return {

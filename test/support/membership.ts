@@ -15,7 +15,8 @@ export async function changeMembers(
       .sendAdminRequest(method, path, body)
       .catch((error: unknown) => ({ status: 0, json: error }));
     // An earlier attempt made the change, but its response was lost.
-    const isAlreadyApplied = status === 409 && /is a member already|is not a member/.test(JSON.stringify(json));
+    const isAlreadyApplied =
+      status === 409 && /is (a member already|already a member)|is not a member/.test(JSON.stringify(json));
     if (status !== 200 && !isAlreadyApplied && ![0, 409, 503].includes(status))
       throw new Error(`${status}: ${JSON.stringify(json)}`);
     return status === 200 || isAlreadyApplied;

@@ -66,7 +66,7 @@ test('returns a trace as it was sent, and rules out files with locally cached fi
   const search = { files: [file], where: 'true', limit: 1, signal: new AbortController().signal };
   await expect(reader.findCandidates(search)).rejects.toMatchObject({
     code: 'conflict',
-    message: expect.stringContaining('correct --duckdb') as string,
+    message: expect.stringContaining('check --duckdb') as string,
   });
 });
 

@@ -42,15 +42,13 @@ test('skipping a file and stopping the archive both unblock retention', { timeou
   renameSync(location, `${location}-away`);
   mkdirSync(location);
   await send();
-  await waitForOutput(cluster, ['archive'], 'Mount its disk, or correct the place');
+  await waitForOutput(cluster, ['archive'], 'Mount its disk or check the location');
   const { url } = second;
   expect((await runCli(['archive', 'skip', '--url', url])).stdout).toContain('Nothing was changed. Add --yes');
-  expect((await runCli(['archive', 'stop', '--yes', '--url', url])).stderr).toContain(
-    'first restart all nodes without',
-  );
+  expect((await runCli(['archive', 'stop', '--yes', '--url', url])).stderr).toContain('restart all nodes without');
   expect(await runCli(['archive', 'skip', '--yes', '--url', url])).toMatchObject({ code: 0 });
   await waitForOutput(cluster, ['archive'], 'Spans do not expire until they are archived.');
-  expect((await runCli(['archive', 'skip', '--yes', '--url', url])).stderr).toContain('no file is due');
+  expect((await runCli(['archive', 'skip', '--yes', '--url', url])).stderr).toContain('no archive file is pending');
 
   await send();
   for (const node of cluster.nodes) {
@@ -64,5 +62,5 @@ test('skipping a file and stopping the archive both unblock retention', { timeou
   expect(await waitForOutput(cluster, ['cluster', 'status'], 'ALARM')).toContain('`quorate archive stop`');
   expect(await runCli(['archive', 'stop', '--yes', '--url', url])).toMatchObject({ code: 0 });
   expect(await waitForOutput(cluster, ['cluster', 'status'], 'Archiving is stopped')).not.toContain('ALARM');
-  expect((await runCli(['archive', 'stop', '--yes', '--url', url])).stderr).toContain('nothing is archived');
+  expect((await runCli(['archive', 'stop', '--yes', '--url', url])).stderr).toContain('archiving is not active');
 });

@@ -100,7 +100,10 @@ test('reports what an archive search would read, and that DuckDB must be install
   const coverage = (await (await get('/api/v1/traces/archived')).json()) as { readonly files: number };
   expect(coverage).toMatchObject({ hasArchive: true, files: (await fetchArchiveStatus()).files });
   const rejection = await get('/api/v1/traces?archive=true');
-  expect([rejection.status, await rejection.text()]).toEqual([409, expect.stringContaining('needs DuckDB') as string]);
+  expect([rejection.status, await rejection.text()]).toEqual([
+    409,
+    expect.stringContaining('requires DuckDB') as string,
+  ]);
 }, 60_000);
 
 test('verifies the candidates from DuckDB, and omits a trace that does not exist', async () => {
@@ -138,7 +141,7 @@ test('returns a partial result or 503, never 404, while the archive is unavailab
   expect([partial.status, partial.headers.get('quorate-partial')]).toEqual([200, 'expired, archive']);
   expect([unavailable.status, await unavailable.text()]).toEqual([
     503,
-    expect.stringContaining('the archive may') as string,
+    expect.stringContaining('the archive is unavailable') as string,
   ]);
   renameSync(`${location}-away`, location);
   expect(await countSpans(`/api/v1/traces/${lateTraceId}`)).toBe(8);

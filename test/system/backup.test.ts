@@ -95,7 +95,7 @@ test('restores a backup taken under load after all disks are lost', { timeout: 3
   writeFileSync(join(corruptBackup, name), bytes);
   const [n1] = cluster.nodes;
   if (n1 === undefined) throw new Error('there is a node');
-  const corruptionMessage = new RegExp(`^entry \\d+ of ${name} is damaged: `, 'm');
+  const corruptionMessage = new RegExp(`^entry \\d+ of ${name} is corrupt: `, 'm');
   expect(await runCli(['backup', 'verify', corruptBackup])).toMatchObject({
     code: 1,
     stdout: expect.stringMatching(corruptionMessage),
@@ -127,7 +127,7 @@ test('restores a backup taken under load after all disks are lost', { timeout: 3
   await cluster.startJoiningNode('n4');
   await eventually('n4 is added', async () => {
     const { status, json } = await first.sendAdminRequest('POST', '/api/v1/cluster/members', { id: 'n4' });
-    return status === 200 || JSON.stringify(json).includes('is a member already');
+    return status === 200 || JSON.stringify(json).includes('is already a member');
   });
   await cluster.node('n4').waitUntilReady();
   expect(await fetchSpanIds(cluster.client('n4'), writers.sent)).toEqual(storedSpanIds);

@@ -72,9 +72,7 @@ test('a jump of eight days with --retention 7d loses nothing, and raises an acti
   traffic.start();
   await traffic.waitForAcks(100);
   const { id, alarm } = await jumpLeaderClock(cluster, clocks);
-  expect(alarm).toMatch(
-    /^the clock of this node is 691\d\d\d s ahead of the clocks of the voters: set it right \(NTP\)/,
-  );
+  expect(alarm).toMatch(/^this node's clock is 691\d\d\d s ahead of the voters' clocks: synchronize it with NTP/);
   expect(await fetchMetric(cluster.client(id).url, 'quorate_clock_alarm')).toBe(1);
   for (const client of cluster.clients)
     expect(await runClusterStatus(client)).toContain(`clock alarm on ${id}: ${alarm.slice(0, 24)}`);

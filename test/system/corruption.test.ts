@@ -187,10 +187,10 @@ class Reader {
 }
 
 const outcomePatterns: readonly (readonly [CorruptionOutcome, RegExp])[] = [
-  ['repaired', /a damaged log entry was repaired/],
-  ['recovering', /lost log entries that it had confirmed/],
-  ['rebuilt', /the index is rebuilt from the log/],
-  ['new incarnation', /the file hard-state is lost or unreadable/],
+  ['repaired', /repaired a corrupt log entry/],
+  ['recovering', /acknowledged log entries are missing from disk/],
+  ['rebuilt', /rebuilding the index from the log/],
+  ['new incarnation', /hard-state file is missing or unreadable/],
 ];
 
 /** Derives the outcomes from the corrupted node's log output and exit status. */

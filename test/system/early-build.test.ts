@@ -144,8 +144,7 @@ test('0.2.0-dev and this version report that they cannot form a cluster, and a n
   };
   await send(n1);
 
-  const message =
-    /runs Quorate 0\.2\.0-dev, which cannot be in one cluster with Quorate \S+: stop all nodes, then start/;
+  const message = /runs Quorate 0\.2\.0-dev, which is incompatible with Quorate \S+: stop all nodes, then restart/;
   await n3.stop();
   n3.program = currentProgramPath;
   await n3.start({ ready: false });

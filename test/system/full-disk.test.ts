@@ -172,12 +172,10 @@ async function startFixture(): Promise<Fixture> {
 async function expectExportsRejected(fixture: Fixture): Promise<void> {
   const response = await eventually('a rejection because of low disk space', async () => {
     const attempt = await fixture.exportThroughVictim();
-    return attempt?.text.includes('free disk space') === true && attempt;
+    return attempt?.text.includes('low on disk space') === true && attempt;
   });
   expect(response).toMatchObject({ status: 503, retryAfter: undefined });
-  expect(response.text).toMatch(
-    /the disk of this node has \S+ MiB free \(\S+ %\), and the node refuses exports below \S+ MiB/,
-  );
+  expect(response.text).toMatch(/low on disk space \(\S+ MiB free, \S+%\) and rejects exports below \S+ MiB/);
 }
 
 test('with little free space, the leader steps down, rejects exports and serves reads until space is freed', async () => {
@@ -219,8 +217,8 @@ test('a disk that fills completely twice causes no crash loop or data loss, and 
   // The node exited, was restarted, and deleted its ballast to open its data.
   const exitCount = fixture.exits.length;
   expect(exitCount).toBeGreaterThan(0);
-  expect(fixture.lines.join('\n')).toMatch(/could not be written, because the disk is full/);
-  expect(fixture.lines.join('\n')).toContain('deletes its ballast file');
+  expect(fixture.lines.join('\n')).toMatch(/failed to write .*: the disk is full/);
+  expect(fixture.lines.join('\n')).toContain('ballast file to make room');
   await traffic.waitForAcks(200, others);
   expect(fixture.exits).toHaveLength(exitCount);
   for (const exitStatus of fixture.exits) expect(exitStatus).toBe('n1: exit code 1');
@@ -233,7 +231,7 @@ test('a disk that fills completely twice causes no crash loop or data loss, and 
   if (fixture.ballastBytes > 0) rmSync(join(fixture.victim.data, 'ballast'));
   fixture.fillDisk(0);
   fixture.victim.spawn();
-  await fixture.victim.waitForLine('This node goes on by itself once');
+  await fixture.victim.waitForLine('waiting for free space before starting');
   await traffic.waitForAcks(200, others);
   await delay(3_000);
   expect(fixture.exits).toHaveLength(exitCount);
@@ -253,6 +251,6 @@ test('a node that is waiting for disk space stops cleanly on request', async () 
   rmSync(join(fixture.victim.data, 'ballast'));
   fixture.fillDisk(0);
   fixture.victim.spawn();
-  await fixture.victim.waitForLine('This node goes on by itself once');
+  await fixture.victim.waitForLine('waiting for free space before starting');
   expect(await fixture.victim.stop()).toBe('exit code 0');
 }, 300_000);

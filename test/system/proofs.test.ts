@@ -46,5 +46,5 @@ test('verifies a proof offline, even after another trace in the same file was de
   writeFileSync(proof, original + original);
   expect(await verify()).toMatchObject({ code: 1, stdout: '' });
   writeFileSync(proof, original.replace('"leaf":', '"leaf":1'));
-  expect(await verify()).toMatchObject({ code: 1, stderr: expect.stringContaining('it was changed or cut') });
+  expect(await verify()).toMatchObject({ code: 1, stderr: expect.stringContaining('modified or truncated') });
 }, 300_000);

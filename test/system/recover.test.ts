@@ -93,7 +93,7 @@ test(
       await cluster.startJoiningNode(id);
       await eventually(`${id} is added`, async () => {
         const { status, json } = await first.sendAdminRequest('POST', '/api/v1/cluster/members', { id });
-        return status === 200 || JSON.stringify(json).includes('is a member already');
+        return status === 200 || JSON.stringify(json).includes('is already a member');
       });
       await cluster.node(id).waitUntilReady();
     }
@@ -107,7 +107,7 @@ test(
     onTestFinished(async () => formerVoter.kill('SIGKILL'));
     expect(await formerVoter.exited).toBe('exit code 1');
     expect(formerVoter.lastLines.join('\n')).toContain(
-      'n1 refused this node: `quorate recover` or `quorate restore` continued the cluster with the data of n1, without n2',
+      'rejected by n1: the cluster was recovered or restored on n1 and no longer includes n2',
     );
     expect(await first.isReady()).toBe(true);
   },

@@ -185,7 +185,7 @@ test('reads that race with trims and kills are either complete or marked as part
   expect(counts.acked).toBeGreaterThan(200);
   // A read may fail for lack of a leader, but never because spans expired.
   const allowedFailure =
-    /answered 503: \{"error":\{"code":"(unavailable|not-ready)","message":"(?!a part of the trace expired)/;
+    /answered 503: \{"error":\{"code":"(unavailable|not-ready)","message":"(?!part of the trace expired)/;
   expect(traffic.readErrors.filter((why) => / answered | gave a /.test(why) && !allowedFailure.test(why))).toEqual([]);
   await expectReplicasEqual(cluster, 3);
 });
@@ -208,14 +208,14 @@ async function writeUntilTrimmed(writer: Writer, targets: readonly QuorateClient
 /** Starts a node whose log ends below the leader's base, and kills it as soon as it has persisted the new base. */
 async function startAndKill(cluster: TestCluster, id: string): Promise<void> {
   await cluster.node(id).start({ ready: false });
-  await cluster.node(id).waitForLine('expired log entries were removed');
+  await cluster.node(id).waitForLine('removed expired log entries');
   await cluster.node(id).kill('SIGKILL');
 }
 
 async function addMember(client: QuorateClient, body: object): Promise<void> {
   await eventually(`the change ${JSON.stringify(body)}`, async () => {
     const { status, json } = await client.sendAdminRequest('POST', '/api/v1/cluster/members', body);
-    return status === 200 || JSON.stringify(json).includes('is a member already');
+    return status === 200 || JSON.stringify(json).includes('is already a member');
   });
 }
 

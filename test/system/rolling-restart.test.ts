@@ -67,7 +67,7 @@ test('during a rolling restart, no write fails twice and every acknowledged span
   // Restart the leader first, so that its successor is also stopped while it leads.
   for (const id of await listLeaderFirst(cluster)) {
     expect(await cluster.node(id).stop()).toBe('exit code 0');
-    if (cluster.node(id).lastLines.some((line) => line.includes('handed over to a new leader'))) transfers += 1;
+    if (cluster.node(id).lastLines.some((line) => line.includes('transferred leadership'))) transfers += 1;
     await clients.waitForAcks(30);
     await cluster.node(id).start();
     await clients.waitForAcks(30);

@@ -89,7 +89,7 @@ test("a node with another cluster's data exits, and the other nodes keep serving
   await n3.stop();
   const { exitStatus, messages } = await waitForExit(new LocalNode({ ...n3.options, data: other.node('n3').data }));
   expect(exitStatus).toBe('exit code 1');
-  expect(messages).toEqual([expect.stringMatching(/belongs to cluster [0-9a-f]{32}.*correct --cluster or --data/)]);
+  expect(messages).toEqual([expect.stringMatching(/belongs to cluster [0-9a-f]{32}.*Check --cluster and --data/)]);
   const client = new QuorateClient({ id: 'n1', url: cluster.node('n1').http });
   expect((await client.export(createSmallExport(new SeededRandom(1), { spans: 1 }).body)).outcome).toBe('ok');
   await n3.start();
@@ -103,14 +103,16 @@ test("rejects another node's directory, and a hard state from another cluster", 
   const swapped = await waitForExit(new LocalNode({ ...n1.options, data: cluster.node('n2').data }));
   expect(swapped).toEqual({
     exitStatus: 'exit code 1',
-    messages: [expect.stringMatching(/^--data is the data directory of n2, not of n1: correct --id or --data/)],
+    messages: [expect.stringMatching(/^the data directory belongs to n2, not n1: check --id and --data/)],
   });
 
   cpSync(join(other.node('n1').data, 'hard-state'), join(n1.data, 'hard-state'));
   const mixed = await waitForExit(n1);
   expect(mixed).toEqual({
     exitStatus: 'exit code 1',
-    messages: [expect.stringMatching(/^--data holds files of two clusters .*: restore the whole directory/)],
+    messages: [
+      expect.stringMatching(/^the data directory contains files from two clusters .*: restore the whole directory/),
+    ],
   });
 });
 
@@ -128,7 +130,7 @@ test('waits on a full disk, and rejects a read-only disk and a data path that is
   const onFull = await prepareSingleNode(join(full, 'n1'));
   running.push(onFull);
   onFull.spawn();
-  await onFull.waitForLine('the disk is full: free disk space. This node goes on by itself once 4.0 MiB are free');
+  expect(await onFull.waitForLine('waiting for free space')).toContain('"neededBytes":4194304');
   rmSync(join(full, 'foreign'));
   await onFull.waitUntilReady();
 
@@ -144,7 +146,7 @@ test('waits on a full disk, and rejects a read-only disk and a data path that is
   const onFile = await waitForExit(await prepareSingleNode(file));
   expect(onFile).toEqual({
     exitStatus: 'exit code 1',
-    messages: [expect.stringMatching(/is a file.*choose a directory for --data/)],
+    messages: [expect.stringMatching(/is not a directory: set --data to a directory/)],
   });
 });
 

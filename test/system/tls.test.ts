@@ -95,7 +95,8 @@ class StrictClients {
 async function reloadCertificates(node: LocalNode): Promise<void> {
   const getReloadLines = (): string[] =>
     ['--tls', '--peer-tls'].map(
-      (flag) => node.lastLines.findLast((line) => line.includes(`the certificates of ${flag} have`)) ?? '',
+      (flag) =>
+        node.lastLines.findLast((line) => line.includes(`the ${flag} certificates`) && !line.includes('failed')) ?? '',
     );
   const before = getReloadLines();
   await node.kill('SIGHUP');
@@ -164,11 +165,11 @@ test('rejects an impostor with the data of n1 and the certificate of n2, even af
     onTestFinished(async () => void (await node.stop()));
     return node;
   };
-  const reason = 'it says that it is n1, but its certificate is for n2';
+  const reason = 'the peer claims to be n1, but its certificate is for n2';
   const assertRejected = async (impostor: LocalNode): Promise<void> => {
     impostor.spawn();
     const isRejected = async (): Promise<boolean> =>
-      impostor.lastLines.some((line) => line.includes(`refused this node: ${reason}`));
+      impostor.lastLines.some((line) => line.includes('rejected by') && line.includes(reason));
     await eventually('the rejection', isRejected);
     expect(await impostor.isReady()).toBe(false);
     await impostor.stop();
@@ -179,7 +180,7 @@ test('rejects an impostor with the data of n1 and the certificate of n2, even af
   // Without --peer-san, a node with another node's certificate fails at startup.
   const impostor = await createRelocatedN1(stolen, { ...certificates.settings('n2'), QUORATE_PEER_SAN: 'n2' });
   const loggedByPeers = Promise.all(
-    ['n2', 'n3'].map((id) => cluster.node(id).waitForLine(`this node refused n1: ${reason}`)),
+    ['n2', 'n3'].map((id) => cluster.node(id).waitForLine(`rejected peer n1: ${reason}`)),
   );
   await assertRejected(impostor);
   await loggedByPeers;
@@ -201,7 +202,7 @@ test('a node with an untrusted certificate waits until its peers trust it', asyn
   const bundle = oldCa.certificate + newCa.certificate;
   writeCertificates(certificates.getDirectory('n3'), await newCa.issueNodeCertificate('n3'), bundle);
   n3.spawn();
-  await Promise.all(['n1', 'n2'].map((id) => n3.waitForLine(`${id} refused this node: the certificate for n3`)));
+  await Promise.all(['n1', 'n2'].map((id) => n3.waitForLine(`rejected by ${id}: the certificate for n3`)));
   for (const id of ['n1', 'n2']) {
     writeFileSync(join(certificates.getDirectory(id), 'ca.crt'), bundle);
     await reloadCertificates(cluster.node(id));

@@ -16,7 +16,7 @@ const chunkBytes = 4 * MiB;
 async function* readChunks(store: ObjectStore, key: string): AsyncGenerator<Uint8Array, void, undefined> {
   for (let offset = 0; ; offset += chunkBytes) {
     const chunk = await store.read(key, offset, offset + chunkBytes);
-    if (chunk === null) throw new ObjectStoreError(`${key} in ${store.name} is missing`);
+    if (chunk === null) throw new ObjectStoreError(`${key} is missing from ${store.name}`);
     yield chunk;
     if (chunk.length < chunkBytes) return;
   }
@@ -28,7 +28,7 @@ export async function inspectFile(store: ObjectStore, name: string): Promise<Fil
   for await (const chunk of readChunks(store, toFilterKey(name))) chunks.push(chunk);
   const filter = Buffer.concat(chunks);
   // The Merkle tree leaves follow the filter's last part, which is the one for the highest attribute hash.
-  const leaves = filter.subarray(new FilterReader(filter, `the filter ${name}`).getPartRange(0xffff_ffff).end);
+  const leaves = filter.subarray(new FilterReader(filter, `filter file ${name}`).getPartRange(0xffff_ffff).end);
   const hash = createHash('sha256');
   let sizeBytes = 0;
   for await (const chunk of readChunks(store, toSpansKey(name))) {

@@ -45,6 +45,9 @@ export async function removeTemporaryArchiveFiles(dataDir: string, logger: Logge
       for (const name of (await readdir(path).catch(ignoreNotFound)) ?? [])
         await rm(join(path, name), { recursive: true, force: true });
     } catch (error) {
-      logger.warn({ error: toError(error).message }, `${path} could not be emptied, and may have spans: empty it`);
+      logger.warn(
+        { path, error: toError(error).message },
+        'failed to clear a temporary directory that may contain spans; delete its contents manually',
+      );
     }
 }

@@ -160,7 +160,10 @@ export class ArchiveTraceIndex {
       const { sinceMs, done } = (this.#activeBuild ??= { sinceMs: nowMs, done: this.#indexFiles(files) });
       if (nowMs - sinceMs > maxBuildWaitMs) {
         const progress = `${this.#state.names.length} of ${files.length}`;
-        throw new QuorateError('unavailable', `this node still reads which traces the archive has: ${progress} files`);
+        throw new QuorateError(
+          'unavailable',
+          `this node is still indexing the archive (${progress} files): retry later`,
+        );
       }
       await done;
     }
@@ -213,7 +216,7 @@ export class ArchiveTraceIndex {
           return null;
         });
         if (filterPrefix === null) return;
-        const filter = new FilterReader(filterPrefix, `the filter ${file.name}`);
+        const filter = new FilterReader(filterPrefix, `filter file ${file.name}`);
         filters.set(file.name, filter);
         prefixBytesTotal += filter.prefixBytes;
       };
@@ -304,7 +307,7 @@ export class ArchiveTraceIndex {
   async #loadManifest(): Promise<void> {
     const openedRuns: IndexRun[] = [];
     try {
-      const manifest = decodeJsonRecord(await readFile(join(this.#directory, 'table')), 'the table of archived traces');
+      const manifest = decodeJsonRecord(await readFile(join(this.#directory, 'table')), 'archive trace index');
       const { names, runs } = manifest as { readonly names: readonly string[]; readonly runs: readonly string[] };
       for (const name of runs) openedRuns.push(await openRun(this.#directory, name));
       this.#setState(names, openedRuns);
@@ -335,7 +338,7 @@ export class ArchiveTraceIndex {
   }
 
   async close(): Promise<void> {
-    this.#shutdownController.abort(new QuorateError('unavailable', 'this node stops: ask another one'));
+    this.#shutdownController.abort(new QuorateError('unavailable', 'this node is stopping: try another node'));
     await this.#enqueueChange(() => this.#closeRuns());
   }
 }

@@ -34,8 +34,8 @@ export async function findDuckDb(configuredPath: string | null): Promise<string 
   throw new QuorateError(
     'conflict',
     configuredPath === null
-      ? 'a search of the archive needs DuckDB, and this node has none on its PATH: install it (https://duckdb.org/install), or name the program with --duckdb'
-      : `a search of the archive needs DuckDB, and ${configuredPath} is no program that this node may run: correct --duckdb`,
+      ? "archive search requires DuckDB, which is not on this node's PATH: install it (https://duckdb.org/install) or set --duckdb to its path"
+      : `archive search requires DuckDB, but ${configuredPath} is not an executable file: check --duckdb`,
   );
 }
 
@@ -104,8 +104,8 @@ function toQueryError(stderr: string): QuorateError {
   if (/out of memory/i.test(stderr))
     return new QuorateError(
       'too-large',
-      'this search of the archive needs too much memory: add a service or an attribute, or choose a shorter time',
+      'archive search ran out of memory: filter by service or attribute, or narrow the time range',
     );
   const reason = stderr.replaceAll(/\s+/g, ' ').trim().slice(0, maxErrorLength);
-  return new QuorateError('unavailable', `DuckDB could not search the archive (${reason}): retry, or update DuckDB`);
+  return new QuorateError('unavailable', `archive search failed in DuckDB (${reason}): retry, or upgrade DuckDB`);
 }

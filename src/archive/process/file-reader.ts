@@ -57,7 +57,7 @@ export class FileReader implements Pick<ArchiveReader, 'readTrace' | 'readLeaves
       if (!(error instanceof ArchiveFileError)) throw error;
       return buildTraceFilter(this.#openBytes(file, false));
     });
-    return filter.subarray(0, new FilterReader(filter, `the filter ${file.name}`).prefixBytes);
+    return filter.subarray(0, new FilterReader(filter, `filter file ${file.name}`).prefixBytes);
   }
 
   /** Lookups run one at a time, because the decoded rows of a few row groups would exhaust memory. */

@@ -82,7 +82,7 @@ const listTraces = async (
   reader: FileReader,
   file: ArchivedFile,
 ): Promise<Iterable<readonly [trace: Fingerprint, group: number]>> =>
-  new FilterReader(await reader.readFilterPrefix(file), `the filter ${file.name}`).listTraces();
+  new FilterReader(await reader.readFilterPrefix(file), `filter file ${file.name}`).listTraces();
 
 /** Yields the trace's spans as blocks, one row group at a time, because a trace can be larger than memory. */
 async function* readTraceBlocks(

@@ -183,10 +183,10 @@ function renumberEntries(entries: Uint8Array, renumbering: ReadonlyMap<number, n
 /** Opens a run file. Throws `CorruptionError` if its header is corrupt. Later reads throw it for a corrupt bucket. */
 export async function openRun(directory: string, name: string): Promise<IndexRun> {
   const file = await open(join(directory, name));
-  const errorContext = `the table of archived traces (${name})`;
+  const errorContext = `archive trace index (${name})`;
   const readBytes = async (start: number, length: number): Promise<Uint8Array> => {
     const { buffer, bytesRead } = await file.read(Buffer.allocUnsafe(length), 0, length, start);
-    if (bytesRead < length) throw new CorruptionError(errorContext, 'it is cut');
+    if (bytesRead < length) throw new CorruptionError(errorContext, 'data is truncated');
     return buffer;
   };
   try {

@@ -32,7 +32,7 @@ export async function purgeFile(verifyingReader: VerifyingReader, task: PurgeTas
       ? null
       : await writeParquetFile(path, readStoredSpans(await openAsBlob(sourcePath), toTraceSet(traceIds))).catch(
           (error: unknown) => {
-            throw new Error(`archive file ${toSpansKey(file.name)} could not be rewritten: ${toError(error).message}`);
+            throw new Error(`failed to rewrite archive file ${toSpansKey(file.name)}: ${toError(error).message}`);
           },
         );
     if (accepted !== undefined) await requireHeldTraces(verifyingReader, file, accepted, writtenFile);
@@ -102,7 +102,7 @@ async function requireHeldTraces(
     new Set(
       filter == null
         ? []
-        : Array.from(new FilterReader(filter, 'a filter').listTraces(), ([fingerprint]) => fingerprint),
+        : Array.from(new FilterReader(filter, 'filter file').listTraces(), ([fingerprint]) => fingerprint),
     );
   const originalTraces = listTraces(await verifyingReader.readAll(toFilterObject(file)).catch(ignoreLostFile));
   const remainingTraces = listTraces(writtenFile?.filter);

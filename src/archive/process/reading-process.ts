@@ -46,7 +46,7 @@ export class ReadingProcess implements ArchiveReader {
       getArgs: () => [location, join(directory, searchDirectoryName), duckdb ?? '', join(directory, 'digests')],
       nodeFlags: [],
       toRequestError: (code, message) => new QuorateError(code, message),
-      toExitError: () => new QuorateError('unavailable', 'the process that reads the archive ended: retry'),
+      toExitError: () => new QuorateError('unavailable', 'the archive reader process exited: retry'),
     });
   }
 
@@ -92,7 +92,7 @@ export class ReadingProcess implements ArchiveReader {
   #request<Result>(request: ReaderRequest, signal?: AbortSignal): Promise<Result> {
     signal?.throwIfAborted();
     if (this.#isClosed)
-      return Promise.reject(new QuorateError('unavailable', 'this node is stopping: ask another one'));
+      return Promise.reject(new QuorateError('unavailable', 'this node is stopping: try another node'));
     return this.#worker.request(request, { signal });
   }
 }

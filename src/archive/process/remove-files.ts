@@ -34,7 +34,7 @@ export async function removeFiles(
         });
     } catch (error) {
       if (error instanceof StoreUnreachableError) throw error;
-      failure ??= new Error(`archive file ${toSpansKey(file.name)} could not be deleted: ${toError(error).message}`);
+      failure ??= new Error(`failed to delete archive file ${toSpansKey(file.name)}: ${toError(error).message}`);
     }
   if (failure !== null) throw failure;
   return warning;

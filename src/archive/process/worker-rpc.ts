@@ -82,7 +82,7 @@ export class WorkerClient<Request, Source = never> {
   }
 
   /** Fails the pending requests and disconnects the process. Resolves when it has exited. */
-  async stop(reason = 'this node stops'): Promise<void> {
+  async stop(reason = 'this node is stopping'): Promise<void> {
     const child = this.#child;
     if (child === null) return;
     const exitPromise = new Promise((resolve) => child.once('exit', resolve));
@@ -127,7 +127,7 @@ export class WorkerClient<Request, Source = never> {
     } catch (error) {
       this.#pendingRequests.remove(id)?.reject(toError(error));
       // Stop the worker, which would otherwise wait for its input forever.
-      if (child === this.#child) void this.stop('the log could not be read');
+      if (child === this.#child) void this.stop('failed to read the log');
     }
   }
 

@@ -68,7 +68,7 @@ class WritingProcess implements ArchiveWorker {
       getArgs: () => [location, directory, ...(this.#isUrgent ? ['urgent'] : [])],
       nodeFlags: ['--max-semi-space-size=2', '--single-threaded-gc'],
       toRequestError: (_code, message) => new Error(message),
-      toExitError: (reason) => new Error(`the process that writes the archive ended (${reason})`),
+      toExitError: (reason) => new Error(`the archive writer process exited (${reason})`),
     });
   }
 

@@ -105,7 +105,7 @@ async function findLeaf(
       return { leaf: leafIndex, path: buildInclusionPath(leaves, leafIndex).map((hash) => Buffer.from(hash)) };
   throw new QuorateError(
     'conflict',
-    `this trace cannot be proven: its spans in archive file ${toSpansKey(file.name)} differ from those that were archived, because the file was rewritten by hand`,
+    `cannot build a proof for this trace: archive file ${toSpansKey(file.name)} was rewritten manually, and its spans differ from those originally archived`,
   );
 }
 

@@ -40,7 +40,7 @@ export function parseCheckpoints(contents: string): NumberedCheckpoint[] {
     const [, body = '', epoch = '', entryCount = '', hash = '', time = '', checksum] =
       /^(quorate-checkpoint 1 ([\da-f]{8}) (\d{1,15}) ([\da-f]{64}) (\S{24})) ([\da-f]{16})$/.exec(text) ?? [];
     if (checksum === undefined || checksum !== computeChecksum(body))
-      throw new Error(`line ${index + 1} is no checkpoint, or it was changed or cut`);
+      throw new Error(`line ${index + 1} is not a checkpoint, or has been modified or truncated`);
     return [{ epoch, entries: Number(entryCount), hash, timeMs: Date.parse(time), line: index + 1 }];
   });
 }

@@ -16,10 +16,10 @@ export function verifyProofs(
   checkpoints: readonly NumberedCheckpoint[],
 ): readonly ProvenPart[] {
   if (new Set(proofs.map(({ traceId }) => traceId.toString('hex'))).size > 1)
-    throw new Error('it has proofs of different traces');
+    throw new Error('it contains proofs for different traces');
   const parts = proofs.map((proof) => verifyProof(proof, checkpoints));
   const epochs = parts.flatMap((proofParts) => [...new Set(proofParts.map(({ epoch }) => epoch))]);
-  if (new Set(epochs).size < epochs.length) throw new Error('it has two proofs from the same cluster');
+  if (new Set(epochs).size < epochs.length) throw new Error('it contains two proofs from the same cluster');
   return parts.flat();
 }
 

@@ -22,7 +22,7 @@ const createBytesReader =
   (value) => {
     const bytes = Buffer.from(string(value), encoding);
     if (bytes.toString(encoding) !== value || (length !== null && bytes.length !== length))
-      throw new ShapeError(`is not ${length ?? 'some'} bytes as ${encoding}`);
+      throw new ShapeError(`must be ${length === null ? '' : `${length} bytes of `}${encoding} data`);
     return bytes;
   };
 const hash = createBytesReader('hex', merkleHashSizeBytes);
@@ -72,10 +72,10 @@ export function encodeProof(proof: TraceProof): string {
 export function decodeProof(contents: string): TraceProof {
   const headerEnd = contents.indexOf('\n');
   const body = contents.slice(headerEnd + 1).trimEnd();
-  if (!contents.startsWith(headerPrefix)) throw new Error('it is no proof of a trace');
+  if (!contents.startsWith(headerPrefix)) throw new Error('it is not a trace proof');
   if (contents.slice(0, headerEnd).trimEnd() !== `${headerPrefix} ${fullSha256(Buffer.from(body)).toString('hex')}`)
-    throw new Error('it was changed or cut');
-  return validateFields(proofShape, JSON.parse(body), 'a proof');
+    throw new Error('it has been modified or truncated');
+  return validateFields(proofShape, JSON.parse(body), 'proof');
 }
 
 /** The proven spans from one archive file, and the first checkpoint that covers the file, or null if none does. */
@@ -104,11 +104,11 @@ export function verifyProof(
         typeof entry === 'string' ? fullSha256(Buffer.from(entry)) : entry,
       ),
     );
-  if (parts.length === 0) throw new Error('it has no spans');
+  if (parts.length === 0) throw new Error('it contains no spans');
   const seenRoots = new Set<string>();
   return parts.map(({ entry, file: fileIndex, leaf: leafIndex, path, scopes }) => {
     const payload = chain[entry];
-    if (typeof payload !== 'string') throw new Error('it does not say which file of the archive has the trace');
+    if (typeof payload !== 'string') throw new Error('it does not identify the archive file that contains the trace');
     const record = decodeArchiveRecord(Buffer.from(payload));
     const provenFile = listProvableFiles(record)[fileIndex];
     const spanHashes = scopes.flatMap(({ resource, scope, spans: scopeSpans }) => {
@@ -123,7 +123,7 @@ export function verifyProof(
         path,
       });
     if (!provenFile || !root || Buffer.from(root).toString('hex') !== provenFile.tree.root)
-      throw new Error('the trace is not the one that the archive has');
+      throw new Error('the trace does not match the archived trace');
     // A leaf covers only distinct spans, so a duplicated span or part would otherwise verify as an additional one.
     if (
       new Set(spanHashes.map((span) => span.toString('hex'))).size < spanHashes.length ||
@@ -136,7 +136,7 @@ export function verifyProof(
     for (const { epoch, entries, hash: expectedHash, line } of checkpoints)
       if (epoch === record.epoch && (getChainHash(entries) ?? expectedHash) !== expectedHash)
         throw new Error(
-          `the archive was another one at the checkpoint in line ${line}, either because it was altered or because the cluster was restored to an earlier state`,
+          `the archive history does not match the checkpoint on line ${line}: either the archive was altered, or the cluster was restored to an earlier state`,
         );
     // Accept checkpoints of any cluster, because a restored or recovered one continues the chain under a new epoch.
     const coveringCheckpoints = checkpoints.filter(

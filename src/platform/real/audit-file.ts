@@ -49,7 +49,7 @@ export class AuditFile implements Pick<Logger, 'info'> {
     const file = new AuditFile(path, options);
     await file.#append(new Uint8Array(0)).catch((error: unknown) => {
       throw new Error(
-        `--audit: ${path} cannot be written (${getErrorCode(error)}). Correct that, or choose another file.`,
+        `--audit: cannot write to ${path} (${getErrorCode(error)}). Check the path and its permissions, or choose another file.`,
       );
     });
     // A crash can cut the last line short. Without a line break, the next record would be unreadable too.
@@ -116,14 +116,14 @@ export class AuditFile implements Pick<Logger, 'info'> {
     this.#buffer = [];
     try {
       await this.#append(bytes, (writtenBytes) => (unwritten = unwritten.subarray(writtenBytes)));
-      if (this.#lastError !== '') logger.info({ file: this.#path }, 'the audit is written again');
+      if (this.#lastError !== '') logger.info({ file: this.#path }, 'audit log writes resumed');
       this.#lastError = '';
     } catch (error) {
       const code = getErrorCode(error);
       if (code !== this.#lastError)
         logger.error(
           { file: this.#path, error: code },
-          'the audit cannot be written: free disk space, or correct the file of --audit. Requests go on, and lines will be missing once too many wait',
+          'failed to write the audit log; requests are still served, but records will be dropped once the buffer is full. Check disk space and the --audit file',
         );
       this.#lastError = code;
     }

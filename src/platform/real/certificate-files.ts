@@ -64,7 +64,7 @@ export class CertificateFiles {
       return new CertificateFiles(options, await readFiles(options));
     } catch (error) {
       throw new Error(
-        `${options.flag}: ${toError(error).message}. \`quorate certificates create\` makes all files that a node needs.`,
+        `${options.flag}: ${toError(error).message}. Run \`quorate certificates create\` to generate the required files.`,
         { cause: error },
       );
     }
@@ -110,9 +110,8 @@ export class CertificateFiles {
       const hasChanged = JSON.stringify(files) !== JSON.stringify(this.#files);
       if (hasChanged) this.#install(files);
       this.#lastError = this.#lastLoggedError = '';
-      if (hasChanged)
-        logger.info({ directory }, `the certificates of ${flag} have changed: new connections use the new ones`);
-      else if (isManual) logger.info({ directory }, `the certificates of ${flag} have not changed`);
+      if (hasChanged) logger.info({ directory }, `reloaded the ${flag} certificates`);
+      else if (isManual) logger.info({ directory }, `the ${flag} certificates are unchanged`);
     } catch (error) {
       const { message } = toError(error);
       // The files are not replaced atomically, so report an error only if it persists until the next reload.
@@ -121,10 +120,7 @@ export class CertificateFiles {
       if (!isPersistent || message === this.#lastLoggedError) return;
       this.#lastLoggedError = message;
       this.#failureCount += 1;
-      logger.error(
-        { directory },
-        `the new certificates of ${flag} are wrong, so the old ones stay in force: ${message}`,
-      );
+      logger.error({ directory }, `failed to reload the ${flag} certificates; keeping the previous ones: ${message}`);
     }
   }
 
@@ -162,7 +158,7 @@ export class CertificateFiles {
     const expiryPhrase = `${expiresMs < clock.nowMs() ? 'expired' : 'expires'} at ${new Date(expiresMs).toISOString()}`;
     logger.warn(
       { directory },
-      `the certificate of ${flag} ${expiryPhrase}: replace the files, and the node uses the new ones`,
+      `the ${flag} certificate ${expiryPhrase}; replace its files, which are reloaded automatically`,
     );
   }
 }
@@ -176,15 +172,13 @@ async function readFiles({ directory, trustMode, node }: CertificateFilesOptions
     });
   const [cert, key] = await Promise.all([readPem('tls.crt'), readPem('tls.key')]);
   const chain = parseCertificates(cert, 'tls.crt');
-  const privateKey = withErrorMessage('tls.key is not a private key without a password, as PEM', () =>
-    createPrivateKey(key),
-  );
-  if (chain[0]?.checkPrivateKey(privateKey) !== true) throw new Error('tls.key is not the key of tls.crt');
+  const privateKey = withErrorMessage('tls.key is not an unencrypted PEM private key', () => createPrivateKey(key));
+  if (chain[0]?.checkPrivateKey(privateKey) !== true) throw new Error('tls.key does not match tls.crt');
   if (trustMode === 'nobody') return { cert, key };
   const ca = await readPem('ca.crt');
   const authorities = parseCertificates(ca, 'ca.crt');
   const problem = trustMode === 'peers' ? validateForPeers(chain, authorities, node) : null;
-  if (problem !== null) throw new Error(`${problem}, so the other nodes would refuse this one`);
+  if (problem !== null) throw new Error(`${problem}, so other nodes would reject this node`);
   return { cert, key, ca };
 }
 
@@ -201,22 +195,20 @@ function validateForPeers(
       (authority) => topmostCertificate.checkIssued(authority) && topmostCertificate.verify(authority.publicKey),
     )
   )
-    return 'ca.crt does not hold the authority that signed tls.crt';
+    return 'ca.crt does not contain the CA that signed tls.crt';
   const names = listSubjectAltNames(leafCertificate);
   if (node !== null && !names.includes(node))
-    return `tls.crt does not name ${node}, but ${formatCertificateNames(names)}`;
+    return `tls.crt is valid for ${formatCertificateNames(names)}, not ${node}`;
   // A certificate without an extended key usage is valid for every purpose.
   return leafCertificate.keyUsage !== undefined &&
     !Object.values(keyUsageOids).every((purpose) => leafCertificate.keyUsage.includes(purpose))
-    ? 'tls.crt is not for servers and clients (its extended key usage)'
+    ? 'the extended key usage of tls.crt does not allow both server and client authentication'
     : null;
 }
 
 function parseCertificates(text: string, name: string): X509Certificate[] {
   const pemBlocks = text.match(/-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----/gs) ?? [''];
-  return pemBlocks.map((pem) =>
-    withErrorMessage(`${name} is not a certificate as PEM`, () => new X509Certificate(pem)),
-  );
+  return pemBlocks.map((pem) => withErrorMessage(`${name} is not a PEM certificate`, () => new X509Certificate(pem)));
 }
 
 function withErrorMessage<Value>(message: string, create: () => Value): Value {

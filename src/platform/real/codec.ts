@@ -43,7 +43,7 @@ function decompressWithNewContext(frame: Uint8Array, rawBytes: number): Uint8Arr
     chunkSize: Math.max(rawBytes, minChunkBytes),
     maxOutputLength: Math.max(rawBytes, 1),
   });
-  if (raw.length !== rawBytes) throw new Error(`a frame holds ${raw.length} bytes instead of ${rawBytes}`);
+  if (raw.length !== rawBytes) throw new Error(`frame decompressed to ${raw.length} bytes, expected ${rawBytes}`);
   return toUint8Array(raw);
 }
 

@@ -56,11 +56,13 @@ export async function withDirectoryCopy<Result>(
 /** Rejects with a `DiskError` unless `dataDir` is a data directory. */
 export async function assertDataDirectory(dataDir: string): Promise<void> {
   const stats = await stat(dataDir).catch(() => null);
-  if (stats === null)
-    throw new DiskError('io', `${dataDir} does not exist: give the data directory of a node to --data`);
+  if (stats === null) throw new DiskError('io', `${dataDir} does not exist: set --data to a node's data directory`);
   const names = stats.isDirectory() ? await readdir(dataDir) : [];
   if (!names.includes('log') && !names.includes('hard-state'))
-    throw new DiskError('not-a-directory', `${dataDir} is not a data directory: it has neither a log nor a hard state`);
+    throw new DiskError(
+      'not-a-directory',
+      `${dataDir} is not a data directory: it contains neither a log nor a hard-state file`,
+    );
 }
 
 /**

@@ -53,11 +53,11 @@ async function assertValidCurrentFile(path: string, dataDir: string): Promise<vo
   if (!files.some((file) => /\.(ldb|sst|log)$/.test(file))) return;
   const current = await readFile(join(path, 'CURRENT'), 'latin1').catch(() => '');
   if (files.includes(current.trimEnd()) && current.endsWith('\n')) return;
-  const [manifest = 'its MANIFEST'] = files.filter((file) => file.startsWith('MANIFEST-'));
+  const [manifest = 'MANIFEST-<number>'] = files.filter((file) => file.startsWith('MANIFEST-'));
   throw new DiskError(
     'damaged',
-    `${dataDir} is damaged: its file CURRENT is missing or wrong, and opening the directory now would delete its other files. ` +
-      `Write the line ${manifest} into ${join(path, 'CURRENT')}, or start this node with an empty --data`,
+    `${dataDir} is corrupt: the CURRENT file is missing or invalid, and opening the store would delete its other files. ` +
+      `Write the line ${manifest} to ${join(path, 'CURRENT')}, or start this node with an empty data directory`,
   );
 }
 

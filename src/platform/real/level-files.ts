@@ -48,7 +48,7 @@ export function checkLevelFiles(path: string, progress: CheckProgress = {}): Pro
     // LevelDB creates a store by writing MANIFEST-000001 and then CURRENT, so a crash can leave MANIFEST-000001 without
     // CURRENT.
     const isStore = files.some((file) => /\.(log|ldb|sst)$|^MANIFEST-/.test(file) && file !== 'MANIFEST-000001');
-    if (isStore && !files.includes('CURRENT')) problems.push({ file: 'CURRENT', what: 'it is missing' });
+    if (isStore && !files.includes('CURRENT')) problems.push({ file: 'CURRENT', what: 'file is missing' });
     return problems;
   });
 }
@@ -86,8 +86,8 @@ async function checkFile(
 
 async function checkCurrent(path: string, files: ReadonlySet<string>): Promise<string[]> {
   const text = await readFile(path, 'latin1');
-  if (!/^MANIFEST-\d+\n$/.test(text)) return ['it does not name a MANIFEST'];
-  return files.has(text.trim()) ? [] : [`it names ${text.trim()}, which is missing`];
+  if (!/^MANIFEST-\d+\n$/.test(text)) return ['does not reference a MANIFEST file'];
+  return files.has(text.trim()) ? [] : [`references ${text.trim()}, which is missing`];
 }
 
 /**
@@ -118,12 +118,14 @@ function checkLogBlock(block: Buffer, offset: number): string | null {
     const end = position + logHeaderSizeBytes + length;
     // The rest of the block is zeros. At the end of the file, that is preallocated space that was never written.
     if (length === 0 && block[position + 6] === 0 && block.subarray(position).every((byte) => byte === 0)) {
-      return block.length === logBlockSizeBytes ? `the block at byte ${offset} has zeros for records` : null;
+      return block.length === logBlockSizeBytes ? `block at byte ${offset} is zero-filled` : null;
     }
     if (end > block.length)
-      return block.length === logBlockSizeBytes ? `a record at byte ${offset + position} is too long` : null;
+      return block.length === logBlockSizeBytes
+        ? `record at byte ${offset + position} extends past the end of its block`
+        : null;
     if (block.readUInt32LE(position) !== maskedCrc32c(block.subarray(position + 6, end))) {
-      return `the record at byte ${offset + position} fails its checksum`;
+      return `checksum mismatch in record at byte ${offset + position}`;
     }
     position = end;
   }
@@ -138,32 +140,32 @@ interface BlockHandle {
 /** Checks a table, which consists of data blocks, meta blocks, their indexes, and a footer that locates the indexes. */
 async function checkTable(handle: FileHandle, { read: onRead }: CheckProgress): Promise<string[]> {
   const { size } = await handle.stat();
-  if (size < footerSizeBytes) return ['it is shorter than its footer'];
+  if (size < footerSizeBytes) return ['file is too short to contain a footer'];
   const footer = await readAt(handle, size - footerSizeBytes, footerSizeBytes);
-  if (!footer.subarray(footerSizeBytes - tableMagic.length).equals(tableMagic)) return ['its footer is damaged'];
+  if (!footer.subarray(footerSizeBytes - tableMagic.length).equals(tableMagic)) return ['invalid footer'];
   const [metaIndex, index] = parseHandles(footer);
-  if (metaIndex === undefined || index === undefined) return ['its footer is damaged'];
+  if (metaIndex === undefined || index === undefined) return ['invalid footer'];
   const problems: string[] = [];
   /** Reads a block with its trailer. If it is corrupt, records the problem and returns null. */
   const readBlock = async ({ offset, size: bytes }: BlockHandle, label: string): Promise<Buffer | null> => {
     if (offset + bytes + trailerSizeBytes > size - footerSizeBytes) {
-      problems.push(`${label} at byte ${offset} reaches behind its end`);
+      problems.push(`${label} at byte ${offset} extends past the end of the file`);
       return null;
     }
     const block = await readAt(handle, offset, bytes + trailerSizeBytes);
     onRead?.(block.length);
     if (block.readUInt32LE(bytes + 1) === maskedCrc32c(block.subarray(0, bytes + 1))) return block;
-    problems.push(`${label} at byte ${offset} fails its checksum`);
+    problems.push(`checksum mismatch in ${label} at byte ${offset}`);
     return null;
   };
   for (const [indexHandle, label] of [
-    [metaIndex, 'the filter'],
-    [index, 'the block'],
+    [metaIndex, 'filter block'],
+    [index, 'data block'],
   ] as const) {
-    const block = await readBlock(indexHandle, 'the index of its blocks');
+    const block = await readBlock(indexHandle, 'index block');
     if (block === null) continue;
     const handles = parseIndexBlock(decodeBlock(block));
-    if (handles === null) problems.push(`the index of its blocks at byte ${indexHandle.offset} cannot be read`);
+    if (handles === null) problems.push(`invalid index block at byte ${indexHandle.offset}`);
     for (const blockHandle of handles ?? []) await readBlock(blockHandle, label);
   }
   return problems;
@@ -227,7 +229,7 @@ async function readAt(handle: FileHandle, offset: number, length: number): Promi
   const bytes = Buffer.alloc(length);
   for (let position = 0; position < length;) {
     const { bytesRead } = await handle.read(bytes, position, length - position, offset + position);
-    if (bytesRead === 0) throw new Error('the file became shorter while it was read');
+    if (bytesRead === 0) throw new Error('the file was truncated while being read');
     position += bytesRead;
   }
   return bytes;

@@ -22,10 +22,7 @@ export async function withNewDirectory<Result>(
     await mkdir(dataDir, { recursive: true });
     const existing = (await readdir(dataDir)).find((name) => name !== lostAndFound && !name.endsWith(trashSuffix));
     if (existing !== undefined)
-      throw new DiskError(
-        'io',
-        `${dataDir} is not empty (it holds ${existing}), and nothing is overwritten: give an empty --data`,
-      );
+      throw new DiskError('io', `${dataDir} is not empty (it contains ${existing}): set --data to an empty directory`);
     await rm(path, { recursive: true, force: true });
     await mkdir(path);
   } catch (error) {

@@ -60,7 +60,7 @@ export class PeerTls {
       else
         deliver(socket, {
           kind: 'refused',
-          reason: `the TLS handshake with ${socketContext.getStore()?.address} failed (${code})`,
+          reason: `TLS handshake with ${socketContext.getStore()?.address} failed (${code})`,
         });
     });
     return (socket) => {
@@ -105,10 +105,15 @@ export class PeerTls {
       // The certificate identifies the node, and need not name its host.
       checkServerIdentity: () => undefined,
     });
-    const timer = setTimeout(() => tlsSocket.destroy(new Error(`no TLS within ${timeoutMs} ms`)), timeoutMs);
+    const timer = setTimeout(
+      () => tlsSocket.destroy(new Error(`TLS handshake timed out after ${timeoutMs} ms`)),
+      timeoutMs,
+    );
     tlsSocket.once('secureConnect', resolve);
     tlsSocket.once('error', ({ code, message }: NodeJS.ErrnoException) =>
-      reject(new Error(code === 'ECONNRESET' ? 'it does not take TLS: start that node with --peer-tls' : message)),
+      reject(
+        new Error(code === 'ECONNRESET' ? 'the peer does not accept TLS: start that node with --peer-tls' : message),
+      ),
     );
     await promise.finally(() => clearTimeout(timer));
     return { socket: tlsSocket, identity: this.#identify(tlsSocket) };
@@ -117,7 +122,7 @@ export class PeerTls {
   #identify(socket: TLSSocket): TlsIdentity {
     const certificate = socket.getPeerX509Certificate();
     if (certificate === undefined)
-      return { kind: 'refused', reason: `the program at ${socket.remoteAddress} showed no certificate` };
+      return { kind: 'refused', reason: `the peer at ${socket.remoteAddress} did not present a certificate` };
     if (!socket.authorized)
       return { kind: 'refused', reason: formatRejection(certificate, String(socket.authorizationError)) };
     // A client certificate must not authenticate a node. One without an extended key usage is valid for every purpose.
@@ -137,4 +142,4 @@ const listNodeNames = (certificate: X509Certificate): string[] =>
   listSubjectAltNames(certificate).filter((name) => isIP(name) === 0 && name !== 'localhost');
 
 const formatRejection = (certificate: X509Certificate, code: string): string =>
-  `the certificate for ${formatCertificateNames(listNodeNames(certificate))} is refused: ${describeCertificateError(code)}`;
+  `the certificate for ${formatCertificateNames(listNodeNames(certificate))} was rejected: ${describeCertificateError(code)}`;

@@ -69,7 +69,9 @@ export class RealPipeNetwork implements PipeNetwork {
       let isResolved = isIpLiteral(host);
       socket.once('lookup', (error) => (isResolved = error === null));
       const timer = setTimeout(() => {
-        socket.destroy(new Error(`no answer from ${address.host}:${address.port} within ${options.timeoutMs} ms`));
+        socket.destroy(
+          new Error(`connection to ${address.host}:${address.port} timed out after ${options.timeoutMs} ms`),
+        );
       }, options.timeoutMs);
       socket.once('error', (error) => {
         clearTimeout(timer);

@@ -58,7 +58,7 @@ async function ensureWritable(dataDir: string): Promise<void> {
   } catch (error) {
     const stats = await stat(dataDir).catch(() => null);
     if (stats !== null && !stats.isDirectory()) {
-      throw new DiskError('not-a-directory', `${dataDir} is a file; choose a directory for --data`, error);
+      throw new DiskError('not-a-directory', `${dataDir} is not a directory: set --data to a directory`, error);
     }
     const failure = toDiskError(error, dataDir);
     if (failure.code !== 'full' || !isCreated) throw failure;

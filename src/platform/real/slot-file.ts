@@ -102,9 +102,11 @@ class RealSlotFile implements SlotFile {
   async write(firstSlot: number, bytes: Uint8Array): Promise<void> {
     const slotCount = bytes.length / this.slotBytes;
     if (!Number.isInteger(slotCount) || slotCount < 1 || firstSlot < 0 || firstSlot + slotCount > this.slotCount) {
-      throw new RangeError(`not whole slots inside the file: ${bytes.length} bytes at slot ${firstSlot}`);
+      throw new RangeError(
+        `write of ${bytes.length} bytes at slot ${firstSlot} must cover whole slots within the file`,
+      );
     }
-    if (this.#writing) throw new Error('a slot file takes one write at a time');
+    if (this.#writing) throw new Error('a slot file write is already in progress');
     if (this.#failure !== null) throw this.#failure;
     this.#writing = true;
     try {

@@ -16,42 +16,42 @@ export function toDiskError(error: unknown, path: string, flag = '--data'): Disk
     case 'EROFS':
       return new DiskError(
         'permission',
-        `this user cannot write to ${path}: give it write access, or choose another ${flag}`,
+        `no permission to write to ${path}: grant this user write access, or choose another ${flag}`,
         error,
       );
     case 'ENOTDIR':
       return new DiskError(
         'not-a-directory',
-        `${path} is a file, or in one, but a directory is needed there: move the file, or choose another ${flag}`,
+        `${path} or one of its parents is not a directory: move the file that is in the way, or choose another ${flag}`,
         error,
       );
     case 'EEXIST':
     case 'EISDIR':
       return new DiskError(
         'not-a-directory',
-        `${path} is a file, but a directory is needed there: move the file, or choose another ${flag}`,
+        `${path} is not a directory: move the file that is in the way, or choose another ${flag}`,
         error,
       );
     case 'ENOSPC':
     case 'EDQUOT':
-      return new DiskError('full', `the disk that holds ${path} is full: free disk space, then start again`, error);
+      return new DiskError('full', `no space left on the disk that holds ${path}: free up space and try again`, error);
     case 'EMFILE':
     case 'ENFILE':
       return new DiskError(
         'resources',
-        `this process may not open more files (${path}): raise the limit with \`ulimit -n 65536\`, then start again`,
+        `too many open files while accessing ${path}: raise the limit with \`ulimit -n 65536\` and try again`,
         error,
       );
     case 'LEVEL_CORRUPTION':
       return new DiskError(
         'damaged',
-        `${path} is damaged (${message}); run \`quorate verify\` on it, or start this node with an empty ${flag}`,
+        `${path} is corrupt (${message}): run \`quorate verify\` on it, or start this node with an empty ${flag}`,
         error,
       );
     default:
       return new DiskError(
         'io',
-        `the disk that holds ${path} failed (${message}): check the disk, then start again, or use an empty ${flag}`,
+        `I/O error on ${path} (${message}): check the disk and try again, or use an empty ${flag}`,
         error,
       );
   }

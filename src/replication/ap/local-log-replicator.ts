@@ -209,7 +209,7 @@ export class LocalLogReplicator {
       if (entry === null || id === null) {
         logger.error(
           { block: blockIndex },
-          'a block of spans that this node had acknowledged in mode ap is damaged on its disk. It is lost, unless it was copied to the other nodes before. Check the disk',
+          'corrupt block in the local log; its spans, acknowledged in ap mode, are lost unless already replicated. Check the disk',
         );
         for (const { resolve } of this.#waiters.splice(0)) resolve(false);
         this.#recordSent({ blockIndex, id: null, timeMs: 0, blocks: 0, spans: 0, bytes: 0 });

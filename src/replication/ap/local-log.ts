@@ -103,7 +103,7 @@ export class LocalLog {
     if (missingBlockCount > 0)
       logger.error(
         { blocks: missingBlockCount, end: log.last.index },
-        'the disk of this node lost the newest blocks of spans that it had acknowledged in mode ap. Those that were copied to other nodes are safe. Check the disk',
+        'local log is missing its newest blocks; their spans, acknowledged in ap mode, are lost unless already replicated. Check the disk',
       );
     const index = await TraceIndexer.open({
       platform,
@@ -287,7 +287,7 @@ export class LocalLog {
 function rethrowWithRecoveryHint(error: unknown): never {
   if (!(error instanceof DiskError) || error.code !== 'damaged') throw error;
   throw new Error(
-    `the spans that only this node may have cannot be read (${error.message}). Move the directory ${localStoreNames.log} out of --data, and start the node again: it goes on without them`,
+    `failed to read the local log (${error.message}): move ${localStoreNames.log} out of the data directory and restart the node to continue without its unreplicated spans`,
     { cause: error },
   );
 }

@@ -50,7 +50,7 @@ const pollIntervalMs = 5;
 const trimIntervalMs = 5_000;
 
 export class LocalWriteService implements LogConsumer {
-  readonly name = 'own log';
+  readonly name = 'local log';
   readonly applied = null;
   readonly #options: LocalWriteServiceOptions;
   /** Identifies this disk in block IDs. */
@@ -205,7 +205,7 @@ export class LocalWriteService implements LogConsumer {
     if (isDone()) return;
     throw new QuorateError(
       'unavailable',
-      'this node is still copying spans that it took in mode ap to the others: retry, ask another node, or ask with consistency=stale',
+      'this node is still replicating spans that it accepted in ap mode: retry, try another node, or use consistency=stale',
     );
   }
 
@@ -253,7 +253,7 @@ export class LocalWriteService implements LogConsumer {
       const { blocks, spans, bytes } = this.unreplicated;
       this.#options.logger.warn(
         { blocks, spans, bytes },
-        'this node stops with acknowledged spans that no other node has. Keep its --data: the next start copies them',
+        'stopping with unreplicated spans; keep the data directory so that they are replicated on the next start',
       );
     });
   }

@@ -82,10 +82,10 @@ function getDistanceFromBounds(timeMs: number, { lowerMs, upperMs }: MedianBound
 }
 
 const noMajorityAlarm =
-  'this leader has not heard the clocks of a majority of the voters for a minute, so no spans expire by age: start the missing nodes, or check the network';
+  'the leader has not received clock readings from a quorum for a minute, so age-based retention is paused: start the missing nodes or check the network';
 
 const noAgreementAlarm =
-  'no majority of the voters agrees on the time, so no spans expire by age: synchronize their clocks (NTP)';
+  'no quorum of voters agrees on the time, so age-based retention is paused: synchronize their clocks with NTP';
 
 export class ClockGuard {
   readonly #options: ClockGuardOptions;
@@ -188,9 +188,9 @@ export class ClockGuard {
     if (!this.#hasAgreement(now)) return noAgreementAlarm;
     const skewMs = getDistanceFromBounds(now.wallMs, bounds);
     if (Math.abs(skewMs) > this.#options.toleranceMs)
-      return `the clock of this node is ${formatSeconds(skewMs)} ${skewMs > 0 ? 'ahead of' : 'behind'} the clocks of the voters: set it right (NTP). Until then no spans expire by age while this node is the leader`;
+      return `this node's clock is ${formatSeconds(skewMs)} ${skewMs > 0 ? 'ahead of' : 'behind'} the voters' clocks: synchronize it with NTP. Until then, age-based retention is paused whenever this node is the leader`;
     if (isEnforcingAge && this.#jump !== null && this.#hasNoPeerReadings(now))
-      return `the clock of this node jumped ${formatSeconds(this.#jump.deltaMs)} ${this.#jump.deltaMs > 0 ? 'ahead' : 'back'}, and there is no other voter to compare it with: set it right (NTP) if it is wrong. No spans expire by age for a minute`;
+      return `this node's clock jumped ${this.#jump.deltaMs > 0 ? 'forward' : 'back'} by ${formatSeconds(this.#jump.deltaMs)}, and there is no other voter to compare it with: synchronize it with NTP if it is wrong. Age-based retention is paused for a minute`;
     return null;
   }
 
@@ -207,7 +207,7 @@ export class ClockGuard {
     const { logger } = this.#options;
     // Log only the transition, because the numbers in the message change with every update.
     if (alarm !== null && this.#alarm === null) logger.error({}, alarm);
-    if (alarm === null && this.#alarm !== null) logger.info({}, 'the clock alarm is over; no action is needed');
+    if (alarm === null && this.#alarm !== null) logger.info({}, 'clock alarm cleared');
     this.#alarm = alarm;
   }
 

@@ -71,7 +71,7 @@ export class DiskSpaceMonitor {
     if (this.#level === 'ample') return null;
     return new QuorateError(
       'no-space',
-      `${this.#usageDescription}: free disk space, lower --free-space-min, or send the spans to another node`,
+      `${this.#usageDescription}: free up space, lower --free-space-min, or export to another node`,
       { limit: 'spaceLowPercent' },
     );
   }
@@ -90,7 +90,7 @@ export class DiskSpaceMonitor {
   get #usageDescription(): string {
     const { freeBytes, totalBytes } = this.#usage;
     const percent = ((100 * freeBytes) / totalBytes).toFixed(1);
-    return `the disk of this node has ${formatSize(freeBytes)} free (${percent} %), and the node refuses exports below ${formatSize(this.#lowWatermark)}`;
+    return `this node is low on disk space (${formatSize(freeBytes)} free, ${percent}%) and rejects exports below ${formatSize(this.#lowWatermark)}`;
   }
 
   #schedulePoll(): void {
@@ -115,7 +115,7 @@ export class DiskSpaceMonitor {
       if (clock.monotonicMs() >= this.#ballastDueMs)
         logger.warn(
           { error: toError(error).message },
-          'this node cannot read how much disk space is free, or cannot write its ballast file. It tries again by itself; check the disk',
+          'failed to read free disk space or write the ballast file; will retry',
         );
       this.#ballastDueMs = clock.monotonicMs() + retryMs;
     }
@@ -132,16 +132,11 @@ export class DiskSpaceMonitor {
   #logLevel(): void {
     const { logger } = this.#options;
     const { freeBytes, totalBytes } = this.#usage;
-    const fields = { level: this.#level, freeBytes, totalBytes };
-    if (this.#level === 'ample')
-      logger.info(fields, 'the disk has enough free space again, so this node takes exports again');
-    else if (this.#level === 'low')
-      logger.warn(fields, `${this.#usageDescription}: free disk space. No restart is needed`);
+    const fields = { level: this.#level, freeBytes, totalBytes, lowMarkBytes: this.#lowWatermark };
+    if (this.#level === 'ample') logger.info(fields, 'disk space recovered; accepting exports again');
+    else if (this.#level === 'low') logger.warn(fields, 'disk space is low; rejecting exports until space is freed');
     else
-      logger.error(
-        fields,
-        `${this.#usageDescription}. It also stores no spans from other nodes now: free disk space. No restart is needed`,
-      );
+      logger.error(fields, 'disk space is critically low; rejecting exports and replicated spans until space is freed');
   }
 
   stop(): void {
@@ -166,19 +161,13 @@ async function waitForStartupSpace({ diskSpace, clock, logger, signal }: DiskSpa
     const neededBytes = getMinStartupBytes(totalBytes);
     if (freeBytes >= neededBytes) return usage;
     if (ballastBytes > 0) {
-      logger.warn(
-        { freeBytes, ballastBytes },
-        'the disk is full, so this node deletes its ballast file to have room to start',
-      );
+      logger.warn({ freeBytes, ballastBytes }, 'disk is full; deleting the ballast file to make room for startup');
       await diskSpace.releaseBallast();
       continue;
     }
     if (clock.monotonicMs() - lastLoggedMs >= logIntervalMs) {
       lastLoggedMs = clock.monotonicMs();
-      logger.error(
-        { freeBytes, totalBytes },
-        `the disk is full: free disk space. This node goes on by itself once ${formatSize(neededBytes)} are free`,
-      );
+      logger.error({ freeBytes, totalBytes, neededBytes }, 'disk is full; waiting for free space before starting');
     }
     await new Promise<void>((resolve) => clock.after(limits.spaceLookMs, resolve));
     signal?.throwIfAborted();

@@ -166,7 +166,7 @@ export class RetentionEnforcer {
     const { clock, log, replica } = this.#options;
     const read = async (index: LogIndex): Promise<Entry> => {
       const [entry] = await log.readRange(index, index, 0);
-      if (entry === undefined) throw new NotInLogError(`entry ${index} is not in the log any more`);
+      if (entry === undefined) throw new NotInLogError(`entry ${index} is no longer in the log`);
       return entry;
     };
     if (!(await this.#wouldRemoveBlock(endIndex))) return null;

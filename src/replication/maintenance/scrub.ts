@@ -85,10 +85,7 @@ export class Scrubber {
         if (!this.#stopped) this.#lastPassMs = platform.clock.nowMs();
       } catch (error) {
         if (this.#stopped) return;
-        logger.warn(
-          { error: toError(error).message },
-          'the scrub, which reads the log to find damage, met an error; it starts again by itself',
-        );
+        logger.warn({ error: toError(error).message }, 'log scrub failed; will retry');
       }
       if (!this.#stopped) await this.#sleeper.sleep(passDelayMs);
     }
@@ -132,10 +129,7 @@ export class Scrubber {
       if (error instanceof NotInLogError || isTrimmed || this.#stopped) return entryCostBytes;
       if (!(error instanceof CorruptionError || error instanceof DiskError)) throw error;
       this.#findingCount += 1;
-      logger.warn(
-        { index, error: error.message },
-        'the scrub found damage in the log; this node repairs it from another node by itself',
-      );
+      logger.warn({ index, error: error.message }, 'log scrub found a corrupt entry; repairing it from another node');
       return entryCostBytes;
     }
   }
@@ -149,7 +143,7 @@ export class Scrubber {
       this.#findingCount += 1;
       logger.error(
         { index: entry.index },
-        'a block says something else of itself than its spans do, so searches can miss some of them. This is a bug in Quorate: please report it',
+        'block summary does not match its spans, so searches may miss some of them; please report this bug',
       );
     }
     return index.verifyBlock(entry.index, reader.fingerprints());

@@ -125,7 +125,7 @@ export class TracePurger {
         this.#lastLoggedError = message;
         logger.info(
           { error: message },
-          'deleted traces could not be removed from the disk now. Nobody can read them, and this node tries again by itself',
+          'failed to purge deleted traces from disk; they remain hidden and the purge will be retried',
         );
       })
       .finally(() => {
@@ -228,7 +228,7 @@ export class TracePurger {
   async #rewrite(block: LogIndex): Promise<void> {
     const { logReader, tombstones, platform } = this.#options;
     const entry = await logReader.readStoredEntry(block);
-    if (entry === null) throw new Error(`entry ${block} is not on the disk yet`);
+    if (entry === null) throw new Error(`entry ${block} has not been written to disk yet`);
     const { newestIndex } = tombstones;
     const payload = await platform.executor.run(removeTraces(entry.payload, tombstones, platform.codec));
     if (payload !== entry.payload) await logReader.rewrite(withPurgedPayload(entry, payload, newestIndex));

@@ -53,7 +53,10 @@ export class Bootstrapper {
 
   /** The reason why this node does not belong to a cluster yet, for status and readiness. */
   get notReadyReason(): string {
-    return this.#notReadyReason ?? `waiting for all nodes of the new cluster: start ${this.#members.join(', ')}`;
+    return (
+      this.#notReadyReason ??
+      `waiting for all initial members to bootstrap the cluster: start ${this.#members.join(', ')}`
+    );
   }
 
   onPeerUp(hello: Hello): void {
@@ -77,7 +80,7 @@ export class Bootstrapper {
     this.#isJoining = true;
     logger.info(
       { clusterId: record.clusterId },
-      admittedReplica === null ? 'this node is a member of the new cluster' : 'this node was added to the cluster',
+      admittedReplica === null ? 'joined the new cluster' : 'joined an existing cluster',
     );
     await this.#options.joinCluster(record);
   }
@@ -91,21 +94,21 @@ export class Bootstrapper {
     const existingMember = [...this.#connectedPeers.values()].find((hello) => hello.clusterId !== null);
     if (clusterId !== null) {
       this.#setNotReadyReason(
-        `this node belongs to cluster ${clusterId} but lost its log: waiting for another member. Start the other nodes`,
+        `this node belongs to cluster ${clusterId} but has lost its log: waiting for another member. Start the other nodes`,
       );
       return;
     }
     if (existingMember !== undefined) {
       this.#setNotReadyReason(
         members.length > 0
-          ? `the data directory of this node is empty, and ${existingMember.node} belongs to cluster ${existingMember.clusterId}: waiting for the leader ` +
-              `to add this node again. After \`quorate recover\`, run \`quorate cluster add ${node}\` (${getManualPagePath('recover')})`
-          : `waiting to be added to cluster ${existingMember.clusterId}: run \`quorate cluster add ${node}\` with the --url of any member`,
+          ? `this node's data directory is empty, but ${existingMember.node} already belongs to cluster ${existingMember.clusterId}: waiting for the leader ` +
+              `to re-add this node. If the cluster was recovered with \`quorate recover\`, run \`quorate cluster add ${node}\` (see ${getManualPagePath('recover')})`
+          : `waiting to be added to cluster ${existingMember.clusterId}: run \`quorate cluster add ${node}\` against any member`,
       );
       return;
     }
     if (members.length === 0) {
-      this.#setNotReadyReason('waiting for the node at --join: start it, or correct the address');
+      this.#setNotReadyReason('waiting for the node at the --join address: start it, or check the address');
       return;
     }
     if (!otherMembers.every((member) => this.#connectedPeers.has(member))) return;
@@ -113,7 +116,7 @@ export class Bootstrapper {
     const mismatchedNode = otherMembers.find((member) => (this.#connectedPeers.get(member)?.mode ?? 'cp') !== mode);
     if (mismatchedNode !== undefined) {
       this.#setNotReadyReason(
-        `this node has --mode ${mode}, but ${mismatchedNode} has --mode ${mode === 'ap' ? 'cp' : 'ap'}: give the same --mode to all nodes of the new cluster`,
+        `this node has --mode ${mode}, but ${mismatchedNode} has --mode ${mode === 'ap' ? 'cp' : 'ap'}: start all initial members with the same --mode`,
       );
       return;
     }
@@ -124,7 +127,7 @@ export class Bootstrapper {
     const formatLevel = Math.min(...formats.map(({ newest }) => newest));
     if (mode === 'ap' && formatLevel < minFormatLevelForApMode) {
       this.#setNotReadyReason(
-        'mode ap needs Quorate 0.3 or newer on every node of the new cluster: upgrade them, or use --mode cp',
+        'ap mode requires Quorate 0.3 or newer on all initial members: upgrade them or use --mode cp',
       );
       return;
     }
@@ -140,7 +143,7 @@ export class Bootstrapper {
       formatLevel,
       modeEpoch: mode === 'ap' ? 1 : 0,
     };
-    this.#options.logger.info({ ...record, mode }, 'this node founded the cluster');
+    this.#options.logger.info({ ...record, mode }, 'bootstrapped a new cluster');
     void this.#options.joinCluster(record);
   }
 

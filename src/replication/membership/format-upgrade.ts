@@ -42,5 +42,5 @@ export function raiseFormatLevel(
   const members = collectAnnouncements(replica.configuration.configuration, [self, ...peers.connected]);
   const level = findUpgradeLevel(replica.status.formatLevel, members);
   if (level === null || replica.raiseFormatLevel(level) !== 'appended') return;
-  logger.info({ level }, 'all members can read a newer format level, so this leader raises the level of the cluster');
+  logger.info({ level }, "all members support a newer format level; raising the cluster's format level");
 }

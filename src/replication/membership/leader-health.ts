@@ -106,17 +106,14 @@ export class LeaderHealthMonitor {
     this.#isTransferring = true;
     logger.warn(
       { to: toNodeId(target), why: reason, own: this.#localDisk },
-      `the disk of this leader has a problem (${reason}), so it hands over to ${toNodeId(target)}`,
+      'transferring leadership because of a disk problem',
     );
     try {
       await leadership.executeTransfer(toNodeId(target), reason);
       this.#failedTargets.clear();
     } catch (error) {
       this.#failedTargets.add(target);
-      logger.warn(
-        { to: toNodeId(target), error: toError(error).message },
-        'the hand-over failed, so this node is still the leader. It tries again by itself',
-      );
+      logger.warn({ to: toNodeId(target), error: toError(error).message }, 'leadership transfer failed; will retry');
     }
     this.#isTransferring = false;
     this.#problem = null;

@@ -100,10 +100,7 @@ export class LeadershipManager {
     }
     const { leader, term } = replica.status;
     if (leader === null)
-      throw new QuorateError(
-        'unavailable',
-        'this node knows of no leader at the moment: retry in a few seconds, or ask another node',
-      );
+      throw new QuorateError('unavailable', 'no leader is currently known: retry in a few seconds or try another node');
     const electedLeader = await (this.#isLeader
       ? this.executeTransfer(targetNode, 'asked')
       : this.#forwardTransfer({ leader, term }, targetNode));
@@ -118,11 +115,11 @@ export class LeadershipManager {
     if (target === null)
       throw new QuorateError(
         'conflict',
-        'no other voter can become the leader now: start the missing nodes, or wait until one has caught up. `quorate cluster status` shows both',
+        'no other voter is ready to become leader: start any missing nodes, or wait for one to catch up (see `quorate cluster status`)',
       );
     const electedLeader = await replica.leaderChanges.transfer(target);
     if (electedLeader.leader === target) {
-      logger.info({ ...electedLeader, why: reason }, 'this node handed over to a new leader');
+      logger.info({ ...electedLeader, why: reason }, 'transferred leadership');
       this.#lastLocalTransfer = {
         from: toNodeId(self),
         to: toNodeId(target),
@@ -137,17 +134,17 @@ export class LeadershipManager {
 
   #resolveTarget(targetNode: NodeId): ReplicaId {
     const { self } = this.#options;
-    if (targetNode === toNodeId(self)) throw new QuorateError('conflict', `${targetNode} is the leader already`);
+    if (targetNode === toNodeId(self)) throw new QuorateError('conflict', `${targetNode} is already the leader`);
     const target = this.#voters.find((voter) => toNodeId(voter) === targetNode);
     if (target === undefined)
       throw new QuorateError(
         'conflict',
-        `${targetNode} is not a voter, and only voters can become the leader: choose one of ${this.#voters.map(toNodeId).join(', ')}`,
+        `${targetNode} cannot become leader because it is not a voter: choose one of ${this.#voters.map(toNodeId).join(', ')}`,
       );
     if (!this.#isConnected(target))
       throw new QuorateError(
         'conflict',
-        `${targetNode} is not connected to the leader ${toNodeId(self)}: start ${targetNode}, or check the network`,
+        `${targetNode} is not connected to the leader ${toNodeId(self)}: start ${targetNode} or check the network`,
       );
     return target;
   }
@@ -227,11 +224,11 @@ export class LeadershipManager {
       if (target === null) return;
       triedVoters.add(target);
       const sleeper = new Sleeper(clock);
-      const timeout = sleeper.sleep(remainingMs).then(() => Promise.reject(new Error('it took too long')));
+      const timeout = sleeper.sleep(remainingMs).then(() => Promise.reject(new Error('timed out')));
       await Promise.race([this.executeTransfer(toNodeId(target), 'stopping'), timeout]).catch((error: unknown) =>
         logger.warn(
           { to: toNodeId(target), error: toError(error).message },
-          'a node did not become the leader in time, while this leader stops. If no other one does, the nodes elect a leader by themselves',
+          'leadership transfer failed during shutdown; the remaining nodes will hold an election if no other transfer succeeds',
         ),
       );
       sleeper.wake();

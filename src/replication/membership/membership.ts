@@ -92,7 +92,7 @@ export class MembershipManager {
       if (result.outcome === 'appended') {
         logger.info(
           { node, lost: lostReplica, returned: returnedReplica },
-          'a node came back with an empty data directory, so this leader adds it again in its old place',
+          're-adding a member that restarted with an empty data directory',
         );
         return;
       }
@@ -120,8 +120,7 @@ export class MembershipManager {
       addresses: { ...addresses.addressesToPersist, ...Object.fromEntries(movedMembers) },
     } as const;
     if (replica.changeConfiguration(change, index).outcome !== 'appended') return;
-    for (const [node, peer] of movedMembers)
-      logger.info({ member: node, peer }, `${node} moved to ${peer}: the log names its new address`);
+    for (const [node, peer] of movedMembers) logger.info({ member: node, peer }, 'updating member address');
   }
 
   /**
@@ -143,13 +142,13 @@ export class MembershipManager {
         current = replica.configuration;
         return current.index >= index && current.index <= replica.status.commit && !isJoint(current.configuration);
       },
-      'the change has begun but is not complete yet: `quorate cluster status` shows when it is',
+      'the membership change is still in progress: check `quorate cluster status` for completion',
     );
     if (isApplied(change, current.configuration)) return current;
     // The leader may have lost leadership before the change was committed, and another change may have replaced it.
     throw new QuorateError(
       'unavailable',
-      'the change was not made, or was undone by a later one: look at `quorate cluster status`, and retry if needed',
+      'the membership change was not applied, or was reverted by a later one: check `quorate cluster status` and retry if needed',
     );
   }
 
@@ -187,13 +186,13 @@ export class MembershipManager {
     const { uncopied: unreplicated = noUnreplicatedSpans, acksEarly: canAckLocally = true } = peer?.report ?? {};
     if (peer?.connected !== true)
       return rejectAsConflict(
-        `${node} is not connected, and may have acknowledged spans in mode ap that no other node has (${unreplicated.spans} when it was last heard): ` +
-          `start ${node}, so that it copies them, or lose them with --force`,
+        `${node} is disconnected and may have unreplicated spans from ap mode (${unreplicated.spans} at last contact): ` +
+          `start ${node} so that it can replicate them, or use --force to discard them`,
       );
     if (unreplicated.blocks === 0 && !canAckLocally) return null;
     if (isSelf) localWrites.pauseLocalAcks();
     else link.send(node, { kind: 'settle' });
-    const message = `${node} is still copying ${unreplicated.spans} acknowledged spans that no other node has: retry later, or lose them with --force`;
+    const message = `${node} is still replicating spans from ap mode (${unreplicated.spans} remaining): retry later, or use --force to discard them`;
     return { outcome: 'waits', sentence: message };
   }
 
@@ -202,19 +201,19 @@ export class MembershipManager {
     if (kind === 'remove') {
       const departingReplica = listReplicas(configuration).find((replica) => toNodeId(replica) === node);
       return departingReplica === undefined
-        ? `${node} is not a member of this cluster: \`quorate cluster status\` lists the members`
+        ? `${node} is not a member of this cluster: run \`quorate cluster status\` to list the members`
         : { kind, replica: departingReplica };
     }
     const applicant = this.applicants.find((hello) => hello.node === node);
     if (applicant === undefined) {
       return listReplicas(configuration).some((replica) => toNodeId(replica) === node)
-        ? `${node} is a member already: no action is needed`
-        : `${node} is not connected to the leader: start ${node} with --join and the peer address of any member, then retry`;
+        ? `${node} is already a member`
+        : `${node} is not connected to the leader: start it with --join set to any member's peer address, then retry`;
     }
     const departingReplica =
       replaces === null ? null : configuration.voters.find((voter) => toNodeId(voter) === replaces);
     return departingReplica === undefined
-      ? `${replaces} is not a voter, so no node can take its place: \`quorate cluster status\` lists the voters`
+      ? `cannot replace ${replaces} because it is not a voter: run \`quorate cluster status\` to list the voters`
       : this.#createAddChange(applicant.replica, departingReplica);
   }
 }
@@ -227,12 +226,13 @@ function isApplied({ kind, node }: MemberChange, configuration: Configuration): 
 const noLeaderResult: MemberChangeResult = {
   outcome: 'refused',
   code: 'unavailable',
-  sentence: 'this node cannot reach a leader, so nothing was changed: retry, or ask another node',
+  sentence: 'no leader is reachable, so nothing was changed: retry or try another node',
 };
 const timeoutResult: MemberChangeResult = {
   outcome: 'refused',
   code: 'unavailable',
-  sentence: 'the leader did not answer in time, so the change may have begun or not: `quorate cluster status` shows it',
+  sentence:
+    'timed out waiting for the leader, so the change may or may not have started: check `quorate cluster status`',
 };
 
 function toMemberChangeResult(result: ChangeResult, currentIndex: LogIndex): MemberChangeResult {
@@ -243,11 +243,11 @@ function toMemberChangeResult(result: ChangeResult, currentIndex: LogIndex): Mem
       return noLeaderResult;
     case 'busy':
       return rejectAsConflict(
-        'another change of the members is in progress: retry when `quorate cluster status` shows that it is complete',
+        'another membership change is in progress: retry when `quorate cluster status` shows that it has completed',
       );
     case 'moved':
       return rejectAsConflict(
-        `the members have changed in the meantime (log entry ${currentIndex}): look at \`quorate cluster status\`, then retry`,
+        `the membership was changed concurrently (at log index ${currentIndex}): check \`quorate cluster status\`, then retry`,
       );
     case 'refused':
       return rejectAsConflict(result.reason);

@@ -27,11 +27,11 @@ const rejectAsUnavailable = (message: string): ModeChangeResult => ({
   sentence: message,
 });
 const noLeaderResult = rejectAsUnavailable(
-  'this node cannot reach a leader, so the mode was not changed: retry, or ask another node',
+  'no leader is reachable, so the mode was not changed: retry or try another node',
 );
 const unknownOutcomeMessage =
-  'the mode may have changed or not: look at `quorate cluster status`, then retry if needed';
-const timeoutResult = rejectAsUnavailable(`the leader did not answer in time, so ${unknownOutcomeMessage}`);
+  'the mode may or may not have changed. Check `quorate cluster status` and retry if needed';
+const timeoutResult = rejectAsUnavailable(`timed out waiting for the leader: ${unknownOutcomeMessage}`);
 
 export class ModeSwitch {
   readonly #options: ModeSwitchOptions;
@@ -58,7 +58,7 @@ export class ModeSwitch {
         timeoutResult,
       },
       ({ epoch }) => (hardState.state?.modeEpoch ?? 0) >= epoch,
-      `this takes longer than usual: ${unknownOutcomeMessage}`,
+      `timed out waiting for the mode switch: ${unknownOutcomeMessage}`,
     );
   }
 
@@ -72,7 +72,7 @@ export class ModeSwitch {
       return {
         outcome: 'refused',
         code: 'conflict',
-        sentence: `the mode has changed in the meantime (epoch ${epoch}, mode ${currentMode}): look at \`quorate cluster status\`, then retry`,
+        sentence: `the mode was changed concurrently (now ${currentMode}, epoch ${epoch}): check \`quorate cluster status\`, then retry`,
       };
     if (mode === currentMode) return { outcome: 'begun', epoch };
     if (replica.status.formatLevel < minFormatLevelForApMode)
@@ -80,11 +80,11 @@ export class ModeSwitch {
         outcome: 'refused',
         code: 'conflict',
         sentence:
-          'mode ap needs Quorate 0.3 or newer on every member: upgrade them first. `quorate cluster status` shows their versions',
+          'ap mode requires Quorate 0.3 or newer on every member: check their versions with `quorate cluster status` and upgrade them first',
       };
     const result = replica.controlProposer.proposeMode(epoch + 1);
     if (result !== 'appended') return rejectAsUnavailable('the leader is busy, so the mode was not changed: retry');
-    logger.info({ mode, epoch: epoch + 1 }, 'an operator switches the mode of the cluster');
+    logger.info({ mode, epoch: epoch + 1 }, 'switching cluster mode');
     return { outcome: 'begun', epoch: epoch + 1 };
   }
 }

@@ -8,10 +8,10 @@ import type { NodeId } from '../../raft/types.ts';
 export function explainNoLeader({ lostTail }: ReplicaStatus, recoveringNodes: readonly NodeId[]): string {
   if (lostTail !== null)
     return (
-      `no leader: the disk of this node lost log entries that it had confirmed, up to entry ${lostTail.index} of term ${lostTail.term}. ` +
-      'Start all other nodes, so that it can get them back. Only if those are lost for good, use `quorate recover`'
+      `no leader: this node lost acknowledged log entries up to index ${lostTail.index} (term ${lostTail.term}). ` +
+      'Start all other nodes so that it can recover them. Use `quorate recover` only if those nodes are permanently lost'
     );
   if (recoveringNodes.length > 0)
-    return `no leader: the disk of ${recoveringNodes.join(' and ')} lost log entries that it had confirmed. Start all other nodes, so that it can get them back`;
-  return 'no leader: start the missing nodes if this lasts. A majority of the voters must run and reach each other';
+    return `no leader: ${recoveringNodes.join(' and ')} lost acknowledged log entries. Start all other nodes so that the entries can be recovered`;
+  return 'no leader: a majority of voters must be running and able to reach each other. If this persists, start the missing nodes';
 }

@@ -109,7 +109,7 @@ export class PeerRegistry {
     if (unknownNodeRejection !== null) return unknownNodeRejection;
     const seen = this.#hardStateCounters.get(hello.replica);
     if (seen !== undefined && seen.boot !== hello.boot && hello.hardStateCounter < seen.counter) {
-      const message = `--data of ${hello.node} is an old copy (version ${hello.hardStateCounter} of its hard state, but version ${seen.counter} was seen before): start ${hello.node} with an empty --data, and the other nodes give it all data again`;
+      const message = `the data directory of ${hello.node} is an outdated copy (hard state version ${hello.hardStateCounter}, previously ${seen.counter}): start ${hello.node} with an empty data directory to resync from the other nodes`;
       return { code: 'disk-went-back', sentence: message };
     }
     return null;
@@ -128,12 +128,15 @@ export class PeerRegistry {
     if (clusterId === null)
       return {
         code: 'stranger',
-        sentence: `${hello.node} is not in --cluster of ${this.#options.node}: give the same --cluster to all nodes`,
+        sentence: `${hello.node} is not listed in --cluster on ${this.#options.node}: start all nodes with the same --cluster`,
       };
     const applicants = [...this.#peers.values()].filter((peer) => peer.connected && !members.has(peer.hello.node));
     const otherApplicants = applicants.filter((peer) => peer.hello.node !== hello.node);
     if (otherApplicants.length < maxApplicants) return null;
-    return { code: 'busy', sentence: `${maxApplicants} nodes wait to be added already: add or stop one of them first` };
+    return {
+      code: 'busy',
+      sentence: `${maxApplicants} nodes are already waiting to be added: add or stop one of them first`,
+    };
   }
 
   onConnect(hello: Hello): void {
@@ -215,15 +218,15 @@ export class PeerRegistry {
     const nowMs = clock.monotonicMs();
     if (!addresses.preferredByNode.has(node)) return null;
     if (this.#rejections.get(node)?.sentence !== message)
-      logger.warn({ peer: node }, `${node} refused this node: ${message}`);
+      logger.warn({ peer: node }, `rejected by ${node}: ${message}`);
     this.#rejections.set(node, { code, sentence: message, atMs: nowMs });
     if (transientCodes.has(code)) return null;
-    if (code === 'recovered-without-you') return `${node} refused this node: ${message}`;
+    if (code === 'recovered-without-you') return `rejected by ${node}: ${message}`;
     const rejectingNodes = [...this.#rejections]
       .filter(([, rejection]) => nowMs - rejection.atMs < rejectionTtlMs && !transientCodes.has(rejection.code))
       .map(([rejectingNode]) => rejectingNode);
     return rejectingNodes.length >= getQuorumSize(addresses.preferredByNode.size)
-      ? `${rejectingNodes.join(' and ')} refused this node: ${message}`
+      ? `rejected by ${rejectingNodes.join(' and ')}: ${message}`
       : null;
   }
 

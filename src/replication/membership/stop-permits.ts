@@ -50,8 +50,8 @@ interface Requester {
 
 const deny = (reason: string): StopResponse => ({ term: null, reason });
 /** Responses that a node generates locally, without contacting the leader. */
-const allMayStopResponse: StopResponse = { term: asTerm(0), reason: 'an operator lets all nodes stop' };
-const notAVoterResponse: StopResponse = { term: asTerm(0), reason: 'the other nodes do not count on it' };
+const allMayStopResponse: StopResponse = { term: asTerm(0), reason: 'an operator has allowed all nodes to stop' };
+const notAVoterResponse: StopResponse = { term: asTerm(0), reason: 'it is not needed for quorum' };
 const noLeaderResponse = deny('the cluster has no leader');
 
 export class StopCoordinator {
@@ -87,7 +87,7 @@ export class StopCoordinator {
     const { term, reason } =
       this.#nowMs < this.#clusterPermitExpiresMs ? allMayStopResponse : await this.#requestPermit();
     const okToStop = term !== null;
-    const message = `this node ${okToStop ? 'may stop now' : 'waits before it stops'}: ${reason}`;
+    const message = `${okToStop ? 'safe to stop' : 'not yet safe to stop'}: ${reason}`;
     if (message !== this.#lastLoggedMessage) this.#options.logger.info({}, (this.#lastLoggedMessage = message));
     return { okToStop, reason };
   }
@@ -101,8 +101,8 @@ export class StopCoordinator {
     const response = await requestRouter.send({
       executeLocally: () => this.#decideStop({ replica: self, boot: bootId }),
       createMessage: (requestId) => ({ kind: 'ask-to-stop', requestId }),
-      noLeaderResult: deny('the leader is not connected'),
-      timeoutResult: deny('the leader does not answer'),
+      noLeaderResult: deny('the leader is unreachable'),
+      timeoutResult: deny('timed out waiting for the leader'),
     });
     if (response.term === null) return response;
     if (response.term !== replica.status.term) return deny('the leader has just changed');
@@ -131,18 +131,18 @@ export class StopCoordinator {
     if (status.role !== 'leader') return deny('the leader has just changed');
     const otherHolder = this.#permitHolders.find((holder) => holder !== requester);
     if (otherHolder !== undefined)
-      return deny(`${toNodeId(otherHolder)} is stopping or starting, and nodes do so one at a time`);
-    let reason = 'the other nodes go on without it';
+      return deny(`${toNodeId(otherHolder)} is stopping or starting, and only one node may restart at a time`);
+    let reason = 'the remaining nodes have a quorum';
     for (const voters of getVoterSets(status.configuration.configuration)) {
       if (!voters.includes(requester)) continue;
       const otherVoters = voters.filter((voter) => voter !== requester);
       const unavailableVoters = otherVoters.filter((voter) => !this.#isUp(voter));
       // With one or two voters, each is needed for a quorum. Waiting would not change that, so grant the permit.
       if (otherVoters.length < getQuorumSize(voters.length))
-        reason = 'clients must wait until it is back, because no majority is left';
+        reason = 'the cluster is too small to keep a quorum, so it will be unavailable until this node is back';
       else if (otherVoters.length - unavailableVoters.length < getQuorumSize(voters.length))
         return deny(
-          `${unavailableVoters.map(toNodeId).join(' and ')} must be ready first, or no majority would be left`,
+          `${unavailableVoters.map(toNodeId).join(' and ')} must be ready first, or the cluster would lose quorum`,
         );
     }
     this.#lastPermit = { replica: requester, boot, expiresMs: this.#nowMs + limits.stopPermitMs };

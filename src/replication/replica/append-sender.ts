@@ -80,7 +80,7 @@ export class AppendSender {
       if (!(error instanceof CorruptEntryError) || this.#options.logReader.getRepairError(error.index) === null) {
         this.#options.logger.error(
           { peer: range.to, from: remainingRange.previousIndex + 1, error: String(error) },
-          'this leader cannot read log entries that a follower needs. It tries again by itself; check its disk',
+          'failed to read log entries for a follower; will retry',
         );
       }
       this.#options.core.reportUnreachable(range.to);
@@ -91,7 +91,7 @@ export class AppendSender {
     const first = entries[0];
     invariant(
       first === undefined || first.index === range.previousIndex + 1,
-      'an append must begin right after its previous index (bug e14)',
+      'the first entry of an append must directly follow its previous index',
     );
     const { lastIndex: _, ...append } = range;
     const message = { ...append, entries };

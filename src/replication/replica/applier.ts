@@ -78,7 +78,7 @@ export class Applier {
     const { index, term } = base.position;
     this.#deps.logger.warn(
       { applied: this.#applied, base: index },
-      'log entries that this node lacked have expired in the meantime, so its log continues after them; no action is needed',
+      'skipping log entries that expired before this node received them',
     );
     this.#deps.metadata.merge(base.facts);
     this.#deps.metadata.resumeAfter(index);

@@ -62,7 +62,7 @@ export class LeaderChangeTracker {
       settle(
         new QuorateError(
           'unavailable',
-          `no other leader was elected within ${timeoutMs} ms: \`quorate cluster status\` shows which nodes are missing`,
+          `no new leader was elected within ${timeoutMs} ms: check \`quorate cluster status\` for missing nodes`,
         ),
       ),
     );
@@ -76,7 +76,7 @@ export class LeaderChangeTracker {
       const isReelected = leader === previous.leader;
       settle(
         isReelected
-          ? new QuorateError('unavailable', `${toNodeId(leader)} was elected again, in term ${term}: retry`)
+          ? new QuorateError('unavailable', `${toNodeId(leader)} was re-elected in term ${term}: retry`)
           : { leader, term },
       );
     }
@@ -100,7 +100,7 @@ export class LeaderChangeTracker {
     if (core.role !== 'leader' || core.transferTarget !== null) return;
     for (const { previous, target, settle } of this.#waiters) {
       if (target === null || previous.term !== core.term) continue;
-      const message = `${toNodeId(target)} did not become the leader in time, because it does not answer or is too far behind: retry later, or choose another node`;
+      const message = `leadership transfer to ${toNodeId(target)} timed out because it is unresponsive or too far behind: retry later or choose another node`;
       settle(new QuorateError('unavailable', message));
     }
   }
@@ -113,13 +113,13 @@ export class LeaderChangeTracker {
 }
 
 const transferErrors: Readonly<Record<Exclude<TransferResult, 'begun'>, readonly [ErrorCode, string]>> = {
-  'not-leader': ['unavailable', 'this node is no longer the leader. Retry'],
-  'leads-already': ['conflict', 'it is the leader already'],
-  'not-a-voter': ['conflict', 'only voters can become the leader'],
-  'under-way': ['conflict', 'another hand-over is in progress. Retry in a second'],
+  'not-leader': ['unavailable', 'this node is no longer the leader, so retry the request'],
+  'leads-already': ['conflict', 'it is already the leader'],
+  'not-a-voter': ['conflict', 'it is not a voter'],
+  'under-way': ['conflict', 'another transfer is in progress, so retry in a second'],
 };
 
 function createTransferError(result: Exclude<TransferResult, 'begun'>, target: ReplicaId): QuorateError {
   const [code, reason] = transferErrors[result];
-  return new QuorateError(code, `${toNodeId(target)} does not become the leader: ${reason}`);
+  return new QuorateError(code, `cannot transfer leadership to ${toNodeId(target)}: ${reason}`);
 }

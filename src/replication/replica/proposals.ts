@@ -129,12 +129,12 @@ export class ProposalTracker {
 /** Creates the client error for a write that could not be confirmed. */
 export function createWriteUnavailableError({ leader, lostTail }: Pick<Raft, 'leader' | 'lostTail'>): QuorateError {
   if (lostTail !== null && leader === null) {
-    const message = `no leader, and the disk of this node lost log entries that it had confirmed, up to entry ${lostTail.index}: start the other nodes, then send the spans again`;
+    const message = `no leader, and this node lost acknowledged log entries up to index ${lostTail.index}: start the other nodes, then retry the export`;
     return new QuorateError('unavailable', message);
   }
-  const reason =
-    leader === null
-      ? 'no majority of the voters can be reached, so the spans may be stored or not'
-      : 'no majority of the voters confirmed the spans in time, so they may be stored or not';
-  return new QuorateError('unavailable', `${reason}: send them again. Spans sent twice are shown once`);
+  const reason = leader === null ? 'no quorum is reachable' : 'timed out waiting for a quorum';
+  return new QuorateError(
+    'unavailable',
+    `${reason}, so the spans may or may not have been stored: retry the export (duplicate spans are shown only once)`,
+  );
 }

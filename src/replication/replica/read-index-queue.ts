@@ -134,10 +134,8 @@ export class ReadIndexQueue {
     const repairError = logReader.getRepairError(asIndex(this.#appliedIndex + 1));
     if (repairError !== null) return repairError;
     const reason =
-      core.leader === null
-        ? 'no majority of the voters can be reached'
-        : 'no majority of the voters confirmed the read in time';
-    return new QuorateError('unavailable', `${reason}: retry, or ask with consistency=stale for what this node has`);
+      core.leader === null ? 'no quorum is reachable' : 'timed out waiting for a quorum to confirm the read';
+    return new QuorateError('unavailable', `${reason}: retry, or use consistency=stale to read this node's local data`);
   }
 
   close(): void {

@@ -306,7 +306,7 @@ export class Replica {
     this.#appendSender.stop();
     this.proposals.resolveAllAsUnknown();
     this.#readQueue.close();
-    this.leaderChanges.close(new QuorateError('not-ready', 'this node is stopping: ask another node'));
+    this.leaderChanges.close(new QuorateError('not-ready', 'this node is stopping: try another node'));
   }
 
   /** Resolves once no log write is in progress and no entries are being applied. Neither starts again after `stop`. */
@@ -413,7 +413,7 @@ export class Replica {
   #writeHardState(): Promise<void> {
     const { hardState } = this.#options;
     const { state } = hardState;
-    if (state === null) return Promise.reject(new Error('hard state is gone'));
+    if (state === null) return Promise.reject(new Error('hard state is missing'));
     // Do not use the durable tail's index, which may include entries that are about to be replaced by committed ones.
     const commit = asIndex(Math.max(state.commit, Math.min(this.#core.commit, this.#core.durable)));
     const committedConfiguration = this.#core.configurationAsOf(commit);
@@ -467,7 +467,7 @@ export class Replica {
     const { durableBase } = this.#options.log;
     if (durableBase === this.#lastNotifiedBase) return;
     this.#lastNotifiedBase = durableBase;
-    this.#options.logger.info({ base: durableBase }, 'expired log entries were removed');
+    this.#options.logger.info({ base: durableBase }, 'removed expired log entries');
     for (const consumer of this.#options.consumers) consumer.trimTo(durableBase);
   }
 
@@ -476,7 +476,7 @@ export class Replica {
     if (this.#lastNotifiedConfiguration === index) return;
     const isFirst = this.#lastNotifiedConfiguration === null;
     this.#lastNotifiedConfiguration = index;
-    if (!isFirst) this.#options.logger.info({ index, ...configuration }, 'the members of the cluster changed');
+    if (!isFirst) this.#options.logger.info({ index, ...configuration }, 'cluster membership changed');
     this.#options.onMembershipChange();
   }
 
@@ -485,7 +485,7 @@ export class Replica {
     const previousLevel = this.#lastNotifiedFormatLevel;
     if (previousLevel === formatLevel) return;
     this.#lastNotifiedFormatLevel = formatLevel;
-    this.#options.logger.info({ level: formatLevel, before: previousLevel }, 'the format level was raised');
+    this.#options.logger.info({ level: formatLevel, before: previousLevel }, 'format level raised');
     this.#options.onFormatLevelChange(formatLevel);
   }
 
@@ -494,7 +494,7 @@ export class Replica {
     const { term, leader, role } = this.#core;
     if (this.#knownLeader?.term === term && this.#knownLeader.leader === leader) return;
     this.#knownLeader = { term, leader };
-    this.#options.logger.info({ term, role, leader }, leader === null ? 'no leader' : 'leader');
+    this.#options.logger.info({ term, role, leader }, leader === null ? 'no leader' : 'leader elected');
     this.#leaderlessSinceMs = leader === null ? (this.#leaderlessSinceMs ?? this.#options.clock.monotonicMs()) : null;
     this.#options.onLeaderChange(leader, term);
     if (role !== 'leader') this.writeSampler.reset();

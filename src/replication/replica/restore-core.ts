@@ -19,7 +19,7 @@ export async function restoreCore(options: ReplicaOptions, applied: LogIndex): P
   const { log, hardState, random, logger } = options;
   const { base } = log;
   const { state } = hardState;
-  if (base === null || state === null) throw new Error('a replica starts only after its cluster is founded');
+  if (base === null || state === null) throw new Error('cannot start a replica before the cluster is bootstrapped');
   const hasTail = await log.contains(state.promised);
   // A log that has lost its tail may end in stale entries that were replaced by committed ones, so the hard state's
   // commit index does not apply to it. Applied entries are safe, because they were compared by hash.
@@ -55,7 +55,7 @@ export async function restoreCore(options: ReplicaOptions, applied: LogIndex): P
   if (core.lostTail !== null) {
     logger.warn(
       { promised: core.lostTail.index, found: log.last.index },
-      'the disk of this node lost log entries that it had confirmed. This node gets them from the other nodes by itself. Check the disk if this happens again',
+      'acknowledged log entries are missing from disk and will be fetched from other nodes; check the disk if this recurs',
     );
   }
   return core;

@@ -72,7 +72,7 @@ export function decodeMessage(frame: Frame): PeerMessage {
       raftFields instanceof Map ? attachBody(raftFields, 'type', frame.body) : attachBody(header, 'kind', frame.body);
     const message = peerMessage(header);
     if (hasBody || frame.body.length === 0) return message;
-    throw new FrameError(`a ${message.kind === 'raft' ? message.message.type : message.kind} with a body`);
+    throw new FrameError(`unexpected body in ${message.kind === 'raft' ? message.message.type : message.kind} message`);
   });
 }
 
@@ -96,7 +96,7 @@ function attachBody(message: HeaderFields, tag: 'kind' | 'type', body: Uint8Arra
     case 'early':
     case 'archive-written':
     case 'erase-traces':
-      if (crc32(body) !== parseChecksumHeader(message).crc) throw new FrameError('a payload was damaged on the way');
+      if (crc32(body) !== parseChecksumHeader(message).crc) throw new FrameError('payload checksum mismatch');
       message.set('payload', body);
       return true;
     case 'fetched':
@@ -114,16 +114,16 @@ function decodeEntries(body: Uint8Array, sizes: readonly number[], previousIndex
   for (const size of sizes) {
     const expectedIndex = previousIndex + 1 + entries.length;
     if (offset + size > body.length || !Number.isSafeInteger(expectedIndex))
-      throw new FrameError('an append that is cut short');
+      throw new FrameError('truncated append message');
     const entry = decodeVerifiedEntry(body.subarray(offset, offset + size), asIndex(expectedIndex));
     const previous = entries.at(-1);
     if (previous !== undefined && (entry.previousHash !== previous.hash || entry.term < previous.term)) {
-      throw new FrameError(`entry ${expectedIndex} does not follow the entry before it`);
+      throw new FrameError(`entry ${expectedIndex} does not follow the previous entry`);
     }
     entries.push(entry);
     offset += size;
   }
-  if (offset !== body.length) throw new FrameError('an append with bytes behind its entries');
+  if (offset !== body.length) throw new FrameError('trailing bytes in append message');
   return entries;
 }
 
@@ -134,12 +134,12 @@ function decodeVerifiedEntry(record: Uint8Array, expectedIndex: LogIndex): Entry
     attachRecord(entry, record);
     return entry;
   } catch (error) {
-    throw new FrameError(`entry ${expectedIndex} arrived damaged (${toError(error).message})`);
+    throw new FrameError(`invalid entry ${expectedIndex} (${toError(error).message})`);
   }
 }
 
 function decodeVerifiedBase(body: Uint8Array, crc: number): LogBase {
-  if (crc32(body) !== crc) throw new FrameError('a base was damaged on the way');
+  if (crc32(body) !== crc) throw new FrameError('base record checksum mismatch');
   try {
     const base = decodeTrim(body);
     // Validate the hash and the replica IDs: stored records allow any format, but the message schemas are stricter.
@@ -147,6 +147,6 @@ function decodeVerifiedBase(body: Uint8Array, crc: number): LogBase {
     listReplicas(base.configuration).forEach(replicaId);
     return base;
   } catch (error) {
-    throw new FrameError(`a base that is none (${toError(error).message})`);
+    throw new FrameError(`invalid base record (${toError(error).message})`);
   }
 }

@@ -40,11 +40,9 @@ export class Connection {
     this.#events = events;
     this.#reader = new FrameReader({ maxFrameBytes: maxHandshakeBytes, onFrame: (frame) => this.#handleFrame(frame) });
     this.#lastActivityMs = this.#lastCheckMs = clock.monotonicMs();
-    this.#cancelTimer = clock.after(limits.connectTimeoutMs, () =>
-      this.close('the other side did not identify itself in time'),
-    );
+    this.#cancelTimer = clock.after(limits.connectTimeoutMs, () => this.close('handshake timed out'));
     pipe.onData = (bytes) => this.#receive(bytes);
-    pipe.onClose = () => this.close('the other side closed it');
+    pipe.onClose = () => this.close('connection closed by peer');
   }
 
   get queuedBytes(): number {
@@ -92,14 +90,14 @@ export class Connection {
       this.#reader.push(bytes);
     } catch (error) {
       if (!(error instanceof FrameError)) throw error;
-      this.close(`it sent ${error.message}`, true);
+      this.close(`protocol error: ${error.message}`, true);
     }
   }
 
   #handleFrame(frame: Frame): void {
     const signal = decodeSignal(frame);
     if (signal === null) {
-      if (!this.#isAdmitted) throw new FrameError('a message before it said who it is');
+      if (!this.#isAdmitted) throw new FrameError('message received before the handshake');
       this.#events.onMessage(frame);
     } else if (signal.signal === 'ping') this.send(pongFrame);
     else if (signal.signal !== 'pong') this.#events.onSignal(signal);
@@ -116,7 +114,7 @@ export class Connection {
       this.#lastQueuedBytes = queuedBytes;
       this.#lastCheckMs = nowMs;
       if (nowMs - this.#lastActivityMs > idleTimeoutMs) {
-        this.close(`nothing came for ${idleTimeoutMs} ms`);
+        this.close(`no data received for ${idleTimeoutMs} ms`);
         return;
       }
       if (shouldSendPings) this.send(pingFrame);

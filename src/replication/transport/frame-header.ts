@@ -33,9 +33,9 @@ export function unpackFields(bytes: Uint8Array): HeaderFields {
   try {
     fields = unpackr.unpack(bytes);
   } catch (error) {
-    throw new FrameError(`a header that is not msgpack (${String(error)})`);
+    throw new FrameError(`header is not valid MessagePack (${String(error)})`);
   }
-  if (!(fields instanceof Map)) throw new FrameError('the header is not a map');
+  if (!(fields instanceof Map)) throw new FrameError('header is not a map');
   return fields;
 }
 
@@ -44,7 +44,7 @@ export function readHeader<T>(parse: () => T): T {
   try {
     return parse();
   } catch (error) {
-    throw error instanceof ShapeError ? new FrameError(error.withParentField('the header').message) : error;
+    throw error instanceof ShapeError ? new FrameError(error.withParentField('header').message) : error;
   }
 }
 
@@ -59,7 +59,7 @@ function validateMsgpack(bytes: Uint8Array): void {
   let offset = 0;
   for (let pendingValues = 1; pendingValues > 0; pendingValues--) {
     const token = bytes[offset];
-    if (token === undefined) throw new FrameError('a header that ends in the middle');
+    if (token === undefined) throw new FrameError('truncated header');
     offset += 1;
     if (token <= 0x7f || token >= 0xe0) continue;
     if (token <= 0x8f) pendingValues += 2 * (token & 0x0f);
@@ -70,19 +70,18 @@ function validateMsgpack(bytes: Uint8Array): void {
     else if (token >= 0xca && token <= 0xd3) offset += 1 << (token & 0x03);
     else {
       const lengthBytes = lengthSizes[token - 0xd9];
-      if (lengthBytes === undefined)
-        throw new FrameError(`a header with a value of an unknown type (0x${token.toString(16)})`);
+      if (lengthBytes === undefined) throw new FrameError(`unknown value type 0x${token.toString(16)} in header`);
       const length = readLength(bytes, offset, lengthBytes);
       offset += lengthBytes;
       if (token <= 0xdb) offset += length;
       else pendingValues += token <= 0xdd ? length : 2 * length;
     }
   }
-  if (offset !== bytes.length) throw new FrameError('a header with bytes behind its end');
+  if (offset !== bytes.length) throw new FrameError('trailing bytes in header');
 }
 
 function readLength(bytes: Uint8Array, offset: number, lengthBytes: number): number {
-  if (offset + lengthBytes > bytes.length) throw new FrameError('a header that ends in the middle');
+  if (offset + lengthBytes > bytes.length) throw new FrameError('truncated header');
   let length = 0;
   for (let index = offset; index < offset + lengthBytes; index++) length = 256 * length + (bytes[index] ?? 0);
   return length;

@@ -32,7 +32,9 @@ export function getHeaderFields(frame: Frame): HeaderFields {
 export function encodeFrame(header: Uint8Array, body: readonly Uint8Array[] = []): Uint8Array[] {
   const bodyBytes = body.reduce((sum, chunk) => sum + chunk.length, 0);
   if (header.length > limits.frameHeaderBytesMax || prefixBytes + header.length + bodyBytes > limits.frameBytesMax) {
-    throw new RangeError(`a message of ${header.length} + ${bodyBytes} bytes is larger than any node takes`);
+    throw new RangeError(
+      `message exceeds the frame size limit (header: ${header.length} bytes, body: ${bodyBytes} bytes)`,
+    );
   }
   const prefixAndHeader = new Uint8Array(prefixBytes + header.length);
   const view = new DataView(prefixAndHeader.buffer);
@@ -95,7 +97,7 @@ export class FrameReader {
     }
     const header = buffered.subarray(prefixBytes, prefixBytes + headerBytes);
     if (view.getUint32(8) !== computeChecksum(buffered.subarray(0, 8), header))
-      throw new FrameError('a checksum does not match');
+      throw new FrameError('frame checksum mismatch');
     this.#partialHeader = new Uint8Array(0);
     // Give the body its own exactly sized buffer, because entries are cached and must not pin socket buffers.
     this.#body = allocateUninitialized(view.getUint32(0));
@@ -107,11 +109,11 @@ export class FrameReader {
 
   #checkLengths(bodyBytes: number, headerBytes: number): void {
     if (headerBytes === 0 || headerBytes > limits.frameHeaderBytesMax) {
-      throw new FrameError(`a header of ${headerBytes} bytes; at most ${limits.frameHeaderBytesMax} are taken`);
+      throw new FrameError(`header size must be 1 to ${limits.frameHeaderBytesMax} bytes, got ${headerBytes}`);
     }
     const frameBytes = prefixBytes + headerBytes + bodyBytes;
     if (frameBytes > this.#maxFrameBytes) {
-      throw new FrameError(`a frame of ${frameBytes} bytes; at most ${this.#maxFrameBytes} are taken here`);
+      throw new FrameError(`frame size must be at most ${this.#maxFrameBytes} bytes, got ${frameBytes}`);
     }
   }
 

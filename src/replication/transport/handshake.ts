@@ -31,8 +31,8 @@ const signalSchema = variants('signal', {
 function readValidHello(value: unknown): Hello {
   const parsed = hello(value);
   // The ID is logged even for unknown peers, so it must be safe to print on a terminal.
-  if (!isNodeId(parsed.node)) throw new FrameError('a name that no node can have');
-  if (toNodeId(parsed.replica) !== parsed.node) throw new FrameError('a hello whose replica belongs to another node');
+  if (!isNodeId(parsed.node)) throw new FrameError('invalid node ID');
+  if (toNodeId(parsed.replica) !== parsed.node) throw new FrameError('replica ID in hello does not match the node ID');
   return parsed;
 }
 
@@ -55,7 +55,7 @@ export function decodeSignal(frame: Frame): Signal | null {
   // A message has a `kind` field where a signal has `signal`. Each decoder validates all the fields that it uses.
   const fields = getHeaderFields(frame);
   if (!fields.has('signal')) return null;
-  if (frame.body.length > 0) throw new FrameError('a signal with a body');
+  if (frame.body.length > 0) throw new FrameError('unexpected body in signal');
   return readHeader(() => signalSchema(fields));
 }
 
@@ -69,15 +69,15 @@ export function checkPeerCompatibility(
   expectedNode: NodeId | null,
 ): PeerRejection | null {
   if (peerHello.protocol !== localHello.protocol) {
-    const message = `${localHello.node} and ${peerHello.node} run versions that cannot talk to each other (protocol ${localHello.protocol} and ${peerHello.protocol}): run the same version on both`;
+    const message = `${localHello.node} and ${peerHello.node} use incompatible protocol versions (${localHello.protocol} and ${peerHello.protocol}): run the same Quorate version on both`;
     return { code: 'protocol', sentence: message };
   }
   if (peerHello.version === incompatibleVersion) {
-    const message = `${peerHello.node} runs Quorate ${peerHello.version}, which cannot be in one cluster with Quorate ${localHello.version}: stop all nodes, then start Quorate ${localHello.version} on all of them`;
+    const message = `${peerHello.node} runs Quorate ${peerHello.version}, which is incompatible with Quorate ${localHello.version}: stop all nodes, then restart them all on Quorate ${localHello.version}`;
     return { code: 'protocol', sentence: message };
   }
   if (peerHello.node === localHello.node) {
-    const message = `${localHello.node} was reached by a node of the same name, or by itself; give each node its own id and address in --cluster`;
+    const message = `${localHello.node} connected to itself or to another node with the same ID: give each node a unique ID and address in --cluster`;
     return { code: 'same-name', sentence: message };
   }
   if (expectedNode !== null && peerHello.node !== expectedNode) {
@@ -94,11 +94,11 @@ export function checkPeerCompatibility(
 export function checkFormatLevel(member: Hello, node: Hello): PeerRejection | null {
   const level = member.formatLevel;
   if (level === null || (level >= node.formats.oldest && level <= node.formats.newest)) return null;
-  const context = `${node.node} runs Quorate ${node.version}, and the cluster of ${member.node} is at format level ${level}`;
+  const context = `${node.node} runs Quorate ${node.version}, but the cluster is at format level ${level} according to ${member.node}`;
   const message =
     level > node.formats.newest
       ? `${context}: start ${node.node} with Quorate ${firstReleaseByFormatLevel[level] ?? member.version} or newer`
-      : `${context}: upgrade the cluster to a version in between first (${getManualPagePath('upgrade')})`;
+      : `${context}: upgrade the cluster to an intermediate version first (see ${getManualPagePath('upgrade')})`;
   return { code: 'format-level', sentence: message };
 }
 
@@ -109,12 +109,12 @@ export const checkTlsAuthentication = (identity: TlsIdentity | undefined): PeerR
 /** Returns a rejection if the peer claims to be `node` but its certificate names another node, or null otherwise. */
 export function checkCertificateName(identity: TlsIdentity | undefined, node: NodeId): PeerRejection | null {
   if (identity?.kind !== 'certificate' || identity.isAnyNode || identity.names.includes(node)) return null;
-  const message = `it says that it is ${node}, but its certificate is for ${formatCertificateNames(identity.names)}: give each node a certificate with its own id`;
+  const message = `the peer claims to be ${node}, but its certificate is for ${formatCertificateNames(identity.names)}: issue each node a certificate for its own ID`;
   return { code: 'certificate', sentence: message };
 }
 
 /** Creates the rejection for when `dialer` expects `expectedNode` at an address but reaches `responder`. */
 export function createMisdirectedRejection(responder: NodeId, expectedNode: NodeId, dialer: NodeId): PeerRejection {
-  const message = `${responder} answers at the address where ${dialer} expects ${expectedNode}: correct the addresses in --cluster`;
+  const message = `${dialer} expected ${expectedNode} at this address but reached ${responder}: check the addresses in --cluster`;
   return { code: 'misdirected', sentence: message };
 }

@@ -155,7 +155,7 @@ export class OutboundConnection {
     const connection = new Connection(pipe, clock, {
       onSignal: (signal) => this.#onSignal(connection, signal),
       onMessage: () => {
-        throw new FrameError('a message on a connection that only carries answers');
+        throw new FrameError('unexpected message on an outbound connection');
       },
       onClosed: (reason) => this.#onClosed(reason),
     });
@@ -173,7 +173,7 @@ export class OutboundConnection {
   #onSignal(connection: Connection, signal: Signal): void {
     switch (signal.signal) {
       case 'welcome': {
-        if (this.#peerHello !== null) throw new FrameError('a second welcome');
+        if (this.#peerHello !== null) throw new FrameError('duplicate welcome signal');
         const rejection =
           checkCertificateName(this.#identity, signal.hello.node) ?? this.#options.checkHello(signal.hello);
         if (rejection !== null) {
@@ -195,7 +195,7 @@ export class OutboundConnection {
       case 'hello':
       case 'ping':
       case 'pong':
-        throw new FrameError(`a ${signal.signal} out of place`);
+        throw new FrameError(`unexpected ${signal.signal} signal`);
       default:
         signal satisfies never;
     }

@@ -83,7 +83,7 @@ export class TcpTransport implements Transport {
   }
 
   async start(hello: () => Hello, handlers: TransportHandlers): Promise<void> {
-    if (this.#runningState !== null) throw new Error('the transport has been started');
+    if (this.#runningState !== null) throw new Error('the transport is already running');
     this.#runningState = { hello, handlers };
     const { listen, network } = this.#options;
     const accept = (pipe: Pipe): void => this.#accept(pipe);
@@ -116,7 +116,7 @@ export class TcpTransport implements Transport {
     const { join } = this.#options;
     if (join === undefined) return;
     if (this.#peers.size > 0) {
-      this.#joinConnection?.close('the members are known');
+      this.#joinConnection?.close('cluster members discovered');
       this.#joinConnection = null;
     } else if (this.#joinConnection === null) {
       this.#joinConnection = this.#createOutbound(null, 'control');
@@ -137,7 +137,7 @@ export class TcpTransport implements Transport {
     if (this.#runningState === null || this.#cancelReconnect !== null) return;
     this.#cancelReconnect = this.#options.clock.after(reconnectDelayMs, () => {
       this.#cancelReconnect = null;
-      const reason = 'this node connects again, to announce a change';
+      const reason = 'reconnecting to announce a change';
       for (const connection of [...this.#inboundConnections.values()]) connection.close(reason);
       for (const { control, bulk } of this.#outboundConnections.values()) {
         control.reconnect(reason);
@@ -159,7 +159,7 @@ export class TcpTransport implements Transport {
 
   #createOutbound(peer: NodeId | null, channel: Channel): OutboundConnection {
     const { network, clock, random, join } = this.#options;
-    const name = peer ?? 'the node at --join';
+    const name = peer ?? 'the --join node';
     return new OutboundConnection({
       peer,
       channel,
@@ -180,15 +180,15 @@ export class TcpTransport implements Transport {
       },
       onDown: (reason) => {
         if (channel === 'bulk') return;
-        this.#log(name, `lost the connection to ${name}: ${reason}`);
+        this.#log(name, `lost connection to ${name}: ${reason}`);
         if (peer !== null) this.#runningState?.handlers.onDown(peer);
       },
       onFailed: (reason) => {
         if (channel === 'bulk') return;
-        this.#log(name, `this node cannot reach ${name} (${reason}). It keeps trying; ${suggestFix(reason, name)}`);
+        this.#log(name, `failed to connect to ${name} (${reason}); will retry. ${suggestFix(reason, name)}`);
       },
       onRejected: ({ code, sentence: message }, isFromPeer) => {
-        this.#log(name, isFromPeer ? `${name} refused this node: ${message}` : `this node refused ${name}: ${message}`);
+        this.#log(name, isFromPeer ? `rejected by ${name}: ${message}` : `rejected peer ${name}: ${message}`);
         if (isFromPeer && peer !== null) this.#runningState?.handlers.onRejected(peer, { code, sentence: message });
       },
     });
@@ -214,25 +214,27 @@ export class TcpTransport implements Transport {
     // A real node identifies itself immediately, so evicting the oldest unidentified connection keeps a connection
     // flood from locking out real nodes.
     const [oldest] = this.#unidentifiedConnections;
-    if (this.#unidentifiedConnections.size >= limits.strangersMax) oldest?.close('too many others connect');
+    if (this.#unidentifiedConnections.size >= limits.strangersMax) oldest?.close('too many pending handshakes');
     let peer: { readonly hello: Hello; readonly name: string } | null = null;
     const connection = new Connection(pipe, this.#options.clock, {
       onSignal: (signal) => {
         if (peer === null && signal.signal === 'refuse' && pipe.identity?.kind === 'certificate') {
           this.#log(
             unknownPeersSubject,
-            `the node ${formatCertificateNames(pipe.identity.names)} refused this node: ${signal.sentence}`,
+            `rejected by ${formatCertificateNames(pipe.identity.names)}: ${signal.sentence}`,
           );
           connection.close(signal.sentence);
         } else if (peer === null) peer = this.#handleHello(connection, signal, pipe.identity);
         else if (signal.signal === 'refuse') this.#onRejectedBy(peer.hello.node, connection, signal);
-        else throw new FrameError(`a ${signal.signal} out of place`);
+        else throw new FrameError(`unexpected ${signal.signal} signal`);
       },
       onMessage: (frame) => {
-        if (peer === null) throw new FrameError('a message before its hello');
+        if (peer === null) throw new FrameError('message received before the handshake');
         const message = decodeMessage(frame);
         if (message.kind === 'raft' && message.message.from !== peer.hello.replica) {
-          throw new FrameError(`a message of ${message.message.from} on a connection of ${peer.hello.replica}`);
+          throw new FrameError(
+            `message from ${message.message.from} received on a connection from ${peer.hello.replica}`,
+          );
         }
         this.#runningState?.handlers.onMessage(peer.hello, message);
       },
@@ -245,14 +247,14 @@ export class TcpTransport implements Transport {
         if (isProtocolError)
           this.#log(
             peer?.name ?? unknownPeersSubject,
-            `this node closed the ${peer?.name ?? 'connection of an unknown program'}, because ${reason}`,
+            `closed ${peer?.name ?? 'connection from an unknown peer'}: ${reason}`,
           );
       },
     });
     this.#unidentifiedConnections.add(connection);
     const rejection = checkTlsAuthentication(pipe.identity);
     if (rejection === null) return;
-    this.#log(unknownPeersSubject, `this node refused a connection: ${rejection.sentence}`);
+    this.#log(unknownPeersSubject, `rejected peer connection: ${rejection.sentence}`);
     connection.reject(rejection);
   }
 
@@ -262,7 +264,7 @@ export class TcpTransport implements Transport {
     signal: Signal,
     identity: TlsIdentity | undefined,
   ): { readonly hello: Hello; readonly name: string } | null {
-    if (signal.signal !== 'hello') throw new FrameError(`a ${signal.signal} before its hello`);
+    if (signal.signal !== 'hello') throw new FrameError(`expected a hello signal, got ${signal.signal}`);
     const { hello, channel, to } = signal;
     const { self } = this.#options;
     const isWrongNode = to !== null && to !== self && hello.node !== self;
@@ -273,15 +275,15 @@ export class TcpTransport implements Transport {
       isWrongNode && certificateRejection === null ? createMisdirectedRejection(self, to, hello.node) : localRejection;
     if (rejection !== null) {
       const subject = this.#peers.has(hello.node) ? `from ${hello.node}` : unknownPeersSubject;
-      this.#log(subject, `this node refused ${hello.node}: ${rejection.sentence}`);
+      this.#log(subject, `rejected peer ${hello.node}: ${rejection.sentence}`);
       connection.reject(rejection);
       return null;
     }
-    const name = `${channel} connection of ${hello.node}`;
+    const name = `${channel} connection from ${hello.node}`;
     this.#unidentifiedConnections.delete(connection);
     const previous = this.#inboundConnections.get(name);
     this.#inboundConnections.set(name, connection);
-    previous?.close('a newer connection replaced it');
+    previous?.close('replaced by a newer connection');
     connection.sendSignal({ signal: 'welcome', hello: this.#getHello() });
     connection.admit({ idleTimeoutMs: idleTimeoutsMs[channel], shouldSendPings: false });
     this.#ensureOutbound(hello, channel);
@@ -304,8 +306,8 @@ export class TcpTransport implements Transport {
     // An incompatible node, such as one from another cluster, gets the more specific rejection instead.
     if (checkPeerCompatibility(this.#getHello(), hello, null) !== null) return null;
     const message =
-      `${node} is still connected from ${existing.peer}, and the process at ${peer} has the same id. ` +
-      'Give each node its own id. If the node moved, wait until its old connection ends';
+      `${node} is already connected from ${existing.peer}, but the process at ${peer} uses the same ID. ` +
+      'Give each node a unique ID or, if the node has moved, wait for its old connection to time out';
     return { code: 'busy', sentence: message };
   }
 
@@ -321,11 +323,11 @@ export class TcpTransport implements Transport {
     const outbound = this.#outboundConnections.get(hello.node)?.[channel];
     if (outbound === undefined) return;
     if (outbound.peerHello === null) outbound.redialNow();
-    else if (outbound.peerHello.boot !== hello.boot) outbound.reconnect(`${hello.node} was restarted`);
+    else if (outbound.peerHello.boot !== hello.boot) outbound.reconnect(`${hello.node} restarted`);
   }
 
   #onRejectedBy(node: NodeId, connection: Connection, { code, sentence: message }: PeerRejection): void {
-    this.#log(`from ${node}`, `${node} refused this node: ${message}`);
+    this.#log(`from ${node}`, `rejected by ${node}: ${message}`);
     connection.close(message);
     this.#runningState?.handlers.onRejected(node, { code, sentence: message });
   }
@@ -340,9 +342,9 @@ export class TcpTransport implements Transport {
 }
 
 function suggestFix(reason: string, name: string): string {
-  if (reason.includes(unresolvedNameMessage)) return 'check DNS and /etc/hosts of this machine';
-  if (/\b(certificate|TLS)\b/.test(reason)) return 'check the files of --peer-tls on both nodes';
-  return `check that ${name} runs, and the network`;
+  if (reason.includes(unresolvedNameMessage)) return 'Check DNS and /etc/hosts on this machine';
+  if (/\b(certificate|TLS)\b/.test(reason)) return 'Check the --peer-tls certificates on both nodes';
+  return `Check that ${name} is running and reachable`;
 }
 
 function closePair({ control, bulk }: Record<Channel, OutboundConnection>, reason: string): void {

@@ -138,7 +138,7 @@ export class CallTable {
 
   /** Counts the call in the operation's total row, and in the row of each attribute. */
   add(requestedOperation: WatchedOperation, attributes: readonly CallAttribute[], call: CallObservation): void {
-    invariant(this.coversMinute(call.minute), 'the minute is counted');
+    invariant(this.coversMinute(call.minute), "the minute must be within the table's range");
     // The operation may have been evicted since the caller obtained it.
     const operation = requestedOperation.isEvicted ? this.getOperation(requestedOperation) : requestedOperation;
     operation.callCount += 1;
@@ -169,7 +169,7 @@ export class CallTable {
       return this.#getRow(operation, attribute);
     }
     const slot = this.#freeSlots.pop();
-    invariant(slot !== undefined, 'there is room for a row');
+    invariant(slot !== undefined, 'no free slot for a row');
     const row = { attribute, slot };
     operation.rows.set(id, row);
     return row;

@@ -169,7 +169,7 @@ export class ChangeService {
     } catch (error) {
       nodeContext.logger.warn(
         { error: toError(error).message },
-        'what changed could not be counted: it is tried again',
+        'failed to count spans for change detection; will retry',
       );
     }
   }

@@ -171,7 +171,7 @@ export class ChangeWatcher {
         await this.#follow();
       } catch (error) {
         // The entries have expired, or the log is temporarily unreadable.
-        this.#options.logger.debug({ error: toError(error).message }, 'the search for changes begins again');
+        this.#options.logger.debug({ error: toError(error).message }, 'restarting change detection');
         if (this.#isActive) await this.#sleeper.sleep(retryDelayMs);
       }
     this.state = null;
@@ -191,7 +191,7 @@ export class ChangeWatcher {
         if (!this.#isActive) return;
         await throttle.run(state.addEntry(entry, codec)).catch((error: unknown) => {
           // Skip a corrupt block. The scrub finds and repairs it.
-          logger.debug({ entry: entry.index, error: toError(error).message }, 'a block is left out of what changed');
+          logger.debug({ entry: entry.index, error: toError(error).message }, 'skipping a block in change detection');
         });
       }
       // Under load there is always another entry, so a small lag counts as caught up.

@@ -102,10 +102,10 @@ export class DeletionService {
     if (this.#node.requireGroup().replica.status.formatLevel < minFormatLevelForDeletion)
       throw new QuorateError(
         'conflict',
-        'to delete traces, every member needs Quorate 0.6 or newer: upgrade them first. `quorate cluster status` shows their versions',
+        'deleting traces requires Quorate 0.6 or newer on every member: check their versions with `quorate cluster status` and upgrade them first',
       );
     if (command.traceIds.length === 0 || command.traceIds.length % traceIdBytes !== 0)
-      throw new QuorateError('bad-request', 'a deletion needs the ids of traces, with 16 bytes each');
+      throw new QuorateError('bad-request', 'a deletion requires at least one trace ID, and each ID must be 16 bytes');
     const atMs = Math.max(0, Math.round(this.#node.context.platform.clock.nowMs()));
     for (;;) {
       const lastPart = await this.#appendParts(splitIntoParts(command, atMs), await this.#awaitIdle());
@@ -182,7 +182,7 @@ export class DeletionService {
       if (clock.monotonicMs() >= deadlineMs)
         throw new QuorateError(
           'unavailable',
-          'no leader has confirmed the deletion in time, so the traces may be deleted or not: look at `quorate deletions`, then retry if needed',
+          'timed out waiting for the leader, so the traces may or may not have been deleted: check `quorate deletions` and retry if needed',
         );
       await new Sleeper(clock).sleep(pollIntervalMs);
     }
@@ -201,7 +201,7 @@ export class DeletionService {
       return { outcome: 'refused', code: 'conflict', sentence: formatHeldMessage(blockingHolds) };
     const result = group.replica.controlProposer.proposeTombstone(payload);
     if (result !== 'appended') return busyResult;
-    context.logger.info({ deletion, traces: traceIds.length / traceIdBytes, isLast, ticket }, 'traces are deleted');
+    context.logger.info({ deletion, traces: traceIds.length / traceIdBytes, isLast, ticket }, 'deleting traces');
     return { outcome: 'begun' };
   }
 
@@ -242,7 +242,7 @@ export class DeletionService {
     // The deletion has taken effect regardless, so the client gets no error.
     this.#node.context.logger.warn(
       { deletion, nodes: getLaggingNodes() },
-      'nodes that are behind may show deleted traces in stale reads until they have caught up with the log',
+      'lagging nodes may return deleted traces in stale reads until they catch up',
     );
   }
 
@@ -275,7 +275,7 @@ export class DeletionService {
   /** Returns the purge progress of each member. Throws `not-found` if the deletion is unknown to this node. */
   getNodeStatuses(deletionNumber: number): readonly NodeDeletionStatus[] {
     const index = this.completedDeletions.find((candidate) => candidate.deletion === deletionNumber)?.index;
-    if (index === undefined) throw new QuorateError('not-found', `there is no deletion ${deletionNumber}`);
+    if (index === undefined) throw new QuorateError('not-found', `deletion ${deletionNumber} not found`);
     const group = this.#node.requireGroup();
     const { peers, self } = this.#node.context;
     return this.#listMembers(group).map((id) => {
@@ -302,9 +302,9 @@ function formatHeldMessage(blockingHolds: readonly Hold[]): string {
   const holdDescriptions = blockingHolds.slice(0, 3).map(({ traceId, ticket }) => `${traceId} is held for ${ticket}`);
   const suffix =
     blockingHolds.length > holdDescriptions.length
-      ? `, and ${blockingHolds.length - holdDescriptions.length} others are held`
+      ? `, and ${blockingHolds.length - holdDescriptions.length} more`
       : '';
-  return `nothing was deleted: ${holdDescriptions.join(', ')}${suffix}. Use \`quorate trace release\` first, or leave them out`;
+  return `nothing was deleted because of legal holds: ${holdDescriptions.join(', ')}${suffix}. Release the holds with \`quorate trace release\`, or exclude these traces`;
 }
 
 /** Sorts each part lazily, because sorting a million IDs at once would delay heartbeats. */

@@ -92,7 +92,7 @@ export class BlockBuilder {
   readonly #frameBuffer: Buffer;
 
   constructor(options: BlockBuilderOptions) {
-    invariant(/^[0-9a-f]{32}$/.test(options.bootId), 'a builder is named by 32 hex digits');
+    invariant(/^[0-9a-f]{32}$/.test(options.bootId), 'the boot ID must be 32 hex digits');
     this.#codec = options.codec;
     this.#bootId = options.bootId;
     this.#targetRawBytes = options.blockRawBytesTarget ?? limits.blockRawBytesTarget;
@@ -227,8 +227,8 @@ export class BlockBuilder {
    * Like `seal`, but yields after every frame, for use with `Executor.run`. No spans may be added once it has started.
    */
   *sealIncrementally(counter: number, timeMs: number, format: SummaryFormat = 1): Generator<void, SealedBlock, void> {
-    invariant(!this.isEmpty, 'a block holds spans');
-    invariant(Number.isSafeInteger(counter) && counter >= 0, `not a block counter: ${counter}`);
+    invariant(!this.isEmpty, 'cannot seal an empty block');
+    invariant(Number.isSafeInteger(counter) && counter >= 0, `invalid block counter: ${counter}`);
     const summarizer = this.#rawBytes > this.#targetFrameBytes ? this.#summarizer : null;
     summarizer?.begin(timeMs, format);
     const frames = new FrameWriter(this.#codec, this.#targetFrameBytes, this.#frameBuffer, (raw, end) =>
@@ -271,7 +271,7 @@ export class BlockBuilder {
         yield;
       }
       const source = this.#sources[this.#spanSource[row] as number];
-      invariant(source !== undefined, 'every span has a group');
+      invariant(source !== undefined, 'every span must have a source');
       frames.writeSpan(source.scope, source.request, start, end);
     }
     frames.endSlice(trace);

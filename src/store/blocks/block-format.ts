@@ -90,7 +90,7 @@ export const frameRecordBytes = 16;
 /** The size of the tag and length that precede a section. */
 export const sectionHeaderBytes = 5;
 
-const location = 'a block';
+const location = 'block';
 
 /** A block ID consists of its node's boot ID in hex and a counter. It is never reused (rule C1). */
 export const formatBlockId = (bootId: string, counter: number): string => `${bootId}:${counter}`;
@@ -111,7 +111,7 @@ export interface BlockHeader {
 export function readBlockId(payload: Uint8Array): string {
   const view = toDataView(payload);
   if (payload.length < headerOffsets.end || view.getUint32(headerOffsets.magic) !== blockMagic) {
-    throw new CorruptionError(location, 'it does not begin like one');
+    throw new CorruptionError(location, 'invalid block header');
   }
   const bootId = toHex(payload.subarray(headerOffsets.bootId, headerOffsets.bootId + digestSizeBytes));
   return formatBlockId(bootId, getUint64(view, headerOffsets.counter));
@@ -161,7 +161,8 @@ export function readBlockHeader(payload: Uint8Array): BlockHeader {
   const id = readBlockId(payload);
   const view = toDataView(payload);
   const firstFrameOffset = headerOffsets.end + view.getUint32(headerOffsets.directoryBytes);
-  if (firstFrameOffset > payload.length) throw new CorruptionError(location, 'its directory reaches behind its end');
+  if (firstFrameOffset > payload.length)
+    throw new CorruptionError(location, 'directory extends past the end of the block');
   verifyChecksum(payload.subarray(0, firstFrameOffset), `block ${id}`);
   const version = view.getUint8(headerOffsets.version);
   if (version > blockFormatVersion) throw new UnsupportedFormatError(`block ${id}`, `block format ${version}`);

@@ -90,7 +90,7 @@ function copySpans({ raw, start, end, scopeIds }: RemappedSlice, frames: FrameWr
   const source = Buffer.from(raw.buffer, raw.byteOffset, raw.length);
   for (const cursor = new SpanCursor(raw, start, end); cursor.next();) {
     const scope = scopeIds[cursor.scope];
-    if (scope === undefined) throw new CorruptionError('a block', 'a span has no part');
+    if (scope === undefined) throw new CorruptionError('block', 'span references an unknown scope');
     frames.writeSpan(scope, source, cursor.start, cursor.end);
   }
 }

@@ -83,12 +83,14 @@ export class BlockReader {
     this.#payload = payload;
     this.#codec = codec;
     const sections = this.#readSections();
-    this.#fingerprints = toDataView(sections.get(sectionTags.fingerprints) ?? this.#throwCorrupt('it names no traces'));
-    if (this.#fingerprints.byteLength % fingerprintBytes !== 0) this.#throwCorrupt('its list of traces is cut');
-    this.#sliceLengths = this.#readLengths(
-      sections.get(sectionTags.lengths) ?? this.#throwCorrupt('it has no slice lengths'),
+    this.#fingerprints = toDataView(
+      sections.get(sectionTags.fingerprints) ?? this.#throwCorrupt('trace list is missing'),
     );
-    this.#readFrames(sections.get(sectionTags.frames) ?? this.#throwCorrupt('it lists no frames'));
+    if (this.#fingerprints.byteLength % fingerprintBytes !== 0) this.#throwCorrupt('trace list is truncated');
+    this.#sliceLengths = this.#readLengths(
+      sections.get(sectionTags.lengths) ?? this.#throwCorrupt('slice lengths are missing'),
+    );
+    this.#readFrames(sections.get(sectionTags.frames) ?? this.#throwCorrupt('frame list is missing'));
     const [table, filter] = [sections.get(sectionTags.summary), sections.get(sectionTags.filter)];
     this.#summarySections = table === undefined || filter === undefined ? null : [table, filter];
     this.exportList = sections.get(sectionTags.exports) ?? noExports;
@@ -149,7 +151,7 @@ export class BlockReader {
         scopeBytes: reader.readBytes(reader.readVarint()),
       });
     }
-    if (!reader.isValid) this.#throwCorrupt('its parts are cut');
+    if (!reader.isValid) this.#throwCorrupt('scope table is truncated');
     this.#scopes = scopes;
     return scopes;
   }
@@ -275,13 +277,13 @@ export class BlockReader {
     try {
       return this.#codec.decompress(compressed, frame.rawBytes, scratch);
     } catch (error) {
-      throw new CorruptionError(`block ${this.header.id}`, 'a frame cannot be decompressed', { cause: error });
+      throw new CorruptionError(`block ${this.header.id}`, 'frame decompression failed', { cause: error });
     }
   }
 
   #getCompressed(frame: Frame): Uint8Array {
     const compressed = this.#payload.subarray(frame.offset, frame.offset + frame.compressedBytes);
-    if (crc32(compressed) !== frame.checksum) this.#throwCorrupt("a frame's checksum does not match");
+    if (crc32(compressed) !== frame.checksum) this.#throwCorrupt('frame checksum mismatch');
     return compressed;
   }
 
@@ -293,7 +295,7 @@ export class BlockReader {
     while (offset < firstFrameOffset) {
       const start = offset + sectionHeaderBytes;
       const end = start > firstFrameOffset ? Infinity : start + view.getUint32(offset + 1);
-      if (end > firstFrameOffset) this.#throwCorrupt('a section reaches behind its directory');
+      if (end > firstFrameOffset) this.#throwCorrupt('section extends past the end of the directory');
       sections.set(view.getUint8(offset), this.#payload.subarray(start, end));
       offset = end;
     }
@@ -305,7 +307,7 @@ export class BlockReader {
     const reader = new VarintReader(section);
     for (let slice = 0; slice < lengths.length; slice += 1) lengths[slice] = reader.readVarint();
     if (!reader.isValid || reader.offset !== section.length)
-      this.#throwCorrupt('its slice lengths do not match its list of traces');
+      this.#throwCorrupt('slice lengths do not match the trace list');
     return lengths;
   }
 
@@ -321,7 +323,7 @@ export class BlockReader {
       let sliceBytes = 0;
       for (let slice = firstSlice; slice < sliceEnd; slice += 1) sliceBytes += this.#sliceLengths[slice] ?? Infinity;
       if (isLast ? sliceBytes > rawBytes : sliceBytes !== rawBytes)
-        this.#throwCorrupt('the slices of a frame do not fill it');
+        this.#throwCorrupt('slice lengths do not match the frame size');
       this.#frames.push({
         offset,
         rawBytes,
@@ -334,8 +336,8 @@ export class BlockReader {
       offset += compressedBytes;
       firstSlice = sliceEnd;
     }
-    if (offset !== this.#payload.length) this.#throwCorrupt('its frames do not end where it does');
-    if (firstSlice !== this.#sliceLengths.length) this.#throwCorrupt('its frames do not hold all of its slices');
+    if (offset !== this.#payload.length) this.#throwCorrupt('frame sizes do not match the block size');
+    if (firstSlice !== this.#sliceLengths.length) this.#throwCorrupt('frames do not cover all slices');
   }
 
   #throwCorrupt(reason: string): never {

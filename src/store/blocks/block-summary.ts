@@ -140,7 +140,7 @@ export interface FilterBytes {
 
 export const latestSummaryFormat: SummaryFormat = 2;
 const summaryHeaderBytes = 1 + 4;
-const location = 'the summary of a block';
+const location = 'block summary';
 
 /** The input of `encodeSummaryTable`. */
 export interface TableSource {
@@ -192,7 +192,8 @@ function decodeSummaryTable(table: Uint8Array, format: SummaryFormat): ParsedTab
   const names = reader.readStringColumn();
   const nameFlags = reader.readBytes(names.length);
   const hasMoreNames = reader.readByte() !== 0;
-  if (!reader.isValid || !reader.isAtEnd) throw new CorruptionError(location, 'its columns do not fill it');
+  if (!reader.isValid || !reader.isAtEnd)
+    throw new CorruptionError(location, 'column sizes do not match the data size');
   const [near, far] = [fromStoredRange(readTimeMs(1), readTimeMs(2)), fromStoredRange(readTimeMs(3), readTimeMs(4))];
   if (storedColumns.rollups !== null) validateRollupColumns(storedColumns.rollups, strings.length, location);
   const { series, countSpans } =
@@ -200,7 +201,7 @@ function decodeSummaryTable(table: Uint8Array, format: SummaryFormat): ParsedTab
   const { service, operation } = series;
   for (let i = 1; i < service.length; i += 1)
     if (Math.max(service[i] as number, operation[i] as number) >= strings.length)
-      throw new CorruptionError(location, 'its series have names that are not there');
+      throw new CorruptionError(location, 'series references an unknown name');
   const columns = { near, far, strings, ...series, names, nameFlags, hasMoreNames };
   return {
     columns,
@@ -237,12 +238,12 @@ export function decodeSummary(table: Uint8Array, filter: Uint8Array, codec: Code
   if (version !== undefined && version > latestSummaryFormat)
     throw new UnsupportedFormatError(location, `format ${version}`);
   if (table.length <= summaryHeaderBytes || filter.length <= 4 || (filter.length - 4) % filterShardCount !== 0)
-    throw new CorruptionError(location, 'it is cut');
+    throw new CorruptionError(location, 'data is truncated');
   let rawTable: Uint8Array;
   try {
     rawTable = codec.decompress(table.subarray(summaryHeaderBytes), toDataView(table).getUint32(1));
   } catch (error) {
-    throw new CorruptionError(location, 'it cannot be decompressed', { cause: error });
+    throw new CorruptionError(location, 'decompression failed', { cause: error });
   }
   return new BlockSummary(version === 2 ? 2 : 1, rawTable, {
     salt: toDataView(filter).getInt32(0),

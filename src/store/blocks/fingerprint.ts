@@ -80,7 +80,7 @@ export class FingerprintTable {
 
   /** Returns the fingerprint with this ID. */
   at(id: number): Fingerprint {
-    if (id >= this.#size) throw new RangeError(`there is no fingerprint ${id}`);
+    if (id >= this.#size) throw new RangeError(`fingerprint ID ${id} is out of range`);
     return this.#fingerprints[id] as Fingerprint;
   }
 

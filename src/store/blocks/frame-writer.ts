@@ -74,7 +74,7 @@ export class FrameWriter {
   }
 
   endSlice(trace: number): void {
-    invariant(this.sliceBytes > 0, 'a slice has spans');
+    invariant(this.sliceBytes > 0, 'a slice must not be empty');
     this.sliceTraces.push(trace);
     this.sliceLengths.push(this.sliceBytes);
     this.#sliceCount += 1;
@@ -83,7 +83,7 @@ export class FrameWriter {
 
   /** Compresses the current frame, whose slices end at `slicesEnd`, and starts a new one. */
   closeFrame(slicesEnd = this.#offset): void {
-    invariant(this.sliceBytes === 0, 'a slice lies in one frame');
+    invariant(this.sliceBytes === 0, 'a slice must not cross a frame boundary');
     this.#onFrame?.(this.#frameBuffer, slicesEnd);
     const raw = this.#frameBuffer.subarray(0, this.#offset);
     this.closedFrames.push({

@@ -162,5 +162,5 @@ export function validateRollupColumns(columns: RollupColumns, stringCount: numbe
     areBelow(series, deployment.length) &&
     areBelow(minute, minuteUpperBound) &&
     hasValidBuckets(bucketsEnd, bucket);
-  if (!isValid) throw new CorruptionError(location, 'its rows make no sense');
+  if (!isValid) throw new CorruptionError(location, 'invalid rollup rows');
 }

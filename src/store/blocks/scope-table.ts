@@ -67,6 +67,6 @@ export class ScopeTable {
 /** Returns the scope that a stored span refers to. Throws `CorruptionError` if the ID is out of range. */
 export function getScope(scopes: readonly BlockScope[], id: number): BlockScope {
   const scope = scopes[id];
-  if (scope === undefined) throw new CorruptionError('a block', 'a span has no part');
+  if (scope === undefined) throw new CorruptionError('block', 'span references an unknown scope');
   return scope;
 }

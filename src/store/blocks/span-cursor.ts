@@ -31,7 +31,7 @@ export class SpanCursor {
     this.start = reader.offset;
     this.end = this.start + length;
     if (!reader.isValid || this.end > this.#slicesEnd)
-      throw new CorruptionError('a block', 'a slice does not hold whole spans');
+      throw new CorruptionError('block', 'slice ends in the middle of a span');
     return true;
   }
 }

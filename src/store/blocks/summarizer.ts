@@ -71,7 +71,7 @@ export class Summarizer {
   }
 
   get #activeInstance(): WasmSummarizer {
-    if (this.#instance === null) throw new Error('a summary begins with `begin`');
+    if (this.#instance === null) throw new Error('begin() must be called first');
     return this.#instance;
   }
 

@@ -11,7 +11,7 @@ export class BloomFilter {
 
   /** Wraps existing filter bits. */
   constructor(bytes: Uint8Array) {
-    if (bytes.length === 0) throw new RangeError('a filter has bits');
+    if (bytes.length === 0) throw new RangeError('a Bloom filter must not be empty');
     this.bytes = bytes;
     this.#bitCount = bytes.length * 8;
   }

@@ -34,7 +34,7 @@ export async function loadWindows(store: IndexStore, firstWindow: number, lastWi
     const records = await store.read((kvStore) => kvStore.getMany(keys));
     for (const [offset, windowNumber] of windowNumbers.entries()) {
       const record = records[offset];
-      if (record === undefined) throw new CorruptionError(`window ${windowNumber} of the index`, 'it is missing');
+      if (record === undefined) throw new CorruptionError(`index window ${windowNumber}`, 'record is missing');
       const window = StoredWindow.decode(windowNumber, record, records[count + offset], records[2 * count + offset]);
       if (hasResentSpans(record)) window.resentSpans = await loadResentSpans(store, windowNumber);
       const groupEnd = getLastWindowInGroup(windowNumber);
@@ -44,7 +44,7 @@ export async function loadWindows(store: IndexStore, firstWindow: number, lastWi
       if (signatureGroup.hasSignatures) window.dropBloomFilter();
       const previous = windows.at(-1);
       if (previous !== undefined && window.first !== previous.last + 1) {
-        throw new CorruptionError(`window ${window.number} of the index`, 'it does not follow the one before');
+        throw new CorruptionError(`index window ${window.number}`, 'not contiguous with the previous window');
       }
       windows.push(window);
     }
@@ -53,9 +53,9 @@ export async function loadWindows(store: IndexStore, firstWindow: number, lastWi
 }
 
 async function loadResentSpans(store: IndexStore, windowNumber: number): Promise<ResentSpans[]> {
-  const [key, location] = [resentSpansKey(windowNumber), `the repeated spans of window ${windowNumber} of the index`];
+  const [key, location] = [resentSpansKey(windowNumber), `resent span list of index window ${windowNumber}`];
   const record = await store.read((kvStore) => kvStore.get(key));
-  if (record === undefined) throw new CorruptionError(location, 'they are missing');
+  if (record === undefined) throw new CorruptionError(location, 'record is missing');
   return decodeResentSpans(verifyRecord(key, record, location));
 }
 
@@ -72,7 +72,7 @@ export async function loadExports(
     const record = await store.read((kvStore) => kvStore.get(key));
     // Earlier versions did not write this record.
     if (record === undefined) continue;
-    const exports = decodeBlockExports(verifyRecord(key, record, `the exports of window ${windowNumber} of the index`));
+    const exports = decodeBlockExports(verifyRecord(key, record, `export list of index window ${windowNumber}`));
     for (const { block, timeMs, exportList } of exports) recentExports.add(block, timeMs, exportList);
   }
 }

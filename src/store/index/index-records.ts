@@ -102,7 +102,7 @@ export function encodeFlushRecord(key: Uint8Array, flushRecord: FlushRecord): Ui
 }
 
 export function decodeFlushRecord(key: Uint8Array, record: Uint8Array): FlushRecord {
-  const location = 'the flush record of the index';
+  const location = 'index flush record';
   const fields = decodeJsonRecord(record, location, crc32(key));
   const { format } = fields;
   if (typeof format === 'number' && format > formatVersion)
@@ -198,7 +198,7 @@ export class StoredWindow {
    *   time u64 | bucket bitmap | Bloom filter
    */
   encode({ hasRollups } = { hasRollups: this.hasRollups }): Uint8Array {
-    invariant(this.#bloomFilter !== null, 'a window gets its marks once its record is complete');
+    invariant(this.#bloomFilter !== null, 'the Bloom filter must be loaded to encode a window');
     const record = new Uint8Array(windowHeaderBytes + this.#bucketBitmap.length + this.#bloomFilter.bytes.length);
     const view = toDataView(record);
     view.setUint8(checksumBytes, formatVersion);
@@ -221,14 +221,14 @@ export class StoredWindow {
   static decode(number: number, record: Uint8Array, times?: Uint8Array, legacyTimes?: Uint8Array): StoredWindow {
     if (times === undefined && legacyTimes?.length === earlyBuildStatsBytes)
       return StoredWindow.decode(number, upgradeEarlyBuildRecord(number, record, legacyTimes));
-    const location = `window ${number} of the index`;
+    const location = `index window ${number}`;
     verifyChecksum(record, location, crc32(windowKey(number)));
     const view = toDataView(record);
     if (view.getUint8(checksumBytes) > formatVersion) {
       throw new UnsupportedFormatError(location, `index format ${view.getUint8(checksumBytes)}`);
     }
     const filterOffset = windowHeaderBytes + postingBucketCount / 8;
-    if (record.length <= filterOffset) throw new CorruptionError(location, 'it is cut');
+    if (record.length <= filterOffset) throw new CorruptionError(location, 'data is truncated');
     const window = new StoredWindow(number, {
       first: asIndex(getUint64(view, 8)),
       last: asIndex(getUint64(view, 16)),
@@ -240,7 +240,7 @@ export class StoredWindow {
     window.hasRollups = view.getUint8(hasRollupsOffset) === 1;
     const [key, timesRecord] = times === undefined ? [legacyTimesKey(number), legacyTimes] : [timesKey(number), times];
     if (timesRecord !== undefined)
-      window.times = decodeTimes(verifyRecord(key, timesRecord, `the times of ${location}`));
+      window.times = decodeTimes(verifyRecord(key, timesRecord, `time range of ${location}`));
     return window;
   }
 }
@@ -261,8 +261,8 @@ const statsOffset = 24;
  * in a separate record at `legacyTimesKey`: checksum | format u8, three zeros | bytes u64 | time u64.
  */
 function upgradeEarlyBuildRecord(number: number, record: Uint8Array, stats: Uint8Array): Uint8Array {
-  verifyChecksum(record, `window ${number} of the index`, crc32(windowKey(number)));
-  verifyChecksum(stats, `the weight of window ${number} of the index`, crc32(legacyTimesKey(number)));
+  verifyChecksum(record, `index window ${number}`, crc32(windowKey(number)));
+  verifyChecksum(stats, `size record of index window ${number}`, crc32(legacyTimesKey(number)));
   const upgraded = Buffer.concat([record.subarray(0, statsOffset), stats.subarray(8), record.subarray(statsOffset)]);
   writeChecksum(upgraded, crc32(windowKey(number)));
   return upgraded;
@@ -299,7 +299,7 @@ export function encodeTimes({ near, far }: SpanTimes): Uint8Array {
 
 export function decodeTimes(bytes: Uint8Array): SpanTimes {
   const view = toDataView(bytes);
-  if (bytes.length < 4 * 8) throw new CorruptionError('the span times of an index window', 'they are cut');
+  if (bytes.length < 4 * 8) throw new CorruptionError('time range of an index window', 'data is truncated');
   return {
     near: fromStoredRange(getUint64(view, 0), getUint64(view, 8)),
     far: fromStoredRange(getUint64(view, 16), getUint64(view, 24)),

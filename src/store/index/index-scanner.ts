@@ -91,7 +91,7 @@ export class IndexScanner {
   async #computeDigest(afterIndex: LogIndex, lastIndex: LogIndex): Promise<IndexDigest> {
     invariant(
       afterIndex + 1 >= this.#windows.first,
-      `the index begins at entry ${this.#windows.first}, and is asked for what follows ${afterIndex}`,
+      `cannot scan after entry ${afterIndex}: the index starts at entry ${this.#windows.first}`,
     );
     const digest = new IndexDigest();
     await this.#visitPairs(afterIndex, lastIndex, (fingerprint, block) => digest.add(fingerprint, block));
@@ -147,10 +147,10 @@ export class IndexScanner {
 
 /** Decodes the record of a non-empty bucket. Throws `CorruptionError`. */
 export function decodeBucket(window: StoredWindow, bucket: number, record: Uint8Array | undefined): readonly Posting[] {
-  const location = `bucket ${bucket} of window ${window.number} of the index`;
-  if (record === undefined) throw new CorruptionError(location, 'it is missing');
+  const location = `bucket ${bucket} of index window ${window.number}`;
+  if (record === undefined) throw new CorruptionError(location, 'record is missing');
   const bytes = verifyRecord(bucketKey(window.number, bucket), record, location);
   const postings = decodePostings(bytes, bucket, window.first);
-  if (postings === null) throw new CorruptionError(location, 'it does not hold whole postings');
+  if (postings === null) throw new CorruptionError(location, 'posting list is truncated');
   return postings;
 }

@@ -24,7 +24,7 @@ export interface IndexStoreOptions {
 }
 
 const toCorruptionError = (cause: DiskError): CorruptionError =>
-  new CorruptionError('the index', `its store cannot be read: ${cause.message}`, { cause });
+  new CorruptionError('index', `failed to read the store: ${cause.message}`, { cause });
 
 export class IndexStore {
   readonly gc: IndexGarbageCollector;
@@ -111,7 +111,7 @@ export class IndexStore {
 
   /** Replaces the store with an empty one. The index is treated as corrupt until this succeeds. */
   async reset(): Promise<void> {
-    this.corruption = 'it is being reset';
+    this.corruption = 'reset in progress';
     // Window numbers restart at zero, and a read in progress could still cache a summary under an old number.
     this.#summaryReader = this.#createSummaryReader();
     const { openStore, destroyStore } = this.#options;
@@ -140,6 +140,6 @@ export class IndexStore {
   }
 
   assertIntact(): void {
-    if (this.corruption !== null) throw new CorruptionError('the index', this.corruption);
+    if (this.corruption !== null) throw new CorruptionError('index', this.corruption);
   }
 }

@@ -74,14 +74,14 @@ export class IndexVerifier {
       const [key] = keys;
       if (key === undefined) return null;
       const lastWindow = parseFlushKey(key);
-      if (lastWindow === null) throw new CorruptionError('the flush record', 'it is not the last record of the index');
+      if (lastWindow === null) throw new CorruptionError('flush record', 'not the last record in the index');
       const record = await kvStore.get(key);
-      if (record === undefined) throw new CorruptionError('the flush record', 'it is missing');
+      if (record === undefined) throw new CorruptionError('flush record', 'record is missing');
       const flushRecord = decodeFlushRecord(key, record);
       return new IndexVerifier(options, flushRecord, await readWindows(options, flushRecord, lastWindow));
     } catch (error) {
       if (error instanceof CorruptionError) report(error.location, error.reason);
-      else if (error instanceof DiskError) report('its store', error.message);
+      else if (error instanceof DiskError) report('store', error.message);
       else throw error;
       return null;
     }
@@ -113,7 +113,7 @@ export class IndexVerifier {
     const [firstWindow] = this.#windows;
     if (firstWindow === undefined || firstWindow.number !== this.flushRecord.firstWindow || firstWindow.first <= index)
       return;
-    const problem = `it begins with entry ${firstWindow.first}, the log with entry ${index}`;
+    const problem = `index starts at entry ${firstWindow.first}, but the log starts at entry ${index}`;
     this.#options.onFinding({ part: 'index', where: `window ${firstWindow.number}`, what: problem });
   }
 
@@ -140,19 +140,21 @@ export class IndexVerifier {
       if (storedValue === null) continue;
       for (const [pair, { index, fingerprint }] of expected) {
         if (!storedValue.has(pair))
-          differences.push(`block ${index} is not found through trace fingerprint ${fingerprint}`);
+          differences.push(`missing posting for trace fingerprint ${fingerprint} in block ${index}`);
         else if (!window.mayContain(fingerprint))
-          differences.push(`its filter hides trace fingerprint ${fingerprint} of block ${index}`);
+          differences.push(`Bloom filter is missing trace fingerprint ${fingerprint} from block ${index}`);
       }
       for (const [pair, { index, fingerprint }] of storedValue)
         if (!expected.has(pair))
-          differences.push(`it names block ${index} for trace fingerprint ${fingerprint}, which is not in it`);
+          differences.push(
+            `posting for trace fingerprint ${fingerprint} points to block ${index}, which does not contain it`,
+          );
     }
     if (this.#skippedIndexes.size === 0) {
       const [{ stats }, { stats: expected }] = [window, rebuiltWindow];
       if (stats.bytes !== expected.bytes || stats.timeMs !== expected.timeMs)
         differences.push(
-          `it weighs ${stats.bytes} bytes up to ${stats.timeMs}, its entries ${expected.bytes} up to ${expected.timeMs}`,
+          `recorded size and time (${stats.bytes} bytes, ${stats.timeMs}) do not match the log entries (${expected.bytes} bytes, ${expected.timeMs})`,
         );
       if (rebuiltWindow.summary.isComplete)
         differences.push(...(await this.#checkSummary(window, rebuiltWindow.summary)));
@@ -163,18 +165,17 @@ export class IndexVerifier {
     for (const problem of differences.slice(0, maxFindingsPerWindow))
       this.#options.onFinding({ part: 'index', where: location, what: problem });
     const omittedCount = differences.length - maxFindingsPerWindow;
-    if (omittedCount > 0)
-      this.#options.onFinding({ part: 'index', where: location, what: `and ${omittedCount} more like these` });
+    if (omittedCount > 0) this.#options.onFinding({ part: 'index', where: location, what: `and ${omittedCount} more` });
   }
 
   /** Compares the window's rollups with those of its blocks. */
   async #checkRollups({ number, hasRollups }: StoredWindow, expected: WindowRollups): Promise<string[]> {
     // The rollups have not been backfilled yet.
     if (!hasRollups) return [];
-    return this.#checkRecord(rollupsKey(number), 'its count of spans', (record) =>
+    return this.#checkRecord(rollupsKey(number), 'rollup record', (record) =>
       digestRollups(WindowRollups.decode(record, this.#options.codec)) === digestRollups(expected)
         ? null
-        : 'is not that of its blocks, so statistics are wrong',
+        : 'does not match the blocks, so statistics are incorrect',
     );
   }
 
@@ -200,7 +201,7 @@ export class IndexVerifier {
     // The summary has not been backfilled yet.
     if (times === null) return [];
     const problems: string[] = [];
-    const mismatchMessage = 'is not that of its blocks, so searches can miss spans';
+    const mismatchMessage = 'does not match the blocks, so searches may miss spans';
     const compare = async (
       key: Uint8Array,
       recordName: string,
@@ -213,10 +214,10 @@ export class IndexVerifier {
     };
     const decodeColumns = (record: Uint8Array): Uint8Array => WindowSummary.decode(record, codec).encodeColumns();
     if (Buffer.compare(encodeTimes(times), encodeTimes(expected)) !== 0)
-      problems.push(`the time of its spans ${mismatchMessage}`);
-    await compare(summaryKey(number), 'its search summary', expected.encodeColumns(), decodeColumns);
+      problems.push(`span time range ${mismatchMessage}`);
+    await compare(summaryKey(number), 'search summary', expected.encodeColumns(), decodeColumns);
     for (let shard = 0; shard < filterShardCount && expected.blocks.length > 0; shard += 1)
-      await compare(filterKey(number, shard), `part ${shard} of its search filters`, expected.getFilterShard(shard));
+      await compare(filterKey(number, shard), `search filter shard ${shard}`, expected.getFilterShard(shard));
     return problems;
   }
 
@@ -226,11 +227,11 @@ export class IndexVerifier {
       const key = bucketKey(window.number, bucket);
       const record = await this.#options.kvStore.get(key);
       if (record === undefined) {
-        if (window.hasBucket(bucket)) throw new CorruptionError(location, 'it is missing');
+        if (window.hasBucket(bucket)) throw new CorruptionError(location, 'record is missing');
         return new Map();
       }
       const postings = decodePostings(verifyRecord(key, record, location), bucket, window.first);
-      if (postings === null) throw new CorruptionError(location, 'it does not hold whole postings');
+      if (postings === null) throw new CorruptionError(location, 'posting list is truncated');
       return toPairs(postings, this.#skippedIndexes);
     } catch (error) {
       if (!(error instanceof CorruptionError || error instanceof DiskError)) throw error;
@@ -254,11 +255,11 @@ async function readWindows(
     try {
       const keys = [windowKey, timesKey, legacyTimesKey].map((toKey) => toKey(number));
       const [record, times, legacyTimes] = await kvStore.getMany(keys);
-      if (record === undefined) throw new CorruptionError(`window ${number}`, 'it is missing');
+      if (record === undefined) throw new CorruptionError(`window ${number}`, 'record is missing');
       const window = StoredWindow.decode(number, record, times, legacyTimes);
       const previous = windows.at(-1);
       if (previous?.number === number - 1 && window.first !== previous.last + 1)
-        throw new CorruptionError(`window ${number}`, 'it does not follow the one before');
+        throw new CorruptionError(`window ${number}`, 'not contiguous with the previous window');
       windows.push(window);
     } catch (error) {
       if (!(error instanceof CorruptionError || error instanceof DiskError)) throw error;
@@ -270,8 +271,8 @@ async function readWindows(
   if (lastWindow?.number === lastWindowNumber && lastWindow.last !== flushRecord.applied)
     onFinding({
       part: 'index',
-      where: 'the flush record',
-      what: `it says entry ${flushRecord.applied}, its windows end at ${lastWindow.last}`,
+      where: 'flush record',
+      what: `applied index is ${flushRecord.applied}, but the last window ends at entry ${lastWindow.last}`,
     });
   return windows;
 }

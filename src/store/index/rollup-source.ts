@@ -33,7 +33,7 @@ export async function loadBlockAggregates(
   if (storedSummary !== null && storedSummary.rollups !== null)
     return { summary: storedSummary, rollups: storedSummary.rollups };
   const computedSummary = await executor.run(reader.summarizeIncrementally(summarizer, timeMs));
-  invariant(computedSummary.rollups !== null, 'a summary that this version makes has rows');
+  invariant(computedSummary.rollups !== null, 'a newly computed summary must have rollups');
   return { summary: storedSummary ?? computedSummary, rollups: computedSummary.rollups };
 }
 

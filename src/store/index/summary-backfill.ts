@@ -82,7 +82,7 @@ export class SummaryBackfill {
         // For example, an entry expired during the read, or the disk is full.
         logger.info(
           { error: toError(error).message },
-          'stored spans could not be summarised now. Searches find them all the same, and this node tries again by itself',
+          'failed to backfill search summaries; search results are unaffected and the backfill will be retried',
         );
         await this.#sleeper.sleep(limits.summaryRetryMs);
       }

@@ -40,7 +40,7 @@ export class SummaryReader {
     this.#summaries = new WindowCache({
       maxBytes: maxCacheBytes,
       read: async (number, limiter) => {
-        const location = `the search summary of window ${number}`;
+        const location = `search summary of index window ${number}`;
         return WindowSummary.decode(await limiter(() => this.#readRecord(summaryKey(number), location)), codec);
       },
     });
@@ -48,14 +48,14 @@ export class SummaryReader {
       maxBytes: limits.windowRowsBytesMax,
       read: async (number, limiter) =>
         WindowRollups.decode(
-          await limiter(() => this.#readRecord(rollupsKey(number), `the rows of window ${number}`)),
+          await limiter(() => this.#readRecord(rollupsKey(number), `rollup record of index window ${number}`)),
           codec,
         ),
     });
     this.#hourlyRollups = new WindowCache({
       maxBytes: limits.hourSumsBytesMax,
       read: async (number, limiter) => {
-        const location = `the sum of the hour up to window ${number}`;
+        const location = `hourly rollup ending at index window ${number}`;
         return WindowRollups.decode(await limiter(() => this.#readRecord(hourlyRollupsKey(number), location)), codec);
       },
     });
@@ -77,7 +77,7 @@ export class SummaryReader {
 
   /** Returns one shard of every block's Bloom filter, concatenated. */
   readFilterShard({ number }: WindowRef, shard: number, limiter: Limiter): Promise<Uint8Array> {
-    const location = `part ${shard} of the filters of window ${number}`;
+    const location = `search filter shard ${shard} of index window ${number}`;
     return limiter(() => this.#readRecord(filterKey(number, shard), location));
   }
 
@@ -88,7 +88,7 @@ export class SummaryReader {
 
   async #readRecord(key: Uint8Array, location: string): Promise<Uint8Array> {
     const [record] = await this.#options.readRecords([key]);
-    if (record === undefined) throw new CorruptionError(location, 'it is missing');
+    if (record === undefined) throw new CorruptionError(location, 'record is missing');
     return verifyRecord(key, record, location);
   }
 }

@@ -150,17 +150,17 @@ export class TraceIndex {
     if (newestRecord === undefined) return;
     const [key, record] = newestRecord;
     const lastWindow = parseFlushKey(key);
-    if (lastWindow === null) throw new CorruptionError('the index', 'it does not end with a flush record');
+    if (lastWindow === null) throw new CorruptionError('index', 'last record is not a flush record');
     const flushRecord = decodeFlushRecord(key, record);
     const { clusterId, incarnation } = this.#options;
     if (flushRecord.clusterId !== clusterId || flushRecord.incarnation !== incarnation) {
-      throw new CorruptionError('the index', 'it belongs to another cluster or another disk');
+      throw new CorruptionError('index', 'written by another cluster or data directory');
     }
     this.#windows.stored = await loadWindows(this.#store, flushRecord.firstWindow, lastWindow);
     this.#firstWindow = flushRecord.firstWindow;
     this.#durableFirstWindow = flushRecord.firstWindow;
     if (this.#windows.stored.at(-1)?.last !== flushRecord.applied)
-      throw new CorruptionError('the index', 'its windows do not reach its end');
+      throw new CorruptionError('index', 'last window does not end at the applied index');
     this.#flushedPosition = { applied: flushRecord.applied, hash: flushRecord.hash };
     this.#storedMetadata = flushRecord.facts;
     this.#windows.open = new IndexWindow(flushRecord.applied, flushRecord.hash);
@@ -228,7 +228,7 @@ export class TraceIndex {
    * an unreadable store cannot be emptied key by key. Rejects with `DiskError`, and can be retried.
    */
   async reset(position: AppliedPosition = emptyPosition): Promise<void> {
-    invariant(this.#activeFlush === null, 'no reset during a flush');
+    invariant(this.#activeFlush === null, 'cannot reset the index during a flush');
     this.#windows.stored = [];
     this.#firstWindow = 0;
     this.#durableFirstWindow = 0;
@@ -299,12 +299,12 @@ export class TraceIndex {
     const keys = windows.map((window) => bucketKey(window.number, getPostingBucket(fingerprint)));
     const records = await limiter(() => this.#store.read((store) => store.getMany(keys)));
     const storedIndexes = windows.flatMap((window, i) => {
-      const location = `bucket ${getPostingBucket(fingerprint)} of window ${window.number} of the index`;
+      const location = `bucket ${getPostingBucket(fingerprint)} of index window ${window.number}`;
       const record = records[i];
-      if (record === undefined) throw new CorruptionError(location, 'it is missing');
+      if (record === undefined) throw new CorruptionError(location, 'record is missing');
       const postings = verifyRecord(keys[i] as Uint8Array, record, location);
       const indices = findPosting(postings, fingerprint, window.first);
-      if (indices === null) throw new CorruptionError(location, 'it does not hold whole postings');
+      if (indices === null) throw new CorruptionError(location, 'posting list is truncated');
       return indices;
     });
     return [...storedIndexes, ...memoryIndexes];
@@ -394,7 +394,7 @@ export class TraceIndex {
     const lastWindow = windows.at(-1);
     const flushed =
       lastWindow === undefined ? this.#flushedPosition : { applied: lastWindow.last, hash: lastWindow.lastHash };
-    invariant(flushed !== null, 'a flush has windows, or follows one that had');
+    invariant(flushed !== null, 'the first flush must include a window');
     const firstWindow = this.#firstWindow;
     const storedWindows: StoredWindow[] = [];
     const operations: KeyValueOperation[] = [];

@@ -91,7 +91,7 @@ export class TraceIndexer {
    */
   static async open(options: TraceIndexerOptions): Promise<TraceIndexer> {
     const { platform, log, logger, store = 'index', metadata } = options;
-    if (log.base === null) throw new Error('the index opens after the log is founded');
+    if (log.base === null) throw new Error('cannot open the index before the log is initialized');
     const { position } = log.base;
     const index = await TraceIndex.open({
       ...options,
@@ -111,12 +111,12 @@ export class TraceIndexer {
     if (reason === null && !endsBelowBase) return new TraceIndexer(options, index, index.applied);
     try {
       await index.reset({ applied: position.index, hash: position.hash });
-      if (reason !== null) logger.warn({}, `the index is rebuilt from the log, because ${reason}; no action is needed`);
+      if (reason !== null) logger.warn({ reason }, 'rebuilding the index from the log');
       return new TraceIndexer(options, index, index.applied);
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
       const indexer = new TraceIndexer(options, index, position.index);
-      indexer.#startRebuild(reason ?? 'it ends before the first entry of the log');
+      indexer.#startRebuild(reason ?? 'index ends before the first log entry');
       return indexer;
     }
   }
@@ -165,10 +165,7 @@ export class TraceIndexer {
     this.#appliedIndex = base.index;
     if (base.index > this.#installedBase.index) this.#installedBase = base;
     if (this.#activeRebuild !== null || this.#isStopped) return;
-    this.#options.logger.info(
-      { base: base.index },
-      'the index is rebuilt, because all that it covered has expired; no action is needed',
-    );
+    this.#options.logger.info({ base: base.index }, 'rebuilding the index because all indexed entries have expired');
     this.#activeRebuild = this.#rebuildWithRetry();
   }
 
@@ -247,7 +244,7 @@ export class TraceIndexer {
     );
     const digest = await this.#runGuarded(async () => {
       if (afterIndex + 1 < this.#index.first)
-        throw new QuorateError('not-ready', `log entries after ${afterIndex} expired in the meantime: retry`);
+        throw new QuorateError('not-ready', `log entries after ${afterIndex} expired during the request: retry`);
       return this.#index.scanner.computeDigest(afterIndex, lastIndex);
     });
     for (const { first, last, rollups: readRollups } of windows) {
@@ -288,7 +285,7 @@ export class TraceIndexer {
     try {
       const unindexedFingerprint = await this.#index.scanner.findUnindexed(block, fingerprints);
       if (unindexedFingerprint === null) return true;
-      reason = `entry ${block} is not found through a trace in it`;
+      reason = `index is missing a trace in entry ${block}`;
     } catch (error) {
       if (!(error instanceof CorruptionError)) throw error;
       reason = error.message;
@@ -330,12 +327,12 @@ export class TraceIndexer {
   }
 
   #createNotReadyError(): QuorateError {
-    return new QuorateError('not-ready', 'this node is rebuilding its index: ask another node, or retry later');
+    return new QuorateError('not-ready', 'this node is rebuilding its index: retry later or try another node');
   }
 
   #startRebuild(reason: string): void {
     if (this.#activeRebuild !== null || this.#isStopped) return;
-    this.#options.logger.warn({}, `the index is rebuilt from the log, because ${reason}; no action is needed`);
+    this.#options.logger.warn({ reason }, 'rebuilding the index from the log');
     this.#activeRebuild = this.#rebuildWithRetry();
   }
 
@@ -354,10 +351,7 @@ export class TraceIndexer {
         // The log was trimmed past the entry that was being read.
         if (error instanceof NotInLogError && this.#endsBelowBase) continue;
         if (!hasLogged)
-          this.#options.logger.error(
-            { error: toError(error).message },
-            'the index could not be rebuilt. This node tries again by itself; check its disk',
-          );
+          this.#options.logger.error({ error: toError(error).message }, 'failed to rebuild the index; will retry');
         hasLogged = true;
       }
       await this.#sleeper.sleep(limits.indexRebuildRetryMs);
@@ -424,7 +418,7 @@ export class TraceIndexer {
       if (error instanceof CorruptionError) return this.#startRebuild(error.message);
       this.#options.logger.error(
         { error: toError(error).message },
-        'the index could not be written to disk. It stays in memory, and this node tries again by itself; check its disk',
+        'failed to flush the index; keeping it in memory and retrying',
       );
     }
   }
@@ -445,7 +439,7 @@ export class TraceIndexer {
     } catch (error) {
       this.#options.logger.error(
         { error: toError(error).message },
-        'the index could not be written to disk before this node stopped. The next start reads the rest from the log; no action is needed',
+        'failed to flush the index during shutdown; the next start will replay the missing entries from the log',
       );
     }
   }
@@ -464,9 +458,7 @@ export async function openIndexStore(
     return await disk.openKeyValue(name);
   } catch (error) {
     if (!(error instanceof DiskError) || (error.code !== 'damaged' && error.code !== 'io')) throw error;
-    warn?.(
-      `the index is rebuilt from the log, because its files cannot be opened (${error.message}); no action is needed`,
-    );
+    warn?.(`rebuilding the index from the log because its files cannot be opened: ${error.message}`);
     await disk.destroyKeyValue(name);
     return disk.openKeyValue(name);
   }
@@ -478,11 +470,12 @@ async function findLogMismatch(log: TraceIndexerOptions['log'], index: TraceInde
   const baseIndex = log.base?.position.index ?? emptyLog.index;
   // Windows are dropped only after the log has its new base. If that base is later lost, the entries between the old
   // base and the first window are missing from the index.
-  if (index.first > baseIndex + 1) return `it begins with entry ${index.first}, the log with entry ${baseIndex + 1}`;
+  if (index.first > baseIndex + 1)
+    return `index starts at entry ${index.first}, but the log starts at entry ${baseIndex + 1}`;
   if (flushed === null) return null;
   const position = await log.positionAt(flushed.applied).catch((error: unknown) =>
     // A corrupt log entry does not require a rebuild, because the next entry still records its hash.
     error instanceof CorruptEntryError ? log.getExpectedHash(flushed.applied).catch(() => null) : null,
   );
-  return position?.hash === flushed.hash ? null : 'it was made from another log';
+  return position?.hash === flushed.hash ? null : 'index was built from a different log';
 }

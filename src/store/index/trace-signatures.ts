@@ -137,8 +137,8 @@ export class SignatureReader {
 
 /** Returns, for each window in the record, whether it has the trace's signature. */
 function matchWindows(key: Uint8Array, record: Uint8Array | undefined, fingerprint: Fingerprint): boolean[] {
-  const location = 'the marks of traces in the index';
-  if (record === undefined) throw new CorruptionError(location, 'they are missing');
+  const location = 'trace signature record';
+  if (record === undefined) throw new CorruptionError(location, 'record is missing');
   const bytes = verifyRecord(key, record, location);
   const reader = new VarintReader(bytes);
   const counts = reader.readUint32Array(windowsPerGroup);
@@ -152,6 +152,6 @@ function matchWindows(key: Uint8Array, record: Uint8Array | undefined, fingerpri
     matches.push(offset < end);
     offset = end;
   }
-  if (offset !== bytes.length) throw new CorruptionError(location, 'they are cut');
+  if (offset !== bytes.length) throw new CorruptionError(location, 'data is truncated');
   return matches;
 }

@@ -46,7 +46,7 @@ export async function rebuildWindow(
     // A corrupt entry may have no intact copy anywhere. The read then times out, and the node retries later.
     const deadlineMs = platform.clock.monotonicMs() + limits.readDeadlineMs;
     const [entry] = await entries.readRange(index, index, 1, deadlineMs);
-    if (entry === undefined) throw new Error(`entry ${index} was not read`);
+    if (entry === undefined) throw new Error(`failed to read entry ${index}`);
     if (entry.kind === 'block') {
       const { summary, rollups } = await loadBlockAggregates(entry, summarizer, platform);
       const fingerprints = new BlockReader(entry.payload, platform.codec).fingerprints();

@@ -16,7 +16,7 @@ import { ByteWriter, VarintReader } from '../varint.ts';
 
 const formatVersion = 1;
 const headerBytes = 5;
-const location = 'the rows of an index window';
+const location = 'rollup record of an index window';
 const minuteMs = 60_000;
 /** The approximate memory usage of one series' labels. */
 const labelBytes = 300;
@@ -54,19 +54,20 @@ export class WindowRollups extends BlockRollups {
   static decode(record: Uint8Array, codec: Codec): WindowRollups {
     const [version = 0] = record;
     if (version > formatVersion) throw new UnsupportedFormatError(location, `format ${version}`);
-    if (record.length <= headerBytes) throw new CorruptionError(location, 'they are cut');
+    if (record.length <= headerBytes) throw new CorruptionError(location, 'data is truncated');
     let rawContent: Uint8Array;
     try {
       rawContent = codec.decompress(record.subarray(headerBytes), toDataView(record).getUint32(1));
     } catch (error) {
-      throw new CorruptionError(location, 'they cannot be decompressed', { cause: error });
+      throw new CorruptionError(location, 'decompression failed', { cause: error });
     }
     const reader = new VarintReader(rawContent);
     const timeBytes = reader.readBytes(8);
     const timeMs = reader.isValid ? getUint64(toDataView(timeBytes), 0) : 0;
     const strings = reader.readStringColumn();
     const columns: RollupColumns = readRollupColumns(reader, timeMs);
-    if (!reader.isValid || !reader.isAtEnd) throw new CorruptionError(location, 'their columns do not fill them');
+    if (!reader.isValid || !reader.isAtEnd)
+      throw new CorruptionError(location, 'column sizes do not match the data size');
     validateRollupColumns(columns, strings.length, location);
     return new WindowRollups(columns, strings);
   }

@@ -227,12 +227,12 @@ export class WindowSummary {
     try {
       reader = new VarintReader(codec.decompress(record.subarray(headerBytes), toDataView(record).getUint32(1)));
     } catch (error) {
-      throw new CorruptionError(location, 'it cannot be decompressed', { cause: error });
+      throw new CorruptionError(location, 'decompression failed', { cause: error });
     }
     const summary = new WindowSummary();
     summary.#readColumns(reader);
     // Trailing bytes are allowed, because Quorate 0.3 stored span counts there, which are no longer used.
-    if (!reader.isValid) throw new CorruptionError(location, 'its columns are cut');
+    if (!reader.isValid) throw new CorruptionError(location, 'columns are truncated');
     return summary;
   }
 
@@ -311,7 +311,7 @@ export const unknownBlock: SummarizedBlock = {
   shardBytes: 0,
 };
 
-const location = 'the search summary of an index window';
+const location = 'search summary of an index window';
 const headerBytes = 5;
 
 function writeLabels(writer: ByteWriter, labels: readonly SeriesLabels[]): void {

@@ -157,7 +157,7 @@ export class WindowUpdater {
     const { summary } = rebuiltWindow;
     invariant(
       summary.isComplete && rebuiltWindow.blocksWithoutRollups.size === 0,
-      'a window is replaced by a complete one',
+      'a replacement window must be complete',
     );
     const encoded = await executor.run(rebuiltWindow.encode());
     const replacement = StoredWindow.from(number, rebuiltWindow, encoded);

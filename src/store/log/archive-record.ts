@@ -220,7 +220,7 @@ export const encodeArchiveRecord = (record: ArchiveRecord): Uint8Array =>
 
 /** Throws `CorruptionError` if the payload is malformed. */
 export function decodeArchiveRecord(payload: Uint8Array): ArchiveRecord {
-  const location = 'an archive entry';
+  const location = 'archive entry';
   return validateFields(archiveRecord, parseJson(payload, location), location);
 }
 

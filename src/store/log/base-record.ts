@@ -40,7 +40,7 @@ const baseRecord: Reader<BaseRecord> = shape({ clusterId: string, ...baseFields 
 const formatVersion = 1;
 /** The 0.2.0-dev build used this format number for the same fields. */
 const earlyBuildFormat = 2;
-const location = 'the base record of the log';
+const location = 'log base record';
 
 export function encodeBaseRecord(base: BaseRecord): Uint8Array {
   return encodeJsonRecord({ format: formatVersion, ...base });

@@ -155,7 +155,7 @@ export class BlockLog {
       const [orphanKey] = await this.#storage.kvStore.keys({ gte: entryKey(0), lt: entriesEndKey, limit: 1 });
       this.#recoveryResult = {
         ...emptyRecoveryResult,
-        reason: orphanKey === undefined ? null : 'the base record of the log is missing',
+        reason: orphanKey === undefined ? null : 'log base record is missing',
       };
       return;
     }
@@ -184,7 +184,7 @@ export class BlockLog {
     initialFields: Pick<BaseRecord, 'clusterId' | 'configuration' | 'formatLevel' | 'facts'>,
   ): Promise<void> {
     this.#storage.assertUsable();
-    invariant(this.#base === null, 'a log is founded once');
+    invariant(this.#base === null, 'the log is already initialized');
     const base: BaseRecord = { ...initialFields, position: emptyLog, timeMs: 0, configurationIndex: emptyLog.index };
     await this.#storage.write([{ type: 'put', key: baseKey, value: encodeBaseRecord(base) }]);
     await this.#open();
@@ -199,7 +199,7 @@ export class BlockLog {
     this.#storage.assertUsable();
     const { index, hash } = base.position;
     if (index <= this.#requireBase().position.index) return;
-    invariant(!this.#isFlushing && this.#stagedWrites.isEmpty, 'a base is adopted before the log is used');
+    invariant(!this.#isFlushing && this.#stagedWrites.isEmpty, 'a base must be adopted before the log is used');
     const localHash = index > this.#lastPosition.index ? 'none' : await this.#storage.readEntryHash(index);
     this.stage({ sequence: 1, base, replacesLog: localHash !== null && localHash !== hash });
     await this.flush();
@@ -212,7 +212,7 @@ export class BlockLog {
     this.#assertInLog(index);
     invariant(
       !this.#isFlushing && this.#durablePosition.index === this.#lastPosition.index,
-      'a log is cut before it is used',
+      'the log can be truncated only while no writes are pending',
     );
     await deleteEntriesAbove(this.#storage.kvStore, index - 1);
     await this.#open();
@@ -267,7 +267,7 @@ export class BlockLog {
   #stageBase({ base, replacesLog }: BaseWrite): void {
     const previousBase = this.#requireBase();
     const { position, timeMs } = base;
-    invariant(position.index > previousBase.position.index, 'a base never goes back');
+    invariant(position.index > previousBase.position.index, 'the base index must increase');
     this.#base = { clusterId: previousBase.clusterId, ...base };
     if (!replacesLog) {
       invariant(position.index <= this.#lastPosition.index, `the log ends before the base at ${position.index}`);
@@ -283,14 +283,14 @@ export class BlockLog {
   #stageEntries({ truncateFrom, entries }: AppendWrite): void {
     const base = this.#requireBase();
     const [firstEntry] = entries;
-    invariant(firstEntry !== undefined, 'a write has entries');
+    invariant(firstEntry !== undefined, 'a write must contain entries');
     if (truncateFrom !== null) {
       invariant(
         truncateFrom > base.position.index && truncateFrom <= this.#lastPosition.index,
-        `${truncateFrom} is not in the log`,
+        `truncation index ${truncateFrom} is not in the log`,
       );
-      invariant(firstEntry.index === truncateFrom, 'a truncation comes with the entry that conflicts');
-      invariant(truncateFrom > (this.#repairingIndex ?? 0), 'an entry under repair is committed and never truncated');
+      invariant(firstEntry.index === truncateFrom, 'a truncation must include the conflicting entry');
+      invariant(truncateFrom > (this.#repairingIndex ?? 0), 'cannot truncate a committed entry that is under repair');
       this.#truncate(truncateFrom, firstEntry);
     }
     for (const entry of entries) this.#appendEntry(entry);
@@ -320,7 +320,10 @@ export class BlockLog {
       entry.previousHash === this.#lastPosition.hash,
       `entry ${entry.index} does not chain to entry ${this.#lastPosition.index}`,
     );
-    invariant(entry.term >= this.#lastPosition.term, `the term of entry ${entry.index} is below the one before`);
+    invariant(
+      entry.term >= this.#lastPosition.term,
+      `term of entry ${entry.index} is lower than the previous entry's term`,
+    );
     this.#cache.push(entry);
     this.#lastPosition = getPosition(entry);
     this.#lastTimeMs = entry.timeMs;
@@ -332,8 +335,8 @@ export class BlockLog {
    */
   async flush(): Promise<FlushResult> {
     this.#storage.assertUsable();
-    invariant(!this.#isFlushing, 'one log write is in flight at a time (rule C7)');
-    invariant(!this.#stagedWrites.isEmpty, 'there is nothing to flush');
+    invariant(!this.#isFlushing, 'only one log write may be in flight');
+    invariant(!this.#stagedWrites.isEmpty, 'no staged writes to flush');
     this.#isFlushing = true;
     try {
       const batch = this.#stagedWrites.dequeueBatch(this.#durablePosition, this.#options.maxBatchBytes);
@@ -381,7 +384,7 @@ export class BlockLog {
   /** Rejects with `NotInLogError` or `CorruptEntryError`. */
   async read(index: LogIndex): Promise<Entry> {
     const [entry] = await this.readRange(index, index, 0);
-    invariant(entry !== undefined, 'a range has at least one entry');
+    invariant(entry !== undefined, 'a range read must return at least one entry');
     return entry;
   }
 
@@ -417,7 +420,7 @@ export class BlockLog {
       if (previousEntry !== undefined) {
         if (bytes + entry.payload.length > maxBytes) break;
         if (entry.previousHash !== previousEntry.hash) {
-          throw new CorruptEntryError(previousEntry.index, `entry ${index} does not follow it`);
+          throw new CorruptEntryError(previousEntry.index, `hash chain is broken at entry ${index}`);
         }
       }
       entries.push(entry);
@@ -475,7 +478,7 @@ export class BlockLog {
   ): Promise<boolean> {
     this.#storage.assertUsable();
     const { index } = entry;
-    invariant(this.#repairingIndex === null, 'one entry is repaired at a time');
+    invariant(this.#repairingIndex === null, 'only one entry may be repaired at a time');
     const isTrimmed = (): boolean => index <= this.#requireBase().position.index;
     if (isTrimmed()) return false;
     invariant(index <= this.#writtenIndex, `entry ${index} is not in the durable log`);
@@ -487,7 +490,7 @@ export class BlockLog {
         throw error;
       });
       if (expected === null || isTrimmed()) return false;
-      invariant(entry.hash === expected.hash, `entry ${index} is not the one that the log names`);
+      invariant(entry.hash === expected.hash, `replacement for entry ${index} does not have the expected hash`);
       this.#storage.assertUsable();
       const markers = needsCompaction ? [createReplacedMarker(index, index)] : [];
       const pendingWrite = this.#storage.write([
@@ -540,7 +543,7 @@ export class BlockLog {
       const previousEntry = await this.read(asIndex(first - 1));
       if ((await this.read(first)).previousHash === previousEntry.hash) continue;
       await this.deleteStaleEntry(previousEntry.index);
-      throw new CorruptEntryError(previousEntry.index, `entry ${first} does not follow it`);
+      throw new CorruptEntryError(previousEntry.index, `hash chain is broken at entry ${first}`);
     }
     return runs;
   }
@@ -560,13 +563,13 @@ export class BlockLog {
   /** Closes the store. No other call may be in progress. */
   async close(): Promise<void> {
     this.#storage.markUnusable(
-      new QuorateError('not-ready', 'the log is closed because this node is stopping: use another node'),
+      new QuorateError('not-ready', 'the log is closed because this node is stopping: try another node'),
     );
     await this.#storage.kvStore.close();
   }
 
   #requireBase(): BaseRecord {
-    invariant(this.#base !== null, 'the log must be founded first');
+    invariant(this.#base !== null, 'the log is not initialized');
     return this.#base;
   }
 
@@ -584,6 +587,6 @@ export class BlockLog {
     const base = this.#requireBase().position.index;
     if (index > base && index <= this.#lastPosition.index) return;
     if (index <= base && [...this.#pins].some((pin) => index > pin.base)) return;
-    throw new NotInLogError(`entry ${index} is not in the log, which holds ${base + 1} to ${this.#lastPosition.index}`);
+    throw new NotInLogError(`entry ${index} is outside the log's range (${base + 1} to ${this.#lastPosition.index})`);
   }
 }

@@ -48,7 +48,7 @@ export function encodeConfiguration(
 export function decodeConfiguration(
   payload: Uint8Array,
 ): Read<typeof provenance> & { readonly configuration: Configuration } {
-  const location = 'a configuration entry';
+  const location = 'configuration entry';
   const fields = parseJson(payload, location);
   return {
     configuration: validateFields(configuration, fields, location),

@@ -65,7 +65,7 @@ export function decodeDeletions(record: Uint8Array, location: string): DeletionL
   for (let offset = 0; offset < body.length;) {
     const end =
       offset + lengthBytes > body.length ? Infinity : offset + lengthBytes + toDataView(body).getUint32(offset);
-    if (end > body.length) throw new CorruptionError(location, 'it is cut');
+    if (end > body.length) throw new CorruptionError(location, 'data is truncated');
     chunks.push(body.subarray(offset + lengthBytes, end));
     offset = end;
   }

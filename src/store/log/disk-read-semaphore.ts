@@ -7,6 +7,6 @@ import { Semaphore } from '../../platform/semaphore.ts';
 
 export class DiskReadSemaphore extends Semaphore {
   constructor(clock: Clock, permits: number) {
-    super({ clock, permits, timeoutMessage: 'the disk of this node did not answer in time: ask another node' });
+    super({ clock, permits, timeoutMessage: "timed out reading from this node's disk: try another node" });
   }
 }

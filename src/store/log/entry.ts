@@ -94,8 +94,8 @@ export function getPosition(entry: Entry): LogPosition {
 export function findHashError(entry: Entry): string | null {
   const { payloadHash, rewritten } = entry;
   if (hashPayload(entry.payload) !== (rewritten?.payloadHash ?? payloadHash))
-    return `its payload does not have the hash in its ${rewritten === undefined ? 'header' : 'mark'}`;
-  if (computeEntryHash(entry) !== entry.hash) return 'its header does not have the hash it names';
+    return `payload does not match the hash in the ${rewritten === undefined ? 'header' : 'rewrite marker'}`;
+  if (computeEntryHash(entry) !== entry.hash) return 'header hash mismatch';
   return null;
 }
 
@@ -178,19 +178,20 @@ export function attachRecord(entry: Entry, record: Uint8Array): void {
  * index is not `expectedIndex`, and `UnsupportedFormatError` if it is intact but has an unknown version or kind.
  */
 export function decodeEntry(record: Uint8Array, expectedIndex?: LogIndex): Entry {
-  const location = expectedIndex === undefined ? 'an entry' : `entry ${expectedIndex} of the log`;
+  const location = expectedIndex === undefined ? 'log entry' : `log entry ${expectedIndex}`;
   verifyChecksum(record, location);
-  if (record.length < entryPrefixBytes) throw new CorruptionError(location, `it has only ${record.length} bytes`);
+  if (record.length < entryPrefixBytes)
+    throw new CorruptionError(location, `record is too short (${record.length} bytes)`);
   const view = toDataView(record);
   const version = view.getUint8(headerOffset);
   if (version > formatVersion) throw new UnsupportedFormatError(location, `entry format ${version}`);
   const kind = kindsByCode.get(view.getUint8(headerOffset + 1));
   if (kind === undefined) throw new UnsupportedFormatError(location, `entry kind ${view.getUint8(headerOffset + 1)}`);
   if (version !== formatVersion || view.getUint16(headerOffset + 2) !== 0 || view.getUint32(headerOffset + 4) !== 0) {
-    throw new CorruptionError(location, 'its header is not one that any version writes');
+    throw new CorruptionError(location, 'invalid header');
   }
   if (record.length !== readEntryLength(record))
-    throw new CorruptionError(location, `it has ${record.length} bytes instead of ${readEntryLength(record)}`);
+    throw new CorruptionError(location, `expected ${readEntryLength(record)} bytes, got ${record.length}`);
   const { payloadBytes, isRewritten } = readPayloadLength(record);
   const markOffset = entryPrefixBytes + payloadBytes;
   const payload = record.subarray(entryPrefixBytes, markOffset);
@@ -200,10 +201,10 @@ export function decodeEntry(record: Uint8Array, expectedIndex?: LogIndex): Entry
   const timeMs = getUint64(view, headerOffset + 24);
   const purgedThrough = isRewritten ? getUint64(view, markOffset + digestSizeBytes) : 0;
   if (![term, index, timeMs, purgedThrough].every(Number.isSafeInteger)) {
-    throw new CorruptionError(location, 'its header holds a number out of range');
+    throw new CorruptionError(location, 'header field is out of range');
   }
   if (expectedIndex !== undefined && index !== expectedIndex)
-    throw new CorruptionError(location, `it says it is entry ${index}`);
+    throw new CorruptionError(location, `header has unexpected index ${index}`);
   const bytes = Buffer.from(record.buffer, record.byteOffset, record.length);
   const readHash = (offset: number): EntryHash => asHash(bytes.toString('hex', offset, offset + digestSizeBytes));
   const entry: Entry = {
@@ -223,7 +224,7 @@ export function decodeEntry(record: Uint8Array, expectedIndex?: LogIndex): Entry
 
 function writeHeader(target: Buffer, header: Header): void {
   if (!Number.isSafeInteger(header.timeMs) || header.timeMs < 0)
-    throw new RangeError(`not an entry time: ${header.timeMs}`);
+    throw new RangeError(`invalid entry time: ${header.timeMs}`);
   const view = toDataView(target);
   target.fill(0, 0, 8);
   view.setUint8(0, formatVersion);
@@ -238,5 +239,5 @@ function writeHeader(target: Buffer, header: Header): void {
 function writeHash(target: Buffer, offset: number, hash: EntryHash): void {
   const writtenBytes = target.write(hash, offset, digestSizeBytes, 'hex');
   if (writtenBytes !== digestSizeBytes || hash.length !== 2 * digestSizeBytes)
-    throw new RangeError(`not a hash: ${hash}`);
+    throw new RangeError(`invalid hash: ${hash}`);
 }

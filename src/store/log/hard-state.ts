@@ -123,7 +123,7 @@ export class HardStateFile {
     const { slotBytes, slotCount } = hardStateSlots;
     invariant(
       slots.slotBytes === slotBytes && slots.slotCount === slotCount,
-      'the hard-state file has four slots of 4096 bytes',
+      'the hard-state file must have four slots of 4096 bytes',
     );
     const storedState = readHardState(await slots.read(), maxFormatLevel);
     const file = new HardStateFile(slots, storedState.newest, storedState.problem);
@@ -167,12 +167,12 @@ export class HardStateFile {
     const previousState = this.#requestedState;
     invariant(
       this.#activeWrite === null && this.#queuedWrite === null,
-      'a hard state is founded again before it is used',
+      'cannot reinitialize the hard state while a write is pending',
     );
     invariant(
       previousState === null ||
         (previousState.incarnation !== state.incarnation && previousState.clusterId !== state.clusterId),
-      'another life has another incarnation and another cluster',
+      'a reinitialized hard state must have a new incarnation and cluster ID',
     );
     this.#requestedState = null;
     return this.write(state);
@@ -186,7 +186,7 @@ export class HardStateFile {
 
   async #writeRequestedState(): Promise<void> {
     const state = this.#requestedState;
-    invariant(state !== null, 'a write has a state');
+    invariant(state !== null, 'no hard state to write');
     const counter = this.#counter + 1;
     this.#encode({ counter, state, format: this.#format });
     try {
@@ -227,34 +227,40 @@ export function readHardState(
 /** Asserts that the incarnation, cluster, term and vote never regress (Raft thesis, figure 3.1). */
 function assertNoRegression(previousState: HardState | null, nextState: HardState): void {
   if (previousState === null) return;
-  invariant(nextState.incarnation === previousState.incarnation, 'hard state belongs to one incarnation');
+  invariant(nextState.incarnation === previousState.incarnation, 'the incarnation must not change');
   invariant(
     previousState.clusterId === null || nextState.clusterId === previousState.clusterId,
-    'hard state belongs to one cluster',
+    'the cluster ID must not change',
   );
-  invariant(nextState.term >= previousState.term, `term ${nextState.term} would take back term ${previousState.term}`);
+  invariant(
+    nextState.term >= previousState.term,
+    `the term must not decrease from ${previousState.term} to ${nextState.term}`,
+  );
   invariant(
     nextState.term > previousState.term || previousState.vote === null || nextState.vote === previousState.vote,
-    `a second vote in term ${nextState.term}`,
+    `cannot vote twice in term ${nextState.term}`,
   );
   invariant(
     (nextState.configuration?.index ?? 0) >= (previousState.configuration?.index ?? 0),
-    'the committed configuration never goes back',
+    'the committed configuration index must not decrease',
   );
   invariant(
     nextState.formatLevel >= previousState.formatLevel &&
       nextState.formatLevelWritten >= previousState.formatLevelWritten,
-    'a format level never goes back',
+    'the format level must not decrease',
   );
   invariant(
     nextState.modeEpoch >= previousState.modeEpoch,
-    `mode epoch ${nextState.modeEpoch} would take back ${previousState.modeEpoch}`,
+    `the mode epoch must not decrease from ${previousState.modeEpoch} to ${nextState.modeEpoch}`,
   );
 }
 
 /** Slot layout: record length u32 | JSON record | zero padding. */
 function encodeSlot({ counter, state, format }: HardStateGeneration, slot: Uint8Array): void {
-  invariant(state.formatLevel <= state.formatLevelWritten, 'what is in force was written');
+  invariant(
+    state.formatLevel <= state.formatLevelWritten,
+    'the active format level must not exceed the written format level',
+  );
   // An older binary that cannot read this state uses the `release` field to report which release is required.
   const release = firstReleaseByFormatLevel[state.formatLevelWritten];
   // Quorate 0.2 reads level 1 and requires the field `sealed`, which has no meaning.
@@ -272,8 +278,8 @@ function readSlot(slot: Uint8Array, position: number, maxFormatLevel: number): S
   if (slot.every((byte) => byte === 0)) return 'empty';
   try {
     const length = toDataView(slot).getUint32(0);
-    const location = `slot ${position} of the hard state`;
-    if (length > slot.length - lengthBytes) throw new CorruptionError(location, 'its length does not fit');
+    const location = `hard state slot ${position}`;
+    if (length > slot.length - lengthBytes) throw new CorruptionError(location, 'record length exceeds the slot size');
     const generation = decodeGeneration(slot.subarray(lengthBytes, lengthBytes + length), location, maxFormatLevel);
     return generation.counter % 2 === Math.floor(position / copyCount) ? generation : 'damaged';
   } catch (error) {

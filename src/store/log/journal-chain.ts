@@ -61,7 +61,7 @@ export function decodeJournal(bytes: Uint8Array, location: string): readonly Ent
   const entries: Entry[] = [];
   for (let remainingBytes = bytes; remainingBytes.length > 0;) {
     const length = remainingBytes.length < entryPrefixBytes ? Infinity : readEntryLength(remainingBytes);
-    if (length > remainingBytes.length) throw new CorruptionError(location, 'it is truncated');
+    if (length > remainingBytes.length) throw new CorruptionError(location, 'data is truncated');
     try {
       const entry = decodeEntry(remainingBytes.subarray(0, length));
       verifyEntry(entry);

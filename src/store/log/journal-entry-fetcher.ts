@@ -50,7 +50,7 @@ export class JournalEntryFetcher {
     }
     throw new QuorateError(
       'unavailable',
-      `this node lacks a part of ${journalDescriptions[this.#kind]}, and no other node has sent it: retry later`,
+      `this node is missing part of ${journalDescriptions[this.#kind]} and could not fetch it from another node: retry later`,
     );
   }
 

@@ -30,11 +30,11 @@ export async function assertBatchExtendsChain(
   if (base !== null && previous === durableLog.last) await assertBaseMatches(durableLog.storage, base.position, puts);
   const [firstEntry] = puts;
   if (firstEntry === undefined) return;
-  invariant(puts.length === position.index - firstEntry.index + 1, 'a batch has no gaps');
+  invariant(puts.length === position.index - firstEntry.index + 1, 'a batch must not have gaps');
   if (firstEntry.index === previous.index + 1) {
     invariant(
       firstEntry.previousHash === previous.hash,
-      `entry ${firstEntry.index} does not chain to the disk's last entry`,
+      `entry ${firstEntry.index} does not chain to the last entry on disk`,
     );
     return;
   }
@@ -42,9 +42,7 @@ export async function assertBatchExtendsChain(
   const previousHash =
     index === durableLog.base.index ? durableLog.base.hash : await durableLog.storage.readEntryHash(index);
   if (previousHash !== null && previousHash !== firstEntry.previousHash) {
-    throw new InvariantError(
-      `entry ${firstEntry.index} does not chain to this node's entry ${index}: the logs diverged`,
-    );
+    throw new InvariantError(`logs have diverged: entry ${firstEntry.index} does not chain to local entry ${index}`);
   }
 }
 
@@ -59,9 +57,7 @@ async function assertBaseMatches(
 ): Promise<void> {
   const localHash = puts.find((entry) => entry.index === index)?.hash ?? (await storage.readEntryHash(index));
   if (localHash !== null && localHash !== hash) {
-    throw new InvariantError(
-      `entry ${index} of this node is not the one that the cluster trims its log up to: the logs diverged`,
-    );
+    throw new InvariantError(`logs have diverged: local entry ${index} does not match the cluster's trim point`);
   }
 }
 

@@ -69,7 +69,7 @@ export function encodeMode(epoch: number): Uint8Array {
 /** Throws `CorruptionError` if the payload is malformed. */
 export function decodeMode(payload: Uint8Array): number {
   const epoch = payload.length === 8 ? getUint64(toDataView(payload), 0) : Number.NaN;
-  if (!Number.isSafeInteger(epoch)) throw new CorruptionError('a mode entry', 'it holds no epoch');
+  if (!Number.isSafeInteger(epoch)) throw new CorruptionError('mode entry', 'invalid epoch');
   return epoch;
 }
 

@@ -118,7 +118,7 @@ export class LogReader {
     if (!this.#repairs.has(index)) return null;
     return new QuorateError(
       'unavailable',
-      `log entry ${index} is damaged on this node, which is getting it from another node: ask another node, or retry later`,
+      `log entry ${index} is corrupt on this node and is being repaired: retry later or try another node`,
     );
   }
 
@@ -130,7 +130,7 @@ export class LogReader {
     const readEntry = (): Promise<Entry[]> => this.tryReadRange(index, index, 0);
     const isInMemory = this.#options.log.getCachedEntries(index, index) !== null;
     const [entry] = await this.#retryAfterRepair(isInMemory ? readEntry : () => limiter(readEntry), deadlineMs);
-    if (entry === undefined) throw new Error('a range has at least one entry');
+    if (entry === undefined) throw new Error('a range read must return at least one entry');
     return entry;
   }
 
@@ -193,7 +193,7 @@ export class LogReader {
     if (staleEntry === undefined) return entries;
     if (staleOffset > 0) return entries.slice(0, staleOffset);
     const { index, term } = staleEntry;
-    const reason = `it is of term ${term} instead of ${getExpectedTerm(index)}`;
+    const reason = `expected term ${getExpectedTerm(index)}, got ${term}`;
     await this.#options.log.deleteStaleEntry(index);
     throw new CorruptEntryError(index, reason);
   }
@@ -228,7 +228,7 @@ export class LogReader {
     const base = log.base?.position.index ?? Infinity;
     const isCommitted = index > base && index <= this.#raftState.committed();
     if (this.#isClosed || this.#repairs.has(index) || !isCommitted) return;
-    logger.warn({ index, reason }, 'a log entry is damaged on this node, which gets it from another node by itself');
+    logger.warn({ index, reason }, 'found a corrupt log entry; repairing it from another node');
     this.#repairs.set(index, {
       index,
       reason,
@@ -319,7 +319,7 @@ export class LogReader {
       if (repair.requestCount === 3 * nodes.length)
         logger.error(
           { index, hash },
-          'no other node has given this node an intact copy of a damaged log entry. It keeps asking; start all nodes',
+          'no peer has provided an intact copy of a corrupt log entry; will retry. Make sure that all nodes are running',
         );
       return;
     }
@@ -335,7 +335,7 @@ export class LogReader {
       // An index and a term identify the same entry in all logs, so a different term means that corruption resurrected
       // a stale entry.
       if (expectedTerm === undefined || expectedTerm === sourceTerm) return hash;
-      this.reportCorruption(nextIndex, `it is of term ${sourceTerm} instead of ${expectedTerm}`);
+      this.reportCorruption(nextIndex, `expected term ${expectedTerm}, got ${sourceTerm}`);
     } catch (error) {
       if (error instanceof CorruptEntryError) this.reportCorruption(error.index, error.reason);
       // A failed disk read is retried later; if it is fatal, other code stops the node. A trimmed entry is not an
@@ -395,12 +395,11 @@ export class LogReader {
     if (this.#isClosed || repair === undefined || repair.hasCopy || repair.hash !== entry.hash) return;
     const expectedTerm = this.#raftState.termAt(entry.index) ?? entry.term;
     const copyError =
-      findHashError(entry) ??
-      (expectedTerm === entry.term ? null : `it is of term ${entry.term} instead of ${expectedTerm}`);
+      findHashError(entry) ?? (expectedTerm === entry.term ? null : `expected term ${expectedTerm}, got ${entry.term}`);
     if (copyError !== null) {
       this.#options.logger.warn(
         { index: entry.index, peer, fault: copyError },
-        'another node sent a wrong copy of a damaged log entry. This node drops it and asks again',
+        'peer sent an invalid copy of a corrupt log entry; will retry',
       );
       return;
     }
@@ -430,7 +429,7 @@ export class LogReader {
       // Request a compaction to remove them.
       if (await log.repair(purgedEntry, { needsCompaction: purgedEntry.rewritten !== undefined })) {
         this.#repairedCount += 1;
-        logger.info({ index, reason, from: peer }, 'a damaged log entry was repaired');
+        logger.info({ index, reason, from: peer }, 'repaired a corrupt log entry');
       }
     } catch (error) {
       // The successor, which holds this entry's hash, became corrupt after the request. Repair it first.

@@ -108,7 +108,7 @@ async function findOlderTrim(kvStore: KeyValueStore, base: BaseRecord, lastIndex
 
 /** Returns the verified entry, or a description of the corruption. */
 function tryDecode(index: LogIndex | null, value: Uint8Array): Entry | { readonly fault: string } {
-  if (index === null) return { fault: 'its key is damaged' };
+  if (index === null) return { fault: 'invalid key' };
   try {
     const entry = decodeEntry(value, index);
     const fault = findHashError(entry);

@@ -32,9 +32,10 @@ export interface LogSegment {
 /** Throws `CorruptionError`, or `UnsupportedFormatError` if a newer version wrote the segment. */
 export async function readSegment(chunks: AsyncIterable<Uint8Array>): Promise<LogSegment> {
   const queue = new ByteQueue(chunks);
-  const length = toDataView(await queue.read(lengthBytes, 'its beginning')).getUint32(0);
-  if (length > limits.frameBytesMax) throw new CorruptionError('its beginning', `it says that it has ${length} bytes`);
-  const base = decodeBaseRecord(await queue.read(length, 'its beginning'));
+  const length = toDataView(await queue.read(lengthBytes, 'segment header')).getUint32(0);
+  if (length > limits.frameBytesMax)
+    throw new CorruptionError('segment header', `declared length of ${length} bytes exceeds the limit`);
+  const base = decodeBaseRecord(await queue.read(length, 'segment header'));
   return { base, entries: readEntries(queue, base.position) };
 }
 
@@ -54,7 +55,8 @@ async function readEntry(queue: ByteQueue, previousPosition: LogPosition): Promi
   const index = asIndex(previousPosition.index + 1);
   const location = `entry ${index}`;
   const length = readEntryLength(await queue.peek(entryPrefixBytes, location));
-  if (length > limits.frameBytesMax) throw new CorruptionError(location, `it says that it has ${length} bytes`);
+  if (length > limits.frameBytesMax)
+    throw new CorruptionError(location, `declared length of ${length} bytes exceeds the limit`);
   const record = await queue.read(length, location);
   try {
     const entry = decodeEntry(record, index);
@@ -63,7 +65,7 @@ async function readEntry(queue: ByteQueue, previousPosition: LogPosition): Promi
   } catch (error) {
     throw error instanceof CorruptionError ? new CorruptionError(location, error.reason, { cause: error }) : error;
   }
-  throw new CorruptionError(location, `it does not follow entry ${previousPosition.index}`);
+  throw new CorruptionError(location, `hash chain is broken after entry ${previousPosition.index}`);
 }
 
 /** Buffers a stream so that it can be read in exact lengths. */
@@ -85,7 +87,7 @@ class ByteQueue {
   }
 
   async peek(length: number, location: string): Promise<Uint8Array> {
-    if (!(await this.#fill(length))) throw new CorruptionError(location, 'the file ends before it');
+    if (!(await this.#fill(length))) throw new CorruptionError(location, 'unexpected end of file');
     const [firstChunk = new Uint8Array(0)] = this.#buffered;
     if (firstChunk.length >= length) return firstChunk.subarray(0, length);
     const combinedChunk = Buffer.concat(this.#buffered);

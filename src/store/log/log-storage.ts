@@ -97,7 +97,7 @@ export class LogStorage {
 
 /** Decodes the record that was read for `index`. Throws `CorruptEntryError`. */
 export function decodeStoredEntry(index: LogIndex, record: Uint8Array | undefined): Entry {
-  if (record === undefined) throw new CorruptEntryError(index, 'it is missing');
+  if (record === undefined) throw new CorruptEntryError(index, 'record is missing');
   try {
     return decodeEntry(record, index);
   } catch (error) {

@@ -72,22 +72,22 @@ export class LogVerifier {
       .keys({ gte: entryKey(0), lt: entriesEndKey, reverse: true, limit: 1 })
       .catch(captureDiskError);
     const lastKey = Array.isArray(keys) ? keys[0] : undefined;
-    if (keys instanceof DiskError) report('its keys', keys.message);
+    if (keys instanceof DiskError) report('keys', keys.message);
     if (record === undefined) {
-      if (lastKey !== undefined) report('the base record', 'it is missing');
+      if (lastKey !== undefined) report('base record', 'record is missing');
       return null;
     }
     let base: BaseRecord;
     try {
-      if (record instanceof DiskError) throw new CorruptionError('the base record', record.message);
+      if (record instanceof DiskError) throw new CorruptionError('base record', record.message);
       base = decodeBaseRecord(record);
     } catch (error) {
       if (!(error instanceof CorruptionError)) throw error;
-      report('the base record', error.reason);
+      report('base record', error.reason);
       return null;
     }
     const last = lastKey === undefined ? null : parseEntryKey(lastKey);
-    if (lastKey !== undefined && last === null) report('the last key', 'it is none that any version writes');
+    if (lastKey !== undefined && last === null) report('last key', 'invalid key');
     return new LogVerifier(options, base, asIndex(Math.max(last ?? 0, base.position.index)));
   }
 
@@ -120,11 +120,11 @@ export class LogVerifier {
     const previous = this.#previousPosition;
     if (previous !== null) {
       if (entry.previousHash !== previous.hash)
-        this.#report(index, `it does not follow entry ${previous.index}: the hash chain is broken`);
+        this.#report(index, `hash chain is broken after entry ${previous.index}`);
       if (entry.term < previous.term)
-        this.#report(index, `its term ${entry.term} is below term ${previous.term} of entry ${previous.index}`);
+        this.#report(index, `term ${entry.term} is lower than term ${previous.term} of entry ${previous.index}`);
     }
-    if (entry.timeMs < this.#latestTimeMs) this.#report(index, 'its time is before that of an entry below it');
+    if (entry.timeMs < this.#latestTimeMs) this.#report(index, 'timestamp is earlier than that of a preceding entry');
     this.#previousPosition = getPosition(entry);
     this.#latestTimeMs = Math.max(this.#latestTimeMs, entry.timeMs);
     const block = this.#verifyBlock(entry);
@@ -152,15 +152,12 @@ export class LogVerifier {
       const reader = new BlockReader(entry.payload, codec);
       reader.verifyFrames();
       if (entry.index % summaryCheckInterval === 0 && !runSync(reader.verifySummary(this.#summarizer)))
-        this.#report(
-          entry.index,
-          'the summary of its block is not that of its spans, so searches can miss some of them',
-        );
+        this.#report(entry.index, 'block summary does not match its spans, so searches may miss some of them');
       const block = readIndexedBlock(entry, { codec, summarizer: this.#summarizer });
       return { ...block, fingerprints: [...block.fingerprints] };
     } catch (error) {
       if (!(error instanceof CorruptionError)) throw error;
-      this.#report(entry.index, `the block in it is damaged: ${error.reason}`);
+      this.#report(entry.index, `block is corrupt: ${error.reason}`);
       return null;
     }
   }
@@ -177,7 +174,7 @@ export class LogVerifier {
     this.#options.onFinding({
       part: this.#options.part ?? 'log',
       where: isRange ? `entries ${firstMissing} to ${nextIndex - 1}` : `entry ${firstMissing}`,
-      what: isRange ? 'they are missing' : 'it is missing',
+      what: isRange ? 'records are missing' : 'record is missing',
     });
   }
 }

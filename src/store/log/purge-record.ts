@@ -25,7 +25,7 @@ const purgeRecord: Reader<PurgeRecord> = shape({
   blocks: list(logIndex),
 } satisfies ReadersOf<PurgeRecord>);
 
-const location = 'the record of cleaned deletions';
+const location = 'purge record';
 
 export const encodePurgeRecord = (record: PurgeRecord): Uint8Array => encodeJsonRecord({ ...record });
 

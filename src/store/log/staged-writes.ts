@@ -46,7 +46,7 @@ export class StagedWrites {
 
   push(write: LogWrite): void {
     const lastSequence = this.#writes.at(-1)?.sequence ?? 0;
-    invariant(write.sequence > lastSequence, 'writes are staged in the order of their sequence');
+    invariant(write.sequence > lastSequence, 'writes must be staged in sequence order');
     this.#writes.push(write);
     if (!isBaseWrite(write)) for (const entry of write.entries) this.#bytes += getEntryBytes(entry);
   }

@@ -58,10 +58,10 @@ export function encodeTombstoneRecord({ traceIds, ...fields }: TombstoneRecord):
 
 /** The returned `traceIds` is a view of the payload. Throws `CorruptionError` if the payload is malformed. */
 export function decodeTombstoneRecord(payload: Uint8Array): TombstoneRecord {
-  const location = 'an erase entry';
+  const location = 'tombstone entry';
   const idsOffset = payload.length < lengthBytes ? Infinity : lengthBytes + toDataView(payload).getUint32(0);
   if (idsOffset > payload.length || (payload.length - idsOffset) % traceIdBytes !== 0)
-    throw new CorruptionError(location, `it has ${payload.length} bytes, which do not end with a trace id`);
+    throw new CorruptionError(location, `payload of ${payload.length} bytes does not end on a trace ID boundary`);
   const fields = validateFields(jsonFields, parseJson(payload.subarray(lengthBytes, idsOffset), location), location);
   return { ...fields, traceIds: payload.subarray(idsOffset) };
 }

@@ -15,6 +15,6 @@ export function encodeTrim(base: LogBase): Uint8Array {
 
 /** Throws `CorruptionError` if the payload is malformed. */
 export function decodeTrim(payload: Uint8Array): LogBase {
-  const location = 'a trim entry';
+  const location = 'trim entry';
   return validateFields(logBase, parseJson(payload, location), location);
 }

@@ -95,14 +95,14 @@ export class VerifiedTail {
    */
   add(index: LogIndex | null, decoded: Entry | { readonly fault: string }): boolean {
     if (index === null) {
-      this.#truncate('a key of the log is damaged');
+      this.#truncate('log contains an invalid key');
       return false;
     }
     const isContiguous = this.#lowestSeenIndex === null || index === this.#lowestSeenIndex - 1;
     if (!isContiguous) this.#handleGap(index);
     this.#lowestSeenIndex = index;
     if ('fault' in decoded) {
-      this.#handleCorruption(index, decoded.fault, `entry ${index} of the log is damaged: ${decoded.fault}`);
+      this.#handleCorruption(index, decoded.fault, `log entry ${index} is corrupt: ${decoded.fault}`);
       return false;
     }
     return this.#addIntactEntry(decoded) && isContiguous;
@@ -126,7 +126,7 @@ export class VerifiedTail {
     }
     this.#handleCorruption(
       entry.index,
-      `entry ${entryAbove.index} does not follow it`,
+      `hash chain is broken at entry ${entryAbove.index}`,
       describeBrokenChain(entryAbove, entry),
     );
     if (this.#pendingHoles.length > 0) this.#staleEntries.push(entry.index);
@@ -146,7 +146,7 @@ export class VerifiedTail {
 
   /** Handles the missing entries between `index` and the lowest index seen so far. */
   #handleGap(index: LogIndex): void {
-    const message = `entry ${index + 1} of the log is missing`;
+    const message = `log entry ${index + 1} is missing`;
     if (!this.#hasDurableTail) {
       if (this.#lowestTrustedEntry !== null) this.#truncate(message);
       return;
@@ -156,7 +156,7 @@ export class VerifiedTail {
       missingIndex > index && this.#hasDurableTail;
       missingIndex -= 1
     ) {
-      this.#handleCorruption(asIndex(missingIndex), 'it is missing', message);
+      this.#handleCorruption(asIndex(missingIndex), 'record is missing', message);
     }
   }
 
@@ -202,7 +202,7 @@ export class VerifiedTail {
 }
 
 const describeBrokenChain = (entryAbove: LogPosition, entryBelow: LogPosition): string =>
-  `entry ${entryAbove.index} of the log does not follow entry ${entryBelow.index}: the hash chain is broken`;
+  `hash chain is broken between log entries ${entryBelow.index} and ${entryAbove.index}`;
 
 const describeCorruptBoundary = (hole: LogHole | undefined): string =>
-  `entry ${hole?.index} of the log is damaged, where a term may begin: ${hole?.reason}`;
+  `log entry ${hole?.index} is corrupt at a possible term boundary: ${hole?.reason}`;

@@ -11,8 +11,8 @@ export function createWriteError(target: string, cause: unknown): QuorateError {
   const error = new QuorateError(
     'unavailable',
     isFull
-      ? `${target} could not be written, because the disk is full: restart the node. It deletes its ballast file to have room, and takes exports again once disk space is free`
-      : `${target} could not be written (${getRootMessage(cause)}): check the disk, then restart the node`,
+      ? `failed to write ${target}: the disk is full. Restart the node: it will delete its ballast file to make room, and accept exports again once space is freed`
+      : `failed to write ${target} (${getRootMessage(cause)}): check the disk, then restart the node`,
   );
   error.cause = cause;
   return error;

@@ -25,7 +25,7 @@ test.each([
   ['all', '', 200, /clusterId/],
   ['all', '?after=1', 200, /clusterId/],
   ['all', '?after=one', 400, /must be a log index/],
-  ['all', '?after=9000', 503, /has the log only up to entry \d+, not yet to 9000/],
+  ['all', '?after=9000', 503, /has not committed entry 9000 yet \(commit index is \d+\)/],
   ['limited', '', 403, /limited is restricted to specific services/],
   ['reader', '', 403, /admin role is required/],
 ])('the token "%s" with the query %j gets status %i', async (name, query, status, expectedBody) => {

@@ -71,7 +71,10 @@ test('an admin places, lists and releases holds on a trace', async () => {
     summary: ['DSR 8 by ada'],
   });
   expect(await send('DELETE', `${path}/${traceId}`)).toEqual({ status: 200, summary: [] });
-  expect(await send('DELETE', `${path}/${traceId}`)).toEqual({ status: 404, summary: `trace ${traceId} is not held` });
+  expect(await send('DELETE', `${path}/${traceId}`)).toEqual({
+    status: 404,
+    summary: `trace ${traceId} is not under legal hold`,
+  });
   const lines = readFileSync(join(directory, 'audit.log'), 'utf8')
     .split('\n')
     .filter((line) => line.includes(path));

@@ -85,15 +85,11 @@ describe.each(['optional', 'required'] as const)('a node with --client-certifica
 
   test.each([
     ['expired', () => authority.issueClientCertificate('otel.mesh', { validity: expiredValidity }), 'it has expired'],
-    [
-      'untrusted',
-      () => untrustedAuthority.issueClientCertificate('otel.mesh'),
-      'it is not signed by an authority (CA) that this side trusts',
-    ],
+    ['untrusted', () => untrustedAuthority.issueClientCertificate('otel.mesh'), 'it is not signed by a trusted CA'],
     [
       'valid only for servers',
       () => authority.issueClientCertificate('otel.mesh', { purposes: ['server'] }),
-      'it is made for another purpose (its extended key usage)',
+      'its extended key usage does not allow this purpose',
     ],
   ])('rejects a certificate that is %s, and reports the reason', async (_, createCertificate, reason) => {
     const message = `invalid client certificate for otel.mesh: ${reason}`;

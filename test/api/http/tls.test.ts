@@ -97,7 +97,7 @@ test('ignores invalid certificate files, and counts the failure', async () => {
   writeCertificates(directory, { certificate, key }, authority.certificate);
   await node.node.reloadFiles();
   await node.node.reloadFiles();
-  expect(lines.filter((line) => line.includes('tls.key is not the key of tls.crt'))).toHaveLength(1);
+  expect(lines.filter((line) => line.includes('tls.key does not match tls.crt'))).toHaveLength(1);
   expect(await node.readMetric(failures)).toBe(1);
   const expiry = await node.readMetric('quorate_tls_certificate_not_after_timestamp_seconds{use="clients"}');
   expect(expiry).toBeGreaterThan(Date.now() / 1_000);

@@ -37,8 +37,8 @@ test.each([
 
 describe('rejects', () => {
   test.each([
-    ['a truncated block', block.slice(0, -2), 'bad-request', 'truncated frame'],
-    ['a block without a length', 'ff', 'bad-request', 'without a length'],
+    ['a truncated block', block.slice(0, -2), 'bad-request', 'block is truncated'],
+    ['a block without a length', 'ff', 'bad-request', 'no length header'],
     ['a truncated frame', streamHeader + frame.slice(0, -2), 'bad-request', 'truncated frame'],
     ['a truncated frame header', `${streamHeader}0000`, 'bad-request', 'truncated frame'],
     ['a wrong checksum', streamHeader + frame.replace('7f', '7e'), 'bad-request', 'checksum'],

@@ -156,12 +156,12 @@ test('a tail reports how many traces it skipped', async () => {
 });
 
 test.each([
-  ['after=12', 400, 'is not the id of an event'],
+  ['after=12', 400, 'invalid event ID'],
   ['after=1&after=2', 400, 'after must be a single event ID'],
   ['errors=yes', 400, 'errors must be true or false'],
   ['timeout=31s', 400, 'timeout must be a duration of at most 30s'],
   ['timeout=30', 400, 'timeout must be a duration of at most 30s'],
-  ['after=00000000-1', 410, 'of another cluster'],
+  ['after=00000000-1', 410, 'from another cluster'],
 ])('rejects %s with %i: %s', async (query, status, message) => {
   expect(await fetchError(`/api/v1/events?${query}`)).toMatchObject({
     status,

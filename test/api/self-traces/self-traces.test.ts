@@ -104,10 +104,8 @@ test('adds trace IDs only to the log lines that a request writes', async () => {
   const [requestLines, otherLines] = [true, false].map((hasTraceId) =>
     lines.filter((line) => line.includes(traceId) === hasTraceId),
   );
-  expect(requestLines).toEqual(
-    expect.arrayContaining([expect.stringContaining('an operator switches the mode of the cluster')]),
-  );
-  expect(otherLines).toEqual(expect.arrayContaining([expect.stringContaining('this node has started')]));
+  expect(requestLines).toEqual(expect.arrayContaining([expect.stringContaining('switching cluster mode')]));
+  expect(otherLines).toEqual(expect.arrayContaining([expect.stringContaining('node started')]));
 });
 
 test('a new leader records a span for the leaderless interval, but only for its own terms', () => {

@@ -208,7 +208,7 @@ test('lookups fail instead of waiting while a new node builds its index', async 
   nowMs = 2_001;
   await expect(find(fixture, 0, createFiles(10))).rejects.toMatchObject({
     code: 'unavailable',
-    message: 'this node still reads which traces the archive has: 0 of 10 files',
+    message: 'this node is still indexing the archive (0 of 10 files): retry later',
   });
   openGate();
   expect(await first).toEqual(['file-0:0']);
@@ -219,7 +219,7 @@ test('rejects a filter written by a development version, with an explanation', (
   const header = Buffer.from('{"format":1,"groups":[]}');
   const file = Buffer.concat([Buffer.alloc(8), header]);
   file.writeUInt32BE(header.length, 4);
-  expect(() => new FilterReader(file, 'the filter x')).toThrow('a development version of Quorate wrote it, so');
+  expect(() => new FilterReader(file, 'the filter x')).toThrow('written by a development version of Quorate');
 });
 
 test('many faulty files do not block later files, and are indexed once they are readable again', async () => {

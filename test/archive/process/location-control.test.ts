@@ -106,7 +106,9 @@ test('repeating a fence does not undo a later take-over, but a new request does'
   await takeOver();
   await takeOver();
   await control.fence({ cluster: previous, from: successor, epochs: [] });
-  await expect(control.fence({ cluster: 'c.1.other', from: successor, epochs: [] })).rejects.toThrow('now belongs to');
+  await expect(control.fence({ cluster: 'c.1.other', from: successor, epochs: [] })).rejects.toThrow(
+    'after the take-over was requested',
+  );
   expect(await write(10)).toHaveLength(1);
 });
 

@@ -15,8 +15,8 @@ test('a process that cannot start fails its task, and the next task starts a new
   try {
     process.execPath = join(directory, 'no-such-program');
     // A second error event from the same process would crash the node. Vitest fails the test on any unhandled error.
-    await expect(writer.remove([], null)).rejects.toThrow('the process that writes the archive ended');
-    await expect(reader.readTrace(new Uint8Array(16), [])).rejects.toThrow('the process that reads the archive ended');
+    await expect(writer.remove([], null)).rejects.toThrow('the archive writer process exited');
+    await expect(reader.readTrace(new Uint8Array(16), [])).rejects.toThrow('the archive reader process exited');
     process.execPath = execPath;
     await writer.remove([], null);
     expect(await reader.readTrace(new Uint8Array(16), [])).toEqual([]);

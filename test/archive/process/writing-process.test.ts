@@ -92,7 +92,7 @@ test('a repeated task produces the same files, and retention rules assign whole 
 
     await worker.remove([...retentionFiles, ...(file === undefined ? [] : [file])], []);
     expect(listFiles(location)).toEqual(['quorate-archive.json']);
-    await expect(worker.write({ ...task, cluster: 'c2' })).rejects.toThrow('has the archive of the cluster c1');
+    await expect(worker.write({ ...task, cluster: 'c2' })).rejects.toThrow('contains the archive of cluster c1');
   } finally {
     await worker.close();
   }
@@ -102,14 +102,14 @@ deepTest("a task fails with a clear error if the archive's disk is not mounted o
   const worker = createWritingProcess({ location: join(directory, 'away'), directory: join(directory, 'scratch') });
   try {
     await expect(worker.write({ ...task, isNewArchive: false })).rejects.toThrow(
-      'Mount its disk, or correct the place.',
+      'Mount its disk or check the location.',
     );
     expect(readdirSync(directory)).not.toContain('away');
     const readBlocks = async function* (): AsyncGenerator<readonly Entry[]> {
       yield [entries[0] as Entry];
-      throw new Error('entry 6 is not in the log any more');
+      throw new Error('entry 6 is no longer in the log');
     };
-    await expect(worker.write({ ...task, readBlocks })).rejects.toThrow('entry 6 is not in the log any more');
+    await expect(worker.write({ ...task, readBlocks })).rejects.toThrow('entry 6 is no longer in the log');
     expect(await worker.write(task)).toHaveLength(1);
   } finally {
     await worker.close();

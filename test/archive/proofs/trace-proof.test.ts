@@ -119,10 +119,10 @@ test('detects a change to any character of a proof or a checkpoint', async () =>
   const changeCharacter = (text: string, index: number): string =>
     text.slice(0, index) + (text[index] === '0' ? '1' : '0') + text.slice(index + 1);
   for (let index = 0; index < proof.trimEnd().length; index += 1)
-    expect(() => decodeProof(changeCharacter(proof, index))).toThrow(/no proof|changed/);
+    expect(() => decodeProof(changeCharacter(proof, index))).toThrow(/not a trace proof|modified/);
   for (let index = 0; index < line.length; index += 1)
-    expect(() => parseCheckpoints(changeCharacter(line, index))).toThrow('line 1 is no checkpoint');
-  expect(() => decodeProof(proof.slice(0, -9))).toThrow('changed or cut');
+    expect(() => parseCheckpoints(changeCharacter(line, index))).toThrow('line 1 is not a checkpoint');
+  expect(() => decodeProof(proof.slice(0, -9))).toThrow('modified or truncated');
 });
 
 test('the checkpoint exposes a forged proof whose checksum has been corrected', async () => {
@@ -229,8 +229,8 @@ test('accepts proofs from several cells together only if they cover one trace an
   expect(() => verify(ownProof + ownProof)).toThrow('same cluster');
   const otherTraceProof = await proveWithFiles(4, archivedFiles);
   expect(() => verify(otherTraceProof + otherCellProof)).toThrow('different traces');
-  expect(() => verify(ownProof + otherCellProof.slice(0, -9))).toThrow('changed or cut');
-  expect(() => verify('')).toThrow('no proof');
+  expect(() => verify(ownProof + otherCellProof.slice(0, -9))).toThrow('modified or truncated');
+  expect(() => verify('')).toThrow('not a trace proof');
 });
 
 test('reports a file that could not be indexed, and still builds the proof', async () => {

@@ -37,7 +37,7 @@ async function deleteTraces(
     runningStore.deletions.deleteTraces({ traceIds, spans: 1, ticket: 'DSR-812', by: 'ada' }),
   );
   const list = await cluster.scheduler.complete(runningStore.cluster.copyDeletions());
-  expect(() => decodeDeletions(encodeDeletions(list).subarray(0, -1), 'the list')).toThrow('is damaged');
+  expect(() => decodeDeletions(encodeDeletions(list).subarray(0, -1), 'the list')).toThrow('is corrupt');
   return decodeDeletions(encodeDeletions(list), 'the list');
 }
 

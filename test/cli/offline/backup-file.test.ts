@@ -84,7 +84,7 @@ describe('a backup file', () => {
         return bytes;
       };
       await expect(checkBackupFile(createFile(3, 5, flip), previous), `byte ${offset}`).rejects.toThrow(
-        /^(the beginning|entry [345]) of 0{11}3-0{11}5\.\w+\.log is damaged/,
+        /^(the beginning|entry [345]) of 0{11}3-0{11}5\.\w+\.log is corrupt/,
       );
     }
   });
@@ -97,7 +97,7 @@ describe('a backup file', () => {
           createFile(3, 5, (bytes) => bytes.subarray(0, end)),
           previous,
         ),
-      ).rejects.toThrow('is damaged');
+      ).rejects.toThrow('is corrupt');
   });
 
   test('is rejected if it belongs to another log', async () => {

@@ -94,7 +94,7 @@ describe('a cluster recovered from one disk', () => {
     await cluster.start(second);
     await cluster.runUntil(() => second.failure !== null);
     expect(second.failure?.message).toMatch(
-      /^n1 refused this node: `quorate recover` or `quorate restore` continued the cluster with the data of n1, without n2: put the --data of n2 aside, and start n2 with an empty one and --join$/,
+      /^rejected by n1: the cluster was recovered or restored on n1 and no longer includes n2: move the data directory of n2 aside, then start it with an empty one and --join$/,
     );
     expect(first.runningStore.ready).toBe(true);
     expect(first.runningStore.cluster.status.members.map(({ id, voter }) => [id, voter])).not.toContainEqual([

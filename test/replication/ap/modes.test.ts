@@ -89,7 +89,7 @@ describe('in AP mode', () => {
     await write(cluster, n1, [1]);
     expect(await read(cluster, n1, 1)).toMatchObject({ mode: 'ap', consistency: 'stale', undrainedMembers: [] });
     expect(await describeRejection(cluster.read(n1, 1, 'linearizable'))).toBe(
-      'conflict: the cluster is in mode ap, where no read is linearizable: ask without consistency, or switch with `quorate cluster mode cp`',
+      'conflict: linearizable reads are unavailable in ap mode: omit the consistency parameter, or run `quorate cluster mode cp`',
     );
   });
 
@@ -105,7 +105,9 @@ describe('in AP mode', () => {
     expect(linearize).toHaveBeenCalledTimes(1);
     await switchTo(cluster, n1, 'ap');
     round.resolve(asIndex(1));
-    expect(await cluster.scheduler.complete(rejection)).toMatch(/^conflict: the cluster is in mode ap/);
+    expect(await cluster.scheduler.complete(rejection)).toMatch(
+      /^conflict: linearizable reads are unavailable in ap mode/,
+    );
   });
 
   test('a node drains its local log before stopping, so its disk can be discarded (H11)', async () => {
@@ -130,7 +132,7 @@ describe('in AP mode', () => {
     await cluster.runUntil(() => n3.runningStore.ready && n3.runningStore.cluster.unreplicated.blocks === 0);
     await cluster.waitUntilCaughtUp();
     expect(await readSpanNames(cluster, n1, [1, 2, 3])).toEqual(expectedNames([1, 3]));
-    expect(n3.logLines.filter((line) => line.startsWith('error: a block of spans'))).toHaveLength(1);
+    expect(n3.logLines.filter((line) => line.startsWith('error: corrupt block in the local log'))).toHaveLength(1);
   });
 
   test('reports blocks that the disk lost, and does not mistake later blocks for them (H4)', async () => {
@@ -146,7 +148,7 @@ describe('in AP mode', () => {
     n3.disk.forget(localStoreNames.log, { gte: entryKey(0), lt: entriesEndKey });
     n3.disk.loseStore(localStoreNames.log);
     await cluster.start(n3);
-    expect(n3.logLines.filter((line) => line.includes('lost the newest blocks'))).toHaveLength(1);
+    expect(n3.logLines.filter((line) => line.includes('missing its newest blocks'))).toHaveLength(1);
     await write(cluster, n3, [4, 5]);
     await cluster.start(n1, n2);
     await cluster.runUntil(() => n3.runningStore.cluster.unreplicated.blocks === 0);
@@ -177,7 +179,7 @@ describe('mode switch', () => {
     expect(await switchTo(cluster, n1, 'cp')).toMatchObject({ mode: 'cp', epoch: 0 });
     await switchTo(cluster, n1, 'ap');
     expect(await describeRejection(switchTo(cluster, n1, 'cp', 0))).toBe(
-      'conflict: the mode has changed in the meantime (epoch 1, mode ap): look at `quorate cluster status`, then retry',
+      'conflict: the mode was changed concurrently (now ap, epoch 1): check `quorate cluster status`, then retry',
     );
   });
 
@@ -234,7 +236,7 @@ describe('mode switch', () => {
     await cluster.start(...cluster.nodes);
     await cluster.waitUntilCaughtUp();
     expect(await describeRejection(switchTo(cluster, n1, 'ap'))).toBe(
-      'conflict: mode ap needs Quorate 0.3 or newer on every member: upgrade them first. `quorate cluster status` shows their versions',
+      'conflict: ap mode requires Quorate 0.3 or newer on every member: check their versions with `quorate cluster status` and upgrade them first',
     );
   });
 });
@@ -247,7 +249,7 @@ describe('--mode', () => {
     await cluster.start(...cluster.nodes);
     await cluster.runFor(1_000);
     expect(n1.runningStore.cluster.status.waiting).toBe(
-      'this node has --mode cp, but n2 has --mode ap: give the same --mode to all nodes of the new cluster',
+      'this node has --mode cp, but n2 has --mode ap: start all initial members with the same --mode',
     );
   });
 
@@ -259,7 +261,7 @@ describe('--mode', () => {
     await cluster.start(n1, n2, n3);
     await cluster.waitUntilCaughtUp();
     expect(await write(cluster, n2, [1])).toEqual(['ap']);
-    expect(n2.logLines.filter((line) => line.includes('--mode cp of this node has no effect'))).toHaveLength(1);
+    expect(n2.logLines.filter((line) => line.includes('ignoring --mode cp'))).toHaveLength(1);
   });
 });
 
@@ -284,7 +286,7 @@ describe('removing a member in AP mode (H11)', () => {
     const [leader = n1] = [n1, n2].filter((node) => node === cluster.leader);
     expect(
       await describeRejection(cluster.scheduler.complete(leader.runningStore.cluster.changeMembers(removal))),
-    ).toMatch(/^conflict: n3 is not connected, and may have acknowledged spans in mode ap that no other node has/);
+    ).toMatch(/^conflict: n3 is disconnected and may have unreplicated spans/);
     const { configuration } = await cluster.scheduler.complete(
       leader.runningStore.cluster.changeMembers({ ...removal, force: true }),
     );

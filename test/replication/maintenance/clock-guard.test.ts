@@ -304,7 +304,7 @@ describe('a clock jumps while the last report of a stopped voter is still wrong'
     const fixture = jumpAfterStaleReport(staleSkewMs, localSkewMs);
     expect(fixture.runFor(second, [n3])).toBeNull();
     expect(fixture.guard.computeSafeTimeMs(fixture.now)).toBeNull();
-    expect(fixture.guard.alarm).toMatch(/no majority/);
+    expect(fixture.guard.alarm).toMatch(/no quorum/);
     fixture.skewMs = 0;
     expect(fixture.runFor(second, [n3])).toBe(fixture.trueMs);
     expect(fixture.guard.alarm).toBeNull();
@@ -319,18 +319,15 @@ describe('clock alarm', () => {
     fixture.monotonicMs += 1;
     expect(fixture.pollAsLeader()).toBeNull();
     expect(fixture.guard.alarm).toBe(
-      'the clock of this node is 691200 s ahead of the clocks of the voters: set it right (NTP). Until then no spans expire by age while this node is the leader',
+      "this node's clock is 691200 s ahead of the voters' clocks: synchronize it with NTP. Until then, age-based retention is paused whenever this node is the leader",
     );
     expect(fixture.runFor(10 * second)).toBeNull();
     fixture.skewMs = -61 * second;
     expect(fixture.runFor(250)).toBeNull();
-    expect(fixture.guard.alarm).toMatch(/^the clock of this node is 61 s behind the clocks of the voters/);
+    expect(fixture.guard.alarm).toMatch(/^this node's clock is 61 s behind/);
     fixture.skewMs = -60 * second;
     expect([fixture.runFor(250), fixture.guard.alarm]).toEqual([expect.any(Number), null]);
-    expect(fixture.log).toEqual([
-      expect.stringContaining('691200 s ahead'),
-      'the clock alarm is over; no action is needed',
-    ]);
+    expect(fixture.log).toEqual([expect.stringContaining('691200 s ahead'), 'clock alarm cleared']);
   });
 
   test('is raised by a new leader only after a minute without readings from a majority', () => {
@@ -339,7 +336,7 @@ describe('clock alarm', () => {
     expect(fixture.runFor(limits.clockReportMs, [])).toBeNull();
     expect(fixture.guard.alarm).toBeNull();
     fixture.runFor(250, []);
-    expect(fixture.guard.alarm).toMatch(/^this leader has not heard the clocks of a majority/);
+    expect(fixture.guard.alarm).toMatch(/^the leader has not received clock readings from a quorum/);
     expect(fixture.runFor(250, [n3])).not.toBeNull();
     expect(fixture.guard.alarm).toBeNull();
   });
@@ -369,7 +366,7 @@ describe('clock alarm', () => {
     expect(lone.runFor(second, [])).not.toBeNull();
     lone.skewMs = 8 * day;
     expect(lone.runFor(250, [])).toBeNull();
-    expect(lone.guard.alarm).toMatch(/^the clock of this node jumped 691200 s ahead, and there is no other voter/);
+    expect(lone.guard.alarm).toMatch(/^this node's clock jumped forward by 691200 s, and there is no other voter/);
     expect(lone.runFor(limits.clockReportMs + 250, [])).not.toBeNull();
     expect(lone.guard.alarm).toBeNull();
     const fixture = new Fixture();
@@ -388,6 +385,6 @@ describe('in a cluster', () => {
     await cluster.runFor(1_000);
     expect(followers[0].runningStore.cluster.status.clockAlarm).toContain('691200 s ahead');
     expect([leader, followers[1]].map((node) => node.runningStore.cluster.status.clockAlarm)).toEqual([null, null]);
-    expect(followers[0].logLines.filter((line) => line.startsWith('error: the clock of this node'))).toHaveLength(1);
+    expect(followers[0].logLines.filter((line) => line.startsWith("error: this node's clock"))).toHaveLength(1);
   });
 });

@@ -45,9 +45,7 @@ test('finds a corrupt entry that is never read, and repairs it from a peer', asy
   await cluster.waitUntilCaughtUp();
   await cluster.runFor(passMs);
   expect(victim.readEntryFromDisk(oldIndex)).toBe(healthy.readEntryFromDisk(oldIndex));
-  expect(victim.logLines).toContain(
-    'warn: the scrub found damage in the log; this node repairs it from another node by itself',
-  );
+  expect(victim.logLines).toContain('warn: log scrub found a corrupt entry; repairing it from another node');
   expect(victim.store?.cluster.scrubStatus).toMatchObject({ findings: 1 });
   expect(victim.store?.cluster.logRepairs).toEqual({ damaged: 0, repaired: 1 });
 });
@@ -84,11 +82,8 @@ test('rebuilds the index if a trace does not map to its block', async () => {
   await cluster.start(victim);
   await cluster.waitUntilCaughtUp();
   await cluster.runFor(passMs);
-  expect(victim.logLines).toContainEqual(
-    expect.stringMatching(
-      /^warn: the index is rebuilt from the log, because entry \d+ is not found through a trace in it/,
-    ),
-  );
+  expect(victim.logLines).toContain('warn: rebuilding the index from the log');
+  expect(victim.logFields).toContainEqual({ reason: expect.stringMatching(/missing a trace in entry \d+/) });
   for (const trace of traces) expect(await cluster.readSpanNames(victim, trace)).toEqual([`span of ${trace}`]);
 });
 

@@ -41,7 +41,7 @@ async function writeFor({ cluster }: Fixture, durationMs: number): Promise<void>
 
 const getTransferWarnings = ({ cluster }: Fixture): string[] =>
   cluster.nodes.flatMap(({ id, logLines }) =>
-    logLines.filter((line) => line.startsWith('warn: the disk of this leader')).map((line) => `${id} ${line}`),
+    logLines.filter((line) => line.startsWith('warn: transferring leadership')).map((line) => `${id} ${line}`),
   );
 
 const getTerm = (node: ClusterNode): number => node.runningStore.cluster.replicaStatus?.term ?? 0;
@@ -58,7 +58,7 @@ describe('a leader with a slow disk', () => {
     await writeFor(fixture, 15_000);
     expect(cluster.leader?.id).toBe(fast.id);
     expect(getTransferWarnings(fixture)).toEqual([
-      `${leader.id} warn: the disk of this leader has a problem (slow disk), so it hands over to ${fast.id}`,
+      `${leader.id} warn: transferring leadership because of a disk problem`,
     ]);
     for (const node of cluster.nodes)
       expect(node.runningStore.cluster.status.lastHandOver).toMatchObject({

@@ -105,13 +105,13 @@ describe('a requested transfer', () => {
       expect(await transfer(fixture, node, asNodeId('n9'))).toBe(
         'bad-request: n9 is not a member of this cluster: choose one of n1, n2, n3',
       );
-      expect(await transfer(fixture, node, leader.id)).toBe(`conflict: ${leader.id} is the leader already`);
+      expect(await transfer(fixture, node, leader.id)).toBe(`conflict: ${leader.id} is already the leader`);
     }
     isolate(fixture, followers[0]);
     await cluster.runFor(2_000);
     for (const node of [leader, followers[1]]) {
       expect(await transfer(fixture, node, followers[0].id)).toBe(
-        `conflict: ${followers[0].id} is not connected to the leader ${leader.id}: start ${followers[0].id}, or check the network`,
+        `conflict: ${followers[0].id} is not connected to the leader ${leader.id}: start ${followers[0].id} or check the network`,
       );
     }
     await cluster.write(leader, [1]);
@@ -125,7 +125,7 @@ describe('a requested transfer', () => {
     );
     expect(outcomes).toEqual([
       `${followers[0].id} leads term ${getTerm(followers[0])}`,
-      `conflict: ${followers[1].id} does not become the leader: another hand-over is in progress. Retry in a second`,
+      `conflict: cannot transfer leadership to ${followers[1].id}: another transfer is in progress, so retry in a second`,
     ]);
   });
 
@@ -139,7 +139,7 @@ describe('a requested transfer', () => {
       isolate(fixture, target);
       const outcome = await transfer(fixture, receiverRole === 'leader' ? leader : other, target.id);
       expect(outcome).toBe(
-        `unavailable: ${target.id} did not become the leader in time, because it does not answer or is too far behind: retry later, or choose another node`,
+        `unavailable: leadership transfer to ${target.id} timed out because it is unresponsive or too far behind: retry later or choose another node`,
       );
       expect(cluster.leader).toBe(leader);
       await cluster.write(other, [1]);
@@ -152,7 +152,7 @@ describe('a requested transfer', () => {
     cluster.network.cut(followers[0].id, leader.id);
     const startMs = cluster.scheduler.nowMs;
     expect(await transfer(fixture, followers[0], followers[1].id)).toMatch(
-      /^unavailable: no other leader was elected within/,
+      /^unavailable: no new leader was elected within/,
     );
     expect(cluster.scheduler.nowMs - startMs).toBeLessThan(limits.transferDeadlineMs + 10);
   });
@@ -174,7 +174,7 @@ describe('a requested transfer', () => {
     const { cluster, leader, followers } = fixture;
     isolate(fixture, followers[0]);
     await cluster.runFor(2_000);
-    expect(await transfer(fixture, followers[0], leader.id)).toMatch(/^unavailable: this node knows of no leader/);
+    expect(await transfer(fixture, followers[0], leader.id)).toMatch(/^unavailable: no leader is currently known/);
   });
 
   test('fails if the requesting node shuts down', async () => {
@@ -236,9 +236,9 @@ describe('shutdown', () => {
     await cluster.scheduler.complete(leader.runningStore.close());
     leader.crash();
     expect(cluster.leader).toBe(followers[1]);
-    expect(leader.logLines.filter((line) => /new leader|in time/.test(line))).toEqual([
-      expect.stringMatching(/^warn: a node did not become the leader in time/),
-      'info: this node handed over to a new leader',
+    expect(leader.logLines.filter((line) => /transferred leadership|leadership transfer failed/.test(line))).toEqual([
+      expect.stringMatching(/^warn: leadership transfer failed during shutdown/),
+      'info: transferred leadership',
     ]);
   });
 

@@ -83,7 +83,7 @@ test('fails a change whose entry was superseded by another configuration', async
   await expect(membership.change(removal)).rejects.toMatchObject({
     code: 'unavailable',
     message:
-      'the change was not made, or was undone by a later one: look at `quorate cluster status`, and retry if needed',
+      'the membership change was not applied, or was reverted by a later one: check `quorate cluster status` and retry if needed',
   });
 });
 
@@ -97,7 +97,7 @@ test('an empty node admits an unknown cluster member, but not an unknown empty n
   expect(peers.admit(makeHello('n5'), null)).toBeNull();
   expect(peers.admit(makeHello('n5', { clusterId: null, founded: false }), null)).toEqual({
     code: 'stranger',
-    sentence: 'n5 is not in --cluster of n4: give the same --cluster to all nodes',
+    sentence: 'n5 is not listed in --cluster on n4: start all nodes with the same --cluster',
   });
 });
 
@@ -116,7 +116,7 @@ test('a member admits at most eight nodes that are waiting to be added', () => {
   });
   const tooManyApplicants = {
     code: 'busy',
-    sentence: '8 nodes wait to be added already: add or stop one of them first',
+    sentence: '8 nodes are already waiting to be added: add or stop one of them first',
   };
   expect(rejections).toEqual([...Array.from({ length: 8 }, () => null), tooManyApplicants]);
 });

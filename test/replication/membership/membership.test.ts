@@ -69,7 +69,7 @@ describe('a new node', () => {
     const newcomer = await fixture.startApplicant('n4');
     expect(newcomer.runningStore.cluster.status).toMatchObject({
       ready: false,
-      waiting: expect.stringContaining('run `quorate cluster add n4` with the --url of any member'),
+      waiting: expect.stringContaining('run `quorate cluster add n4` against any member'),
     });
     expect(await fixture.changeMembers(followers[1], 'add', 'n4')).toMatch(/^n1 n2 n3( n4)?$/);
     await cluster.runUntil(() => newcomer.runningStore.ready);
@@ -123,7 +123,7 @@ describe('a new node', () => {
     await fixture.cluster.runFor(500);
     newcomer.crash();
     const other = fixture.cluster.createJoiningNode('n5', newcomer.disk);
-    await expect(fixture.cluster.start(other)).rejects.toThrow('--data is the data directory of n4, not of n5');
+    await expect(fixture.cluster.start(other)).rejects.toThrow('the data directory belongs to n4, not n5');
   });
 
   test('can replace a member, which then leaves the cluster', async () => {
@@ -262,9 +262,9 @@ describe('a node with a wiped disk', () => {
       reasons.add(wiped.runningStore.cluster.status.waiting);
       return wiped.runningStore.ready;
     });
-    expect([...reasons].join()).not.toContain('delete its --data');
-    expect(wiped.logLines.filter((line) => line.includes('was added'))).toEqual([
-      'info: this node was added to the cluster',
+    expect([...reasons].join()).not.toContain('delete its data directory');
+    expect(wiped.logLines.filter((line) => line.includes('joined an existing'))).toEqual([
+      'info: joined an existing cluster',
     ]);
     for (const trace of [1, 2]) expect(await cluster.readSpanNames(wiped, trace)).toEqual([`span of ${trace}`]);
     // It is a voter again, so the cluster tolerates losing the other follower.
@@ -281,7 +281,7 @@ describe('a node with a wiped disk', () => {
     await cluster.start(wiped);
     await cluster.runUntil(() => leader.runningStore.cluster.status.applicants.some(({ id }) => id === wiped.id));
     for (const from of [leader, other]) cluster.network.cut(from.id, wiped.id);
-    await cluster.runUntil(() => leader.logLines.some((line) => line.includes('adds it again in its old place')));
+    await cluster.runUntil(() => leader.logLines.some((line) => line.includes('re-adding a member')));
     await cluster.runFor(300);
     cluster.network.heal();
     await cluster.runUntil(() => wiped.runningStore.ready);
@@ -329,16 +329,16 @@ describe('a node with a wiped disk', () => {
     await cluster.start(...followers);
     await cluster.runFor(5_000);
     expect(followers.map(({ store }) => store?.ready)).toEqual([false, false]);
-    expect(followers[0].runningStore.cluster.status.waiting).toContain('the data directory of this node is empty');
+    expect(followers[0].runningStore.cluster.status.waiting).toContain('data directory is empty');
   });
 });
 
 describe('rejects a change', () => {
   test.each([
-    ['add', 'n9', {}, 'conflict: n9 is not connected to the leader: start n9 with --join'],
-    ['add', 'n1', {}, 'conflict: n1 is a member already'],
-    ['add', 'n4', { replaces: asNodeId('n9') }, 'conflict: n9 is not a voter'],
-    ['add', 'n4', { expected: asIndex(77) }, 'conflict: the members have changed in the meantime (log entry 0)'],
+    ['add', 'n9', {}, 'conflict: n9 is not connected to the leader: start it with --join'],
+    ['add', 'n1', {}, 'conflict: n1 is already a member'],
+    ['add', 'n4', { replaces: asNodeId('n9') }, 'conflict: cannot replace n9 because it is not a voter'],
+    ['add', 'n4', { expected: asIndex(77) }, 'conflict: the membership was changed concurrently (at log index 0)'],
     ['remove', 'n4', {}, 'conflict: n4 is not a member'],
   ] as const)('%s %s %o', async (kind, id, overrides, message) => {
     const fixture = await startCluster();
@@ -359,7 +359,7 @@ describe('rejects a change', () => {
     expect(await fixture.changeMembers(leader, 'add', 'n4')).toContain('unavailable: ');
     expect(cluster.scheduler.nowMs - startMs).toBeLessThan(limits.writeDeadlineMs + 100);
     await cluster.runFor(5_000);
-    expect(await fixture.changeMembers(leader, 'add', 'n4')).toContain('unavailable: this node cannot reach a leader');
+    expect(await fixture.changeMembers(leader, 'add', 'n4')).toContain('unavailable: no leader is reachable');
   });
 
   test('while another one is in progress', async () => {
@@ -371,7 +371,7 @@ describe('rejects a change', () => {
       fixture.changeMembers(leader, 'add', 'n4'),
       fixture.changeMembers(leader, 'remove', followers[0].id),
     ];
-    expect(await second).toContain('conflict: another change of the members is in progress');
+    expect(await second).toContain('conflict: another membership change is in progress');
     cluster.network.heal();
     await first;
   });

@@ -188,7 +188,7 @@ test('a node with a duplicate ID does not displace the running member', async ()
   duplicate.members = cluster.nodes[0].members;
   await cluster.start(duplicate);
   await cluster.runFor(10_000);
-  expect(duplicate.logLines.filter((line) => line.includes('has the same id'))).not.toEqual([]);
+  expect(duplicate.logLines.filter((line) => line.includes('uses the same ID'))).not.toEqual([]);
   expect(duplicate.failure).toBeNull();
   await fixture.waitForAddresses(...cluster.nodes);
   expect(fixture.configuration).toEqual(before);

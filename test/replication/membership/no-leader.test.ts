@@ -12,15 +12,15 @@ test('a node that lost its durable tail reports the missing entry', async () => 
   await node.prepareDisk({ ...initialHardState, term: asTerm(1), promised }, { voters, entries: makeChain(2) });
   const store = await node.open(['n1', 'n2', 'n3']);
   expect(store.cluster.status.waiting).toBe(
-    'no leader: the disk of this node lost log entries that it had confirmed, up to entry 5 of term 1. ' +
-      'Start all other nodes, so that it can get them back. Only if those are lost for good, use `quorate recover`',
+    'no leader: this node lost acknowledged log entries up to index 5 (term 1). ' +
+      'Start all other nodes so that it can recover them. Use `quorate recover` only if those nodes are permanently lost',
   );
 });
 
 test('an intact node names the peers that lost entries', () => {
   const intactStatus = { lostTail: null } as ReplicaStatus;
   expect(explainNoLeader(intactStatus, ['n2', 'n3'].map(asNodeId))).toBe(
-    'no leader: the disk of n2 and n3 lost log entries that it had confirmed. Start all other nodes, so that it can get them back',
+    'no leader: n2 and n3 lost acknowledged log entries. Start all other nodes so that the entries can be recovered',
   );
-  expect(explainNoLeader(intactStatus, [])).toMatch(/^no leader: start the missing nodes/);
+  expect(explainNoLeader(intactStatus, [])).toMatch(/^no leader: .*start the missing nodes/);
 });

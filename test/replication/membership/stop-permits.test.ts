@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import { type ClusterNode, startReadyCluster, type ClusterFixture, StoreCluster } from '../../service/store-cluster.ts';
 
-const granted = 'yes: the other nodes go on without it';
+const granted = 'yes: the remaining nodes have a quorum';
 
 async function requestStop(node: ClusterNode): Promise<string> {
   const { okToStop, reason } = await node.runningStore.cluster.requestStop();
@@ -12,7 +12,7 @@ async function requestStop(node: ClusterNode): Promise<string> {
 const requestStopAndWait = ({ cluster }: ClusterFixture, node: ClusterNode): Promise<string> =>
   cluster.scheduler.complete(requestStop(node));
 const deniedBecauseOf = ({ id }: ClusterNode): string =>
-  `no: ${id} is stopping or starting, and nodes do so one at a time`;
+  `no: ${id} is stopping or starting, and only one node may restart at a time`;
 
 test('grants one of several concurrent requests, and the next only after that node is ready again', async () => {
   const fixture = await startReadyCluster(500);
@@ -63,7 +63,7 @@ test('denies a permit while another node is behind or down', async () => {
   const fixture = await startReadyCluster(500);
   const { cluster, leader, followers } = fixture;
   const [missing, other] = followers;
-  const reason = `no: ${missing.id} must be ready first, or no majority would be left`;
+  const reason = `no: ${missing.id} must be ready first, or the cluster would lose quorum`;
   // Its last report still shows it as ready, and its connections still count as open.
   missing.pauseFor(limits.stopLagMs + 500);
   await cluster.write(leader, [1]);
@@ -82,7 +82,7 @@ test('denies a permit without a leader, unless an operator allows all nodes to s
   await cluster.runFor(2_000);
   expect(await requestStopAndWait(fixture, followers[1])).toBe('no: the cluster has no leader');
   expect(followers[1].runningStore.cluster.allowAllToStop()).toEqual([followers[1].id]);
-  expect(await requestStopAndWait(fixture, followers[1])).toBe('yes: an operator lets all nodes stop');
+  expect(await requestStopAndWait(fixture, followers[1])).toBe('yes: an operator has allowed all nodes to stop');
 });
 
 test('an operator can allow all nodes to stop through one node', async () => {
@@ -93,7 +93,7 @@ test('an operator can allow all nodes to stop through one node', async () => {
   );
   await cluster.runFor(100);
   const responses = await cluster.scheduler.complete(Promise.all(cluster.nodes.map(requestStop)));
-  expect(responses).toEqual(cluster.nodes.map(() => 'yes: an operator lets all nodes stop'));
+  expect(responses).toEqual(cluster.nodes.map(() => 'yes: an operator has allowed all nodes to stop'));
 });
 
 test('a removed node may always stop', async () => {
@@ -102,11 +102,11 @@ test('a removed node may always stop', async () => {
   const removal = { kind: 'remove', node: followers[0].id, replaces: null, expected: null } as const;
   await cluster.scheduler.complete(leader.runningStore.cluster.changeMembers(removal));
   await cluster.runFor(5_000);
-  expect(await requestStopAndWait(fixture, followers[0])).toBe('yes: the other nodes do not count on it');
+  expect(await requestStopAndWait(fixture, followers[0])).toBe('yes: it is not needed for quorum');
 });
 
 test('a node that is waiting to bootstrap or join may always stop', async () => {
   const cluster = new StoreCluster({ logVerifyBytes: 1e6 });
   await cluster.start(cluster.nodes[0]);
-  expect(await requestStop(cluster.nodes[0])).toBe('yes: the other nodes do not count on it');
+  expect(await requestStop(cluster.nodes[0])).toBe('yes: it is not needed for quorum');
 });

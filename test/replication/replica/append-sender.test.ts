@@ -73,7 +73,7 @@ const nextTurn = (): Promise<void> => new Promise((resolve) => setImmediate(reso
 test('sends nothing and reports the follower unreachable if an entry cannot be read', async () => {
   const fixture = new Fixture();
   fixture.send(2, 4);
-  await fixture.completeRead(new CorruptEntryError(asIndex(3), 'its checksum does not match'));
+  await fixture.completeRead(new CorruptEntryError(asIndex(3), 'checksum mismatch'));
   expect(fixture).toMatchObject({ sent: [], failed: [peer] });
 });
 

@@ -57,7 +57,7 @@ test('fails the wait if the same leader is reelected', async () => {
   wait();
   changes.onLeaderElected(asTerm(5), replica1);
   await advance(10);
-  expect(outcomes).toEqual(['unavailable: n1 was elected again, in term 5: retry']);
+  expect(outcomes).toEqual(['unavailable: n1 was re-elected in term 5: retry']);
 });
 
 test('fails the wait at the deadline if no leader is elected', async () => {
@@ -66,7 +66,7 @@ test('fails the wait at the deadline if no leader is elected', async () => {
   expect(outcomes).toEqual([]);
   await advance(2);
   expect(outcomes).toEqual([
-    'unavailable: no other leader was elected within 3000 ms: `quorate cluster status` shows which nodes are missing',
+    'unavailable: no new leader was elected within 3000 ms: check `quorate cluster status` for missing nodes',
   ]);
 });
 
@@ -88,7 +88,7 @@ test('a transfer fails if the core aborts it, but not if the node has stepped do
   changes.failAbortedTransfers();
   core.transferTarget = null;
   changes.failAbortedTransfers();
-  expect(await failed).toContain('n2 did not become the leader in time');
+  expect(await failed).toContain('leadership transfer to n2 timed out');
   const succeeded = transfer();
   core.role = 'follower';
   changes.failAbortedTransfers();

@@ -221,7 +221,7 @@ describe('entries', () => {
     const record = (records[0] ?? new Uint8Array()).slice();
     record[record.length - 1] = 99;
     new DataView(record.buffer).setUint32(0, crc32(record.subarray(4)));
-    expect(() => decodeMessage(makeAppend([record]))).toThrow(/entry 1 arrived damaged/);
+    expect(() => decodeMessage(makeAppend([record]))).toThrow(/invalid entry 1/);
   });
 });
 
@@ -241,7 +241,7 @@ describe('a fetch', () => {
 
   it('with a body is rejected', () => {
     expect(() => decodeMessage(makeFrame({ kind: 'fetch', index: 1, hash: zeroHash }, [new Uint8Array(1)]))).toThrow(
-      'a fetch with a body',
+      'unexpected body in fetch message',
     );
   });
 
@@ -259,7 +259,7 @@ describe('a fetch', () => {
     const record = encodeEntry(first).slice();
     record[record.length - 1] = 99;
     new DataView(record.buffer).setUint32(0, crc32(record.subarray(4)));
-    expect(() => decodeMessage(makeFetchResponse(1, record))).toThrow(/entry 1 arrived damaged/);
+    expect(() => decodeMessage(makeFetchResponse(1, record))).toThrow(/invalid entry 1/);
   });
 });
 
@@ -272,8 +272,8 @@ describe('untrusted frames', () => {
   };
 
   it('checks lengths before allocating a buffer', () => {
-    expect(() => readFrames(makePrefix(0xffffffff, 100))).toThrow(/at most 33554432 are taken here/);
-    expect(() => readFrames(makePrefix(0, limits.frameHeaderBytesMax + 1))).toThrow(/at most 16384 are taken/);
+    expect(() => readFrames(makePrefix(0xffffffff, 100))).toThrow(/must be at most 33554432 bytes/);
+    expect(() => readFrames(makePrefix(0, limits.frameHeaderBytesMax + 1))).toThrow(/must be 1 to 16384 bytes/);
     expect(() => readFrames(makePrefix(0, 0))).toThrow(FrameError);
     expect(() =>
       readFrames(concat(encodeFrame(packFields({ kind: 'x' }), [new Uint8Array(5000)])), [Infinity], 4096),
@@ -339,7 +339,7 @@ describe('signals', () => {
 
   it('rejects a hello whose replica belongs to another node', () => {
     const hello = makeHello('n1', { node: n2 });
-    expect(() => decodeSignal(makeFrame({ signal: 'welcome', hello }))).toThrow(/belongs to another node/);
+    expect(() => decodeSignal(makeFrame({ signal: 'welcome', hello }))).toThrow(/does not match the node ID/);
   });
 
   it('decodes an unknown rejection code as "other"', () => {
@@ -355,7 +355,7 @@ describe('signals', () => {
     expect(checkPeerCompatibility(makeHello('n1'), makeHello('n2'), n2)).toBeNull();
     expect(checkPeerCompatibility(makeHello('n1'), makeHello('n3'), n2)).toEqual({
       code: 'misdirected',
-      sentence: 'n3 answers at the address where n1 expects n2: correct the addresses in --cluster',
+      sentence: 'n1 expected n2 at this address but reached n3: check the addresses in --cluster',
     });
   });
 

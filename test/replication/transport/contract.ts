@@ -259,7 +259,7 @@ export function testTransportContract(name: string, open: () => TransportSubject
         'the cluster before a recovery',
         { clusterId: 'cluster' },
         { clusterId: 'cluster.1.unique' },
-        /`quorate recover` or `quorate restore` continued the cluster with the data of n2, without n1/,
+        /recovered or restored on n2 and no longer includes n1/,
         // Only the node that was left out of the recovery receives this code.
         'recovered-without-you',
         'other-cluster',
@@ -268,7 +268,7 @@ export function testTransportContract(name: string, open: () => TransportSubject
         'another protocol version',
         { protocol: 1 },
         { protocol: 2 },
-        /cannot talk to each other \(protocol [12] and [12]\): run the same version/,
+        /incompatible protocol versions \([12] and [12]\): run the same Quorate version/,
         'protocol',
       ],
     ];

@@ -22,15 +22,15 @@ describe('format level compatibility', () => {
   test('both sides reject an incompatible node with a message that names the required version (invariant U5)', () => {
     const [member, old] = [n1Hello(2, 1, 2, '0.3.0'), n2Hello(1, 1, 1, '0.2.0')];
     const message =
-      'n2 runs Quorate 0.2.0, and the cluster of n1 is at format level 2: start n2 with Quorate 0.3.0 or newer';
+      'n2 runs Quorate 0.2.0, but the cluster is at format level 2 according to n1: start n2 with Quorate 0.3.0 or newer';
     expect(checkPeerCompatibility(member, old, null)).toEqual({ code: 'format-level', sentence: message });
     expect(checkPeerCompatibility(old, member, null)).toEqual({ code: 'format-level', sentence: message });
     // The message names the first release that supports the level, if it is known.
     expect(checkFormatLevel(n1Hello(1, 1, 2, '0.3.0'), n2Hello(null, 0, 0, '0.0.1'))?.sentence).toBe(
-      'n2 runs Quorate 0.0.1, and the cluster of n1 is at format level 1: start n2 with Quorate 0.2.0 or newer',
+      'n2 runs Quorate 0.0.1, but the cluster is at format level 1 according to n1: start n2 with Quorate 0.2.0 or newer',
     );
     expect(checkPeerCompatibility(n1Hello(1, 1, 2, '0.3.0'), n2Hello(null, 2, 3, '0.4.0'), null)?.sentence).toBe(
-      'n2 runs Quorate 0.4.0, and the cluster of n1 is at format level 1: upgrade the cluster to a version in between first (docs/upgrade.md)',
+      'n2 runs Quorate 0.4.0, but the cluster is at format level 1 according to n1: upgrade the cluster to an intermediate version first (see docs/upgrade.md)',
     );
   });
 
@@ -38,7 +38,7 @@ describe('format level compatibility', () => {
     expect(checkPeerCompatibility(n1Hello(2, 1, 2, '0.3.0'), n2Hello(2, 1, 2, '0.2.0-dev'), null)).toEqual({
       code: 'protocol',
       sentence:
-        'n2 runs Quorate 0.2.0-dev, which cannot be in one cluster with Quorate 0.3.0: stop all nodes, then start Quorate 0.3.0 on all of them',
+        'n2 runs Quorate 0.2.0-dev, which is incompatible with Quorate 0.3.0: stop all nodes, then restart them all on Quorate 0.3.0',
     });
   });
 

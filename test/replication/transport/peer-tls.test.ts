@@ -120,9 +120,10 @@ test('rejects a dialer that presents the valid certificate of another node', asy
   const honest = await start('n1', await authority.issueNodeCertificate('n1'));
   const impostor = await start('n3', await authority.issueNodeCertificate('n2', { names: ['n2'] }));
   dial(impostor, honest);
-  const reason = 'it says that it is n3, but its certificate is for n2: give each node a certificate with its own id';
-  await waitForLog(honest, `this node refused n3: ${reason}`);
-  await waitForLog(impostor, `n1 refused this node: ${reason}`);
+  const reason =
+    'the peer claims to be n3, but its certificate is for n2: issue each node a certificate for its own ID';
+  await waitForLog(honest, `rejected peer n3: ${reason}`);
+  await waitForLog(impostor, `rejected by n1: ${reason}`);
   expect(impostor.events).toContain(`n1 refused (certificate): ${reason}`);
   expect(honest.connectedPeers.size).toBe(0);
 });
@@ -131,8 +132,8 @@ test('rejects a listener that presents the valid certificate of another node', a
   const honest = await start('n1', await authority.issueNodeCertificate('n1'));
   const impostor = await start('n2', await authority.issueNodeCertificate('n3'));
   dial(honest, impostor);
-  await waitForLog(honest, 'this node refused n2: it says that it is n2, but its certificate is for n3');
-  await waitForLog(impostor, 'n1 refused this node: it says that it is n2');
+  await waitForLog(honest, 'rejected peer n2: the peer claims to be n2, but its certificate is for n3');
+  await waitForLog(impostor, 'rejected by n1: the peer claims to be n2');
   expect(honest.connectedPeers.size).toBe(0);
 });
 
@@ -145,21 +146,21 @@ const invalidCertificates: [string, () => Promise<CertificateWithKey>, string][]
   [
     'an untrusted',
     () => foreignAuthority.issueNodeCertificate('n2', { names: ['n2'] }),
-    'it is not signed by an authority (CA) that this side trusts',
+    'it is not signed by a trusted CA',
   ],
-  ['a client', () => authority.issueClientCertificate('n2'), 'it is made for another purpose (its extended key usage)'],
+  ['a client', () => authority.issueClientCertificate('n2'), 'its extended key usage does not allow this purpose'],
 ];
 test.each(invalidCertificates)('rejects %s certificate, and both sides log the reason', async (_, make, problem) => {
   const honest = await start('n1', await authority.issueNodeCertificate('n1'));
   const trusted = `${foreignAuthority.certificate}${authority.certificate}`;
   const other = await start('n2', await make(), { trusted, trusts: 'clients' });
-  const reason = `the certificate for n2 is refused: ${problem}`;
+  const reason = `the certificate for n2 was rejected: ${problem}`;
   dial(other, honest);
-  await waitForLog(honest, `this node refused a connection: ${reason}`);
-  await waitForLog(other, `n1 refused this node: ${reason}`);
+  await waitForLog(honest, `rejected peer connection: ${reason}`);
+  await waitForLog(other, `rejected by n1: ${reason}`);
   dial(honest, other);
-  await waitForLog(honest, `this node refused n2: ${reason}`);
-  await waitForLog(other, `the node n1 refused this node: ${reason}`);
+  await waitForLog(honest, `rejected peer n2: ${reason}`);
+  await waitForLog(other, `rejected by n1: ${reason}`);
   expect(honest.connectedPeers.size + other.connectedPeers.size).toBe(0);
 });
 
@@ -167,16 +168,13 @@ test('rejects and logs clients without a certificate, without TLS, or with TLS 1
   const node = await start('n1', await authority.issueNodeCertificate('n1'));
   const { port } = node.address;
   const noCertificate = connectTls({ port, host: '127.0.0.1', rejectUnauthorized: false }).on('error', () => undefined);
-  await waitForLog(node, 'this node refused a connection: the program at 127.0.0.1 showed no certificate');
+  await waitForLog(node, 'rejected peer connection: the peer at 127.0.0.1 did not present a certificate');
   const plainHttp = connect(port, '127.0.0.1').on('error', () => undefined);
   plainHttp.write('GET / HTTP/1.1\r\nhost: n1\r\n\r\n');
-  await waitForLog(
-    node,
-    'this node refused a connection: 127.0.0.1 connected without TLS: start that node with --peer-tls',
-  );
+  await waitForLog(node, 'rejected peer connection: 127.0.0.1 connected without TLS: start that node with --peer-tls');
   const oldTls = connectTls({ port, host: '127.0.0.1', rejectUnauthorized: false, maxVersion: 'TLSv1.2' });
   oldTls.on('error', () => undefined);
-  await waitForLog(node, 'this node refused a connection: the TLS handshake with 127.0.0.1 failed');
+  await waitForLog(node, 'rejected peer connection: TLS handshake with 127.0.0.1 failed');
   for (const socket of [noCertificate, plainHttp, oldTls]) socket.destroy();
 });
 
@@ -190,7 +188,7 @@ test(handshakeTimeoutTest, async () => {
 test('a plaintext node and one that requires TLS both log how to fix the mismatch', async () => {
   const [secure, plain] = [await start('n1', await authority.issueNodeCertificate('n1')), await start('n2', null)];
   dial(secure, plain);
-  await waitForLog(secure, 'it does not take TLS: start that node with --peer-tls');
+  await waitForLog(secure, 'the peer does not accept TLS: start that node with --peer-tls');
   dial(plain, secure);
   await waitForLog(plain, 'without TLS: start that node with --peer-tls');
   expect(secure.connectedPeers.size + plain.connectedPeers.size).toBe(0);
@@ -214,7 +212,7 @@ test('names that every certificate contains do not authenticate a node', async (
   for (const id of ['localhost', '127.0.0.1']) {
     const impostor = await start(id, await authority.issueNodeCertificate('n2'));
     dial(impostor, honest);
-    await waitForLog(honest, `this node refused ${id}: it says that it is ${id}, but its certificate is for n2`);
+    await waitForLog(honest, `rejected peer ${id}: the peer claims to be ${id}, but its certificate is for n2`);
   }
 });
 
@@ -239,6 +237,6 @@ test('logs unknown peers separately, because they can cause unlimited log lines'
   const unknownPeerLog: string[] = [];
   const node = await start('n1', await authority.issueNodeCertificate('n1'), {}, (line) => unknownPeerLog.push(line));
   connectTls({ ...node.address, rejectUnauthorized: false }).on('error', () => undefined);
-  await expect.poll(() => unknownPeerLog).toEqual([expect.stringContaining('showed no certificate')]);
+  await expect.poll(() => unknownPeerLog).toEqual([expect.stringContaining('did not present a certificate')]);
   expect(node.log).toEqual([]);
 });

@@ -63,7 +63,7 @@ describe('admission', () => {
     await waitUntil(subject.clock, () => unknownNode.events.length > 0);
     expect(unknownNode.events[0]).toBe('n1 refused (stranger): n9 is unknown here');
     await sleep(subject.clock, 10_000);
-    expect(subject.log.filter((line) => line.startsWith('n1: this node refused n9'))).toHaveLength(1);
+    expect(subject.log.filter((line) => line.startsWith('n1: rejected peer n9'))).toHaveLength(1);
   });
 
   scenario(
@@ -101,7 +101,7 @@ describe('admission', () => {
     for (const node of [left, right]) await node.start();
     await waitUntil(subject.clock, () => left.connectedPeers.has(n2) && left.events.length > 1);
     expect(left.events).toContain(
-      'n3 refused (misdirected): n2 answers at the address where n1 expects n3: correct the addresses in --cluster',
+      'n3 refused (misdirected): n1 expected n3 at this address but reached n2: check the addresses in --cluster',
     );
     expect(left.connectedPeers.has(n3)).toBe(false);
   });
@@ -112,7 +112,7 @@ describe('admission', () => {
     other.hello = { ...other.hello, clusterId: 'cluster-b' };
     for (const node of [left, other]) await node.start();
     await waitUntil(subject.clock, () => left.events.length > 0);
-    expect(left.events[0]).toMatch(/^n2 refused \(misdirected\): n9 answers at the address where n1 expects n2/);
+    expect(left.events[0]).toMatch(/^n2 refused \(misdirected\): n1 expected n2 at this address but reached n9/);
   });
 
   scenario('reports a rejection by a peer, even if another node has its old address', async (subject) => {
@@ -149,7 +149,7 @@ describe('admission', () => {
     await left.start();
     await waitUntil(subject.clock, () => left.events.length > 0);
     expect(left.events[0]).toMatch(
-      /^n2 refused \(same-name\): n1 was reached by a node of the same name, or by itself; give each node its own id/,
+      /^n2 refused \(same-name\): n1 connected to itself or to another node with the same ID/,
     );
   });
 });
@@ -173,8 +173,8 @@ it('listens on all interfaces if its advertised address is not local', async () 
 });
 
 it.each([
-  ['this machine cannot resolve the name m2', 'check DNS and /etc/hosts of this machine'],
-  ['connect ECONNREFUSED 10.0.0.2:4319', 'check that n2 runs, and the network'],
+  ['failed to resolve host m2', 'Check DNS and /etc/hosts on this machine'],
+  ['connect ECONNREFUSED 10.0.0.2:4319', 'Check that n2 is running and reachable'],
 ])('logs once why a peer is unreachable, with advice: %s', async (reason, advice) => {
   const subject = createSimSubject();
   const log: string[] = [];
@@ -192,7 +192,7 @@ it.each([
     await sleep(clock, 10_000);
     await transport.close();
   });
-  expect(log).toEqual([`this node cannot reach n2 (${reason}). It keeps trying; ${advice}`]);
+  expect(log).toEqual([`failed to connect to n2 (${reason}); will retry. ${advice}`]);
 });
 
 describe('malformed input', () => {
@@ -213,35 +213,35 @@ describe('malformed input', () => {
   });
   corrupt[1] = (corrupt[1] ?? new Uint8Array()).map((byte, i) => (i === 150 ? byte ^ 1 : byte));
   const attacks: [string, readonly Uint8Array[], RegExp][] = [
-    ['noise', [new Uint8Array(64).fill(0xa5)], /a header of 2779096485 bytes/],
-    ['an HTTP request', [new Uint8Array(Buffer.from('GET / HTTP/1.1\r\nHost: n1\r\n\r\n'))], /a header of/],
+    ['noise', [new Uint8Array(64).fill(0xa5)], /header size must be .*, got 2779096485/],
+    ['an HTTP request', [new Uint8Array(Buffer.from('GET / HTTP/1.1\r\nHost: n1\r\n\r\n'))], /header size must be/],
     [
       'a large frame before any hello',
       encodeFrame(packFields({ signal: 'hello' }), [new Uint8Array(8000)]),
-      /a frame of 8\d\d\d bytes; at most 4096/,
+      /at most 4096 bytes, got 8\d\d\d/,
     ],
-    ['a message before any hello', encodeMessage(makeBootstrapMessage('x')), /a message before/],
+    ['a message before any hello', encodeMessage(makeBootstrapMessage('x')), /message received before the handshake/],
     [
       'a welcome before any hello',
       encodeSignal({ signal: 'welcome', hello: makeHello('n2') }),
-      /a welcome before its hello/,
+      /expected a hello signal, got welcome/,
     ],
     [
       'a name with terminal escape codes',
       encodeSignal({ signal: 'hello', to: n1, channel: 'control', hello: makeHello('\u001b[2Jn2') }),
-      /a name that no node can have/,
+      /invalid node ID/,
     ],
-    ['a second hello', [...hello, ...hello], /a hello out of place/],
+    ['a second hello', [...hello, ...hello], /unexpected hello signal/],
     [
       'a message with a forged sender',
       [...hello, ...encodeFrame(packFields({ kind: 'raft', message: { ...raft, type: 'vote-reply', granted: true } }))],
-      /a message of n3#aa on a connection of n2#aa/,
+      /message from n3#aa received on a connection from n2#aa/,
     ],
-    ['a corrupt entry', [...hello, ...corrupt], /entry 1 arrived damaged/],
+    ['a corrupt entry', [...hello, ...corrupt], /invalid entry 1/],
     [
       'an oversized frame',
       [...hello, new Uint8Array([0xff, 0xff, 0xff, 0xff, 0, 0, 0, 4, 0, 0, 0, 0])],
-      /a frame of 4294967311 bytes; at most 33554432/,
+      /at most 33554432 bytes, got 4294967311/,
     ],
     ['a message of an unknown kind', [...hello, ...encodeFrame(packFields({ kind: 'coup' }))], /unknown kind \(coup\)/],
   ];
@@ -360,8 +360,8 @@ describe('network faults', () => {
     const [left] = await connectPair(subject);
     subject.processes.get(n1)?.pauseFor(10_000);
     await sleep(subject.clock, 15_000);
-    expect(subject.log.filter((line) => line.includes('nothing came'))).toEqual([
-      'n2: lost the connection to n1: nothing came for 3000 ms',
+    expect(subject.log.filter((line) => line.includes('no data received'))).toEqual([
+      'n2: lost connection to n1: no data received for 3000 ms',
     ]);
     expect(left.connectedPeers.has(n2)).toBe(true);
   });

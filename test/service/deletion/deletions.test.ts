@@ -47,7 +47,7 @@ test('accepts a deletion on any node, and lists it on all nodes', async () => {
       .map(({ state }) => state)
       .toSorted((a, b) => a.localeCompare(b));
   await cluster.runUntil(() => getStates(3).join(' ') === 'away clean clean');
-  expect(() => getStates(4)).toThrow('there is no deletion 4');
+  expect(() => getStates(4)).toThrow('deletion 4 not found');
 });
 
 test('applies concurrent deletions from all nodes, including one that needs two entries', async () => {
@@ -104,7 +104,7 @@ test('responds as soon as a slow disk has the deletion, even if nothing else is 
   followers[0].disk.stall(startMs + 500);
   await cluster.scheduler.complete(followers[0].runningStore.deletions.deleteTraces(createCommand(1)));
   expect(cluster.scheduler.nowMs - startMs).toBeLessThan(2_000);
-  expect(followers[0].logLines.filter((line) => line.startsWith('warn: nodes that are behind'))).toEqual([]);
+  expect(followers[0].logLines.filter((line) => line.startsWith('warn: lagging nodes'))).toEqual([]);
 });
 
 test('hides deleted traces after a restart without peers, before the deletion is reapplied', async () => {

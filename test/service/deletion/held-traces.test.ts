@@ -29,7 +29,7 @@ test("rejects the deletion of a held trace with the hold's ticket, hides nothing
     cluster.scheduler.complete(
       secondStore.deletions.deleteTraces(command).catch((error: unknown) => toError(error).message),
     );
-  expect(await tryDelete()).toContain(`nothing was deleted: ${traceId} is held for case 12.`);
+  expect(await tryDelete()).toContain(`nothing was deleted because of legal holds: ${traceId} is held for case 12.`);
   expect(secondStore.deletions.completedDeletions).toEqual([]);
   expect((await cluster.read(cluster.nodes[0], 2)).trace).not.toBeNull();
 

@@ -45,7 +45,7 @@ export class SimSlotFile implements SlotFile {
     if (!Number.isInteger(count) || count < 1 || firstSlot < 0 || firstSlot + count > this.slotCount) {
       throw new RangeError(`not whole slots inside the file: ${bytes.length} bytes at slot ${firstSlot}`);
     }
-    if (this.#writing !== null) throw new Error('a slot file takes one write at a time');
+    if (this.#writing !== null) throw new Error('a slot file write is already in progress');
     if (this.#failure !== null) throw this.#failure;
     const { name, file, disk, io } = this.#options;
     io.crashPoint(`before a write of ${name}`);

@@ -219,9 +219,9 @@ test('verify reports rollups that are missing or do not match their blocks', asy
     });
   };
   expect(await verifyAfter(copyWrongRollups)).toEqual([
-    'window 0: its count of spans is not that of its blocks, so statistics are wrong',
+    'window 0: rollup record does not match the blocks, so statistics are incorrect',
   ]);
   const deleteRollups = (store: KeyValueStore): Promise<void> =>
     store.batch([{ type: 'del', key: rollupsKey(0) }], { sync: true });
-  expect(await verifyAfter(deleteRollups)).toEqual(['window 0: its count of spans is missing']);
+  expect(await verifyAfter(deleteRollups)).toEqual(['window 0: rollup record is missing']);
 });

@@ -74,7 +74,7 @@ test.each([0, 1, 8, 9, 20, 29, 30])(
 
 test('reports an index that starts after the log', async () => {
   expect(await verifyFrom(await createTrimmedIndex(20), 10)).toEqual([
-    'window 5: it begins with entry 16, the log with entry 10',
+    'window 5: index starts at entry 16, but the log starts at entry 10',
   ]);
 });
 
@@ -92,6 +92,6 @@ test('checks the size of a window only if none of its entries is trimmed', async
   expect(await verifyFrom(machine, 17)).toEqual([]);
   corruptWindowStats(6);
   expect(await verifyFrom(machine, 17)).toEqual([
-    expect.stringMatching(/^window 6: it weighs 7 bytes up to 7, its entries/),
+    expect.stringMatching(/^window 6: recorded size and time \(7 bytes, 7\) do not match/),
   ]);
 });

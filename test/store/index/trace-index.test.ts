@@ -267,7 +267,7 @@ describe('trace index', () => {
     applyBlocks(index, sampleBlocks);
     await machine.wait(index.close());
     const other = await open({ machine, options: createOptions(machine, overrides) });
-    expect(other.corruption).toContain('another cluster or another disk');
+    expect(other.corruption).toContain('another cluster or data directory');
     expect(() => other.apply(asIndex(1), makeHash(1), { fingerprints: [], summary: null }, makeStats(1))).toThrow(
       CorruptionError,
     );
@@ -620,7 +620,7 @@ describe('trimmed trace index', () => {
     expect((await machine.wait(digest)).toString()).toBe(expectedDigest.toString());
     await machine.scheduler.run({ untilMs: machine.scheduler.nowMs + 100 });
     expect(listWindowsOnDisk(machine)).toHaveLength(retainedWindows);
-    await expect(index.scanner.computeDigest(asIndex(0), asIndex(30))).rejects.toThrow('begins at entry');
+    await expect(index.scanner.computeDigest(asIndex(0), asIndex(30))).rejects.toThrow('starts at entry');
   });
 
   test('resumes garbage collection after a reset interrupts it', async () => {

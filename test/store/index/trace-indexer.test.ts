@@ -194,7 +194,7 @@ describe('log base (invariant X11)', () => {
           },
           logger: {
             ...silentLogger,
-            warn: (_fields, message) => this.messages.push(`warn: ${message}`),
+            warn: (fields, message) => this.messages.push(`warn: ${message} ${JSON.stringify(fields)}`),
             error: (_fields, message) => this.messages.push(`error: ${message}`),
           },
           incarnation: 'i1',
@@ -286,7 +286,7 @@ describe('log base (invariant X11)', () => {
     log.base = log.positionAt(10);
     const reopened = await log.open();
     expect(log.messages).toEqual([
-      'warn: the index is rebuilt from the log, because it begins with entry 19, the log with entry 11; no action is needed',
+      expect.stringMatching(/^warn: rebuilding the index .*starts at entry 19, but the log starts at entry 11/),
     ]);
     log.apply(reopened, 30);
     expect(await log.lookUpAll(reopened)).toEqual(log.listEntriesUpTo(30));

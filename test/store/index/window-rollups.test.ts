@@ -77,7 +77,7 @@ test('a snapshot is unaffected by later blocks', () => {
 
 test('rejects a truncated record and a newer format', () => {
   const record = mergeBlocks([[makeRollupSpan({}), makeRollupSpan({ to: 'ledger', startMs: 0 })]]).encode(realCodec);
-  const expectedMessage = 'the rows of an index window';
+  const expectedMessage = 'rollup record of an index window';
   for (let length = 0; length < record.length; length += 1)
     expect(() => WindowRollups.decode(record.subarray(0, length), realCodec)).toThrow(expectedMessage);
   const newer = Uint8Array.from(record);
@@ -102,7 +102,7 @@ test('inconsistent columns are either rejected or read within bounds', () => {
           expect(Math.max(0, ...buckets)).toBeLessThan(1_024);
         }
       } catch (error) {
-        expect(String(error)).toContain('the rows of an index window');
+        expect(String(error)).toContain('rollup record of an index window');
       }
     }),
     { numRuns: 500 },

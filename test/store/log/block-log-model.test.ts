@@ -260,7 +260,7 @@ describe('block log model', () => {
     };
     const shallow = await corruptAndOpen(1_000);
     expect(shallow.last.index).toBe(30);
-    await expect(machine.wait(shallow.read(asIndex(5)))).rejects.toThrow('entry 5 of the log is damaged');
+    await expect(machine.wait(shallow.read(asIndex(5)))).rejects.toThrow('log entry 5 is corrupt');
     expect((await corruptAndOpen(1e6)).recoveryResult).toMatchObject({ verifiedEnd: { index: 4 }, droppedCount: 26 });
   });
 
@@ -276,7 +276,7 @@ describe('block log model', () => {
     const kvStore = await machine.wait(machine.platform.disk.openKeyValue('log'));
     const { recoveryResult } = await machine.wait(BlockLog.open({ kvStore, verifyBytes: 1_000 }));
     expect(recoveryResult).toMatchObject({ verifiedEnd: { index: 22 }, droppedCount: 8 });
-    expect(recoveryResult.reason).toContain('entry 23 of the log is damaged');
+    expect(recoveryResult.reason).toContain('log entry 23 is corrupt');
   });
 
   test('drops an entry with a valid checksum but a wrong payload hash', async () => {
@@ -292,7 +292,7 @@ describe('block log model', () => {
   });
 
   test.each([
-    ['is damaged', (machine: SimulatedMachine) => machine.disk.flipBit('log', { gte: baseKey, lt: entryKey(0) })],
+    ['is corrupt', (machine: SimulatedMachine) => machine.disk.flipBit('log', { gte: baseKey, lt: entryKey(0) })],
     ['is missing', (machine: SimulatedMachine) => machine.disk.dropBatch('log', 1)],
   ])('reports a base record that %s, keeps all entries, and can bootstrap again', async (problem, injectFault) => {
     const machine = new SimulatedMachine(2);
@@ -305,7 +305,7 @@ describe('block log model', () => {
     machine.crash('process');
     const reopened = await open(machine);
     expect([reopened.base, reopened.recoveryResult.droppedCount]).toEqual([null, 0]);
-    expect(reopened.recoveryResult.reason).toContain(`the base record of the log ${problem}`);
+    expect(reopened.recoveryResult.reason).toContain(`log base record ${problem}`);
     await machine.wait(reopened.bootstrap(bootstrapOptions));
     expect(reopened.last).toEqual(getLastPosition(written));
   });

@@ -197,7 +197,7 @@ describe('block log', () => {
       const log = await BlockLog.open({ kvStore });
       const foreign = makeEntriesAfter({ ...(entries[3] as Entry), hash: entries[0]?.hash ?? emptyLog.hash }, [2]);
       log.stage({ sequence: 1, truncateFrom: asIndex(5), entries: foreign });
-      await expect(log.flush()).rejects.toThrow('the logs diverged');
+      await expect(log.flush()).rejects.toThrow('logs have diverged');
       expect((await BlockLog.open({ kvStore })).last.index).toBe(6);
       expect(() =>
         log.stage({ sequence: 2, truncateFrom: null, entries: makeEntriesAfter(foreign[0] as Entry, [2]) }),
@@ -224,9 +224,9 @@ describe('block log', () => {
       const { log } = await createLog(machine, makeChain(2));
       machine.disk.fail('log', 'io');
       log.stage({ sequence: 2, truncateFrom: null, entries: makeEntriesAfter(makeChain(2)[1] as Entry, [1]) });
-      await expect(log.flush()).rejects.toThrow('the log could not be written');
-      await expect(log.flush()).rejects.toThrow('the log could not be written');
-      await expect(log.read(asIndex(1))).rejects.toThrow('the log could not be written');
+      await expect(log.flush()).rejects.toThrow('failed to write the log');
+      await expect(log.flush()).rejects.toThrow('failed to write the log');
+      await expect(log.read(asIndex(1))).rejects.toThrow('failed to write the log');
     }),
   );
 
@@ -328,7 +328,7 @@ describe('repair', () => {
       corruptEntry(machine, 3);
       const readError: unknown = await log.read(asIndex(3)).catch((error: unknown) => error);
       expect(readError).toBeInstanceOf(CorruptEntryError);
-      expect(readError).toMatchObject({ index: 3, reason: 'its checksum does not match' });
+      expect(readError).toMatchObject({ index: 3, reason: 'checksum mismatch' });
       await log.repair(third);
       expect((await log.read(asIndex(3))).hash).toBe(third.hash);
       machine.crash('power');
@@ -358,9 +358,9 @@ describe('repair', () => {
       corruptEntry(machine, 3);
       const before = machine.disk.entries('log');
       const [foreign] = makeEntriesAfter(second, [1], 'another ') as [Entry];
-      await expect(log.repair(foreign)).rejects.toThrow('not the one that the log names');
-      await expect(log.repair({ ...third, index: asIndex(4) })).rejects.toThrow('does not have the hash it names');
-      await expect(log.repair({ ...third, payload: foreign.payload })).rejects.toThrow('its payload');
+      await expect(log.repair(foreign)).rejects.toThrow('does not have the expected hash');
+      await expect(log.repair({ ...third, index: asIndex(4) })).rejects.toThrow('header hash mismatch');
+      await expect(log.repair({ ...third, payload: foreign.payload })).rejects.toThrow('payload does not match');
       expect(await log.repair({ ...third, index: asIndex(0) })).toBe(false);
       for (const index of [7, 8]) {
         await expect(log.repair({ ...third, index: asIndex(index) })).rejects.toThrow('not in the durable log');
@@ -392,7 +392,7 @@ describe('repair', () => {
       expect(() =>
         log.stage({ sequence: 2, truncateFrom: asIndex(2), entries: makeEntriesAfter(entries[0] as Entry, [3]) }),
       ).toThrow('under repair');
-      await expect(log.repair(third)).rejects.toThrow('one entry is repaired at a time');
+      await expect(log.repair(third)).rejects.toThrow('only one entry may be repaired at a time');
       await Promise.all(pending);
       const contents = await readAllEntries(log);
       expect(contents.map(({ term }) => term)).toEqual([1, 1, 1, 1, 2, 2]);
@@ -406,8 +406,8 @@ describe('repair', () => {
       const log = await openUncachedLog(machine, entries);
       corruptEntry(machine, 3);
       machine.disk.fail('log', 'io');
-      await expect(log.repair(third)).rejects.toThrow('the log could not be written');
-      await expect(log.read(asIndex(1))).rejects.toThrow('the log could not be written');
+      await expect(log.repair(third)).rejects.toThrow('failed to write the log');
+      await expect(log.read(asIndex(1))).rejects.toThrow('failed to write the log');
     }),
   );
 
@@ -432,7 +432,7 @@ describe('repair', () => {
       corruptEntry(machine, 4);
       const foreign = makeEntriesAfter({ ...(entries[3] as Entry), hash: entries[0]?.hash ?? emptyLog.hash }, [2]);
       log.stage({ sequence: 1, truncateFrom: asIndex(5), entries: foreign });
-      await expect(log.flush()).rejects.toThrow('the logs diverged');
+      await expect(log.flush()).rejects.toThrow('logs have diverged');
     }),
   );
 
@@ -482,7 +482,7 @@ describe('repair', () => {
       keyValue.apply([{ key: toByteKey(entryKey(3)), value: encodeEntry(foreign) }], true);
       await expect(log.readRange(asIndex(3), asIndex(6), 1e6)).rejects.toMatchObject({
         index: 3,
-        reason: 'entry 4 does not follow it',
+        reason: 'hash chain is broken at entry 4',
       });
     }),
   );

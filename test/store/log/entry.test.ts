@@ -64,7 +64,7 @@ describe('entry', () => {
 
   test('reports an intact entry at the wrong index as corrupt, with both indexes', () => {
     const record = encodeEntry(makeEntryAfter({ ...emptyLog, index: asIndex(7) }));
-    expect(() => decodeEntry(record, asIndex(9))).toThrow('entry 9 of the log is damaged: it says it is entry 8');
+    expect(() => decodeEntry(record, asIndex(9))).toThrow('log entry 9 is corrupt: header has unexpected index 8');
   });
 
   test.each([
@@ -82,9 +82,11 @@ describe('entry', () => {
     const rewritten = withPurgedPayload(entry, toUtf8('spans of bob'), asIndex(9));
     expect(rewritten.hash).toBe(entry.hash);
     expect(findHashError(rewritten)).toBeNull();
-    expect(findHashError({ ...rewritten, payload: toUtf8('spans of eve') })).toContain('the hash in its mark');
-    expect(findHashError({ ...entry, payload: rewritten.payload })).toContain('the hash in its header');
-    expect(findHashError({ ...rewritten, timeMs: 5 })).toContain('its header');
+    expect(findHashError({ ...rewritten, payload: toUtf8('spans of eve') })).toContain(
+      'the hash in the rewrite marker',
+    );
+    expect(findHashError({ ...entry, payload: rewritten.payload })).toContain('the hash in the header');
+    expect(findHashError({ ...rewritten, timeMs: 5 })).toContain('header hash mismatch');
   });
 
   test('the hash covers every field of the header', () => {
@@ -105,7 +107,7 @@ describe('entry', () => {
     const entry = makeEntryAfter(emptyLog, { payload: toUtf8('a secret') });
     const redacted = { ...entry, payload: toUtf8('') };
     expect(computeEntryHash(redacted)).toBe(entry.hash);
-    expect(() => verifyEntry(redacted)).toThrow('its payload does not have the hash in its header');
+    expect(() => verifyEntry(redacted)).toThrow('payload does not match the hash in the header');
   });
 
   test('the encoding of format 1 is stable', () => {

@@ -70,7 +70,7 @@ describe('hard state', () => {
     expect((await HardStateFile.open(slots)).state).toEqual({ ...makeState(2), configuration });
     const older = { index: asIndex(8), configuration: configuration.configuration };
     expect(() => file.write({ ...makeState(3), configuration: older })).toThrow(
-      'the committed configuration never goes back',
+      'the committed configuration index must not decrease',
     );
   });
 
@@ -79,16 +79,16 @@ describe('hard state', () => {
     const file = await HardStateFile.open(slots);
     await file.write(makeState(1));
     await expect(HardStateFile.open(slots, 0)).rejects.toThrow(
-      /hard state was written by a newer version \(format level 1\): start Quorate 0\.2\.0 or newer/,
+      /hard state slot \d was written by a newer version \(format level 1\): start Quorate 0\.2\.0 or newer/,
     );
     await file.write({ ...makeState(2), formatLevelWritten: 99 });
     const before = slots.slots.map((slot) => Buffer.from(slot ?? []).toString('latin1'));
     await expect(HardStateFile.open(slots, 2)).rejects.toThrow(
-      /hard state was written by a newer version \(format level 99\): start the version of Quorate that wrote it/,
+      /hard state slot \d was written by a newer version \(format level 99\): start the version of Quorate that wrote it/,
     );
     expect(slots.slots.map((slot) => Buffer.from(slot ?? []).toString('latin1'))).toEqual(before);
     expect((await HardStateFile.open(slots, 99)).state).toMatchObject({ formatLevel: 1, formatLevelWritten: 99 });
-    expect(() => file.write(makeState(3))).toThrow('a format level never goes back');
+    expect(() => file.write(makeState(3))).toThrow('the format level must not decrease');
   });
 
   test('reports a file that was never written as fresh', async () => {

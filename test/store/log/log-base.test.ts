@@ -145,7 +145,7 @@ describe('trim', () => {
       const log = await createLog(machine, entries);
       const conflicting = { index: asIndex(2), term: asTerm(1), hash: asHash('e'.repeat(32)) };
       log.stage({ sequence: 2, base: makeBase(conflicting), replacesLog: false });
-      await expect(log.flush()).rejects.toThrow('the logs diverged');
+      await expect(log.flush()).rejects.toThrow('logs have diverged');
       expect((await crashAndReopen(machine)).base?.position.index).toBe(0);
     }),
   );

@@ -146,8 +146,8 @@ describe('fetching a corrupt entry', () => {
     ]);
     expect([fixture.reader.corruptCount, fixture.reader.repairedCount, fixture.fetches.length]).toEqual([0, 1, 3]);
     expect(fixture.log).toEqual([
-      'warn: a log entry is damaged on this node, which gets it from another node by itself',
-      'info: a damaged log entry was repaired',
+      'warn: found a corrupt log entry; repairing it from another node',
+      'info: repaired a corrupt log entry',
     ]);
   });
 
@@ -219,7 +219,7 @@ describe('fetching a corrupt entry', () => {
       fixture.read(5);
       await fixture.runFor(settleMs);
       const reportLater = (remaining: number): void => {
-        if (remaining === 0) fixture.reader.reportCorruption(asIndex(9), 'its checksum does not match');
+        if (remaining === 0) fixture.reader.reportCorruption(asIndex(9), 'checksum mismatch');
         else queueMicrotask(() => reportLater(remaining - 1));
       };
       fixture.onLog = (line) => {
@@ -238,7 +238,7 @@ describe('fetching a corrupt entry', () => {
     await fixture.runFor(40 * limits.repairRetryMs);
     expect(fixture.fetches.length).toBeGreaterThan(35);
     expect(fixture.log.filter((line) => line.startsWith('error'))).toEqual([
-      'error: no other node has given this node an intact copy of a damaged log entry. It keeps asking; start all nodes',
+      'error: no peer has provided an intact copy of a corrupt log entry; will retry. Make sure that all nodes are running',
     ]);
     expect(fixture.reader.corruptCount).toBe(1);
   });
@@ -347,9 +347,7 @@ describe('validating a copy', () => {
     fixture.reader.receive(n2, fixture.entry(5));
     await fixture.runFor(settleMs);
     expect([fixture.reader.corruptCount, fixture.reader.repairedCount]).toEqual([1, 0]);
-    expect(fixture.log.at(-1)).toBe(
-      'warn: another node sent a wrong copy of a damaged log entry. This node drops it and asks again',
-    );
+    expect(fixture.log.at(-1)).toBe('warn: peer sent an invalid copy of a corrupt log entry; will retry');
   });
 
   test('does not trust the hash in a resurrected successor, and repairs that entry first', async () => {
@@ -385,8 +383,7 @@ describe('a waiting read', () => {
     await fixture.runFor(settleMs);
     expect(short.outcome).toMatchObject({
       code: 'unavailable',
-      message:
-        'log entry 5 is damaged on this node, which is getting it from another node: ask another node, or retry later',
+      message: 'log entry 5 is corrupt on this node and is being repaired: retry later or try another node',
     });
     fixture.reader.receive(n2, fixture.entry(5));
     await fixture.runFor(settleMs);
@@ -417,7 +414,7 @@ describe('a waiting read', () => {
     fixture.machine.disk.fail('log', 'io');
     fixture.reader.receive(n2, fixture.entry(5));
     await fixture.runFor(settleMs);
-    expect(fixture.failure?.message).toContain('the log could not be written');
+    expect(fixture.failure?.message).toContain('failed to write the log');
     expect(pendingRead.outcome).toMatchObject({ message: 'the log is closed' });
   });
 });

@@ -52,7 +52,7 @@ async function openWithResurrectedEntry(
 
 test('a resurrected entry in the verified tail becomes the end of the log, which is a valid earlier state', async () => {
   const { log } = await openWithResurrectedEntry(1 << 20);
-  expect(log.recoveryResult.reason).toContain('the hash chain is broken');
+  expect(log.recoveryResult.reason).toContain('hash chain is broken');
   expect([log.last.index, log.last.term]).toEqual([3, 1]);
 });
 
@@ -61,7 +61,7 @@ test('a resurrected entry below the verified tail is detected while reading term
   expect(log.last.index).toBe(entries.length);
   await expect(machine.wait(log.readTermRuns())).rejects.toMatchObject({
     index: 3,
-    reason: 'entry 4 does not follow it',
+    reason: 'hash chain is broken at entry 4',
   });
   await expect(machine.wait(log.read(asIndex(3)))).rejects.toThrow(CorruptionError);
   const [, , third] = entries;

@@ -87,7 +87,7 @@ describe('a fault at or below the commit index', () => {
     expect(describeLog(log)).toEqual({ last: 10, holes: [7, 4], dropped: 0 });
     expect([log.recoveryResult.reason, log.recoveryResult.holes.map(({ reason }) => reason)]).toEqual([
       null,
-      ['it is missing', 'its checksum does not match'],
+      ['record is missing', 'checksum mismatch'],
     ]);
     expect(faulty.machine.disk.entries('log')).toEqual(before);
     await expect(faulty.machine.wait(log.read(asIndex(7)))).rejects.toMatchObject({ index: 7 });
@@ -108,7 +108,7 @@ describe('a fault at or below the commit index', () => {
     const faulty = (await FaultyLog.create(makeChain(12))).flip(5, 11);
     const log = await faulty.open(faulty.durableTail(9, 9));
     expect(describeLog(log)).toEqual({ last: 10, holes: [5], dropped: 2 });
-    expect(log.recoveryResult.reason).toContain('entry 11 of the log is damaged');
+    expect(log.recoveryResult.reason).toContain('log entry 11 is corrupt');
   });
 
   test('a resurrected entry within a term becomes a hole and is deleted', async () => {
@@ -123,7 +123,7 @@ describe('a fault at or below the commit index', () => {
     sameTerm.put(...makeEntriesAfter(sameTerm.entries[1] as Entry, [3]));
     const logWithHole = await sameTerm.open(sameTerm.durableTail(5, 4));
     expect(describeLog(logWithHole)).toEqual({ last: 5, holes: [3], dropped: 0 });
-    expect(logWithHole.recoveryResult.holes[0]?.reason).toBe('entry 4 does not follow it');
+    expect(logWithHole.recoveryResult.holes[0]?.reason).toBe('hash chain is broken at entry 4');
     expect(sameTerm.machine.disk.peek('log', entryKey(3))).toBeUndefined();
   });
 
@@ -197,7 +197,7 @@ describe('the log is truncated below a fault', () => {
     const flipped = (await FaultyLog.create(makeChain(5))).flip(1);
     const log = await flipped.open(flipped.durableTail(5, 5));
     expect(describeLog(log)).toEqual({ ...truncated, last: 0 });
-    expect(log.recoveryResult.reason).toContain('entry 1 of the log is damaged, where a term may begin');
+    expect(log.recoveryResult.reason).toContain('log entry 1 is corrupt at a possible term boundary');
   });
 });
 
@@ -290,7 +290,7 @@ describe('directly above the base of a trimmed log', () => {
   test('a fault at a possible term boundary truncates the log', () => {
     expect(verifyAbove(3, { flipped: [4] }).end).toBeNull();
     expect(verifyAbove(3, { lost: [4] }).reason).toBe(
-      'entry 4 of the log is damaged, where a term may begin: it is missing',
+      'log entry 4 is corrupt at a possible term boundary: record is missing',
     );
   });
 
@@ -298,10 +298,7 @@ describe('directly above the base of a trimmed log', () => {
     const tail = new VerifiedTail({ ...getPosition(entryAt(4)), hash: getPosition(entryAt(3)).hash }, null);
     for (let index = 8; index > 4; index -= 1) tail.add(asIndex(index), entryAt(index));
     tail.finishAtBase();
-    expect([tail.end, tail.reason]).toEqual([
-      null,
-      'entry 5 of the log does not follow entry 4: the hash chain is broken',
-    ]);
+    expect([tail.end, tail.reason]).toEqual([null, 'hash chain is broken between log entries 4 and 5']);
   });
 });
 

@@ -77,5 +77,5 @@ test('a node stops when a background cleanup fails to write, without waiting for
   follower.disk.fail('log', 'io');
   await cluster.runFor(30_000);
   expect(leader.runningStore.cluster.replicaStatus?.last).toBe(last);
-  expect(follower.failure?.message).toContain('the log could not be written');
+  expect(follower.failure?.message).toContain('failed to write the log');
 });

@@ -131,7 +131,7 @@ export class BucketClient {
     } catch (error) {
       const reason = signal.aborted ? 'the request timed out' : toError(toError(error).cause ?? error).message;
       return new StoreUnreachableError(
-        `${this.#location} cannot be reached at ${new URL(url).origin} (${reason}). Check the network, AWS_ENDPOINT_URL and the proxy variables.`,
+        `${this.#location} is unreachable at ${new URL(url).origin} (${reason}). Check the network, AWS_ENDPOINT_URL and the proxy variables.`,
       );
     }
     try {
@@ -142,7 +142,9 @@ export class BucketClient {
         body: new Uint8Array(await response.arrayBuffer()),
       };
     } catch (error) {
-      return new ObjectStoreError(`${this.#location} ended its response early (${toError(error).message}). Try again.`);
+      return new ObjectStoreError(
+        `the response from ${this.#location} was truncated (${toError(error).message}): retry`,
+      );
     }
   }
 }

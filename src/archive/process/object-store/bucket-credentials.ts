@@ -73,10 +73,10 @@ function readStaticKeys({ getEnv, getProfileSetting, profileName }: AwsConfig): 
     'aws_session_token',
   ].map((name) => (isInEnvironment ? getEnv(name.toUpperCase()) : getProfileSetting(name)));
   if (accessKeyId === undefined) return null;
-  const sourceName = isInEnvironment ? 'the environment' : `the profile ${profileName}`;
+  const sourceName = isInEnvironment ? 'the environment' : `profile ${profileName}`;
   if (secretAccessKey === undefined)
     throw new ObjectStoreError(
-      `The credentials from ${sourceName} have AWS_ACCESS_KEY_ID, but no AWS_SECRET_ACCESS_KEY.`,
+      `the credentials from ${sourceName} have AWS_ACCESS_KEY_ID but no AWS_SECRET_ACCESS_KEY`,
     );
   return validateCredentials({ accessKeyId, secretAccessKey, sessionToken }, sourceName);
 }
@@ -94,7 +94,7 @@ function validateCredentials(credentials: Credentials, sourceName: string): Cred
   ].find((name) => name !== false);
   if (invalidField !== undefined)
     throw new ObjectStoreError(
-      `The ${invalidField} from ${sourceName} contains a line break or another invalid character. Store it as one line of UTF-8 text.`,
+      `the ${invalidField} from ${sourceName} contains a line break or another invalid character: store it as a single line of UTF-8 text`,
     );
   return credentials;
 }

@@ -39,7 +39,7 @@ function findHintByMessage(message: string): string | undefined {
   if (/\bkms\b/i.test(message))
     return 'the KMS key cannot be used: check AWS_SSE_KMS_KEY_ID, and allow kms:GenerateDataKey and kms:Decrypt';
   return /encryption/i.test(message)
-    ? `the bucket requires other server-side encryption: ${encryptionHint}`
+    ? `the bucket requires different server-side encryption: ${encryptionHint}`
     : undefined;
 }
 
@@ -56,19 +56,18 @@ export function toBucketError({
   // Glacier, or an archive tier of Intelligent-Tiering.
   if (code === 'InvalidObjectState')
     return new ColdStorageError(
-      `${location} has moved this object to cold storage (${status}, ${code}): restore it, and exclude the archive from that lifecycle rule.`,
+      `${location} has moved this object to cold storage (${status}, ${code}): restore it, and exclude the archive from that lifecycle rule`,
     );
   const correctRegion = readElement(body, 'Region') ?? readElement(body, 'BucketRegion');
   const storeMessage = maskSecrets(readElement(body, 'Message') ?? '', secrets).replace(/\.$/, '');
   const hintFromCode = {
-    InvalidAccessKeyId: 'the store does not know the key in AWS_ACCESS_KEY_ID: correct it',
-    SignatureDoesNotMatch: 'AWS_SECRET_ACCESS_KEY does not belong to AWS_ACCESS_KEY_ID: correct one of them',
-    ExpiredToken: 'the credentials have expired: get new ones',
-    InvalidToken: 'AWS_SESSION_TOKEN is wrong: correct it, or remove it if the key is permanent',
-    AccessDenied: `access is denied: allow the credentials to list, read, write and delete in ${bucket}${isUpload ? `. If its policy requires an encryption header, ${encryptionHint}` : ''}`,
-    NoSuchBucket: `the bucket ${bucket} does not exist: create it, or correct its name`,
-    RequestTimeTooSkewed:
-      'the clock of this machine differs from that of the store by many minutes: set the right time',
+    InvalidAccessKeyId: 'the store does not recognize the access key: check AWS_ACCESS_KEY_ID',
+    SignatureDoesNotMatch: 'AWS_SECRET_ACCESS_KEY does not match AWS_ACCESS_KEY_ID: check both',
+    ExpiredToken: 'the credentials have expired: renew them',
+    InvalidToken: 'AWS_SESSION_TOKEN is invalid: correct it, or unset it if the access key is permanent',
+    AccessDenied: `access denied: allow the credentials to list, read, write and delete objects in ${bucket}${isUpload ? `. If its policy requires an encryption header, ${encryptionHint}` : ''}`,
+    NoSuchBucket: `bucket ${bucket} does not exist: create it, or check its name`,
+    RequestTimeTooSkewed: "this machine's clock differs too much from the store's: synchronize it with NTP",
     PermanentRedirect: formatWrongRegion(region, correctRegion),
     AuthorizationHeaderMalformed: formatWrongRegion(region, correctRegion),
     IllegalLocationConstraintException: formatWrongRegion(region, correctRegion),
@@ -77,10 +76,10 @@ export function toBucketError({
   const detail = [code, storeMessage].filter((part) => part !== '').join(': ') || 'no reason given';
   return new ObjectStoreError(
     hint === undefined
-      ? `${location} cannot be used: the store returned ${status} (${detail}).`
-      : `${location} cannot be used: ${hint} (${status}, ${detail}).`,
+      ? `cannot access ${location}: the store returned ${status} (${detail})`
+      : `cannot access ${location}: ${hint} (${status}, ${detail})`,
   );
 }
 
 const formatWrongRegion = (region: string, correctRegion: string | undefined): string =>
-  `the bucket is not in the region ${region}: set AWS_REGION${correctRegion === undefined ? ' to its region' : `=${correctRegion}`}`;
+  `the bucket is not in region ${region}: set AWS_REGION${correctRegion === undefined ? ' to its region' : `=${correctRegion}`}`;

@@ -67,7 +67,7 @@ export async function* listAllPages<Item>(
   for (let cursor: ListingQuery | null = {}; cursor !== null;) {
     const marker = JSON.stringify(cursor);
     if (seenMarkers.has(marker))
-      throw new ObjectStoreError(`${storeName} returned the same page of a listing twice. Check that store.`);
+      throw new ObjectStoreError(`${storeName} returned the same listing page twice: check the object store`);
     seenMarkers.add(marker);
     const page: ListingPage<Item> | null = await fetchPage(cursor);
     yield* page?.items ?? [];
@@ -78,7 +78,7 @@ export async function* listAllPages<Item>(
 function requireCompleteListing(xml: string, storeName: string): void {
   if (!/(?:<\/List\w+>|<List\w+[^<>]*\/>)\s*$/.test(xml))
     throw new ObjectStoreError(
-      `${storeName} returned an incomplete or invalid listing. Check that store, and any proxy in front of it.`,
+      `${storeName} returned an incomplete or invalid listing: check the object store and any proxy in front of it`,
     );
 }
 
@@ -86,7 +86,7 @@ const isTruncated = (xml: string): boolean => readText(xml, 'IsTruncated').trim(
 
 const createMissingMarkerError = (storeName: string): ObjectStoreError =>
   new ObjectStoreError(
-    `${storeName} returned a truncated listing without a continuation marker, so not all files can be found.`,
+    `${storeName} returned a truncated listing without a continuation marker, so some files cannot be listed`,
   );
 
 /**

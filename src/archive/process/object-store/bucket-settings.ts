@@ -36,7 +36,7 @@ export async function readCaBundle(config: AwsConfig): Promise<string | null> {
   const path = readSetting(config, 'ca_bundle');
   if (path === undefined) return null;
   return readFile(path, 'utf8').catch((error: unknown) => {
-    throw new ObjectStoreError(`AWS_CA_BUNDLE cannot be read: ${toError(error).message}.`);
+    throw new ObjectStoreError(`failed to read AWS_CA_BUNDLE: ${toError(error).message}`);
   });
 }
 
@@ -51,7 +51,7 @@ function parseChoice<Choice extends string>(
 ): Choice | undefined {
   const choice = choices.find((candidate) => candidate.toLowerCase() === value?.toLowerCase());
   if (value !== undefined && choice === undefined)
-    throw new ObjectStoreError(`${name} is ${JSON.stringify(value)}, but must be one of ${choices.join(', ')}.`);
+    throw new ObjectStoreError(`${name} must be one of ${choices.join(', ')}, got ${JSON.stringify(value)}`);
   return choice;
 }
 
@@ -76,14 +76,14 @@ function resolveBaseUrl(bucket: string, region: string, config: AwsConfig): stri
   if (!isVirtual) return `${url.origin}${path}/${bucket}/`;
   if (isIP(url.hostname) !== 0 || url.hostname.startsWith('['))
     throw new ObjectStoreError(
-      `Virtual-hosted addressing needs a host name in AWS_ENDPOINT_URL, but ${url.hostname} is an IP address.`,
+      `virtual-hosted addressing requires a host name in AWS_ENDPOINT_URL, but ${url.hostname} is an IP address`,
     );
   return `${url.protocol}//${bucket}.${url.host}${path}/`;
 }
 
 function buildAwsEndpoint(region: string, config: AwsConfig): URL {
   if (!/^[a-z\d-]+$/i.test(region))
-    throw new ObjectStoreError(`AWS_REGION is ${JSON.stringify(region)}, but must be a region such as eu-west-1.`);
+    throw new ObjectStoreError(`AWS_REGION must be a region such as eu-west-1, got ${JSON.stringify(region)}`);
   const isEnabled = (name: string): boolean => readSetting(config, name)?.toLowerCase() === 'true';
   const service = `s3${isEnabled('use_fips_endpoint') ? '-fips' : ''}${isEnabled('use_dualstack_endpoint') ? '.dualstack' : ''}`;
   return new URL(`https://${service}.${region}.${partition(region).dnsSuffix}`);
@@ -93,12 +93,10 @@ function parseEndpoint(endpoint: string): URL {
   // The value is not repeated in this error, because it may contain a secret.
   if (endpoint.includes('@'))
     throw new ObjectStoreError(
-      'AWS_ENDPOINT_URL must not contain credentials. Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY instead.',
+      'AWS_ENDPOINT_URL must not contain credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY instead',
     );
   if (!/^https?:\/\//i.test(endpoint) || !URL.canParse(endpoint))
-    throw new ObjectStoreError(
-      `AWS_ENDPOINT_URL is ${endpoint}, which is not a URL. Use for example https://s3.example.com:9000.`,
-    );
+    throw new ObjectStoreError(`AWS_ENDPOINT_URL must be a URL such as https://s3.example.com:9000, got ${endpoint}`);
   return new URL(endpoint);
 }
 
@@ -111,7 +109,7 @@ function resolveEncryptionHeaders({ getEnv }: AwsConfig): BucketSettings['encryp
   ]);
   if (keyId === undefined) return algorithm === undefined ? {} : { 'x-amz-server-side-encryption': algorithm };
   if (algorithm === 'AES256')
-    throw new ObjectStoreError('AWS_SSE_KMS_KEY_ID needs AWS_SERVER_SIDE_ENCRYPTION=aws:kms, not AES256.');
+    throw new ObjectStoreError('AWS_SSE_KMS_KEY_ID requires AWS_SERVER_SIDE_ENCRYPTION=aws:kms, got AES256');
   return {
     'x-amz-server-side-encryption': algorithm ?? 'aws:kms',
     'x-amz-server-side-encryption-aws-kms-key-id': keyId,

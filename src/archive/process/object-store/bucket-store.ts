@@ -148,11 +148,11 @@ export class BucketStore implements ObjectStore {
       if (version.isDeleteMarker && !remainingKeys.has(version.key)) await this.#deleteVersion(version);
     if (remainingVersions.some(({ versionQuery }) => versionQuery === null))
       throw new ObjectStoreError(
-        `${this.name} lists old versions of files without a version ID, so they cannot be deleted. Delete them with the store's own tools.`,
+        `${this.name} lists old object versions without a version ID, so they cannot be deleted: remove them with the store's own tools`,
       );
     if (remainingVersions.length > 0)
       throw new ObjectStoreError(
-        `${this.name} refuses to delete ${remainingVersions.length} old ${remainingVersions.length === 1 ? 'version of a file' : 'versions of files'}. Allow s3:DeleteObjectVersion. With Object Lock, they stay until their lock ends.`,
+        `failed to delete ${remainingVersions.length} old object ${remainingVersions.length === 1 ? 'version' : 'versions'} in ${this.name}: allow s3:DeleteObjectVersion. Versions under Object Lock remain until their lock expires.`,
       );
   }
 
@@ -177,7 +177,7 @@ export class BucketStore implements ObjectStore {
       if (response.ok) return parseVersionPage(xml, this.name);
       if (Object.keys(cursor).length === 0 && !(await mayHaveVersions(response.status))) return null;
       throw new ObjectStoreError(
-        `${this.name} refuses to list old versions of files (${response.status}). Allow s3:ListBucketVersions and s3:DeleteObjectVersion.`,
+        `failed to list old object versions in ${this.name} (${response.status}): allow s3:ListBucketVersions and s3:DeleteObjectVersion`,
       );
     });
     const matchingVersions: ObjectVersion[] = [];
@@ -217,7 +217,7 @@ export class BucketStore implements ObjectStore {
         (await this.#downloadAndHash(key, file.bytes)) === file.sha256);
     if (!isIntact)
       throw new ObjectStoreError(
-        `${this.name} has stored ${key} with other bytes than it was sent. Check that store. The file will be sent again.`,
+        `${key} in ${this.name} does not match the uploaded data: check the object store. The upload will be retried.`,
       );
   }
 

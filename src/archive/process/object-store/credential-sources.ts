@@ -43,29 +43,29 @@ export function findCredentialSource(context: CredentialSourceContext): Credenti
   const createSource = (
     name: string,
     load: CredentialLoader,
-    errorPrefix = `The credentials for ${location} cannot be loaded from ${name}`,
+    errorPrefix = `failed to load credentials for ${location} from ${name}`,
   ): CredentialSource => ({
     name,
     async load() {
       const secrets: string[] = [];
       return load(context, secrets).catch((error: unknown) => {
-        throw new StoreUnreachableError(`${errorPrefix}: ${maskSecrets(describeFailure(error), secrets)}.`);
+        throw new StoreUnreachableError(`${errorPrefix}: ${maskSecrets(describeFailure(error), secrets)}`);
       });
     },
   });
   if (profileSourceSettings.some((name) => getProfileSetting(name) !== undefined))
-    return createSource(`the profile ${profileName}`, loadFromProfile);
+    return createSource(`profile ${profileName}`, loadFromProfile);
   if (getEnv('AWS_WEB_IDENTITY_TOKEN_FILE') !== undefined)
     return createSource('AWS_WEB_IDENTITY_TOKEN_FILE', loadFromWebIdentity);
   if ((getEnv('AWS_CONTAINER_CREDENTIALS_RELATIVE_URI') ?? getEnv('AWS_CONTAINER_CREDENTIALS_FULL_URI')) !== undefined)
     return createSource('the container credentials endpoint', loadFromContainer);
-  const noCredentialsMessage = `There are no credentials for ${location}: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, configure the profile ${profileName} in ~/.aws, or attach an IAM role`;
+  const noCredentialsMessage = `no credentials found for ${location}: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, configure profile ${profileName} in ~/.aws, or attach an IAM role`;
   if ((getEnv('AWS_EC2_METADATA_DISABLED') ?? 'false').toLowerCase() !== 'false')
-    throw new StoreUnreachableError(`${noCredentialsMessage}.`);
+    throw new StoreUnreachableError(noCredentialsMessage);
   return createSource(
     'the instance metadata service',
     loadFromInstance,
-    `${noCredentialsMessage}. The instance metadata service has none`,
+    `${noCredentialsMessage}. The instance metadata service returned none`,
   );
 }
 
@@ -73,7 +73,7 @@ function describeFailure(error: unknown): string {
   const { name, message, cause } = toError(error);
   // These errors quote a response or a command line, which may contain credentials.
   if (/JSON|Command failed/.test(message))
-    return message.includes('Command failed') ? 'its credential_process failed' : 'the response is not valid JSON';
+    return message.includes('Command failed') ? 'credential_process failed' : 'the response is not valid JSON';
   const detail = `${message}${cause instanceof Error ? ` (${cause.message})` : ''}`
     .replaceAll(/\s+/g, ' ')
     .replace(/\.$/, '');

@@ -82,7 +82,7 @@ export class DirectoryStore implements ObjectStore {
   async checkAvailable(): Promise<void> {
     const names = (await this.#withDiskErrors(async () => readdir(this.name).catch(ignoreNotFound))) ?? [];
     if (!names.includes(markerKey) && !names.includes('spans'))
-      throw new ObjectStoreError(`${this.name} contains no archive. Mount its disk, or correct --archive.`);
+      throw new ObjectStoreError(`${this.name} does not contain an archive: mount its disk or check --archive`);
   }
 
   async *list(prefix: string): AsyncGenerator<StoredFile, void, undefined> {
@@ -104,7 +104,7 @@ export class DirectoryStore implements ObjectStore {
     try {
       return await operation();
     } catch (error) {
-      throw toDiskError(error, this.name, 'directory for the archive');
+      throw toDiskError(error, this.name, 'archive directory');
     }
   }
 }

@@ -49,10 +49,10 @@ export async function readMarker(store: ObjectStore): Promise<OwnershipMarker | 
   }
   const { cluster, writer, format } = parsedMarker;
   if (typeof format === 'number' && format > formatVersion)
-    throw new ObjectStoreError(`A newer version of Quorate writes to ${store.name}. Use that version.`);
+    throw new ObjectStoreError(`${store.name} was written by a newer version of Quorate: use that version`);
   if (cluster === undefined || writer === undefined)
     throw new ObjectStoreError(
-      `${markerKey} in ${store.name} is damaged. Put it back from a copy, or choose another place.`,
+      `${markerKey} in ${store.name} is corrupt: restore it from a copy, or choose another location`,
     );
   return { cluster, writer };
 }
@@ -85,28 +85,28 @@ export async function claimStore(
   const marker = await readMarker(store);
   if (writer === 'nodes' && (await store.read(toFenceKey(getClusterEpoch(cluster)), 0, maxMarkerBytes)) !== null)
     throw new ObjectStoreError(
-      `${marker === null || marker.cluster === cluster ? 'Another cluster' : `The cluster ${marker.cluster}`} has taken over the archive in ${store.name}, so this cluster no longer changes it. Stop this cluster if that one replaces it.`,
+      `${marker === null || marker.cluster === cluster ? 'another cluster' : `cluster ${marker.cluster}`} has taken over the archive in ${store.name}, so this cluster can no longer modify it: stop this cluster if it has been replaced`,
     );
   if (marker !== null && marker.cluster !== cluster)
     throw new ObjectStoreError(
-      `${store.name} has the archive of the cluster ${marker.cluster}, and this is the cluster ${cluster}. Choose another place.${writer === 'nodes' ? ' If this cluster was restored or recovered from that one, run `quorate archive take-over`.' : ''}`,
+      `${store.name} contains the archive of cluster ${marker.cluster}, but this is cluster ${cluster}: choose another location${writer === 'nodes' ? ', or run `quorate archive take-over` if this cluster was restored or recovered from that one' : ''}`,
     );
   if (marker?.writer === writer) return;
   if (marker !== null)
     throw new ObjectStoreError(
       writer === 'command'
-        ? `The nodes of the cluster write to ${store.name} by themselves. To have another archive, choose another place.`
-        : `\`quorate archive write\` has written to ${store.name}. Choose another place for --archive, so that no span is there twice.`,
+        ? `the cluster's nodes already archive to ${store.name}: choose another location for a second archive`
+        : `${store.name} was written by \`quorate archive write\`: choose another location for --archive to avoid duplicate spans`,
     );
   if (isNew) await assertNoOtherFiles(store, ['state']);
   const names = await listArchiveFileNames(store, 'spans/');
   if (!isNew && (newestFileName === null || !names.includes(newestFileName)))
     throw new ObjectStoreError(
-      `${store.name} has no ${markerKey}, although spans were archived there. Mount its disk, or correct the place. If a lifecycle rule deleted the files, remove the rule and run \`quorate archive take-over\`.`,
+      `${store.name} has no ${markerKey}, although spans were archived there. Mount its disk or check the location. If a lifecycle rule deleted the files, remove the rule and run \`quorate archive take-over\`.`,
     );
   if (listEpochs(names).some((epoch) => !epochs.includes(epoch)))
     throw new ObjectStoreError(
-      `${store.name} has no ${markerKey}, and has files of another cluster. Choose another place, or run \`quorate archive take-over\` if this cluster replaces that one.`,
+      `${store.name} has no ${markerKey} and contains files from another cluster: choose another location, or run \`quorate archive take-over\` if this cluster replaces that one`,
     );
   await writeMarker(store, claim);
 }
@@ -149,7 +149,7 @@ export async function fenceStore(
   const owner = marker?.cluster ?? null;
   if (owner !== previousOwner && owner !== cluster)
     throw new ObjectStoreError(
-      `${store.name} now belongs to ${owner === null ? 'no cluster' : `the cluster ${owner}`}, which differs from when the take-over was requested. Check --archive on all nodes, and run \`quorate archive take-over\` again.`,
+      `the owner of ${store.name} changed to ${owner === null ? 'no cluster' : `cluster ${owner}`} after the take-over was requested: check --archive on all nodes, then run \`quorate archive take-over\` again`,
     );
   if (marker === null) await assertNoOtherFiles(store, archiveDirectories);
   const ownEpoch = getClusterEpoch(cluster);
@@ -171,7 +171,7 @@ async function assertNoOtherFiles({ name }: ObjectStore, allowedNames: readonly 
       !allowedNames.includes(entry) &&
       !(entry === tempDirectoryName && (await hasOnlyTempFiles(join(name, entry))))
     )
-      throw new ObjectStoreError(`${name} has other files. Give an empty directory, or one that does not exist yet.`);
+      throw new ObjectStoreError(`${name} contains unrelated files: use an empty or new directory`);
 }
 
 const hasOnlyTempFiles = (path: string): Promise<boolean> =>

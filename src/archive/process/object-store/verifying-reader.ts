@@ -199,7 +199,7 @@ export class VerifyingReader {
     } catch (error) {
       if (error instanceof StoreUnreachableError) throw error;
       if (error instanceof ColdStorageError)
-        throw createFaultError(key, 'cold', 'the store requires a restore request');
+        throw createFaultError(key, 'cold', 'it must be restored before it can be read');
       await this.store.checkAvailable();
       throw createFaultError(key, 'unreadable', describeReadError(toError(error)));
     }

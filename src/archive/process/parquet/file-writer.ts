@@ -72,9 +72,7 @@ export async function writeParquetFile(
     await file.sync();
   } catch (error) {
     await rm(path, { force: true });
-    throw error instanceof Error && 'syscall' in error
-      ? toDiskError(error, dirname(path), 'directory for the archive')
-      : error;
+    throw error instanceof Error && 'syscall' in error ? toDiskError(error, dirname(path), 'archive directory') : error;
   } finally {
     await file?.close();
   }

@@ -80,7 +80,7 @@ class StoredBatch {
   #getColumn(name: string): Data {
     const index = this.#rows.schema.fields.findIndex((field) => field.name === name);
     const column = this.#rows.data.children[index];
-    if (column === undefined) throw new Error(`the file has no column ${name}`);
+    if (column === undefined) throw new Error(`Parquet file has no column ${name}`);
     return column;
   }
 

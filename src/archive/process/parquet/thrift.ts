@@ -56,7 +56,7 @@ export class ThriftReader {
     if (type === thriftTypes.struct) return this.readStruct();
     if (type === thriftTypes.list) return this.#readList();
     if (type === thriftTypes.byte || type === thriftTypes.true || type === thriftTypes.false) return this.#readBytes(1);
-    throw new Error(`Parquet has no values of the Thrift type ${type}`);
+    throw new Error(`unexpected Thrift type ${type} in Parquet metadata`);
   }
 
   #readList(): ThriftList {

@@ -88,7 +88,7 @@ test('credential_process provides credentials, and its failure does not reveal i
   const output = writeFile('output', JSON.stringify({ Version: 1, AccessKeyId: 'PROCESS', SecretAccessKey: 'secret' }));
   const config = writeFile('config', '[default]\ncredential_process = sh -c false hunter2\n');
   const store = await open({ AWS_CONFIG_FILE: config });
-  expect(await getReadError(store)).toMatch(/the profile default: its credential_process failed\.$/);
+  expect(await getReadError(store)).toMatch(/profile default: credential_process failed$/);
   writeFile('config', `[default]\ncredential_process = cat ${output}\n`);
   await readObject(store);
   expect(signers).toEqual(['PROCESS -']);
@@ -136,9 +136,7 @@ test('a broken source is reported, instead of falling back to the instance role'
 });
 
 test('sends no request if there is no source of credentials', async () => {
-  expect(await getReadError(await open({}))).toContain(
-    'There are no credentials for s3://traces: set AWS_ACCESS_KEY_ID',
-  );
+  expect(await getReadError(await open({}))).toContain('no credentials found for s3://traces: set AWS_ACCESS_KEY_ID');
   expect([identity.presentedIdentities, signers]).toEqual([[], []]);
 });
 
@@ -187,7 +185,7 @@ test.for<[string, () => NodeJS.ProcessEnv, RegExp]>([
   [
     'a store that echoes the token',
     () => ({ ...keys, AWS_SESSION_TOKEN: 'hunter2' }),
-    /AWS_SESSION_TOKEN is wrong.*bad \*\*\*/,
+    /AWS_SESSION_TOKEN is invalid.*bad \*\*\*/,
   ],
   ['a truncated response with credentials', sources['EKS Pod Identity'], /not valid JSON/],
 ])('the error for %s names the cause, but not the secret', async ([, variables, cause]) => {

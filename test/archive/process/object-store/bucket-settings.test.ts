@@ -56,11 +56,11 @@ test('uses path-style addressing on AWS if the bucket name contains a dot', asyn
 
 test.for<[NodeJS.ProcessEnv, RegExp]>([
   [{ AWS_S3_ADDRESSING_STYLE: 'dns' }, /AWS_S3_ADDRESSING_STYLE.*auto, path, virtual/],
-  [{ AWS_S3_ADDRESSING_STYLE: 'virtual', AWS_ENDPOINT_URL: 'http://127.0.0.1:9000' }, /needs a host name/],
-  [{ AWS_ENDPOINT_URL: 's3.example.com' }, /not a URL/],
+  [{ AWS_S3_ADDRESSING_STYLE: 'virtual', AWS_ENDPOINT_URL: 'http://127.0.0.1:9000' }, /requires a host name/],
+  [{ AWS_ENDPOINT_URL: 's3.example.com' }, /must be a URL/],
   [{ AWS_REGION: 'EU (Ireland)' }, /AWS_REGION/],
   [{ AWS_SERVER_SIDE_ENCRYPTION: 'kms' }, /AES256, aws:kms/],
-  [{ AWS_SERVER_SIDE_ENCRYPTION: 'AES256', AWS_SSE_KMS_KEY_ID: 'key' }, /needs AWS_SERVER_SIDE_ENCRYPTION=aws:kms/],
+  [{ AWS_SERVER_SIDE_ENCRYPTION: 'AES256', AWS_SSE_KMS_KEY_ID: 'key' }, /requires AWS_SERVER_SIDE_ENCRYPTION=aws:kms/],
   [{ AWS_REQUEST_CHECKSUM_CALCULATION: 'never' }, /when_required/],
 ])('%j is rejected', async ([variables, message]) => {
   await expect(resolve(variables)).rejects.toThrow(message);

@@ -81,19 +81,15 @@ test.for([
   ['modifies', (bytes: Buffer) => Buffer.from(bytes).fill('x', 2, 3)],
 ] as const)('detects a server that %s an upload', async ([, change]) => {
   transformUpload = change;
-  await expect(store.putBytes(key, Buffer.from('spans'))).rejects.toThrow('with other bytes than it was sent');
+  await expect(store.putBytes(key, Buffer.from('spans'))).rejects.toThrow('does not match the uploaded data');
 });
 
 test.for([
-  ['RequestTimeTooSkewed', '', 'the clock of this machine differs from that of the store'],
-  [
-    'AuthorizationHeaderMalformed',
-    '<Region>eu-north-1</Region>',
-    'not in the region eu-west-1: set AWS_REGION=eu-north-1',
-  ],
-  ['NoSuchBucket', '', 'the bucket traces does not exist: create it'],
-  ['InvalidAccessKeyId', '', 'does not know the key in AWS_ACCESS_KEY_ID'],
-  ['AccessDenied', '', 'allow the credentials to list, read, write and delete in traces'],
+  ['RequestTimeTooSkewed', '', 'clock differs too much'],
+  ['AuthorizationHeaderMalformed', '<Region>eu-north-1</Region>', 'not in region eu-west-1: set AWS_REGION=eu-north-1'],
+  ['NoSuchBucket', '', 'bucket traces does not exist: create it'],
+  ['InvalidAccessKeyId', '', 'does not recognize the access key: check AWS_ACCESS_KEY_ID'],
+  ['AccessDenied', '', 'allow the credentials to list, read, write and delete objects in traces'],
   ['Strange', '<Message>It rains.</Message>', 'the store returned 403 (Strange: It rains)'],
 ] as const)('explains the error %s', async ([code, extraXml, message]) => {
   scriptedResponses = [{ status: 403, body: `<Error><Code>${code}</Code>${extraXml}</Error>` }];
@@ -119,7 +115,7 @@ test('deletes old versions from every page of the listing, even if one version i
     { status: 403 },
     { status: 204 },
   ];
-  await expect(store.removeVersions(isOld, 'new')).rejects.toThrow('refuses to delete 1 old version of a file');
+  await expect(store.removeVersions(isOld, 'new')).rejects.toThrow('failed to delete 1 old object version');
   expect(requests).toEqual([
     'GET /traces/?versions=&prefix=quorate%2F',
     'GET /traces/?versions=&prefix=quorate%2F&key-marker=quorate%2Fnew&version-id-marker=2',
@@ -134,6 +130,6 @@ test.for([403, 501])(
     scriptedResponses = [{ status }, { status: 200 }];
     await store.removeVersions(isOld, 'new');
     scriptedResponses = [{ status }, { status: 200, headers: { 'x-amz-version-id': '7' } }];
-    await expect(store.removeVersions(isOld, 'new')).rejects.toThrow('Allow s3:ListBucketVersions');
+    await expect(store.removeVersions(isOld, 'new')).rejects.toThrow('allow s3:ListBucketVersions');
   },
 );

@@ -65,15 +65,15 @@ const version = (id: string): string => `<Version><Key>${toSpansKey('a')}</Key>$
 
 const failures: readonly (readonly [string, MockBucket['override'], string])[] = [
   ['deleting versions is denied', onVersionDelete(403), 's3:DeleteObjectVersion'],
-  ['deleting a version returns 400', onVersionDelete(400), 'refuses to delete'],
-  ['deleting a version returns 404, but it is still listed', onVersionDelete(404), 'refuses to delete'],
+  ['deleting a version returns 400', onVersionDelete(400), 'failed to delete'],
+  ['deleting a version returns 404, but it is still listed', onVersionDelete(404), 'failed to delete'],
   ['a version ID is empty', onListing(listing(version('<VersionId></VersionId>'))), 'without a version ID'],
   ['a version has no ID', onListing(listing(version(''))), 'without a version ID'],
   ['a truncated listing has no marker', onListing(listing('<IsTruncated>true</IsTruncated>')), 'continuation marker'],
   [
     'the marker does not advance',
     onListing(listing('<IsTruncated>true</IsTruncated><NextMarker>x</NextMarker>')),
-    'same page',
+    'same listing page',
   ],
   ['the listing is cut off', onListing('<ListVersionsResult><Version><Key>'), 'incomplete'],
   ['the listing is empty', onListing(''), 'incomplete'],

@@ -27,6 +27,6 @@ test.each(['notes.txt', 'unfinished', 'unfinished/notes.txt'])(
     const name = file.replaceAll('/', '-');
     mkdirSync(join(directory, name, file, '..'), { recursive: true });
     writeFileSync(join(directory, name, file), 'mine');
-    await expect(claim(name)).rejects.toThrow('has other files');
+    await expect(claim(name)).rejects.toThrow('contains unrelated files');
   },
 );

@@ -189,7 +189,7 @@ test('an outage fails the whole operation, and reports no file as faulty', async
   bucket.override = () => createErrorResponse(403, 'ExpiredToken');
   for (const read of [lookUp, deleteFirst, copyHeld, search]) await expect(read(open())).rejects.toThrow('expired');
   const unmounted = new VerifyingReader(new DirectoryStore(join(scratch, 'unmounted')));
-  await expect(search(unmounted)).rejects.toThrow('Mount its disk');
+  await expect(search(unmounted)).rejects.toThrow('mount its disk');
   expect(listReportedFaults()).toEqual([]);
 });
 

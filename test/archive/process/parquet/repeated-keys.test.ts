@@ -50,5 +50,5 @@ test('an error of the bundled DuckDB is reported with its reason', async () => {
     directory: createTestDirectory('duckdb'),
     signal: new AbortController().signal,
   };
-  await expect(runDuckDbQuery(query)).rejects.toThrow(/DuckDB could not search the archive.*no_such_column/);
+  await expect(runDuckDbQuery(query)).rejects.toThrow(/archive search failed in DuckDB.*no_such_column/);
 });

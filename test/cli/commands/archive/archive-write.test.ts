@@ -55,7 +55,7 @@ deepTest('leaves the archive of another cluster, and a directory with other file
     await store(1, otherNode);
     expect(await write(archive, otherNode)).toMatchObject({
       code: 1,
-      stderr: expect.stringContaining('has the archive of the cluster'),
+      stderr: expect.stringContaining('contains the archive of cluster'),
     });
   } finally {
     await otherNode.stop();
@@ -63,8 +63,8 @@ deepTest('leaves the archive of another cluster, and a directory with other file
   const home = join(directory, 'home');
   mkdirSync(home);
   writeFileSync(join(home, 'letter.txt'), '');
-  expect(await write(home)).toMatchObject({ code: 1, stderr: expect.stringContaining('has other files') });
+  expect(await write(home)).toMatchObject({ code: 1, stderr: expect.stringContaining('contains unrelated files') });
   expect(readdirSync(home)).toEqual(['letter.txt']);
   rmSync(join(archive, 'quorate-archive.json'));
-  expect(await write()).toMatchObject({ code: 1, stderr: expect.stringContaining('has other files') });
+  expect(await write()).toMatchObject({ code: 1, stderr: expect.stringContaining('contains unrelated files') });
 });

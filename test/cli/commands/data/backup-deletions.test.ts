@@ -65,7 +65,7 @@ test('a corrupt file does not prevent purging the others', async () => {
   corruptFile(join(backup, first));
   const { code, stderr } = await backUp(backup);
   expect(await findStoredKeywords(backup, [secret])).toEqual([]);
-  expect([code, stderr]).toEqual([1, expect.stringContaining(`${first} is damaged`)]);
+  expect([code, stderr]).toEqual([1, expect.stringContaining(`${first} is corrupt`)]);
   expect(stderr).toContain('corrupt files may still contain them');
 });
 
@@ -73,7 +73,7 @@ deepTest('detects a corrupt deletion list before a restore needs it', async () =
   const backup = copyOldBackup('list');
   expect((await backUp(backup)).code).toBe(0);
   corruptFile(join(backup, 'deletions'));
-  const advice = expect.stringMatching(/deletions is damaged.*delete the file/);
+  const advice = expect.stringMatching(/deletions is corrupt.*delete the file/);
   expect(await runCli(['backup', 'verify', backup])).toMatchObject({ code: 1, stdout: advice });
   expect(await backUp(backup)).toMatchObject({ code: 1, stderr: advice });
 });

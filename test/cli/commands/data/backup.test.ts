@@ -73,7 +73,7 @@ test('backups are incremental, and a restore can stop at any entry', async () =>
   expect([await hasTrace(past, early), await hasTrace(past, late)]).toEqual([true, false]);
 
   // The restored log is first shorter than the backup, and then diverges from it.
-  expect((await backUp(past)).stderr).toMatch(/has the log only up to entry \d+|differs from the backup/);
+  expect((await backUp(past)).stderr).toMatch(/has not committed entry \d+ yet|differs from the backup/);
   for (let entries = 0; entries < 6; entries += 1) await store(past);
   await waitForReplication(past);
   expect((await backUp(past)).stderr).toMatch(
@@ -87,7 +87,10 @@ test.each(
     [['restore', '--from', backup], /^--data is required\./],
     [['restore', '--data', join(directory, 'new')], /^--from is required\./],
     [['restore', '--from', directory, '--data', join(directory, 'new')], /no backup found in/],
-    [['restore', '--from', backup, '--data', directory], /is not empty \(it holds [^)]+\), and nothing is overwritten/],
+    [
+      ['restore', '--from', backup, '--data', directory],
+      /is not empty \(it contains [^)]+\): set --data to an empty directory/,
+    ],
     [
       ['restore', '--from', backup, '--data', join(directory, 'new'), '--until', 'noon'],
       /is not a valid time or log index/,
@@ -111,7 +114,7 @@ test('rejects a concurrent backup to the same directory', async () => {
 
 test.each(
   sampleCases(2, [
-    ['a file', 'file', 'is a file, but a directory is needed there: move the file, or choose another --to'],
+    ['a file', 'file', 'is not a directory: move the file that is in the way, or choose another --to'],
     ['a path below a file', 'file/monday', 'or choose another --to'],
   ]),
 )('rejects %s as the backup directory', async (_label, target, message) => {

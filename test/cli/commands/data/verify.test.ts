@@ -151,12 +151,12 @@ describe('verify --data', () => {
     [
       'a flipped bit in a table of the log',
       () => corruptFile('log', '.ldb', 'flip'),
-      [/^files log\/\d+\.ldb: the block at byte \d+ fails/, /^log entry \d+: its checksum does not match/],
+      [/^files log\/\d+\.ldb: checksum mismatch in data block at byte \d+/, /^log entry \d+: checksum mismatch/],
     ],
     [
       'a flipped bit in the write-ahead log',
       () => corruptFile('log', '.log', 'flip'),
-      [/^files log\/\d+\.log: the record at byte/],
+      [/^files log\/\d+\.log: checksum mismatch in record at byte/],
     ],
     [
       'a truncated write-ahead log',
@@ -175,13 +175,13 @@ describe('verify --data', () => {
     [
       'a flipped bit in MANIFEST',
       () => corruptFile('log', 'MANIFEST', 'flip'),
-      [/^files log\/MANIFEST-\d+: the record/],
+      [/^files log\/MANIFEST-\d+: checksum mismatch in record/],
     ],
-    ['a missing CURRENT', () => corruptFile('log', 'CURRENT', 'delete'), [/^files log\/CURRENT: it is missing/]],
+    ['a missing CURRENT', () => corruptFile('log', 'CURRENT', 'delete'), [/^files log\/CURRENT: file is missing/]],
     [
       'a flipped bit in CURRENT',
       () => corruptFile('log', 'CURRENT', 'flip'),
-      [/^files log\/CURRENT: it (names|does not name)/],
+      [/^files log\/CURRENT: (references|does not reference)/],
     ],
     [
       'a corrupt copy of the hard state',
@@ -192,11 +192,11 @@ describe('verify --data', () => {
       [/^hard state its copies: /],
     ],
     ['a missing hard state', () => rmSync(join(data, 'hard-state')), [/^hard state the file: it is empty/]],
-    ['a missing log', () => rmSync(join(data, 'log'), { recursive: true }), [/^log the base record: it is missing/]],
+    ['a missing log', () => rmSync(join(data, 'log'), { recursive: true }), [/^log (the )?base record: .*missing/]],
     [
       'a flipped bit in a table of the index',
       () => corruptFile('index', '.ldb', 'flip'),
-      [/^files index\/\d+\.ldb: the block at byte/],
+      [/^files index\/\d+\.ldb: checksum mismatch in data block at byte/],
     ],
   ];
   it.each(corruptions)('reports %s', async (_, corrupt, expected) => {
@@ -212,7 +212,7 @@ describe('verify --data', () => {
       modified[payload.length - 1] = (modified[payload.length - 1] ?? 0) ^ 1;
       return encodeEntry({ ...entry, payload: modified });
     });
-    expect(await listFindings()).toEqual(['log entry 20: its payload does not have the hash in its header']);
+    expect(await listFindings()).toEqual(['log entry 20: payload does not match the hash in the header']);
   });
 
   it('reports an entry that was replaced by one from another log', async () => {
@@ -220,7 +220,7 @@ describe('verify --data', () => {
       const { hash: _, ...unsealed } = decodeEntry(record);
       return encodeEntry(sealEntry({ ...unsealed, timeMs: unsealed.timeMs + 1 }));
     });
-    expect(await listFindings()).toContain('log entry 21: it does not follow entry 20: the hash chain is broken');
+    expect(await listFindings()).toContain('log entry 21: hash chain is broken after entry 20');
   });
 
   it('reports consecutive missing entries as one finding', async () => {
@@ -230,7 +230,7 @@ describe('verify --data', () => {
         { sync: true },
       ),
     );
-    expect(await listFindings()).toEqual(['log entries 30 to 32: they are missing']);
+    expect(await listFindings()).toEqual(['log entries 30 to 32: records are missing']);
   });
 
   /** Rewrites the first non-empty bucket of window 0. */
@@ -253,14 +253,14 @@ describe('verify --data', () => {
   it('reports a block that is missing from the postings of one of its traces', async () => {
     await changePostings(() => []);
     expect(await listFindings()).toEqual([
-      expect.stringMatching(/^index window 0: block \d+ is not found through trace/),
+      expect.stringMatching(/^index window 0: missing posting for trace fingerprint \d+ in block \d+/),
     ]);
   });
 
   it('reports a posting for a block that does not contain the trace', async () => {
     await changePostings((indices) => [...indices, 60]);
     expect(await listFindings()).toEqual([
-      expect.stringMatching(/^index window 0: it names block 60 for trace .* not in it/),
+      expect.stringMatching(/^index window 0: posting for trace .* points to block 60, which does not contain it/),
     ]);
   });
 
@@ -292,7 +292,7 @@ describe('reindex', () => {
       expect((await client.fetchSpanIds(traceId)).toSorted()).toEqual([...spanIds].toSorted());
     client.close();
     await node.stopAndKeepData();
-    expect(lines.filter((line) => line.includes('rebuilt'))).toEqual([]);
+    expect(lines.filter((line) => line.includes('rebuilding the index'))).toEqual([]);
   }
 
   it('rebuilds a corrupt index, and the next start uses it', async () => {
