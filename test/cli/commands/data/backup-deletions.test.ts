@@ -80,7 +80,7 @@ deepTest('detects a corrupt deletion list before a restore needs it', async () =
 
 deepTest('names the flag if the deletion list cannot be written', async () => {
   const outcome = await runCli(['deletions', '--export', join(directory, 'none/list'), '--url', node.url]);
-  expect(outcome).toMatchObject({ code: 1, stderr: expect.stringMatching(/cannot be written .*--export/) });
+  expect(outcome).toMatchObject({ code: 1, stderr: expect.stringMatching(/failed to write the --export file/) });
 });
 
 test('purges the trace even if the backup cannot be extended because the deletion has expired from the log', async () => {
@@ -115,7 +115,7 @@ test('a cluster that was restored to an earlier entry still removes its deleted 
   await deleteTrace(restoredNode, keptId);
   expect(await backUp(backup, restoredNode)).toMatchObject({
     code: 1,
-    stderr: expect.stringContaining('another entry'),
+    stderr: expect.stringContaining('differs from the backup'),
   });
   expect(await findStoredKeywords(backup, [secret, survivorWord])).toEqual([secret]);
   expect((await runCli(['restore', '--from', backup, '--data', join(directory, 'earlier-again')])).code).toBe(0);
