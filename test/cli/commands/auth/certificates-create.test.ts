@@ -32,7 +32,7 @@ test('creates node and client certificates, and renews them with the same CA', a
 });
 
 test.each([
-  ['a missing --node', ['--ca', directory], '--node is missing.'],
+  ['a missing --node', ['--ca', directory], '--client NAME,... is required'],
   ['a missing --ca', ['--node', 'n1=10.0.0.1'], '--ca is required.'],
   [
     'the same name for a node and a client',
