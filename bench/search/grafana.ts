@@ -30,6 +30,8 @@ export interface GrafanaResult {
   /** Drilldown's first page: `firstPage` is the first load after the node started, and `pages` are the repeats. */
   readonly firstPage: Timing;
   readonly pages: readonly Timing[];
+  /** The number of Drilldown's responses that were sampled or incomplete. */
+  readonly partialResponses: number;
   /** The filters whose native search finished in time. */
   readonly filters: readonly (FilterPair & { readonly inTraceql: Timing; readonly inNative: Timing })[];
   /** The filters for which the two languages returned different traces. */
@@ -49,21 +51,25 @@ export async function measureGrafana({ http, process: server }: LocalNode, store
   };
   try {
     const endSeconds = Math.ceil(storedMs / 1_000);
-    const pageLoads: Timing[] = [];
+    const pageLoads: (Timing & { readonly result: number })[] = [];
     for (let page = 0; page <= pageReloads; page += 1)
       pageLoads.push(await measure(() => openDrilldown(client, endSeconds)));
     logProgress('opened Traces Drilldown');
     const filterResults = await measureFilters(client, measure);
     logProgress('searched with TraceQL');
     const [firstPage = { ms: Number.NaN, cpuMs: Number.NaN }, ...reloads] = pageLoads;
-    return { firstPage, pages: reloads, ...filterResults };
+    const partialResponses = pageLoads.reduce((sum, { result }) => sum + result, 0);
+    return { firstPage, pages: reloads, partialResponses, ...filterResults };
   } finally {
     client.close();
   }
 }
 
-/** Requests all metrics of the first page concurrently, for the hour before `endSeconds` (Unix time). */
-async function openDrilldown(client: HttpClient, endSeconds: number): Promise<void> {
+/**
+ * Requests all metrics of the first page concurrently, for the hour before `endSeconds` (Unix time). Returns the number
+ * of partial responses.
+ */
+async function openDrilldown(client: HttpClient, endSeconds: number): Promise<number> {
   const rootFilter = 'nestedSetParent<0 && true';
   const metrics = [
     { q: '{} | rate()', start: endSeconds - 60 },
@@ -73,17 +79,16 @@ async function openDrilldown(client: HttpClient, endSeconds: number): Promise<vo
     { q: `{${rootFilter}} | rate() with(sample=true)`, step: '30s' },
     { q: `{${rootFilter} && resource.service.name != nil} | rate() by(resource.service.name)`, step: '56s' },
   ];
-  await Promise.all(
+  const partialFlags = await Promise.all(
     metrics.map(async ({ q, start = endSeconds - 3_600, step = '' }) => {
       const params = new URLSearchParams({ q, step, start: `${start}`, end: `${endSeconds}` });
       const path = `/tempo/api/metrics/query_range?${params.toString()}`;
       const { status, headers, body } = await client.send({ path, timeoutMs: requestTimeoutMs });
-      if (status !== 200 || headers['quorate-partial'] !== undefined)
-        throw new Error(
-          `${q} was answered with ${status}, ${String(headers['quorate-partial'])}: ${body.toString('utf8')}`,
-        );
+      if (status !== 200) throw new Error(`${q} returned ${status}: ${body.toString('utf8')}`);
+      return headers['quorate-partial'] !== undefined;
     }),
   );
+  return partialFlags.filter(Boolean).length;
 }
 
 type Measure = <Result>(work: () => Promise<Result>) => Promise<Timing & { readonly result: Result }>;
@@ -91,7 +96,7 @@ type Measure = <Result>(work: () => Promise<Result>) => Promise<Timing & { reado
 async function measureFilters(
   client: HttpClient,
   measure: Measure,
-): Promise<Omit<GrafanaResult, 'firstPage' | 'pages'>> {
+): Promise<Omit<GrafanaResult, 'firstPage' | 'pages' | 'partialResponses'>> {
   const random = new SeededRandom(seed);
   const completedFilters: GrafanaResult['filters'][number][] = [];
   const mismatches: string[] = [];
@@ -133,6 +138,7 @@ async function searchTraceql(client: HttpClient, query: string): Promise<readonl
 export function renderGrafana({
   firstPage,
   pages: reloads,
+  partialResponses,
   filters: completedFilters,
   wrong: mismatches,
   late: traceqlTimeouts,
@@ -151,7 +157,7 @@ export function renderGrafana({
       formatFigure(p95),
       `< ${pageTargetMs}`,
       formatMedian(({ cpuMs }) => cpuMs),
-      formatVerdict(p95 < pageTargetMs),
+      formatVerdict(p95 < pageTargetMs && partialResponses === 0),
     ];
   };
   const computeP95 = (pick: (sample: GrafanaResult['filters'][number]) => number): number =>
@@ -174,6 +180,7 @@ export function renderGrafana({
         formatPageRow(`again, ${reloads.length} times`, reloads),
       ],
     ),
+    `${partialResponses} responses were sampled or incomplete.`,
     '',
     `${completedFilters.length} random filters, in TraceQL and in the query language of Quorate:`,
     ...formatTable(
