@@ -64,7 +64,7 @@ export class FailoverExporter implements SpanExporter {
     for (let attempt = 1; ; attempt += 1) {
       const nodeIndex = this.#currentNodeIndex;
       const exporter = this.#exporters[nodeIndex];
-      if (exporter === undefined) throw new Error('there is no node to export to');
+      if (exporter === undefined) throw new Error('no node is configured');
       const sentMs = performance.now();
       const result = await new Promise<ExportResult>((resolve) => exporter.export(spans, resolve));
       if (Object.is(result.code, successCode)) {

@@ -37,7 +37,7 @@ export class Ledger {
     for (const span of spans) {
       const { traceId, spanId } = span.spanContext();
       const trace = this.#traces.get(traceId);
-      if (trace === undefined) throw new Error(`a span of trace ${traceId} was exported and never sent`);
+      if (trace === undefined) throw new Error(`a span of trace ${traceId} was acknowledged but never sent`);
       trace.acked.add(spanId);
       trace.lastAckMs = ackedMs;
     }

@@ -29,13 +29,13 @@ const secondsAfterKill = 4;
 const quorateBin = join(import.meta.dirname, '../bin/quorate');
 
 await runDemo(async (prepare) => {
-  printLines('', styleText('bold', 'Three nodes, real spans, and a leader that dies.'), '');
+  printLines('', styleText('bold', 'Failover demo: three nodes ingest spans while the leader is killed.'), '');
   const cluster = await prepare();
   await cluster.startAll();
   const clients = cluster.nodes.map(({ id, http }) => new QuorateClient({ id, url: http }));
   const leader = await waitForLeader(clients);
   printStep('3 nodes started', cluster.nodes.map(({ id, http }) => `${id} ${dim(http)}`).join('  '));
-  printStep(`${leader.id} leads`, `elected in term ${leader.term}; the other two follow its log`);
+  printStep(`${leader.id} is the leader`, `elected in term ${leader.term}`);
 
   const ledger = new Ledger();
   let killedMs = Infinity;
@@ -56,16 +56,16 @@ await runDemo(async (prepare) => {
     if (exporter === undefined) throw new Error(`${service} has no exporter`);
     return exporter;
   });
-  printStep('A shop opens', `${services.join(', ')}: ${ordersPerSecond} orders a second, OTLP to all three nodes`);
+  printStep('Traffic started', `${services.join(', ')}: ${ordersPerSecond} orders/s, exported to all three nodes`);
   await placeOrders(shop, ledger, secondsBeforeKill);
   printStep(
     `${formatCount(ledger.spansAcked)} spans acked`,
-    'each on the disks of two nodes or more before its sender was told',
+    'each was on at least two disks before it was acknowledged',
   );
 
   killedMs = performance.now();
   await cluster.node(leader.id).kill('SIGKILL');
-  printStep(`kill -9 ${leader.id}`, 'the leader is gone in mid-stream; the shop stays open', 'red');
+  printStep(`kill -9 ${leader.id}`, 'the leader is killed while traffic continues', 'red');
   await placeOrders(shop, ledger, secondsAfterKill);
   await shop.flush();
   await Promise.all(exporters.map(async ([, exporter]) => exporter.forceFlush()));
@@ -78,15 +78,15 @@ await runDemo(async (prepare) => {
   const resendCount = exporters.reduce((sum, [, exporter]) => sum + exporter.resendCount, 0);
   printStep(
     `${failover.ms.toFixed(0)} ms later`,
-    `the first ack after the kill, through ${failover.nodeId}; ${successor.id} leads now, term ${successor.term}`,
+    `first acknowledgement after the kill, from ${failover.nodeId}; ${successor.id} is the leader in term ${successor.term}`,
   );
   printStep(
-    'The shop closes',
-    `${formatCount(ledger.spansAcked)} of ${formatCount(ledger.spansSent)} spans acked, ${formatCount(ledger.tracesAcked)} whole traces; ${resendCount} ${resendCount === 1 ? 'export' : 'exports'} sent again elsewhere`,
+    'Traffic stopped',
+    `${formatCount(ledger.spansAcked)} of ${formatCount(ledger.spansSent)} spans acknowledged, ${formatCount(ledger.tracesAcked)} complete traces; ${resendCount} ${resendCount === 1 ? 'export' : 'exports'} retried on another node`,
   );
   if (ledger.spansAcked < ledger.spansSent)
     printLines(
-      `  ${formatCount(ledger.spansSent - ledger.spansAcked)} spans were not acked, and their senders were told.`,
+      `  ${formatCount(ledger.spansSent - ledger.spansAcked)} spans were not acknowledged, and their exporters received an error.`,
     );
 
   let discrepancies = 0;
@@ -95,12 +95,12 @@ await runDemo(async (prepare) => {
   const restarted = cluster.node(leader.id);
   await restarted.start();
   printStep(
-    `${leader.id} is back`,
-    `on its own disk, ready after ${((performance.now() - restartMs) / 1_000).toFixed(1)} s`,
+    `${leader.id} restarted`,
+    `recovered from its own disk, and ready after ${((performance.now() - restartMs) / 1_000).toFixed(1)} s`,
   );
   const client = clients.find(({ id }) => id === leader.id);
   if (client === undefined) throw new Error(`${leader.id} has no client`);
-  await eventually(`${leader.id} to answer`, async () => client.isReady());
+  await eventually(`${leader.id} to be ready`, async () => client.isReady());
   discrepancies += reportVerification(client.id, await ledger.verify(client), ledger);
   await printTrace(ledger.findFirstAckedAfter(killedMs), restarted.http);
   for (const nodeClient of clients) nodeClient.close();
@@ -112,6 +112,6 @@ await runDemo(async (prepare) => {
 async function printTrace(order: Order | undefined, url: string): Promise<void> {
   if (order === undefined) return;
   const command = `bin/quorate trace get ${order.traceId} --url ${url}`;
-  printLines('', `One order that was acked after the leader was killed:  ${dim(command)}`, '');
+  printLines('', `A trace that was acknowledged after the leader was killed:  ${dim(command)}`, '');
   await once(spawn(quorateBin, ['trace', 'get', order.traceId, '--url', url], { stdio: 'inherit' }), 'exit');
 }

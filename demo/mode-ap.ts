@@ -2,8 +2,6 @@
  * `make demo MODE=ap`: partitions a three-node cluster in AP mode. Both sides accept and serve spans. After the
  * partition heals, every node has every span. The cluster is then switched to CP mode while spans are arriving.
  */
-import { spawnSync } from 'node:child_process';
-import { join } from 'node:path';
 import { styleText } from 'node:util';
 import { LinkProxies } from '../test/support/link-proxies.ts';
 import { waitForLeader, eventually, QuorateClient } from '../test/support/quorate-client.ts';
@@ -12,7 +10,6 @@ import { Ledger, type Verification } from './ledger.ts';
 import { Shop } from './shop.ts';
 import { formatCount, dim, runDemo, printLines, printStep, reportVerification, placeOrders } from './runner.ts';
 
-const quorateBin = join(import.meta.dirname, '../bin/quorate');
 const partitionSeconds = 3;
 /** An address with no listener, so that the nodes can reach one another only through the proxies. */
 const unreachableAddress = '127.0.0.1:1';
@@ -36,7 +33,11 @@ const mergeVerifications = (left: Verification, right: Verification): Verificati
 });
 
 await runDemo(async (prepare) => {
-  printLines('', styleText('bold', 'Three nodes in mode ap, and a network that breaks.'), '');
+  printLines(
+    '',
+    styleText('bold', 'Partition demo: three nodes in ap mode ingest spans while the network is partitioned.'),
+    '',
+  );
   const links = new LinkProxies();
   const cluster = await prepare({
     environment: { QUORATE_MODE: 'ap' },
@@ -52,31 +53,31 @@ await runDemo(async (prepare) => {
     links.cut(n3.id, peer.id, 'bytes');
     links.cut(peer.id, n3.id, 'bytes');
   }
-  printStep('The network breaks', 'n3 does not reach n1 and n2 any more, nor they n3', 'red');
+  printStep('Partition started', 'n3 is cut off from n1 and n2', 'red');
   const sides = [createShop([n1, n2]), createShop([n3])] as const;
   await Promise.all(sides.map(({ shop, ledger }) => placeOrders(shop, ledger, partitionSeconds)));
   await Promise.all(sides.map(({ flush }) => flush()));
   const [majority, minority] = sides.map(({ ledger }) => ledger) as [Ledger, Ledger];
   printStep(
-    'Two shops stay open',
-    `${formatCount(majority.spansAcked)} spans acked by n1 and n2, ${formatCount(minority.spansAcked)} by n3 alone`,
+    'Traffic continues',
+    `${formatCount(majority.spansAcked)} spans acknowledged by n1 and n2, ${formatCount(minority.spansAcked)} by n3 alone`,
   );
   let discrepancies = 0;
   discrepancies += reportVerification('n1', await majority.verify(n1, 'stale'), majority);
   discrepancies += reportVerification('n3', await minority.verify(n3, 'stale'), minority);
-  // n3 has no leader, so the command exits with 1.
-  const { stdout } = spawnSync(quorateBin, ['cluster', 'status', '--url', n3.url], { encoding: 'utf8' });
-  printStep('What is at risk', /^unreplicated on .*$/m.exec(stdout)?.[0] ?? 'nothing');
+  const unreplicated = (await n3.fetchClusterView())?.members.find(({ id }) => id === n3.id)?.uncopied;
+  if (!unreplicated) throw new Error('n3 did not report its unreplicated spans');
+  printStep('At risk', `${formatCount(unreplicated.spans)} spans exist only on the disk of n3`);
 
   const healedMs = performance.now();
   links.heal();
-  await eventually('all spans to be copied', async () => {
+  await eventually('all spans to be replicated', async () => {
     const statuses = await Promise.all(clients.map((client) => client.fetchClusterView()));
     return statuses.every((view) => view?.members.every(({ uncopied }) => uncopied?.blocks === 0));
   });
   printStep(
-    'The network heals',
-    `after ${((performance.now() - healedMs) / 1_000).toFixed(1)} s nothing is on one disk alone`,
+    'Partition healed',
+    `all spans were replicated after ${((performance.now() - healedMs) / 1_000).toFixed(1)} s`,
   );
   for (const client of clients) {
     const [left, right] = [await majority.verify(client, 'stale'), await minority.verify(client, 'stale')];
@@ -88,14 +89,11 @@ await runDemo(async (prepare) => {
   const { shop, ledger, flush } = createShop(clients);
   const ordering = placeOrders(shop, ledger, 2);
   const switched = await n2.sendAdminRequest('POST', '/api/v1/cluster/mode', { mode: 'cp' });
-  if (switched.status !== 200) throw new Error(`The mode was not switched: ${JSON.stringify(switched.json)}`);
-  printStep(
-    'quorate cluster mode',
-    'cp, while a shop is open: from now on a majority has each span before it is acked',
-  );
+  if (switched.status !== 200) throw new Error(`failed to switch the mode: ${JSON.stringify(switched.json)}`);
+  printStep('Switched to cp mode', 'traffic continues, and a majority now stores each span before it is acknowledged');
   await ordering;
   await flush();
-  await eventually('every node to follow', async () => (await n1.fetchClusterView())?.unsettled.length === 0);
+  await eventually('every node to switch modes', async () => (await n1.fetchClusterView())?.unsettled.length === 0);
   for (const client of clients) discrepancies += reportVerification(client.id, await ledger.verify(client), ledger);
   for (const client of clients) client.close();
   return discrepancies;

@@ -44,7 +44,7 @@ export async function runDemo(
     await cleanUp();
     process.exit();
   };
-  const timeoutMessage = `The demo did not finish within ${timeLimitMs / 1_000} s, so it stopped. Run it again when this machine is less busy.`;
+  const timeoutMessage = `The demo timed out after ${timeLimitMs / 1_000} s. Run it again when this machine is less busy.`;
   const deadlineTimer = setTimeout(() => void abort(timeoutMessage), timeLimitMs);
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => void abort('Stopped.'));
   process.exitCode = 1;
@@ -58,11 +58,11 @@ export async function runDemo(
       return prepared;
     });
     if (!shouldKeepRunning) await cleanUp();
-    if (discrepancies === 0) printLines('', styleText(['green', 'bold'], 'Nothing was lost.'));
+    if (discrepancies === 0) printLines('', styleText(['green', 'bold'], 'No acknowledged span was lost.'));
     else
       printLines(
         '',
-        `${styleText(['red', 'bold'], `${discrepancies} spans were lost, repeated or made up.`)} This is a bug in Quorate: please report it.`,
+        `${styleText(['red', 'bold'], `${discrepancies} spans were missing, duplicated or unexpected.`)} This is a bug in Quorate: please report it.`,
       );
     process.exitCode = discrepancies === 0 ? 0 : 1;
     clearTimeout(deadlineTimer);
@@ -91,19 +91,19 @@ export function reportVerification(
   { spansAcked }: Pick<Ledger, 'spansAcked'>,
 ): number {
   const discrepancies = missing.length + duplicates.length + unexpected.length;
-  const label = `Asked ${id}`;
+  const label = `Verified ${id}`;
   if (discrepancies === 0) {
     printStep(
       label,
-      `all ${formatCount(traces)} traces, every one of ${formatCount(found)} acked spans, each once`,
+      `found all ${formatCount(found)} acknowledged spans of ${formatCount(traces)} traces, without duplicates`,
       'green',
     );
     return 0;
   }
   const problems = [
-    `${missing.length} of ${formatCount(spansAcked)} acked spans missing ${missing.slice(0, 3).join(' ')}`,
-    `${duplicates.length} repeated ${duplicates.slice(0, 3).join(' ')}`,
-    `${unexpected.length} nobody sent ${unexpected.slice(0, 3).join(' ')}`,
+    `${missing.length} of ${formatCount(spansAcked)} acknowledged spans missing ${missing.slice(0, 3).join(' ')}`,
+    `${duplicates.length} duplicated ${duplicates.slice(0, 3).join(' ')}`,
+    `${unexpected.length} unexpected ${unexpected.slice(0, 3).join(' ')}`,
   ];
   printStep(label, problems.join('; '), 'red');
   return discrepancies;
@@ -137,9 +137,9 @@ async function keepRunning({ nodes }: LocalCluster): Promise<never> {
   // Link to a follower's UI, which stays available when the leader is killed.
   const follower = nodes.find(({ id }) => id !== leader.id) ?? leader;
   console.log(`
-The cluster runs on, and the shop is open again: ${styleText('bold', `${follower.http}/ui/`)}
-Open the page Cluster there, and kill the leader:  ${formatKillCommand(leader)}
-Ctrl-C ends everything.
+The cluster is still running and receiving traffic: ${styleText('bold', `${follower.http}/ui/`)}
+Open the Cluster page, then kill the leader:  ${formatKillCommand(leader)}
+Press Ctrl-C to stop.
 `);
   const random = new SeededRandom(Date.now() % 1_000_000);
   const urls = nodes.map(({ http }) => http);
@@ -150,13 +150,13 @@ Ctrl-C ends everything.
 
 /** Restarts a node that the user killed, unless the demo is shutting down. */
 async function restartNode(node: LocalNode, { nodes }: LocalCluster, isShuttingDown: () => boolean): Promise<void> {
-  console.log(`${node.id} is gone. It comes back in ${downtimeSeconds} s.`);
+  console.log(`${node.id} is down. Restarting it in ${downtimeSeconds} s.`);
   await delay(downtimeSeconds * 1_000);
   if (isShuttingDown()) return;
   try {
     await node.start();
     const leader = await findLeader(nodes);
-    console.log(`${node.id} is back. ${leader.id} leads now:  ${formatKillCommand(leader)}`);
+    console.log(`${node.id} has restarted. To kill the current leader:  ${formatKillCommand(leader)}`);
   } catch (error) {
     if (!isShuttingDown()) console.error(error instanceof Error ? error.message : String(error));
   }

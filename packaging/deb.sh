@@ -42,8 +42,8 @@ Priority: optional
 Installed-Size: $(du -sk "$root" | cut -f1)
 Depends: libc6 (>= 2.28), libstdc++6 (>= 8), passwd
 Description: trace store for OpenTelemetry that never loses an acknowledged span
- Three or five nodes agree on every export before they acknowledge it. Traces
- can be searched in a web UI, and by the tools of Jaeger, Tempo and Zipkin.
+ Three to five nodes commit every export through Raft before acknowledging it.
+ Traces can be searched in a web UI, or with Jaeger, Tempo and Zipkin clients.
 END
 chmod -R u=rwX,go=rX "$root/usr"
 find "$root" -newermt "@$SOURCE_DATE_EPOCH" -print0 | xargs -0r touch --no-dereference --date="@$SOURCE_DATE_EPOCH"

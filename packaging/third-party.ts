@@ -50,7 +50,7 @@ export function collectLibraries(root: string, modules: readonly string[]): read
     const author = authors[name];
     if (author === undefined || license !== 'MIT')
       throw new Error(
-        `${name} has no file of its licence. Find out which one it has, and add it to packaging/third-party.ts.`,
+        `${name} has no license file. Determine its license, and add it to packaging/third-party.ts.`,
       );
     const mit = readFileSync(resolvePackagePath('pino/LICENSE'), 'utf8');
     const text = `Copyright (c) ${author}\n\n${mit.slice(mit.indexOf('Permission is hereby'))}`;

@@ -191,7 +191,7 @@ export async function sendEdgeCaseTrace(url: string, spans: readonly SpanTemplat
     headers,
     body: JSON.stringify({ resourceSpans }),
   });
-  if (!response.ok) throw new Error(`${url} answered ${response.status}: ${await response.text()}`);
+  if (!response.ok) throw new Error(`${url} returned ${response.status}: ${await response.text()}`);
   return traceId;
 }
 

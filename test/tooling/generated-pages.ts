@@ -15,7 +15,7 @@ import { renderChartSchema } from './chart-schema.ts';
 
 const root = join(import.meta.dirname, '../..');
 const formatNotice = (source: string): string =>
-  `<!-- Made from ${source} by \`make docs\`. Edit the source, not this page. -->`;
+  `<!-- Generated from ${source} by \`make docs\`. Edit the source, not this page. -->`;
 
 /** Returns the content of every generated file, with its path relative to the repository root. */
 export function renderGeneratedPages(): { readonly path: string; readonly text: string }[] {
@@ -32,7 +32,7 @@ export function renderGeneratedPages(): { readonly path: string; readonly text: 
 function renderPrometheusRule(): string {
   const alerts = readFileSync(join(root, 'cluster/prometheus/alerts.yaml'), 'utf8');
   const groups = alerts.slice(alerts.indexOf('\ngroups:') + 1).trimEnd();
-  return `# Made from cluster/prometheus/alerts.yaml by \`make docs\`. Edit the source, not this file.
+  return `# Generated from cluster/prometheus/alerts.yaml by \`make docs\`. Edit the source, not this file.
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
@@ -52,19 +52,19 @@ function renderConfigurationPage(): string {
 
 # Configuration
 
-Each flag is also an environment variable. These two commands do the same:
+Every flag can also be set through an environment variable. These two commands are equivalent:
 
 \`\`\`sh
 quorate start --config /etc/quorate/n1.json --log-level debug --redact-cards
 QUORATE_LOG_LEVEL=debug QUORATE_REDACT_CARDS=true quorate start --config /etc/quorate/n1.json
 \`\`\`
 
-- A flag wins over its variable. An unknown variable has no effect, and a warning names it.
+- A flag takes precedence over its environment variable. An unknown \`QUORATE_\` variable is ignored with a warning.
 - \`quorate COMMAND --help\` lists the flags of any command.
 
 ## quorate start
 
-Only this command takes a config file. Flags and variables win over the file:
+Only this command accepts a configuration file. Flags and environment variables take precedence over it. For example:
 \`{"id": "n1", "data": "/var/lib/quorate", "redact-cards": true}\`.
 
 ${Object.entries(flagGroups)
@@ -73,17 +73,17 @@ ${Object.entries(flagGroups)
 
 ## quorate gateway
 
-[The gateway](gateway.md) has these flags of its own:
+[The gateway](gateway.md) accepts these flags:
 
 ${renderSettingsTable(pickSettings(gatewaySettings, gatewayOnlyFlags))}
 
-These flags of \`quorate start\` mean the same here: ${formatFlagList(nodeFlags)}.
+It also accepts these \`quorate start\` flags: ${formatFlagList(nodeFlags)}.
 
-These flags of [other commands](#other-commands) mean the same here: ${formatFlagList(commandFlags)}.
+To connect to the cluster, it uses these [client flags](#other-commands): ${formatFlagList(commandFlags)}.
 
 ## Other commands
 
-All commands that talk to a cluster have these flags:
+Every command that connects to a cluster accepts these flags:
 
 ${renderSettingsTable(connectionSettings)}
 `;
@@ -109,7 +109,7 @@ function renderSettingsTable(table: Settings): string {
     formatDefault(setting),
     setting.description.replaceAll(/\b([a-z-]+)\.md\b/g, '[$1]($1.md)'),
   ]);
-  return renderTable(['flag', 'default', 'what it does'], rows);
+  return renderTable(['Flag', 'Default', 'Description'], rows);
 }
 
 function formatDefault({ placeholder, default: text }: Setting<unknown>): string {
@@ -147,12 +147,12 @@ function renderLimitsPage(): string {
 
 # Limits
 
-These limits are fixed. Limits of requests and spans have flags ([configuration](configuration.md)): \`requestBytesMax\` is \`--request-bytes-max\`.
+These limits are fixed. Request and span size limits are [configurable](configuration.md) instead: for example, \`--request-bytes-max\` sets \`requestBytesMax\`.
 
-\`/metrics\` counts refused requests and connections by limit (\`quorate_limits_met_total\`), and rejected spans by reason
+\`/metrics\` counts rejected requests and connections by limit (\`quorate_limits_met_total\`), and rejected spans by reason
 (\`quorate_otlp_spans_rejected_total\`).
 
-${renderTable(['limit', 'value', 'what it limits'], rows)}
+${renderTable(['Limit', 'Value', 'Description'], rows)}
 `;
 }
 
@@ -167,7 +167,7 @@ function formatLimit(name: string, value: number): string {
     }
     return `${value} B`;
   }
-  if (name.includes('Percent')) return `${value} %`;
+  if (name.includes('Percent')) return `${value}%`;
   if (/Ms(?:Max|Min)?$/.test(name)) return value % 1_000 === 0 ? `${value / 1_000} s` : `${value} ms`;
   return String(value);
 }

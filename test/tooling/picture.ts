@@ -17,7 +17,7 @@ const { values, positionals } = parseArgs({
   },
 });
 const [url, file] = positionals;
-if (url === undefined || file === undefined) throw new Error('give the address of a page and the name of the picture');
+if (url === undefined || file === undefined) throw new Error('usage: picture.ts URL FILE');
 
 async function press(page: Page, key: string): Promise<void> {
   const [, kind, argument = ''] = /^(type|click|drag|wait):(.*)$/s.exec(key) ?? [];
