@@ -49,9 +49,7 @@ export function collectLibraries(root: string, modules: readonly string[]): read
       return { name, version, license, text: readFileSync(resolvePackagePath('@aws-sdk/core/LICENSE'), 'utf8') };
     const author = authors[name];
     if (author === undefined || license !== 'MIT')
-      throw new Error(
-        `${name} has no license file. Determine its license, and add it to packaging/third-party.ts.`,
-      );
+      throw new Error(`${name} has no license file. Determine its license, and add it to packaging/third-party.ts.`);
     const mit = readFileSync(resolvePackagePath('pino/LICENSE'), 'utf8');
     const text = `Copyright (c) ${author}\n\n${mit.slice(mit.indexOf('Permission is hereby'))}`;
     return { name, version, license, text };

@@ -56,5 +56,12 @@ export async function install(
   return directory;
 }
 
+/** Installs Python packages into a virtual environment, and returns its directory. */
+export async function installPythonPackages(name: string, packages: readonly string[], skip: Skip): Promise<string> {
+  const quotedPackages = packages.map((specifier) => `'${specifier}'`).join(' ');
+  const args = ['-c', `python3 -m venv . && bin/pip install -q --only-binary :all: ${quotedPackages}`];
+  return install({ name, command: 'sh', args, timeoutMs: 900_000 }, skip);
+}
+
 /** Vitest's `skip` function, which aborts the test. */
 export type Skip = (reason: string) => never;

@@ -172,6 +172,8 @@ function buildResponseSchemas(): Record<string, JsonSchema> {
       // The schemas are strict so that tests reject undeclared fields, but a generated client must accept fields that
       // later releases add.
       if (jsonSchema.additionalProperties === false) delete jsonSchema.additionalProperties;
+      // `maxItems` already bounds a tuple, and some client generators reject `items: false`.
+      if (jsonSchema.items === false) delete jsonSchema.items;
       // Zod bounds every integer by the safe range, which only adds noise.
       if (jsonSchema.minimum === Number.MIN_SAFE_INTEGER) delete jsonSchema.minimum;
       if (jsonSchema.maximum === Number.MAX_SAFE_INTEGER) {

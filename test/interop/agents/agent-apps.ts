@@ -4,7 +4,7 @@
  * exporter.
  */
 import { join } from 'node:path';
-import { install, type Skip } from '../install.ts';
+import { installPythonPackages, install, type Skip } from '../install.ts';
 
 export interface AgentApp {
   readonly sdk: string;
@@ -144,9 +144,7 @@ const sharedPackages: PythonPackages = {
 export const createPythonInstaller =
   (program: string, { name, packages } = sharedPackages): AgentApp['prepare'] =>
   async (skip) => {
-    const quotedPackages = packages.map((specifier) => `'${specifier}'`).join(' ');
-    const args = ['-c', `python3 -m venv . && bin/pip install -q --only-binary :all: ${quotedPackages}`];
-    const cwd = await install({ name, command: 'sh', args, timeoutMs: 900_000 }, skip);
+    const cwd = await installPythonPackages(name, packages, skip);
     return { command: [join(cwd, 'bin/python'), '-c', program], cwd };
   };
 

@@ -24,6 +24,7 @@ const declaredInputs: Readonly<Record<string, readonly string[]>> = {
   'test/interop/exporter-retries': exporterInputs,
   'test/interop/kubernetes': ['cluster/k8s/'],
   'test/interop/linearizability': ['test/interop/linearizability', 'src/raft/', 'src/replication/'],
+  'test/interop/openapi': ['src/api/v1/'],
   'test/interop/sdks': exporterInputs,
   'test/sim/': ['test/sim/', 'src/raft/', 'src/replication/'],
   'test/system/kubernetes': ['cluster/k8s/'],
