@@ -1,4 +1,4 @@
-# Made from cluster/prometheus/alerts.yaml by `make docs`. Edit the source, not this file.
+# Generated from cluster/prometheus/alerts.yaml by `make docs`. Edit the source, not this file.
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
@@ -14,45 +14,45 @@ spec:
           for: 1m
           labels: { severity: critical }
           annotations:
-            summary: No node takes spans
-            description: No node is ready. Either a majority of the nodes is gone, or the nodes cannot reach each other.
+            summary: No node is accepting spans
+            description: No node is ready. Either a majority of the nodes is down, or the nodes cannot reach each other.
 
         - alert: QuorateNodeDown
           expr: up{job="quorate"} == 0
           for: 2m
           labels: { severity: warning }
           annotations:
-            summary: The node at {{ $labels.instance }} does not answer
-            description: The others go on, but a cluster of three cannot lose another node.
+            summary: The node at {{ $labels.instance }} is unreachable
+            description: Prometheus cannot scrape this node. A three-node cluster keeps working, but cannot tolerate another failure.
 
         - alert: QuorateNodeNotReady
           expr: quorate_ready == 0
           for: 10m
           labels: { severity: warning }
           annotations:
-            summary: The node at {{ $labels.instance }} runs, but takes no spans
-            description: It has no leader, or it is still catching up with the others.
+            summary: The node at {{ $labels.instance }} is running but not accepting spans
+            description: It has no leader, or it is still catching up with the other nodes.
 
         - alert: QuorateNodeRestarts
           expr: changes(process_start_time_seconds{job="quorate"}[15m]) > 2
           labels: { severity: warning }
           annotations:
             summary: The node at {{ $labels.instance }} was restarted {{ $value }} times in 15 minutes
-            description: The last lines of its log before each restart say why it stopped.
+            description: Check the end of its log before each restart for the cause.
 
         - alert: QuorateLeaderChanges
           expr: max by (job) (changes(quorate_term[15m])) > 5
           labels: { severity: warning }
           annotations:
             summary: The leader changed {{ $value }} times in 15 minutes
-            description: Writes wait at each change. The network between the nodes, a disk or a CPU is overloaded.
+            description: Writes stall during each election. Check for an overloaded network, disk or CPU.
 
         - alert: QuorateDiskLow
           expr: quorate_disk_space_level > 0
           labels: { severity: critical }
           annotations:
-            summary: The disk of the node at {{ $labels.instance }} is nearly full
-            description: The node refuses spans. If this happens to a majority of the nodes, no node takes spans.
+            summary: The disk on {{ $labels.instance }} is nearly full
+            description: The node is rejecting spans. If a majority of the nodes runs low on space, the whole cluster stops accepting spans.
 
         - alert: QuorateDiskFillsUp
           expr: |
@@ -61,8 +61,8 @@ spec:
           for: 1h
           labels: { severity: warning }
           annotations:
-            summary: The disk of the node at {{ $labels.instance }} will be full within two days
-            description: The node will then refuse spans.
+            summary: The disk on {{ $labels.instance }} will be full within two days
+            description: At the current rate of growth, the node will start rejecting spans.
 
         - alert: QuorateArchiveLags
           expr: quorate_archive_lag_seconds > 1800
@@ -70,7 +70,7 @@ spec:
           labels: { severity: warning }
           annotations:
             summary: The archive is {{ $value | humanizeDuration }} behind
-            description: Nothing expires until it has caught up, so the disks fill. `quorate archive` says why, and when they will be full.
+            description: Spans do not expire until they are archived, so disk usage keeps growing. Run `quorate archive` for the cause and the time until the disks are full.
 
         - alert: QuorateArchiveFileFaulty
           expr: quorate_archive_faulty_files > 0
@@ -78,22 +78,22 @@ spec:
           labels: { severity: warning }
           annotations:
             summary: '{{ $labels.instance }} has found {{ $value }} archive files that fail verification'
-            description: Their traces cannot be read or deleted. `quorate archive` names the files. Restore them from a copy or from cold storage.
+            description: Their traces cannot be read or deleted. Run `quorate archive` to list the files. Restore them from a copy or from cold storage.
 
         - alert: QuorateArchiveVersionsRemain
           expr: quorate_archive_versions_remain == 1 and quorate_is_leader == 1
           labels: { severity: warning }
           annotations:
             summary: Expired archive files may remain in the bucket as old versions
-            description: '`quorate archive` explains why. Allow s3:ListBucketVersions and s3:DeleteObjectVersion.'
+            description: 'Run `quorate archive` for details, and grant s3:ListBucketVersions and s3:DeleteObjectVersion.'
 
         - alert: QuorateDiskSlow
           expr: histogram_quantile(0.99, rate(quorate_log_sync_duration_seconds_bucket[5m])) > 0.5
           for: 10m
           labels: { severity: warning }
           annotations:
-            summary: The disk of the node at {{ $labels.instance }} is slow
-            description: One in a hundred synced writes of the log takes {{ $value | humanizeDuration }} or longer.
+            summary: The disk on {{ $labels.instance }} is slow
+            description: The p99 latency of synced log writes is {{ $value | humanizeDuration }}.
 
         - alert: QuorateMemberLags
           expr: quorate_member_lag_seconds > 60
@@ -101,38 +101,38 @@ spec:
           labels: { severity: warning }
           annotations:
             summary: Member {{ $labels.member }} is {{ $value | humanizeDuration }} behind the leader
-            description: It does not count for a majority until it has caught up.
+            description: It cannot help commit new writes until it has caught up.
 
         - alert: QuorateSpansOnOneNode
           expr: quorate_uncopied_seconds > 60
           for: 5m
           labels: { severity: critical }
           annotations:
-            summary: Only the node at {{ $labels.instance }} has its spans of the last {{ $value | humanizeDuration }}
-            description: In mode ap, a node acknowledges alone. If its disk is lost now, these spans are lost.
+            summary: Spans on {{ $labels.instance }} have not been replicated for {{ $value | humanizeDuration }}
+            description: In ap mode, a node acknowledges spans before replicating them. If its disk fails now, these spans will be lost.
 
         - alert: QuorateLogDamaged
           expr: quorate_log_entries_damaged > 0
           for: 15m
           labels: { severity: critical }
           annotations:
-            summary: The node at {{ $labels.instance }} cannot repair {{ $value }} damaged log entries
-            description: No other node has sent it these entries. Traces that need them cannot be read on this node.
+            summary: The node at {{ $labels.instance }} cannot repair {{ $value }} corrupt log entries
+            description: No other node has supplied a valid copy. Traces stored in these entries cannot be read on this node.
 
         - alert: QuorateDiskDamages
           expr: increase(quorate_scrub_findings_total[1d]) > 0 or increase(quorate_log_entries_repaired_total[1d]) > 0
           labels: { severity: warning }
           annotations:
-            summary: The node at {{ $labels.instance }} found damaged data on its disk
-            description: It repairs the data by itself. But a disk that damages data once often does it again.
+            summary: The node at {{ $labels.instance }} found corrupt data on its disk
+            description: The data is repaired automatically, but the disk may be failing.
 
         - alert: QuorateClockWrong
           expr: quorate_clock_alarm == 1
           for: 5m
           labels: { severity: warning }
           annotations:
-            summary: The clock of the node at {{ $labels.instance }} is wrong
-            description: No spans expire by age while this node is the leader.
+            summary: The clock on {{ $labels.instance }} is out of sync
+            description: Age-based retention is paused while this node is the leader.
 
         - alert: QuorateExportsRefused
           expr: |
@@ -141,35 +141,35 @@ spec:
           for: 10m
           labels: { severity: warning }
           annotations:
-            summary: More than 1 % of the exports are refused ({{ $labels.code }})
-            description: Exporters send some of them again, and drop the others.
+            summary: More than 1% of exports are being rejected ({{ $labels.code }})
+            description: Exporters retry after transient errors, and drop the spans otherwise.
 
         - alert: QuorateSpansRejected
           expr: sum by (job, reason) (rate(quorate_otlp_spans_rejected_total[5m])) > 0
           for: 10m
           labels: { severity: warning }
           annotations:
-            summary: Clients send spans that no node stores ({{ $labels.reason }})
-            description: These spans are lost. The other spans of the same exports are stored.
+            summary: Spans are being rejected ({{ $labels.reason }})
+            description: These spans are lost. The other spans in the same exports are stored.
 
         - alert: QuorateCertificateExpires
           expr: quorate_tls_certificate_not_after_timestamp_seconds - time() < 14 * 86400
           labels: { severity: warning }
           annotations:
-            summary: A certificate of the node at {{ $labels.instance }} expires in {{ $value | humanizeDuration }}
-            description: It is the certificate for {{ $labels.use }}. Nobody can open a new connection with it after that.
+            summary: A certificate on {{ $labels.instance }} expires in {{ $value | humanizeDuration }}
+            description: This certificate is used for {{ $labels.use }}. New connections will fail once it expires.
 
         - alert: QuorateFileRefused
           expr: increase(quorate_tls_reload_failures_total[1h]) > 0 or quorate_auth_file_refused == 1 or quorate_oidc_file_refused == 1
           labels: { severity: warning }
           annotations:
-            summary: The node at {{ $labels.instance }} refuses a new file of --tls, --peer-tls, --auth or --oidc
-            description: The files before it stay in force until the new ones are right.
+            summary: The node at {{ $labels.instance }} failed to reload a --tls, --peer-tls, --auth or --oidc file
+            description: The previous configuration stays in effect until the file is fixed.
 
         - alert: QuorateAuditFails
           expr: quorate_audit_failing == 1
           for: 5m
           labels: { severity: critical }
           annotations:
-            summary: The node at {{ $labels.instance }} cannot write the file of --audit
-            description: Requests go on, and nothing records them once the memory for these lines is full.
+            summary: The node at {{ $labels.instance }} cannot write to the audit log
+            description: Requests are still served, but audit records are dropped once the in-memory buffer is full.
