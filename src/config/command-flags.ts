@@ -57,7 +57,7 @@ export const traceGetSettings = registerTable({
     description:
       'Read consistency. `linearizable` includes every acknowledged span. `stale` reads the local data of one node, and works without a leader.',
     parse: (text) => parseChoice(text, ['linearizable', 'stale'] as const),
-    default: '<linearizable in mode cp, stale in mode ap>',
+    default: '<linearizable in cp mode, stale in ap mode>',
   },
   format: {
     placeholder: 'tree|json',
@@ -353,7 +353,7 @@ export const takeOverSettings = registerTable({
   'accept-loss': {
     placeholder: '',
     description:
-      'Takes over a location that has no quorate-archive.json and lacks archived files, such as a new, empty one. The missing files are dropped from the archive.',
+      'Takes over a location even if it has no quorate-archive.json and archive files are missing from it, as in a new, empty location. The missing files are dropped from the archive.',
     parse: createBooleanParser('accept-loss'),
     default: 'false',
   },

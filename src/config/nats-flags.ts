@@ -71,7 +71,7 @@ export const natsSettings = {
   },
   'nats-ingest': {
     placeholder: 'SUBJECT',
-    description: 'Ingests OTLP exports from the JetStream stream with this subject, for example otel.spans.',
+    description: 'Ingests OTLP exports from the JetStream stream that captures this subject, for example otel.spans.',
     parse: parseSubject,
     default: '<none>',
   },

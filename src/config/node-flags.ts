@@ -168,7 +168,7 @@ const addressSettings = {
     description:
       'Listen address for traffic from other nodes. A hostname binds all interfaces. Required with --join, where it is also the address that the other nodes connect to.',
     parse: parseAddress,
-    default: '<the port in --cluster, on all interfaces unless the address there is loopback>',
+    default: '<the port in --cluster, on all interfaces unless --cluster gives this node a loopback address>',
   },
   advertise: {
     placeholder: 'HOST',
@@ -214,7 +214,7 @@ const authSettings = {
   audit: {
     placeholder: 'FILE',
     description:
-      'Audit log file, with one JSON line for each span read, cluster change and rejected request. Without this flag, these lines go to the main log.',
+      'Audit log file, with one JSON line for each request that reads spans, changes the cluster or is denied. Without this flag, these lines go to the main log.',
     parse: parseFile,
     default: '<none>',
   },
@@ -307,7 +307,7 @@ const storageSettings = {
   duckdb: {
     placeholder: 'FILE',
     description:
-      'Path to the DuckDB executable used for archive searches. All packages except the npm package bundle DuckDB.',
+      'Path to the DuckDB executable used for archive searches. DuckDB is included in every package except the npm package.',
     parse: parseFile,
     default: '<the bundled DuckDB, or duckdb on the PATH>',
   },

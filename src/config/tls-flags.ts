@@ -49,7 +49,7 @@ export const tlsSettings = {
   'client-certificates': {
     placeholder: clientCertificateModes.join('|'),
     description:
-      'Whether clients must present a certificate signed by ca.crt. With `optional`, they may. With `required`, clients without one can access only the health probes and the static files of the web UI.',
+      'Whether clients must present a certificate signed by ca.crt. With `optional`, clients can also connect without one. With `required`, clients without one can access only the health probes and the static files of the web UI.',
     parse: (text) => parseChoice(text, clientCertificateModes),
     default: 'none',
   },

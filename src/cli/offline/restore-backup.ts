@@ -65,7 +65,7 @@ export async function restoreBackup(options: RestoreOptions): Promise<RestoreRes
   const isMissingHolds = carriedState.archive?.hasAllHolds === false;
   if (isMissingHolds && !acceptLoss)
     throw new Error(
-      `${missingHoldsMessage}: put back the backup's \`archive\` file if it had one, or restore with --accept-loss and place the holds again`,
+      `${missingHoldsMessage}: if the backup had an \`archive\` file, copy it back into the backup directory; otherwise, restore with --accept-loss and place the holds again`,
     );
   const incarnation = Buffer.from(platform.random.bytes(16)).toString('hex');
   const hardState = await HardStateFile.open(await platform.disk.openSlotFile('hard-state', hardStateSlots));

@@ -131,7 +131,7 @@ export class BucketClient {
     } catch (error) {
       const reason = signal.aborted ? 'the request timed out' : toError(toError(error).cause ?? error).message;
       return new StoreUnreachableError(
-        `${this.#location} is unreachable at ${new URL(url).origin} (${reason}). Check the network, AWS_ENDPOINT_URL and the proxy variables.`,
+        `${this.#location} is unreachable at ${new URL(url).origin} (${reason}). Check the network, AWS_ENDPOINT_URL and the proxy environment variables, such as HTTPS_PROXY.`,
       );
     }
     try {

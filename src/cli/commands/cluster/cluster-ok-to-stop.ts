@@ -11,7 +11,7 @@ const pollIntervalMs = 500;
 
 export const clusterOkToStop = defineCommand({
   command: 'ok-to-stop',
-  describe: 'Wait until a node can stop without losing quorum, one node at a time',
+  describe: 'Wait until a node can be stopped without losing quorum; only one node is allowed to stop at a time',
   settings: okToStopSettings,
   epilogue: 'Exits with code 0 if the node may stop. The next node may stop once this one has restarted and is ready.',
   run: async ({ url, wait: waitMs, all: shouldStopAll }) => {
