@@ -65,3 +65,11 @@ export function formatDollars(dollars: number): string {
   const digits = dollars > 0 ? Math.min(20, Math.max(2, 1 - Math.floor(Math.log10(dollars)))) : 0;
   return `$${dollars.toFixed(digits)}`;
 }
+
+/** Formats a size in decimal units, such as `512 bytes` or `1.5 MB`. */
+export function formatBytes(bytes: number): string {
+  const units = ['bytes', 'KB', 'MB', 'GB', 'TB'];
+  const unitIndex = Math.min(units.length - 1, Math.floor(Math.log10(Math.max(1, bytes)) / 3));
+  const value = bytes / 1_000 ** unitIndex;
+  return `${value.toFixed(unitIndex === 0 || value >= 10 ? 0 : 1)} ${units[unitIndex]}`;
+}

@@ -30,6 +30,6 @@ test('repairs a corrupt entry from another node', async () => {
 
   for (const { traceId, spanIds } of written) expect(await cluster.client('n3').fetchSpanIds(traceId)).toEqual(spanIds);
   expect(execFileSync(quorate, ['verify', '--url', victim.http], { encoding: 'utf8' })).toMatch(
-    /^3 nodes at entry \d+: equal\./,
+    /^Checked 3 nodes at entry \d+: no differences\./,
   );
 });

@@ -78,6 +78,6 @@ test.each([
     const counts = await traffic.finish();
     expect(counts.acked).toBeGreaterThan(directedLinks.length * 10);
     const { stdout } = await promisify(execFile)(quorate, ['verify', '--url', cluster.nodes[0]?.http ?? '']);
-    expect(stdout).toMatch(new RegExp(`^${nodes} nodes at entry \\d+: equal\\.`));
+    expect(stdout).toMatch(new RegExp(`^Checked ${nodes} nodes at entry \\d+: no differences\\.`));
   },
 );

@@ -39,7 +39,7 @@ test('with tokens, a span exported to one node is readable on the others, and ad
     expect(stdout).toContain('POST /checkout');
   }
   const { stdout } = await runCli(['verify', '--url', `${first}`, '--token-file', tokenFile]);
-  expect(stdout).toMatch(/^3 nodes at entry \d+: equal\./);
+  expect(stdout).toMatch(/^Checked 3 nodes at entry \d+: no differences\./);
   const transfer = await runCli(['cluster', 'transfer', '--url', `${first}`, '--token-file', tokenFile]);
   expect(transfer.stdout).toContain('is now the leader');
 });

@@ -108,6 +108,6 @@ test(
       }
     }
     const { stdout } = await promisify(execFile)(quorate, ['verify', '--url', cluster.nodes[0]?.http ?? '']);
-    expect(stdout).toMatch(/^3 nodes at entry \d+: equal\./);
+    expect(stdout).toMatch(/^Checked 3 nodes at entry \d+: no differences\./);
   },
 );

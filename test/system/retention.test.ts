@@ -102,7 +102,7 @@ async function expectReplicasEqual(cluster: TestCluster, nodes: number): Promise
   let result = await run('verify', '--url', first.url);
   // A trim that is still propagating can make the comparison inconclusive.
   for (let tries = 0; result.code !== 0 && tries < 3; tries += 1) result = await run('verify', '--url', first.url);
-  expect(result.out).toMatch(new RegExp(`^${nodes} nodes at entry \\d+: equal\\.`));
+  expect(result.out).toMatch(new RegExp(`^Checked ${nodes} nodes at entry \\d+: no differences\\.`));
   expect(result.code).toBe(0);
 }
 

@@ -29,7 +29,7 @@ test('nodes restarted at different times under load compare equal, and a stopped
     await cluster.node(id).start();
   }
   const underLoad = await verify(cluster.node('n1').http);
-  expect(underLoad.stdout).toMatch(/^3 nodes at entry \d+: equal\./);
+  expect(underLoad.stdout).toMatch(/^Checked 3 nodes at entry \d+: no differences\./);
   expect(underLoad.code).toBe(0);
   await traffic.finish();
   await cluster.node('n3').stop();

@@ -34,7 +34,7 @@ export async function holdRoutes(
     if (isMissing && (blocksRetention || archiveLocation !== null))
       throw new QuorateError(
         'not-found',
-        `trace ${traceId} not found: the ID may be wrong, or the trace may have expired`,
+        `trace ${traceId} not found: the ID may be wrong, or the trace may have expired or been deleted`,
       );
     const actor = principal.name.slice(0, limits.ticketCharactersMax);
     await archive

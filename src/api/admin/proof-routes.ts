@@ -26,7 +26,7 @@ export async function proofRoutes(
     if (trace === null)
       throw new QuorateError(
         'not-found',
-        `trace ${String(request.params['traceId'])} not found: the ID may be wrong, or the trace may have expired`,
+        `trace ${String(request.params['traceId'])} not found: the ID may be wrong, or the trace may have expired or been deleted`,
       );
     const unprovenSpanCount = new Set(decodeTrace(trace).map(({ spanId }) => spanId)).difference(spanIds).size;
     return {

@@ -81,7 +81,7 @@ export function findTimeGaps({ fromNs, toNs }: TimeRangeNs, hasExpired: boolean)
     gaps.push(createGap('time-range', [], 'Only spans that started in the given time range were searched.'));
   if (hasExpired) {
     const message =
-      'Older spans have expired and could not be searched. A trace is not found if only its expired spans matched.';
+      'Older spans may have expired and could not be searched. A trace is not found if only its expired spans matched.';
     gaps.push(createGap('expired', [], message));
   }
   return gaps;

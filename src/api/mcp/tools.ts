@@ -348,7 +348,7 @@ export function createMcpServer(reads: TraceReadApi, options: McpOptions): McpSe
     if (trace === null)
       throw new QuorateError(
         'not-found',
-        `Trace ${traceId} not found: the ID may be wrong, or the trace may have expired.`,
+        `Trace ${traceId} not found: the ID may be wrong, or the trace may have expired or been deleted.`,
       );
     const { spans, bytes, isTruncated } = await reader.read(trace);
     return {

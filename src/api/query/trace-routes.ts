@@ -51,7 +51,7 @@ export async function traceRoutes(
       throw new QuorateError(
         'not-found',
         consistency === 'linearizable'
-          ? `trace ${traceId} not found: the ID may be wrong, or the trace may have expired`
+          ? `trace ${traceId} not found: the ID may be wrong, or the trace may have expired or been deleted`
           : `trace ${traceId} not found on this node: check the ID or try another node; the trace may also have expired`,
       );
     const isJson = !prefersProtobuf(request.headers.accept);

@@ -24,7 +24,7 @@ export interface FetchedTrace {
 }
 
 export const formatTraceNotFound = (traceId: string): string =>
-  `trace ${traceId} not found: the ID may be wrong, or the trace may have expired`;
+  `trace ${traceId} not found: the ID may be wrong, or the trace may have expired or been deleted`;
 
 /** Throws CommandError, including if the trace is not found. */
 export async function fetchTrace(

@@ -48,7 +48,7 @@ export async function placeHold(
     if (allFailures.length > 0) throw createCellsError(`no hold on trace ${body.traceId} was confirmed`, allFailures);
     throw new QuorateError(
       'not-found',
-      `trace ${body.traceId} was not found in any cell: the ID may be wrong, or the trace may have expired`,
+      `trace ${body.traceId} was not found in any cell: the ID may be wrong, or the trace may have expired or been deleted`,
     );
   }
 

@@ -56,7 +56,7 @@ export async function proveTrace(admin: CellAdmin, traceId: string, signal: Abor
   if (results.length === 0)
     throw new QuorateError(
       'not-found',
-      `trace ${traceId} was not found in any cell: the ID may be wrong, or the trace may have expired`,
+      `trace ${traceId} was not found in any cell: the ID may be wrong, or the trace may have expired or been deleted`,
     );
   const proofs = results.flatMap(({ value }) => value.proof ?? []);
   const cells = results.map(({ cell, value: { unproven: unprovenSpanCount, provableFromMs } }) => ({

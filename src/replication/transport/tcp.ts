@@ -49,6 +49,8 @@ export interface TcpTransportOptions {
 
 /** The delay before reconnecting, which lets recently written bytes be sent. */
 const reconnectDelayMs = 10;
+/** A deliberate reconnect, which is not logged as a failure. */
+const helloChangedReason = 'reconnecting to announce a change';
 /** The log subject for all connections that have not been identified as a node. */
 const unknownPeersSubject = 'strangers';
 
@@ -137,7 +139,7 @@ export class TcpTransport implements Transport {
     if (this.#runningState === null || this.#cancelReconnect !== null) return;
     this.#cancelReconnect = this.#options.clock.after(reconnectDelayMs, () => {
       this.#cancelReconnect = null;
-      const reason = 'reconnecting to announce a change';
+      const reason = helloChangedReason;
       for (const connection of [...this.#inboundConnections.values()]) connection.close(reason);
       for (const { control, bulk } of this.#outboundConnections.values()) {
         control.reconnect(reason);
@@ -180,11 +182,11 @@ export class TcpTransport implements Transport {
       },
       onDown: (reason) => {
         if (channel === 'bulk') return;
-        this.#log(name, `lost connection to ${name}: ${reason}`);
+        if (reason !== helloChangedReason) this.#log(name, `lost connection to ${name}: ${reason}`);
         if (peer !== null) this.#runningState?.handlers.onDown(peer);
       },
       onFailed: (reason) => {
-        if (channel === 'bulk') return;
+        if (channel === 'bulk' || reason === helloChangedReason) return;
         this.#log(name, `failed to connect to ${name} (${reason}); will retry. ${suggestFix(reason, name)}`);
       },
       onRejected: ({ code, sentence: message }, isFromPeer) => {

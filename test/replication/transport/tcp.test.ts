@@ -356,6 +356,13 @@ describe('network faults', () => {
     await waitUntil(subject.clock, () => right.received.some(({ message }) => message.kind === 'forward'));
   });
 
+  scenario('does not log a deliberate reconnect as a failure', async (subject) => {
+    const [left] = await connectPair(subject);
+    left.transport.onHelloChanged();
+    await waitUntil(subject.clock, () => left.events.length === 3);
+    expect(subject.log.filter((line) => /^n1: (lost|failed)/.test(line))).toEqual([]);
+  });
+
   scenario('does not mistake its own process pause for a peer timeout', async (subject) => {
     const [left] = await connectPair(subject);
     subject.processes.get(n1)?.pauseFor(10_000);

@@ -1,5 +1,5 @@
 /** Fetches and formats the status of the archive. */
-import { pluralize } from '../../../common/format.ts';
+import { formatBytes, pluralize } from '../../../common/format.ts';
 import { describeFault, deduplicateFaults } from '../../../common/archive-faults.ts';
 import type { ArchiveStatus } from '../../../archive/archive-status.ts';
 import { formatDurationFlag } from '../../../config/flag-values.ts';
@@ -75,7 +75,7 @@ export function formatArchiveStatus(archive: ArchiveStatus): string {
   const { place, files, bytes, spans, sinceMs, holdsBack, alarm, failure } = archive;
   const sinceSuffix = sinceMs === null ? '' : ` since ${formatShortTime(sinceMs)}`;
   const lines = [
-    `${place ?? 'archive'}: ${pluralize(files, 'file')}, ${formatSize(bytes)}, ${pluralize(spans, 'span')}${sinceSuffix}`,
+    `${place ?? 'archive'}: ${pluralize(files, 'file')}, ${formatBytes(bytes)}, ${pluralize(spans, 'span')}${sinceSuffix}`,
     holdsBack ? formatProgress(archive) : 'Archiving is stopped. Spans expire without being archived.',
   ];
   if (archive.spansPerHour !== null)
@@ -112,10 +112,3 @@ function formatProgress({ archivedToMs, nextMs, lagMs }: ArchiveStatus): string 
 
 /** Two significant digits are enough for an estimated rate. */
 const roundToTwoDigits = (value: number): number => Number(value.toPrecision(2));
-
-function formatSize(bytes: number): string {
-  const units = ['bytes', 'KB', 'MB', 'GB', 'TB'];
-  const unitIndex = Math.min(units.length - 1, Math.floor(Math.log10(Math.max(1, bytes)) / 3));
-  const value = bytes / 1_000 ** unitIndex;
-  return `${value.toFixed(unitIndex === 0 || value >= 10 ? 0 : 1)} ${units[unitIndex]}`;
-}

@@ -4,7 +4,7 @@
  */
 import type { FileHandle } from 'node:fs/promises';
 import { resolve } from 'node:path';
-import { pluralize } from '../../../common/format.ts';
+import { formatBytes, pluralize } from '../../../common/format.ts';
 import { MiB } from '../../../common/units.ts';
 import { backupSettings } from '../../../config/command-flags.ts';
 import { checkBackupFile, type BackupFileRange } from '../../offline/backup-file.ts';
@@ -20,7 +20,6 @@ import { ProgressBar } from '../../output/progress-bar.ts';
 
 const syncIntervalBytes = 8 * MiB;
 
-const formatMegabytes = (bytes: number): string => `${(bytes / 1e6).toFixed(1)} MB`;
 const formatTime = (ms: number): string => new Date(ms).toISOString();
 
 /** The cluster's log does not continue the backup: the next entries have expired, or the log has diverged. */
@@ -74,7 +73,7 @@ const backupVerify = defineCommand({
       );
     else if (isMetadataIntact)
       process.stdout.write(
-        `The backup is intact: entries ${first} to ${last}, last written at ${formatTime(endTimeMs)}, ${pluralize(files.length, 'file')}, ${formatMegabytes(bytes)}.\n`,
+        `The backup is intact: entries ${first} to ${last}, last written at ${formatTime(endTimeMs)}, ${pluralize(files.length, 'file')}, ${formatBytes(bytes)}.\n`,
       );
   },
 });
@@ -97,7 +96,7 @@ export const backupCommand = defineCommand({
     };
     for (let targetIndex = Number.POSITIVE_INFINITY; ;) {
       const addedFile = await downloadNextFile(url, directory, (writtenBytes) =>
-        bar.showStatus(`${formatMegabytes(bytes + writtenBytes)} written`),
+        bar.showStatus(`${formatBytes(bytes + writtenBytes)} written`),
       ).catch(purgeOnGap);
       // Entries that are committed during this run are left for the next backup.
       targetIndex = Math.min(targetIndex, addedFile.commitIndex);
@@ -117,7 +116,7 @@ export const backupCommand = defineCommand({
         ? `${url} has nothing to back up yet.\n`
         : addedFileCount === 0
           ? `${url} has no new entries. ${directory} contains ${range}.\n`
-          : `Added and verified ${formatMegabytes(bytes)}. ${directory} now contains ${range}, last written at ${formatTime(endTimeMs)}.\n`,
+          : `Added and verified ${formatBytes(bytes)}. ${directory} now contains ${range}, last written at ${formatTime(endTimeMs)}.\n`,
     );
     reportPurgedFiles(purgedFileCount);
     if (mode === 'ap')

@@ -1,5 +1,5 @@
 /** The part of `quorate verify --url` in which a node downloads every archive file and compares it with the log. */
-import { pluralize } from '../../../common/format.ts';
+import { formatBytes, pluralize } from '../../../common/format.ts';
 import type { FileFault } from '../../../common/archive-faults.ts';
 import type { VerificationPage } from '../../../archive/archive-integrity.ts';
 import { acceptTimeoutMs } from '../../../archive/file-acceptor.ts';
@@ -62,7 +62,7 @@ async function verifyOnNode(url: string, totalBytes: number): Promise<ArchiveVer
 }
 
 export function renderArchiveVerdict({ files, bytes, faults, incomplete: incompleteReason }: ArchiveVerdict): string {
-  const scannedSummary = `${pluralize(files, 'file')}, ${bytes} bytes`;
+  const scannedSummary = `${pluralize(files, 'file')}, ${formatBytes(bytes)}`;
   const result = faults.length === 0 ? 'intact' : pluralize(faults.length, 'finding');
   const headline =
     incompleteReason === null

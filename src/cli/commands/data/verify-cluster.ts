@@ -140,7 +140,7 @@ export function renderVerdict({ index, nodes, sound }: ClusterVerdict): string {
   ]);
   const unreachableIds = nodes.filter(({ digest }) => digest === null).map(({ id }) => id);
   const isDifferent = nodes.some(({ digest, fault: problem }) => digest !== null && problem !== null);
-  const result = sound ? 'equal' : isDifferent ? 'not equal' : `${unreachableIds.join(' and ')} could not be compared`;
-  const headline = `${pluralize(nodes.length, 'node')} at entry ${index}: ${result}.`;
+  const problemSummary = isDifferent ? 'they differ' : `${unreachableIds.join(' and ')} could not be compared`;
+  const headline = `Checked ${pluralize(nodes.length, 'node')} at entry ${index}: ${sound ? 'no differences' : problemSummary}.`;
   return `${headline}\n\n${formatTable(['ID', 'LOG', 'INDEX', 'REFERENCES', 'RESULT'], rows)}`;
 }

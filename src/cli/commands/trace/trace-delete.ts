@@ -110,7 +110,9 @@ async function deleteWhere(condition: string, settings: DeleteSettings): Promise
 
 async function promptForConfirmation(traceCount: number): Promise<boolean> {
   if (!process.stdin.isTTY || !process.stdout.isTTY) {
-    process.stdout.write(`Nothing was deleted. Add --confirm ${traceCount} to delete them.\n`);
+    process.stdout.write(
+      `Nothing was deleted. Add --confirm ${traceCount} to delete ${traceCount === 1 ? 'it' : 'them'}.\n`,
+    );
     return false;
   }
   if ((await promptUser(`Type ${traceCount} to confirm: `)) === String(traceCount)) return true;

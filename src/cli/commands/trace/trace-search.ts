@@ -1,5 +1,5 @@
 /** `quorate trace search`: prints the traces that match a query as they are found. */
-import { pluralize } from '../../../common/format.ts';
+import { formatBytes, pluralize } from '../../../common/format.ts';
 import { describeFaults } from '../../../common/archive-faults.ts';
 import type { TraceOverview } from '../../../common/api-types.ts';
 import { type ResolvedSettings, searchSettings } from '../../../config/command-flags.ts';
@@ -83,16 +83,15 @@ export const traceSearch = defineCommand({
 
 type SearchSettings = ResolvedSettings<typeof searchSettings>;
 
-const formatSize = (bytes: number): string =>
-  bytes < 1e9 ? `${Math.ceil(bytes / 1e6)} MB` : `${(bytes / 1e9).toFixed(1)} GB`;
-
 /** Reports how much will be read, so that the user can still cancel. */
 async function printArchiveScanEstimate(url: string, parameters: SearchParameters): Promise<void> {
   const { hasArchive, files: fileCount, bytes } = await fetchArchiveScanEstimate(url, parameters);
   if (!hasArchive) throw new CommandError('this cluster has no archive: omit --archive');
-  const scanSummary =
-    fileCount === 0 ? 'no files to read' : `${pluralize(fileCount, 'file')}, at most ${formatSize(bytes)} to read`;
-  process.stderr.write(`The archive has ${scanSummary}.\n`);
+  process.stderr.write(
+    fileCount === 0
+      ? 'No archive files need to be searched.\n'
+      : `Searching ${pluralize(fileCount, 'archive file')} (up to ${formatBytes(bytes)}).\n`,
+  );
 }
 
 /** Yields the next traces, and shows a status line on stderr while the search continues without results. */

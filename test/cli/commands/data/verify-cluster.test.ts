@@ -71,7 +71,7 @@ async function compareDigests(
   const faults = verdict.nodes.map(({ fault }) => fault);
   expect(verdict.sound).toBe(faults.every((fault) => fault === null));
   expect(renderVerdict(verdict)).toMatch(
-    verdict.sound ? /entry 9: equal\./ : /entry 9: (not equal|n\d could not be compared)\./,
+    verdict.sound ? /entry 9: no differences\./ : /entry 9: (they differ|n\d could not be compared)\./,
   );
   return faults;
 }
