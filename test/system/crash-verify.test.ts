@@ -19,7 +19,7 @@ import { hangTimeoutMs } from '../support/timeouts.ts';
 const rounds = 6;
 const maxExports = 20_000;
 const waitOptions = { timeoutMs: hangTimeoutMs };
-const corruptionPattern = /damaged|corrupt|cannot be opened|empty --data|with an empty data directory to/;
+const corruptionPattern = /damaged|corrupt|cannot be opened|empty --data|start [\w ]+ with an empty data directory/;
 
 /** Exports and deletes traces through random nodes. Requests may fail, because nodes are killed meanwhile. */
 class Workload {

@@ -138,7 +138,7 @@ test('waits on a full disk, and rejects a read-only disk and a data path that is
   const onReadOnly = await waitForExit(await prepareSingleNode(join(readOnly, 'n1')));
   expect(onReadOnly).toEqual({
     exitStatus: 'exit code 1',
-    messages: [expect.stringMatching(/cannot be written|read-only/i)],
+    messages: [expect.stringMatching(/^no permission to write to .*read-only/)],
   });
 
   const file = join(directory, 'file');
