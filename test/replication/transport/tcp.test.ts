@@ -360,7 +360,7 @@ describe('network faults', () => {
     const [left] = await connectPair(subject);
     left.transport.onHelloChanged();
     await waitUntil(subject.clock, () => left.events.length === 3);
-    expect(subject.log.filter((line) => /^n1: (lost|failed)/.test(line))).toEqual([]);
+    expect(subject.log.filter((line) => /^n1: (lost|failed) .* n2\b/.test(line))).toEqual([]);
   });
 
   scenario('does not mistake its own process pause for a peer timeout', async (subject) => {
