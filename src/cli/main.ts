@@ -108,7 +108,7 @@ const parser = yargs(escapeArguments(process.argv.slice(2)))
   .command(
     defineGroup(
       'trace',
-      'Search, show, hold, delete and prove traces',
+      'Search, show and delete traces, and manage legal holds and proofs',
       traceCommands,
       'run `quorate trace search` to find traces, or `quorate trace get TRACE_ID` to show one',
     ),

@@ -80,7 +80,7 @@ export const limits = {
   tempoTraceBytesMax: 32 * MiB,
   /** Maximum number of spans in a Grafana search response: the trace limit multiplied by the spans per trace. */
   tempoSpansMax: 100_000,
-  /** Metrics queries from Grafana are exact if the time range covers less block data than this. Otherwise they use per-minute rollups where possible. */
+  /** Maximum size of the log blocks that a metrics query from Grafana scans for an exact result. Larger queries use per-minute rollups where possible. */
   countedBytesMax: 8 * MiB,
   /** Maximum number of `--service-graph` series, applied separately to operations and to service-to-service edges. Additional operations are combined under `other`. */
   serviceGraphSeriesMax: 2_000,

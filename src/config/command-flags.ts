@@ -353,14 +353,14 @@ export const takeOverSettings = registerTable({
   'accept-loss': {
     placeholder: '',
     description:
-      'Takes over a location even if it has no quorate-archive.json and archive files are missing from it, as in a new, empty location. The missing files are dropped from the archive.',
+      'Takes over an archive location that lacks quorate-archive.json and some or all archive files, such as a new, empty location. The missing files are dropped from the archive.',
     parse: createBooleanParser('accept-loss'),
     default: 'false',
   },
   'in-place': {
     placeholder: '',
     description:
-      'Does not rename the files of a previous cluster that ran 0.6.0 or older. Use it only if that cluster can never run again, because it could still delete them.',
+      'Does not rename the files of a previous cluster that ran 0.6.0 or older. Use this flag only if that cluster will never run again; otherwise it could delete the files.',
     parse: createBooleanParser('in-place'),
     default: 'false',
   },

@@ -128,7 +128,7 @@ export const gatewaySettings = {
   'token-file': {
     ...credentialSettings['token-file'],
     description:
-      'File containing the token that the gateway presents to nodes that use --auth. It needs the write and read roles. Exports use this token only if the gateway also has --auth.',
+      'File containing the token that the gateway presents to nodes that use --auth. It needs the write and read roles. The gateway uses it to forward exports only if --auth is also set on the gateway.',
   },
   'log-level': nodeSettings['log-level'],
   'request-bytes-max': nodeSettings['request-bytes-max'],

@@ -324,7 +324,7 @@ const telemetrySettings = {
   'self-traces': {
     placeholder: 'self|URL',
     description:
-      'Traces the lookups, searches, slow exports and cluster changes on this node, at up to ten per second. `self` stores the spans in this cluster under the service name `quorate`. A URL sends them to that OTLP/HTTP endpoint.',
+      'Records spans for the lookups, searches, slow exports and cluster changes on this node, at most ten per second. `self` stores the spans in this cluster under the service name `quorate`. A URL sends them to that OTLP/HTTP endpoint.',
     parse: (text) => {
       const url = text === 'self' ? text : parseUrl(text);
       return url instanceof InvalidValue

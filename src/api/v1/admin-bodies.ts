@@ -115,7 +115,7 @@ export const archiveChange = declareBody(
   z.strictObject({
     what: z
       .enum(['skip', 'stop'])
-      .describe('`skip` gives up the next file, which cannot be written. `stop` ends archiving.'),
+      .describe('`skip` skips a pending archive file that cannot be written. `stop` ends archiving.'),
     archivedTo: logIndexSchema.describe(
       'The `archive.archivedTo` from the cluster status. If the archive has advanced since, the request fails with 409.',
     ),

@@ -147,7 +147,8 @@ function handleValueWithoutSpans(value: JsonObject, { otherSignalCounts }: Colle
   }
   const names = Object.keys(value);
   const [error] = Array.isArray(value['errors']) ? (value['errors'] as JsonObject[]) : [];
-  if (error !== undefined) throw new RecordError(`this is an error message: ${JSON.stringify(error['msg'])}`);
+  if (error !== undefined)
+    throw new RecordError(`expected spans, but found an API error response: ${JSON.stringify(error['msg'])}`);
   // An empty query response.
   if (
     names.every((name) =>

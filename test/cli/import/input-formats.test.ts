@@ -283,7 +283,7 @@ test.each<[string, Uint8Array | string, number, readonly string[]]>([
     'an error response',
     '{"data":null,"errors":[{"code":404,"msg":"trace not found"}]}',
     0,
-    ['line 1: this is an error message: "trace not found"'],
+    ['line 1: expected spans, but found an API error response: "trace not found"'],
   ],
   ['a response without traces', '{"data":[],"total":0,"errors":null}', 0, []],
   ['metrics', '{"resourceMetrics":[{}]}', 0, ['metrics']],

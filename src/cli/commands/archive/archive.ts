@@ -23,7 +23,7 @@ const archiveWrite = defineCommand({
 
 const archiveSkip = defineCommand({
   command: 'skip',
-  describe: 'Skip the next file if it cannot be written; its spans expire without being archived',
+  describe: 'Skip a pending archive file that cannot be written; its spans expire without being archived',
   settings: archiveChangeSettings,
   run: ({ url, yes: isConfirmed }) =>
     applyArchiveChange(url, isConfirmed, 'skip', {

@@ -1,4 +1,4 @@
-/** `quorate dev`: runs a local trial cluster until Ctrl-C, and prints the address of the web UI. */
+/** `quorate dev`: runs a local development cluster until Ctrl-C, and prints the address of the web UI. */
 import type { CommandModule } from 'yargs';
 import { devSettings, readDevConfig } from '../../../config/dev-flags.ts';
 import { extractFlags, toYargsOptions } from '../../command.ts';
