@@ -80,7 +80,7 @@ export const limits = {
   tempoTraceBytesMax: 32 * MiB,
   /** Maximum number of spans in a Grafana search response: the trace limit multiplied by the spans per trace. */
   tempoSpansMax: 100_000,
-  /** Maximum size of the log blocks that a metrics query from Grafana scans for an exact result. Larger queries use per-minute rollups where possible. */
+  /** Maximum total size of the log blocks that a Grafana metrics query scans for an exact result; larger queries use per-minute rollups where possible. */
   countedBytesMax: 8 * MiB,
   /** Maximum number of `--service-graph` series, applied separately to operations and to service-to-service edges. Additional operations are combined under `other`. */
   serviceGraphSeriesMax: 2_000,
@@ -146,7 +146,7 @@ export const limits = {
   handOverMs: 1_000,
   /** Maximum time that a node in AP mode waits during shutdown for its unreplicated spans to be replicated. */
   drainPatienceMs: 5_000,
-  /** Time that a node has to restart after `quorate cluster ok-to-stop` succeeds. No other node gets a permit until the node is back or this time expires. */
+  /** Time allowed for a node to restart after `quorate cluster ok-to-stop` succeeds. No other node gets a permit until the node is back or this time expires. */
   stopPermitMs: 60_000,
   /** Maximum replication lag of the voters that must form a quorum for another node to be allowed to stop. */
   stopLagMs: 1_000,

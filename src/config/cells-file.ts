@@ -42,7 +42,9 @@ function decodeCells(value: unknown): readonly CellConfig[] {
     }
   // Reject a file without a writable cell, which may be one that an editor has only partly written.
   if (!cells.some(({ state }) => state === 'write'))
-    throw new ConfigError(`no cell accepts exports: set at least one state to "write", for example ${example}`);
+    throw new ConfigError(
+      `no cell accepts exports: set the state of at least one cell to "write", for example ${example}`,
+    );
   return cells;
 }
 

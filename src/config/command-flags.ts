@@ -213,6 +213,12 @@ export const transferSettings = registerTable({
   ...connectionSettings,
 });
 
+/** Settings of `quorate ready`. */
+export const readySettings = registerTable({
+  ...connectionSettings,
+  url: { ...connectionSettings.url, description: 'URL of the node to check.' },
+});
+
 /** Settings of `quorate cluster ok-to-stop`. */
 export const okToStopSettings = registerTable({
   ...connectionSettings,
@@ -360,7 +366,7 @@ export const takeOverSettings = registerTable({
   'in-place': {
     placeholder: '',
     description:
-      'Does not rename the files of a previous cluster that ran 0.6.0 or older. Use this flag only if that cluster will never run again; otherwise it could delete the files.',
+      'Adopts the files of a previous cluster that ran Quorate 0.6.0 or older without copying them to new names. Use this flag only if that cluster will never run again, because it could still delete the files.',
     parse: createBooleanParser('in-place'),
     default: 'false',
   },
@@ -520,7 +526,7 @@ export const certificateSettings = registerTable({
   ca: {
     placeholder: 'DIR',
     description:
-      'Directory of the CA that signs the certificates. It is created if it does not exist. Each node and client gets its own subdirectory.',
+      'Directory for the CA and the certificates that it signs. A new CA is created if the directory does not contain one. Each node and client gets its own subdirectory.',
     parse: parseDirectory,
     requiredHint: 'DIR, the CA directory, which is created if it does not exist',
   },

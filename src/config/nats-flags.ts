@@ -52,7 +52,7 @@ export const natsSettings = {
   nats: {
     placeholder: 'URL,...',
     description:
-      'URL of a NATS JetStream server to publish events about new spans to, for example nats://10.0.0.9:4222. Use tls:// for TLS. Use the same --nats flags on all nodes. See events.md.',
+      'Publishes events about new spans to these NATS JetStream servers, for example nats://10.0.0.9:4222. Use tls:// for TLS. Use the same --nats flags on all nodes. See events.md.',
     parse: parseServers,
     default: '<none>',
   },

@@ -27,7 +27,7 @@ export interface KeyValueStore {
   /** Like `range`, but reads only the keys. */
   keys(options: KeyValueRange): Promise<Uint8Array[]>;
   /**
-   * Reclaims the space of deleted pairs in the range without changing the contents (rule E2). Afterward, no file
+   * Reclaims the space used by deleted pairs in the range without changing its contents (rule E2). Afterward, no file
    * contains a value from the range that was deleted or overwritten before the call.
    *
    * Compaction is slow and delays concurrent writes, so use small ranges. After a failure the handle is unusable, as

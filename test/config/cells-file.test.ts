@@ -11,7 +11,7 @@ test('parses the name, state and URLs of each cell', () => {
 });
 
 test.each([
-  [[], 'no cell accepts exports: set at least one state to "write"'],
+  [[], 'no cell accepts exports: set the state of at least one cell to "write"'],
   [[{ ...a, state: 'read' }], 'no cell accepts exports'],
   [[{ ...a, state: 'full' }], 'cells[0].state must be one of write, read, gone'],
   [

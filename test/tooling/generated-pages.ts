@@ -147,7 +147,7 @@ function renderLimitsPage(): string {
 
 # Limits
 
-These limits are fixed. Request and span size limits are [configurable](configuration.md) instead: for example, \`--request-bytes-max\` sets \`requestBytesMax\`.
+The limits on this page are fixed. Limits on the size of requests and spans are [configurable](configuration.md): for example, \`--request-bytes-max\` sets \`requestBytesMax\`.
 
 \`/metrics\` counts rejected requests and connections by limit (\`quorate_limits_met_total\`), and rejected spans by reason
 (\`quorate_otlp_spans_rejected_total\`).

@@ -23,7 +23,7 @@ export async function usageRoutes(
     const { traces, lastMs } = query.q;
     const calls = toCallSelection(traces);
     if (calls === null)
-      throw badRequest('usage is counted per span: remove braces and trace-level conditions from the query');
+      throw badRequest('usage is counted per call: remove braces and trace-level conditions from the query');
     const steps = resolveSteps(query, resolveRange(query, nowMs, lastMs));
     const { searches } = store.getScopedReadApi(principal.services);
     const request = {

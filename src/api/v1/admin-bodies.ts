@@ -18,7 +18,7 @@ export const descriptions = {
   acceptLoss:
     'Take over a location that has no ownership marker and lacks archived files. The missing files are dropped from the archive.',
   inPlace:
-    'Do not rename the files of a previous cluster that ran 0.6.0 or older. Use it only if that cluster can never run again.',
+    'Adopt the files of a previous cluster that ran Quorate 0.6.0 or older without copying them to new names. Use it only if that cluster can never run again.',
   ticket: `The reason for the request, such as a case number. At most ${limits.ticketCharactersMax} characters. It is stored permanently.`,
 };
 

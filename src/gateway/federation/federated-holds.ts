@@ -73,7 +73,11 @@ export async function placeHold(
   const allFailures = [...remainingFailures, ...admin.goneFailures];
   if (allFailures.length === 0) return { holds };
   const holdingCellsLabel = formatCells(results.map(({ cell }) => cell.name));
-  throw createCellsError(`trace ${body.traceId} is held only in ${holdingCellsLabel}`, allFailures, { holds });
+  throw createCellsError(
+    `the legal hold on trace ${body.traceId} was placed only in ${holdingCellsLabel}`,
+    allFailures,
+    { holds },
+  );
 }
 
 /**

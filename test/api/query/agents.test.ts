@@ -207,7 +207,7 @@ test.each(sdkFormatNames)(
 test('rejects invalid parameters with an actionable message', async () => {
   for (const [path, reason] of [
     ['usage?by=colour', 'by must be one of model'],
-    ['usage?q={error}+{root}', 'counted per span'],
+    ['usage?q={error}+{root}', 'counted per call'],
     ['prices', 'parameter model is required'],
     ['turns?after=1000', 'set a later `from`'],
     ['turns?query=error', 'unknown parameter'],

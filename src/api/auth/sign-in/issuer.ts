@@ -232,7 +232,7 @@ export class Issuer {
     if (waitMs > 0 && this.#refreshInFlight === null)
       throw new QuorateError(
         'unavailable',
-        `the token from ${this.config.issuer} is signed with an unknown key: retry after the keys have been refreshed`,
+        `the token from ${this.config.issuer} is signed with an unknown key: retry shortly, when the issuer's keys can be fetched again`,
         { retryAfterSeconds: Math.ceil(waitMs / 1_000) },
       );
     await this.#refreshKeys(keys).catch((error: unknown) => {

@@ -1,12 +1,12 @@
 /** `quorate ready`: exits with code 0 if a node is ready. The container image uses it as its health check. */
-import { connectionSettings } from '../../../config/command-flags.ts';
+import { readySettings } from '../../../config/command-flags.ts';
 import { defineCommand } from '../../command.ts';
 import { fetchJson } from '../../client/fetch-json.ts';
 
 export const readyCommand = defineCommand({
   command: 'ready',
   describe: 'Check that a node is ready for writes and reads; exits with code 1 if it is not',
-  settings: connectionSettings,
+  settings: readySettings,
   run: async ({ url }) => {
     await fetchJson(url, '/readyz');
     process.stdout.write(`The node at ${url} is ready.\n`);

@@ -32,7 +32,7 @@ export const recoverCommand = defineCommand({
   command: 'recover',
   describe: "Rebuild a cluster from one node's data after permanent loss of quorum (last resort)",
   settings: recoverSettings,
-  epilogue: `This command can lose acknowledged spans. Read ${getManualPagePath('recover')} first for when and how to use it.`,
+  epilogue: `This command can lose acknowledged spans. Before you run it, read ${getManualPagePath('recover')}, which explains when and how to use it.`,
   run: async (settings) => {
     // yargs would use only the last `--data`, and silently ignore the others.
     if (process.argv.filter((arg) => /^--data(=|$)/.test(arg)).length > 1)
