@@ -1,5 +1,6 @@
 /** Entry point of the web UI. See ui/README.md for an overview. */
 import './base.css';
+import './shared/components.css';
 import { render } from 'preact';
 import { startRouter, currentLocation } from './router.ts';
 import { detectAgents } from './agent-detection.ts';

@@ -86,15 +86,15 @@ test.each(['mouse', 'keyboard'])('filters the list to a chart area selected by %
 test('accepts a custom time range, and restores the previous one on Back', async () => {
   const page = await browser.open(`${node.url}/ui/`);
   await page.getByText('85 traces in the last hour').waitFor();
-  await page.getByText('other time').click();
-  await page.getByLabel('from', { exact: true }).fill('2026-01-05T05:00');
+  await page.getByText('Custom').click();
+  await page.getByLabel('From', { exact: true }).fill('2026-01-05T05:00');
   // Typed input survives a refresh of the results.
   await page.getByRole('button', { name: 'refresh' }).click();
   await page.waitForLoadState('networkidle');
-  await page.getByText('other time').click();
-  await page.getByLabel('to', { exact: true }).fill('2026-01-05T06:30');
+  await page.getByText('Custom').click();
+  await page.getByLabel('To', { exact: true }).fill('2026-01-05T06:30');
   expect(await findAccessibilityViolations(page)).toEqual([]);
-  await page.getByRole('button', { name: 'show', exact: true }).click();
+  await page.getByRole('button', { name: 'Apply', exact: true }).click();
   await page.getByText('No trace matches').waitFor();
   const { searchParams } = new URL(page.url());
   expect(BigInt(searchParams.get('to') ?? '') - BigInt(searchParams.get('from') ?? '')).toBe(5_400_000_000_000n);

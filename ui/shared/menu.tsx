@@ -3,7 +3,14 @@ import './menu.css';
 import type { ComponentChildren } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
 
-export function Menu({ label, children }: { readonly label: string; readonly children: ComponentChildren }) {
+interface MenuProps {
+  readonly label: string;
+  /** The edge of the button that the popup is aligned with. Use `start` near the left edge of the page. */
+  readonly align?: 'start' | 'end';
+  readonly children: ComponentChildren;
+}
+
+export function Menu({ label, align = 'end', children }: MenuProps) {
   const menu = useRef<HTMLDetailsElement>(null);
   useEffect(() => {
     const controller = new AbortController();
@@ -27,10 +34,32 @@ export function Menu({ label, children }: { readonly label: string; readonly chi
     return () => controller.abort();
   }, []);
   return (
-    <details ref={menu} class="menu">
-      <summary>{label}</summary>
+    <details ref={menu} class={`menu ${align}`}>
+      <summary class="button">{label}</summary>
       <div>{children}</div>
     </details>
+  );
+}
+
+interface MenuItemProps {
+  readonly onSelect: () => void;
+  readonly isDestructive?: boolean;
+  readonly children: ComponentChildren;
+}
+
+/** An action in a menu. Selecting it closes the menu and returns the focus to the menu's button. */
+export function MenuItem({ onSelect, isDestructive = false, children }: MenuItemProps) {
+  return (
+    <button
+      class={isDestructive ? 'menu-item danger' : 'menu-item'}
+      onClick={({ currentTarget }) => {
+        closeMenu(currentTarget);
+        currentTarget.closest('details')?.querySelector('summary')?.focus();
+        onSelect();
+      }}
+    >
+      {children}
+    </button>
   );
 }
 

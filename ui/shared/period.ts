@@ -10,14 +10,20 @@ import { copyToClipboard } from '../shell/clipboard.ts';
 import { minuteMs } from '../../src/common/units.ts';
 
 export const periodPresets = {
-  '15m': { ms: 15 * minuteMs, label: '15 min' },
+  '15m': { ms: 15 * minuteMs, label: '15 minutes' },
   '1h': { ms: 60 * minuteMs, label: 'hour' },
-  '6h': { ms: 360 * minuteMs, label: '6 h' },
+  '6h': { ms: 360 * minuteMs, label: '6 hours' },
   '1d': { ms: 1_440 * minuteMs, label: 'day' },
   '7d': { ms: 7 * 1_440 * minuteMs, label: '7 days' },
 } as const;
 export type PeriodPreset = keyof typeof periodPresets;
 export const defaultPreset: PeriodPreset = '1h';
+/** The presets as buttons, labeled as in the query syntax (`last:6h`). */
+export const periodOptions = Object.entries(periodPresets).map(([preset, { label }]) => ({
+  value: preset as PeriodPreset,
+  label: preset,
+  title: `Last ${label}`,
+}));
 
 const unitMs = { s: 1_000, m: minuteMs, h: 60 * minuteMs, d: 1_440 * minuteMs, w: 10_080 * minuteMs } as const;
 

@@ -42,7 +42,7 @@ export function TimeRangePicker({ displayed, onSelect }: TimeRangePickerProps) {
       Date.parse(zone === 'utc' ? `${value}Z` : value),
     );
     if (!(fromMs < endMs)) {
-      showToast('Choose a time that begins before it ends.');
+      showToast('The start time must be before the end time.');
       return;
     }
     closeMenu(form);
@@ -50,15 +50,15 @@ export function TimeRangePicker({ displayed, onSelect }: TimeRangePickerProps) {
     onSelect({ from: toNs(fromMs), to: toNs(endMs) });
   };
   return (
-    <Menu label="other time">
+    <Menu label="Custom">
       <form onSubmit={submit}>
         <label>
-          from <input type="datetime-local" step="1" required defaultValue={startInputValue} />
+          From <input type="datetime-local" step="1" required defaultValue={startInputValue} />
         </label>{' '}
         <label>
-          to <input type="datetime-local" step="1" required defaultValue={endInputValue} />
+          To <input type="datetime-local" step="1" required defaultValue={endInputValue} />
         </label>{' '}
-        <button>show</button>
+        <button class="primary">Apply</button>
       </form>
     </Menu>
   );
