@@ -3,9 +3,6 @@ import { chartFont } from './canvas.ts';
 import { type HeatmapGrid, getDurationLabels, toRelativeHeight } from './heatmap-grid.ts';
 import type { PlotArea } from './time-chart.tsx';
 
-/** Space for labels above the tallest bar. */
-const topPaddingPx = 4;
-
 /** Draws one bar per step, scaled so that `maxValue` fills the chart. */
 export function drawBars(
   { ctx, height, stepWidth }: PlotArea,
@@ -19,7 +16,7 @@ export function drawBars(
     const left = Math.round(step * stepWidth);
     const right = Math.max(left + 1, Math.round((step + 1) * stepWidth) - (stepWidth > 4 ? 1 : 0));
     // Keep small nonzero values visible.
-    const barHeight = Math.max(2, (value / maxValue) * (height - topPaddingPx));
+    const barHeight = Math.max(2, (value / maxValue) * height);
     ctx.fillRect(left, height - barHeight, right - left, barHeight);
   }
 }
@@ -32,7 +29,7 @@ export function drawHeatmapCells(
   const rowHeight = height / rowCount;
   ctx.fillStyle = colors.bar;
   for (const { column, row, count } of cells) {
-    ctx.globalAlpha = 0.18 + 0.82 * (Math.log1p(count) / Math.log1p(maxValue));
+    ctx.globalAlpha = 0.15 + 0.6 * (Math.log1p(count) / Math.log1p(maxValue));
     const left = Math.round(column * stepWidth);
     const right = Math.max(left + 1, Math.round((column + 1) * stepWidth) - (stepWidth > 4 ? 1 : 0));
     const top = Math.round(height - (row + 1) * rowHeight);

@@ -7,10 +7,12 @@ import type { Signal } from '@preact/signals';
 import { useEffect, useRef } from 'preact/hooks';
 import { palette, type Palette } from '../colors.ts';
 import { settings } from '../settings.ts';
+import { Legend, type LegendItem } from '../shared/legend.tsx';
 import { chartFont, prepareCanvas } from './canvas.ts';
 import { getRangeLength, type AxisRange } from './range.ts';
 import type { TimeZone } from '../format.ts';
 import { type ChartMark, computeTimeTicks } from './time-ticks.ts';
+import type { AxisLabel } from './value-axis.ts';
 
 /** The drawing surface of a chart. `height` excludes the time axis. */
 export interface PlotArea {
@@ -44,6 +46,10 @@ export interface TimeChartProps {
   readonly stepMs: number;
   /** Number of time steps. */
   readonly steps: number;
+  /** The labels of the value axis, from `buildValueAxis` or `getDurationLabels`. Each gets a grid line. */
+  readonly axis?: readonly AxisLabel[];
+  /** Needed if the chart has more than one series. */
+  readonly legend?: readonly LegendItem[];
   /** Events to annotate, such as deployments. */
   readonly marks?: readonly ChartMark[];
   readonly cursor: Signal<ChartCursor | null>;
@@ -71,6 +77,7 @@ interface Drag {
 
 export function TimeChart(props: TimeChartProps) {
   const { title, label, fromMs, stepMs, steps, marks = [], cursor, describe, canSelectHeight = false } = props;
+  const { axis = [], legend } = props;
   const canvas = useRef<HTMLCanvasElement>(null);
   const drag = useRef<Drag | null>(null);
   const colors = palette.value;
@@ -81,6 +88,8 @@ export function TimeChart(props: TimeChartProps) {
     const { ctx, width, height: canvasHeight } = prepareCanvas(canvas.current);
     const height = canvasHeight - axisHeightPx;
     const stepWidth = width / steps;
+    ctx.fillStyle = colors.line;
+    for (const tick of axis) ctx.fillRect(0, Math.round((1 - tick.height) * height), width, 1);
     props.draw({ ctx, width, height, stepWidth, colors });
     const range = { from: fromMs, to: fromMs + steps * stepMs };
     drawTimeAxis(ctx, { width, base: height, range, zone, colors });
@@ -104,7 +113,7 @@ export function TimeChart(props: TimeChartProps) {
       labelEndsPx[line] = labelLeft + textWidth;
       const top = line * labelHeightPx;
       ctx.globalAlpha = 0.85;
-      ctx.fillStyle = colors.ground;
+      ctx.fillStyle = colors.raised;
       ctx.fillRect(labelLeft, top, textWidth, labelHeightPx);
       ctx.globalAlpha = 1;
       ctx.fillStyle = colors.accent;
@@ -145,10 +154,18 @@ export function TimeChart(props: TimeChartProps) {
     );
   };
   return (
-    <figure class="time-chart" aria-label={label}>
+    <figure class="card time-chart" aria-label={label}>
       <figcaption>
-        <b>{title}</b> <span>{describe(cursorSteps)}</span>
+        <b>{title}</b> {legend === undefined ? null : <Legend items={legend} />}
+        <span class="quiet truncate">{describe(cursorSteps)}</span>
       </figcaption>
+      <div class="value-axis" aria-hidden="true" style={{ 'margin-bottom': `${axisHeightPx}px` }}>
+        {axis.map(({ text, height }) => (
+          <span key={height} style={{ '--height': height }}>
+            {text}
+          </span>
+        ))}
+      </div>
       <canvas
         ref={canvas}
         onPointerDown={(event) => {
