@@ -56,29 +56,29 @@ export interface Neighbor {
   readonly errorPercent: number;
 }
 
-/** Parses an error rate such as `✕ 4.6 %`. Returns 0 if there is none. */
-export const parseErrorPercent = (text: string): number => Number(/✕ [<>]?([\d.]+) %/.exec(text)?.[1] ?? 0);
+/** Parses an error rate such as `✕ 4.6%`. Returns 0 if there is none. */
+export const parseErrorPercent = (text: string): number => Number(/^(?:✕ )?~?[<>]?([\d.]+)%$/.exec(text)?.[1] ?? 0);
 
-/** Extracts the callers or the callees from a line such as `Called by accounts ✕ 15 %, payments. Calls limits.` */
-export function parseNeighbors(lines: readonly string[], side: 'Called by' | 'Calls'): readonly Neighbor[] {
-  const listPattern = new RegExp(`(?:^|\\. )${side} (.+?)(?: and \\d+ more)?\\.(?: |$)`, 'm');
-  const [, list = ''] = listPattern.exec(lines.join('\n')) ?? [];
-  return list
-    .split(', ')
-    .filter((item) => item !== '')
-    .map((item) => ({ name: item.split(' ')[0] ?? '', errorPercent: parseErrorPercent(item) }));
+/** Extracts the callers or the dependencies from a service's page, where each name and each error rate is one line. */
+export function parseNeighbors(lines: readonly string[], side: 'Callers' | 'Dependencies'): readonly Neighbor[] {
+  const start = lines.indexOf(side);
+  const end = lines.indexOf(side === 'Callers' ? 'Dependencies' : 'Operations', start);
+  const items = start === -1 ? [] : lines.slice(start + 1, end);
+  return items.flatMap((name, index) =>
+    /[ %]|^None$|^Loading…$/.test(name) ? [] : [{ name, errorPercent: parseErrorPercent(items[index + 1] ?? '') }],
+  );
 }
 
 /** Extracts the incoming operations from the table on a service's page. */
 export function parseOperations(rows: readonly (readonly string[])[]): readonly string[] {
   const names = rows.map(([name = '']) => name);
-  const [start, end] = [names.indexOf('Calls that came in'), names.indexOf('Calls to others')];
+  const [start, end] = [names.indexOf('Incoming calls'), names.indexOf('Outgoing calls')];
   return start === -1 ? [] : names.slice(start + 1, end === -1 ? names.length : end);
 }
 
 /** Extracts the version that fails most from a service's summary. Returns null if none is named. */
 export const parseFailingVersion = (lines: readonly string[]): string | null =>
-  /Version (\S+) fails most/.exec(lines.join('\n'))?.[1] ?? null;
+  /In version (\S+), .+ failed/.exec(lines.join('\n'))?.[1] ?? null;
 
 /** Lower error rates are treated as noise. */
 const minErrorPercent = 1;

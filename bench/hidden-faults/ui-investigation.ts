@@ -92,9 +92,9 @@ export class UiInvestigation {
       return;
     }
     // If a dependency is failing, this service is not the cause.
-    if (parseNeighbors(lines, 'Calls').some(({ errorPercent }) => errorPercent >= highErrorPercent)) return;
+    if (parseNeighbors(lines, 'Dependencies').some(({ errorPercent }) => errorPercent >= highErrorPercent)) return;
     // Blame the only caller, or the one caller whose calls fail while the others' succeed.
-    const callers = parseNeighbors(lines, 'Called by');
+    const callers = parseNeighbors(lines, 'Callers');
     const caller = callers.length === 1 ? callers[0]?.name : findErrorOutlier(callers);
     if (caller != null) this.#recordCause([service, caller]);
   }
@@ -112,7 +112,7 @@ export class UiInvestigation {
     await this.#openService(gateway);
     for (const operation of parseOperations(await this.#user.readRows())) {
       await this.#user.click(page.getByRole('row').getByRole('link', { name: operation, exact: true }));
-      await this.#user.click(page.getByRole('link', { name: /^Show the traces of/ }));
+      await this.#user.click(page.getByRole('link', { name: /^View traces of/ }));
       if ((await this.#user.readLines()).some((line) => line.startsWith('Slow traces more often have')))
         if (await this.#explainSlowTraces()) return true;
       await this.#user.goBack();

@@ -68,7 +68,7 @@ test('keeps the trace list while its node is down, links to other nodes, and rec
   await cluster.startAll();
   await alert.waitFor({ state: 'detached' });
   await trace.waitFor();
-  await servicesPage.getByRole('heading', { name: 'services' }).waitFor();
+  await servicesPage.getByRole('heading', { name: 'services', level: 1 }).waitFor();
   expect(browser.pageErrors).toEqual([]);
 });
 
@@ -110,21 +110,21 @@ test('shows the outage and the new leader after a kill under load, and is operab
 
   const page = await browser.open(`${pageNode.url}/ui/`);
   await page.keyboard.press('5');
-  await page.getByRole('heading', { name: `${firstLeaderId} leads since` }).waitFor();
-  await page.getByText('when 2 of 3 nodes have it on disk').waitFor();
+  await page.getByRole('heading', { name: `${firstLeaderId} has been leader since` }).waitFor();
+  await page.getByText('once 2 of 3 voters have them on disk').waitFor();
   expect(await findAccessibilityViolations(page)).toEqual([]);
   const getMemberRow = (id: string) =>
-    page.getByRole('list', { name: 'Members' }).getByRole('listitem').filter({ hasText: id });
+    page.getByRole('region', { name: 'Members' }).getByRole('row').filter({ hasText: id });
 
   await eventually('the first acknowledgement', async () => traffic.acked() > 0);
   await cluster.node(firstLeaderId).kill('SIGKILL');
-  await getMemberRow(firstLeaderId).filter({ hasText: 'gone' }).waitFor();
+  await getMemberRow(firstLeaderId).filter({ hasText: 'Unreachable' }).waitFor();
   await page
-    .getByText(new RegExp(`^${firstLeaderId} was gone, and n. was elected. .* without an acknowledgement`))
+    .getByText(new RegExp(`^${firstLeaderId} became unreachable, and n. was elected leader. Writes paused for`))
     .waitFor();
-  await page.getByText('No other node may fail').first().waitFor();
+  await page.getByText('cannot tolerate another failure').first().waitFor();
   const acked = traffic.acked();
-  await eventually('acknowledgements to go on', async () => traffic.acked() > acked);
+  await eventually('acknowledgements to resume', async () => traffic.acked() > acked);
 
   // Transfer leadership to the other survivor.
   const secondLeader = await cluster.leader([pageNode, otherNode]);
@@ -133,31 +133,32 @@ test('shows the outage and the new leader after a kill under load, and is operab
   for (const _ of cluster.ids.slice(0, cluster.ids.indexOf(transferTargetId))) await page.keyboard.press('j');
   await page.keyboard.press('L');
   await page.keyboard.press('Enter');
-  await page.getByText(`${secondLeader.id} handed over to ${transferTargetId}, as it was asked to`).waitFor();
+  await page.getByText(`${secondLeader.id} transferred leadership to ${transferTargetId} on request`).waitFor();
 
   await page.keyboard.press('x');
-  await page.getByText('They wait for a majority').waitFor();
+  await page.getByText('Blocked until the quorum is restored').waitFor();
   await page.keyboard.press('x');
   await traffic.stop();
 
   // Without a quorum, the page shows the node's local state.
   await cluster.node(otherNode.id).kill('SIGKILL');
-  await page.getByText(`Reads show what ${pageNode.id} has`).waitFor();
-  await page.getByText(/[\d.]+ s without an acknowledgement/).waitFor();
+  await page.getByText(`Stale reads from ${pageNode.id} still work`).waitFor();
+  await page.getByText(/stalled for [\d.]+ s/).waitFor();
   expect(await findAccessibilityViolations(page)).toEqual([]);
   await page.emulateMedia({ colorScheme: 'light' });
   expect(await findAccessibilityViolations(page)).toEqual([]);
 
   await cluster.startAll();
-  await page.getByText('One more node may fail').waitFor();
+  await page.getByText('can tolerate one failure').waitFor();
   // Kill the node that serves the page, too.
   await cluster.node(pageNode.id).kill('SIGKILL');
   await page
     .getByRole('alert')
-    .filter({ hasText: `${pageNode.id} is gone` })
+    .filter({ hasText: `${pageNode.id} is not responding` })
     .waitFor();
+  expect(await page.getByRole('heading', { level: 1 }).textContent()).not.toContain('tolerate');
   await page.keyboard.press('Enter');
-  await page.getByRole('heading', { name: 'leads since' }).waitFor();
+  await page.getByRole('heading', { name: 'has been leader since' }).waitFor();
   expect(page.url()).not.toContain(pageNode.url);
   expect(browser.pageErrors).toEqual([]);
 });

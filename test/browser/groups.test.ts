@@ -38,10 +38,11 @@ test('navigates from a span attribute to the slowest tenant, and from a group to
   const attribute = page.getByRole('listitem').filter({ hasText: 'tenant.id' });
   await attribute.hover();
   await attribute.getByRole('link', { name: 'group by' }).click();
-  await page.getByRole('heading', { name: /4 values of tenant\.id.*kestrel takes longest/ }).waitFor();
+  await page.getByRole('heading', { name: /tenant\.id had 4 values/ }).waitFor();
+  await page.getByText('kestrel is slower than the rest').waitFor();
   const rows = page.locator('tbody tr');
   expect(await rows.first().textContent()).toMatch(/^elm48/);
-  await page.getByRole('button', { name: 'Half within' }).click();
+  await page.getByRole('button', { name: 'p50' }).click();
   await rows.first().filter({ hasText: 'kestrel' }).waitFor();
   expect(await findAccessibilityViolations(page)).toEqual([]);
   // The generated query must escape the quotes in this tenant's name.

@@ -52,8 +52,8 @@ test('serves every view through `kubectl proxy`', async () => {
   const page = await browser.open(`${proxy.url}/`);
   await page.getByText(`${proxy.url}/v1/traces`).first().waitFor();
   expect(page.url()).toBe(`${proxy.url}/ui/`);
-  await page.getByRole('button', { name: 'send a trace from this page' }).click();
-  await page.getByRole('heading', { name: 'load the page' }).waitFor();
+  await page.getByRole('button', { name: 'Send a test trace' }).click();
+  await page.getByRole('heading', { name: 'page load' }).waitFor();
   expect(page.url()).toContain(`${proxy.url}/ui/trace/`);
   const traceId = page.url().replace(/.*\//, '');
 

@@ -63,23 +63,24 @@ afterAll(async () => {
 test('names the failing service in the headline, and opens it by keyboard', async () => {
   const page = await browser.open(`${populatedNode.url}/ui/`);
   await press(page, '2');
-  await page.getByRole('heading', { name: /3 services.*bank fails most: 25 % of its calls/ }).waitFor();
+  await page.getByRole('heading', { name: /^3 services handled/ }).waitFor();
+  await page.getByText('bank had the highest error rate: 25%').waitFor();
   await press(page, 'j', 'j', 'k', '/');
   await page.keyboard.type('ban');
   await page.getByRole('row', { name: /^web/ }).waitFor({ state: 'detached' });
   await press(page, 'Enter');
-  await page.getByRole('heading', { name: /^bank had .* 25 % failed/ }).waitFor();
+  await page.getByRole('heading', { name: /^bank handled .* error rate of 25%/ }).waitFor();
   await page.goBack();
   await page.getByRole('row', { name: /^bank/ }).waitFor();
-  await page.getByRole('button', { name: 'Errors' }).click();
-  await page.getByRole('columnheader', { name: 'Errors' }).and(page.locator('[aria-sort=descending]')).waitFor();
+  await page.getByRole('button', { name: 'Error rate' }).click();
+  await page.getByRole('columnheader', { name: 'Error rate' }).and(page.locator('[aria-sort=descending]')).waitFor();
 });
 
 test("navigates from a service's operation and time range to its traces, and to a neighbor", async () => {
   const page = await browser.open(`${populatedNode.url}/ui/services/bank`);
   await page.getByRole('row', { name: /^Debit/ }).waitFor();
   await press(page, 'j', 'ArrowLeft', 'Shift+ArrowLeft');
-  await page.getByRole('link', { name: /Show the traces of Debit from/ }).waitFor();
+  await page.getByRole('link', { name: /View traces of Debit from/ }).waitFor();
   expect(new URL(page.url()).searchParams.get('op')).toBe('Debit');
   await press(page, 'Enter');
   await page.getByRole('listitem').filter({ hasText: 'web POST /order' }).first().waitFor();
@@ -95,26 +96,26 @@ test("navigates from a service's operation and time range to its traces, and to 
   expect(new URL(page.url()).searchParams.get('q')).toBe('service:bank operation:Debit kind:server error');
   await page.goBack();
   await page.getByRole('link', { name: 'web', exact: true }).click();
-  await page.getByRole('heading', { name: /^web had/ }).waitFor();
+  await page.getByRole('heading', { name: /^web handled/ }).waitFor();
 });
 
 test("shows a service's callers after retrying a request that failed with 503", async () => {
   const page = await browser.open('about:blank');
   await page.route('**/api/v1/map?*', (route) => route.fulfill({ status: 503, json: {} }), { times: 1 });
   await page.goto(`${populatedNode.url}/ui/services/bank`);
-  await page.getByText('Counting the calls of its neighbours').waitFor();
-  await page.getByText(/^Called by web/).waitFor();
+  await page.getByRole('definition').getByText('Loading…').first().waitFor();
+  await page.getByRole('definition').getByRole('link', { name: 'web' }).waitFor();
 });
 
 test('follows map edges with the arrow keys, and opens their traces with Enter', async () => {
   const page = await browser.open(`${populatedNode.url}/ui/map?at=web`);
-  await page.getByRole('link', { name: /^web calls bank: .* 25 % failed/ }).waitFor();
+  await page.getByRole('link', { name: /^web calls bank: .* 25% failed/ }).waitFor();
   await press(page, 'ArrowRight', 'ArrowUp', 'ArrowDown');
   await page.getByRole('status').getByText('web calls').waitFor();
   await press(page, 't');
   await page.getByRole('row', { name: /^web bank/ }).waitFor();
   await press(page, 't', 'ArrowRight', 'Enter');
-  await page.getByRole('heading', { name: /^(?:bank|cart) had 1 caller/ }).waitFor();
+  await page.getByRole('heading', { name: /^(?:bank|cart) had 1 known caller/ }).waitFor();
   await press(page, 'ArrowLeft', 'Enter');
   await page.getByRole('listitem').filter({ hasText: 'web POST /order' }).first().waitFor();
 });
@@ -140,13 +141,13 @@ test('zooms the map with keys, buttons and the wheel, and pans it by dragging', 
   await page.mouse.wheel(0, 100);
   await page.keyboard.up('Control');
   await expect.poll(measureWidth).toBeLessThan(zoomedWidth);
-  await page.getByRole('button', { name: 'fit' }).click();
+  await page.getByRole('button', { name: 'Fit' }).click();
   await expect.poll(measureWidth).toBeLessThan(zoomedWidth / 1.5);
 });
 
 test('lists each exception with its message and service, and links to its traces', async () => {
   const page = await browser.open(`${populatedNode.url}/ui/services`);
-  await page.getByRole('link', { name: 'All exceptions' }).click();
+  await page.getByRole('link', { name: 'View exceptions' }).click();
   await page.getByRole('row', { name: /^UpstreamError no money bank 5/ }).waitFor();
   expect(await findAccessibilityViolations(page)).toEqual([]);
   await press(page, 'Enter');
@@ -170,11 +171,52 @@ test('links every error rate to the failed traces', async () => {
   };
   const edgeQuery = '{service:web} {service:bank error} last:1h';
   expect(await followErrorLink('/ui/map', /^web calls bank/)).toBe(edgeQuery);
-  expect(await followErrorLink('/ui/map?as=table', '✕ 25 %')).toBe(edgeQuery);
-  expect(await followErrorLink('/ui/services/bank', '✕ 25 %')).toBe(edgeQuery);
-  expect(await followErrorLink('/ui/services', '✕ 25 %')).toBe(
+  expect(await followErrorLink('/ui/map?as=table', '✕ 25%')).toBe(edgeQuery);
+  expect(await followErrorLink('/ui/services/bank', '✕ 25%')).toBe(edgeQuery);
+  expect(await followErrorLink('/ui/services', '✕ 25%')).toBe(
     'service:bank (kind:server or kind:consumer or root) error last:1h',
   );
+});
+
+test('shows a large map as a table on a phone, and draws the neighborhood of a selected service', async () => {
+  const callees = Array.from({ length: 20 }, (_, index) => createServerCall(`service-${index}`, 'Work'));
+  const node = await startNodeWith(createServerCall('hub', 'Fan out', [...callees, createOrder('no money')]));
+  const page = await browser.open(`${node.url}/ui/map`, 'light', { width: 360, height: 740 });
+  const firstRow = page.locator('tbody tr').first();
+  await firstRow.filter({ hasText: 'bank' }).waitFor();
+  const { y = Infinity, height = 0 } = (await firstRow.boundingBox()) ?? {};
+  expect(y + height).toBeLessThan(740);
+  expect(await findAccessibilityViolations(page)).toEqual([]);
+  await firstRow.getByRole('link', { name: 'web' }).click();
+  await page.getByRole('link', { name: /^web calls bank/ }).waitFor();
+  await page.getByRole('link', { name: 'All services' }).click();
+  await page.getByRole('button', { name: 'Graph' }).click();
+  await expect.poll(() => page.locator('.map .node').count()).toBe(24);
+});
+
+test.each(['/ui/services', '/ui/map', '/ui/exceptions', '/ui/groups'])(
+  'keeps the period of the displayed numbers in the headline if the next request fails: %s',
+  async (path) => {
+    const page = await browser.open(populatedNode.url + path);
+    const headline = page.getByRole('heading', { level: 1, name: /since|in the last hour/ });
+    const text = await headline.textContent();
+    await page.route(/\/(?:v1\/(?:services|map|groups)|metrics\/\w+)\?/, (route) =>
+      route.fulfill({ status: 500, json: {} }),
+    );
+    await page.getByRole('button', { name: '7d' }).click();
+    await page.getByRole('alert').waitFor();
+    expect(await page.getByRole('heading', { level: 1 }).textContent()).toBe(text);
+  },
+);
+
+test('presents exception counts as a lower bound if the node omitted some series', async () => {
+  const page = await browser.open('about:blank');
+  await page.route('**/metrics/query_range?*', async (route) => {
+    const response = await route.fetch();
+    await route.fulfill({ response, headers: { ...response.headers(), 'quorate-more': 'series' } });
+  });
+  await page.goto(`${populatedNode.url}/ui/exceptions`);
+  await page.getByRole('heading', { name: /^At least 5 spans/ }).waitFor();
 });
 
 describe('edge cases', () => {
@@ -210,9 +252,9 @@ describe('edge cases', () => {
     // A substring finds a service, and Enter centers the map on it.
     await press(page, '/');
     await page.keyboard.type('CE-17');
-    await page.getByText('11 names have “CE-17”').waitFor();
+    await page.getByText('11 names contain “CE-17”').waitFor();
     await press(page, 'Enter');
-    await page.getByRole('heading', { name: /^service-17 had 1 caller/ }).waitFor();
+    await page.getByRole('heading', { name: /^service-17 had 1 known caller/ }).waitFor();
     await press(page, 'Escape');
     await page.getByRole('heading', { name: /^303 services/ }).waitFor();
     await page.goto(`${node.url}/ui/map?at=${encodeURIComponent(arabic)}`);

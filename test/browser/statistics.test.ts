@@ -67,17 +67,17 @@ const getTraceRows = (page: Page) => page.getByRole('list', { name: /^Traces/ })
 test('shows databases and external services on the map, with rates based on span start times', async () => {
   const page = await browser.open(`${node.url}/ui/map`);
   // The rate is 40 calls over 50 minutes, not over the one second in which they were ingested.
-  await page.getByRole('link', { name: 'web calls pg.shop.svc: 0.01/s, none failed' }).waitFor();
-  await page.getByRole('link', { name: /^push\.example sends no spans/ }).waitFor();
+  await page.getByRole('link', { name: 'web calls pg.shop.svc: 0.01/s, no errors' }).waitFor();
+  await page.getByRole('link', { name: /^push\.example external/ }).waitFor();
   expect(await findAccessibilityViolations(page)).toEqual([]);
-  await page.getByRole('link', { name: /^web calls push\.example: .* 25 % failed/ }).click();
+  await page.getByRole('link', { name: /^web calls push\.example: .* 25% failed/ }).click();
   await page.getByText('These are all.').waitFor();
   expect(await getTraceRows(page).count()).toBe(orderCount / 4);
 });
 
 test("shows when a service's version changed", async () => {
   const page = await browser.open(`${node.url}/ui/services/web`);
-  await page.getByRole('heading', { name: /^web had .* At \d\d:\d\d version 2\.0 came/ }).waitFor();
+  await page.getByText(/Version 2\.0 was first seen at \d\d:\d\d/).waitFor();
 });
 
 test('shows a loading message and then the detected changes, each linked to its traces', async () => {
@@ -154,6 +154,6 @@ test('shows the start of the counted range when a group table omits older spans'
     await route.fulfill({ response, json: { ...body, summarisedFrom: Date.UTC(2026, 11, 24, 5, 38) } });
   });
   await page.goto(`${node.url}/ui/groups?by=service`);
-  await page.getByRole('heading', { name: /^1 value of service since .*:38\./ }).waitFor();
-  await page.getByText('Older spans are not counted yet: choose a shorter time.').waitFor();
+  await page.getByRole('heading', { name: /^service had 1 value since .*:38\./ }).waitFor();
+  await page.getByText('Older spans have not been counted yet').waitFor();
 });

@@ -61,7 +61,7 @@ test('prompts for a token once per tab, sends it in a header, and prompts again 
   // A token without access to the shop reveals nothing about it, and the page does not claim that the store is empty.
   await otherTab.getByLabel('Token').fill(deriveTestToken('team'));
   await otherTab.keyboard.press('Enter');
-  await otherTab.getByRole('heading', { name: 'No spans yet that your token may see' }).waitFor();
+  await otherTab.getByRole('heading', { name: 'No spans yet that you have access to' }).waitFor();
   expect(await otherTab.getByText(/checkout|frontend/).count()).toBe(0);
   expect(requestedUrls.filter((url) => url.includes('qrt_'))).toEqual([]);
 });

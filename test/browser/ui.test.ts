@@ -28,11 +28,11 @@ test('shows setup instructions on an empty cluster, and sends a first trace from
   await otherTab.getByText('No spans yet').waitFor();
   expect(await findAccessibilityViolations(otherTab)).toEqual([]);
   await page.getByText('No spans yet').waitFor();
-  await page.getByRole('button', { name: 'send a trace from this page' }).click();
-  await page.getByRole('heading', { name: 'load the page' }).waitFor();
+  await page.getByRole('button', { name: 'Send a test trace' }).click();
+  await page.getByRole('heading', { name: 'page load' }).waitFor();
   await page.getByText('Complete: all spans that arrived').waitFor();
   // The other tab updates without any interaction.
-  await otherTab.getByRole('listitem').filter({ hasText: 'load the page' }).waitFor();
+  await otherTab.getByRole('listitem').filter({ hasText: 'page load' }).waitFor();
 });
 
 test('opens a trace when a traceparent is pasted into the search box', async () => {

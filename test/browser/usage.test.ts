@@ -49,7 +49,7 @@ test('navigates from the navigation bar to a conversation, a failing tool, and i
   expect(await headline.textContent()).toMatch(/^\d+ calls of models in the last hour\. 10 failed\. They read/);
   await page.getByText('No price is known for opal-4').waitFor();
   await page.getByRole('button', { name: 'tools' }).click();
-  const payRow = page.getByRole('row', { name: /^pay_credit 20 ✕ 50 %/ });
+  const payRow = page.getByRole('row', { name: /^pay_credit 20 ✕ 50%/ });
   await payRow.waitFor();
   expect(await findAccessibilityViolations(page)).toEqual([]);
   await payRow.getByRole('link', { name: '✕' }).click();

@@ -82,23 +82,23 @@ async function captureNormalViews(cluster: TestCluster): Promise<void> {
   await sleep(3_000);
   if (isFullRun) {
     const page = await browser.open(`${url}/ui/cluster`, 'light', { width: 1_280, height: 590 });
-    await page.getByText(/ was gone, and /).waitFor();
+    await page.getByText(/ became unreachable, and /).waitFor();
     await sleep(settleMs);
     await page.screenshot({ path: join(root, 'docs/web-ui.png') });
     await page.close();
   }
-  await capture('failover', `${url}/ui/cluster`, / was gone, and /);
+  await capture('failover', `${url}/ui/cluster`, / became unreachable, and /);
   await cluster.startAll();
-  await capture('cluster', `${url}/ui/cluster`, / leads since /);
+  await capture('cluster', `${url}/ui/cluster`, / has been leader since /);
 
   await capture('traces', `${url}/ui/`, / in the last hour/);
   await capture('why', `${url}/ui/?q=service:checkout`, / often have /, 'w');
-  await capture('groups', `${url}/ui/groups?q=service:checkout&by=order.items`, / of order.items /);
+  await capture('groups', `${url}/ui/groups?q=service:checkout&by=order.items`, /order.items had /);
   await capture('services', `${url}/ui/services`, / since /);
   await capture('service', `${url}/ui/services/checkout`, / since /);
   await capture('map', `${url}/ui/map`, / since /);
-  await capture('exceptions', `${url}/ui/exceptions`, / comes most/);
-  await capture('tail', `${url}/ui/tail`, / as they come in/);
+  await capture('exceptions', `${url}/ui/exceptions`, / recorded an exception /);
+  await capture('tail', `${url}/ui/tail`, / as they arrive/);
   await capture('keys', `${url}/ui/`, / in the last hour/, '?');
   const slowCall = Array.from({ length: 100 }, () => shop.createCheckoutTrace()).find(
     ({ calls }) => (calls?.[1]?.calls?.length ?? 0) > 60,
@@ -147,7 +147,7 @@ async function captureEdgeCaseViews(cluster: TestCluster): Promise<void> {
   await capture('odd-service', `${url}/ui/services/called-once`, / since /);
   await capture('odd-map', `${url}/ui/map`, / since /);
   await capture('odd-map-part', `${url}/ui/map?at=svc-40-gate`, / since /);
-  await capture('odd-exceptions', `${url}/ui/exceptions`, / comes most/);
+  await capture('odd-exceptions', `${url}/ui/exceptions`, / recorded an exception /);
   for (const [name, id] of ids) await capture(`odd-${name}`, `${url}/ui/trace/${id}`, / arrived/, 'j');
 }
 

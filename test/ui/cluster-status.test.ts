@@ -15,7 +15,7 @@ import {
   getClusterNotes,
   describeRole,
   describeCluster,
-  getWipedVoters,
+  getImpairedVoters,
   excludeRemovedMembers,
 } from '../../ui/views/cluster/cluster-summary.ts';
 
@@ -60,49 +60,49 @@ describe('what-if analysis', () => {
   test('describes the loss of the leader', () => {
     expect(describeOutage(['n2'])).toMatchInlineSnapshot(`
       "fine
-      They wait for about half a second, until n1 or n3 is elected. No other node may fail.
-      They wait as long. Nothing that was acknowledged is missing.
-      Start n2 again. If a disk is lost, an empty one will do. To give the place to a new node: \`quorate cluster replace n2 NEW\`"
+      Paused briefly, until n1 or n3 is elected leader. The cluster cannot tolerate another failure.
+      Paused during the election. No acknowledged spans are lost.
+      Restart n2, with an empty disk if the data is lost. To replace a node permanently, run \`quorate cluster replace n2 NEW\`."
     `);
   });
   test('describes the loss of one follower in a five-node cluster', () => {
     expect(describeOutage(['n1'], 'cp', fiveVoters)).toMatchInlineSnapshot(`
       "fine
-      They go on. One more node may fail.
-      They go on. Nothing that was acknowledged is missing.
-      Start n1 again. If a disk is lost, an empty one will do. To give the place to a new node: \`quorate cluster replace n1 NEW\`"
+      Available. The cluster can tolerate one more failure.
+      Available. No acknowledged spans are lost.
+      Restart n1, with an empty disk if the data is lost. To replace a node permanently, run \`quorate cluster replace n1 NEW\`."
     `);
   });
   test('describes the loss of a majority', () => {
     expect(describeOutage(['n1', 'n2'])).toMatchInlineSnapshot(`
       "not fine
-      They wait for a majority. Exporters keep the spans for a while, and try again.
-      With \`consistency=stale\` they show what n3 has. Others wait.
-      Start n1 or n2 again. Only if the disks are lost for good: \`quorate recover\`"
+      Blocked until the quorum is restored. Exporters buffer spans for a limited time and retry.
+      Blocked, except for stale reads (\`consistency=stale\`) from n3.
+      Restart n1 or n2. Run \`quorate recover\` only if the disks are permanently lost."
     `);
   });
   test('describes the loss of a majority in AP mode', () => {
     expect(describeOutage(['n1', 'n2'], 'ap')).toMatchInlineSnapshot(`
       "not fine
-      They go on at every node that is left. The spans stay on the disk of that node until a majority is back.
-      They show what the asked node has. Spans that only n1 or n2 has are missing until they are back.
-      Start n1 or n2 again. Only if the disks are lost for good: \`quorate recover\`"
+      Available on the remaining nodes. New spans are not replicated until the quorum is restored.
+      Served from each node's local data. Unreplicated spans on n1 and n2 are missing until they return.
+      Restart n1 or n2. Run \`quorate recover\` only if the disks are permanently lost."
     `);
   });
   test('describes the loss of all nodes', () => {
     expect(describeOutage(['n1', 'n2', 'n3'])).toMatchInlineSnapshot(`
       "not fine
-      No node takes spans. Exporters keep them for a while, and try again.
-      No node answers.
-      Start the nodes again. They go on with the data on their disks."
+      Unavailable. Exporters buffer spans for a limited time and retry.
+      Unavailable.
+      Restart the nodes. They resume from the data on their disks."
     `);
   });
   test('describes the loss of a learner', () => {
     expect(describeOutage(['n4'])).toMatchInlineSnapshot(`
       "fine
-      They go on. One more node may fail.
-      They go on.
-      Nothing to do."
+      Available. The cluster can tolerate one failure.
+      Available.
+      The quorum is not affected, so no action is required."
     `);
   });
 });
@@ -149,10 +149,10 @@ describe('timeline', () => {
   test("merges a leader's failure and the election into one event, and lists the newest first", () => {
     expect(listClusterEvents(history, 'n3', 'cp').map(({ text }) => text)).toMatchInlineSnapshot(`
       [
-        "n4 joins, and copies the log.",
-        "n2 handed over to n1, as it was asked to. 9 ms without an acknowledgement.",
-        "n1 is back.",
-        "n1 was gone, and n2 was elected. 412 ms without an acknowledgement.",
+        "n4 joined as a learner.",
+        "n2 transferred leadership to n1 on request. Writes paused for 9 ms.",
+        "n1 reconnected.",
+        "n1 became unreachable, and n2 was elected leader. Writes paused for 412 ms.",
       ]
     `);
   });
@@ -160,7 +160,7 @@ describe('timeline', () => {
   test('merges them even if the election was recorded before the failure', () => {
     const reordered = history.changes.map((change) => (change.to === 'down' ? { ...change, atMs: 9_013 } : change));
     const events = listClusterEvents({ ...history, changes: reordered }, 'n3', 'cp').map(({ text }) => text);
-    expect(events.at(-1)).toBe('n1 was gone, and n2 was elected. 412 ms without an acknowledgement.');
+    expect(events.at(-1)).toBe('n1 became unreachable, and n2 was elected leader. Writes paused for 412 ms.');
   });
 });
 
@@ -212,40 +212,57 @@ const createStatus = (overrides: Partial<ClusterInfo> = {}): ClusterInfo => ({
 });
 const down = { connected: false };
 
+const summarize = (overrides: Partial<ClusterInfo> = {}): string => {
+  const { text, outlook, detail } = describeCluster(createStatus(overrides), '14:02:11');
+  return `${text} ${outlook} ${detail}`;
+};
+const withMembers = (...overrides: readonly Partial<ClusterMember>[]): Partial<ClusterInfo> => ({
+  members: ['n1', 'n2', 'n3'].map((id, index) => createMember(id, overrides[index])),
+});
+
 test.each([
   [
-    createStatus(),
-    'n2 leads since 14:02:11. An export is acknowledged when 2 of 3 nodes have it on disk: half of the time within 1.9 ms, 99 of 100 times within 6 ms. One more node may fail.',
+    {},
+    'n2 has been leader since 14:02:11. The cluster can tolerate one failure. Writes are acknowledged once 2 of 3 voters have them on disk.',
   ],
   [
-    createStatus({ members: [createMember('n1'), createMember('n2', down), createMember('n3')], stalledMs: 200 }),
-    'n2 is gone. Writes wait until n1 or n3 is elected.',
+    { ...withMembers({}, down), stalledMs: 200 },
+    'The leader, n2, is unreachable. Writes are blocked until a leader is elected. Stale reads from n3 still work, but may miss the newest spans.',
   ],
   [
-    createStatus({ leader: null, members: [createMember('n1', down), createMember('n2', down), createMember('n3')] }),
-    '1 of 3 voters is here, and 2 are needed. Writes wait. Reads show what n3 has, perhaps without the newest spans.',
+    { ...withMembers(down, down), leader: null },
+    'n3 has no quorum: 1 of 3 voters is available, but it needs 2. Writes to n3 are blocked. Stale reads from n3 still work, but may miss the newest spans.',
   ],
   [
-    createStatus({
-      mode: 'ap',
-      acks: null,
-      members: [
-        createMember('n1'),
-        createMember('n2', { uncopied: { spans: 9, bytes: 800_000, ageMs: 14_100 } }),
-        createMember('n3'),
-      ],
-    }),
-    'n2 leads since 14:02:11. An export is acknowledged when the node that took it has it on disk. Only there right now: n2 800 KB, the oldest 14.1 s.',
+    { ...withMembers({}, { uncopied: { spans: 9, bytes: 800_000, ageMs: 14_100 } }), mode: 'ap' as const },
+    'n2 has been leader since 14:02:11. Unreplicated spans: 800 KB on n2 (up to 14.1 s old). Writes are acknowledged once the receiving node has them on disk, and are replicated afterward.',
   ],
-])("summarizes the cluster's state in the headline, case %#", (status, expected) => {
-  const { text, outlook: detail } = describeCluster(status, '14:02:11');
-  expect(`${text} ${detail}`).toBe(expected);
+])("summarizes the cluster's state in the headline, case %#", (overrides, expected) => {
+  expect(summarize(overrides)).toBe(expected);
+});
+
+test.each([
+  ['without a quorum', { ...withMembers(down, down), leader: null }],
+  ['with an unreachable node', withMembers(down)],
+  ['on a single node', { voterSets: [['n2']], members: [createMember('n2')] }],
+])('does not promise prompt replication in AP mode %s', (_, overrides) => {
+  expect(summarize({ mode: 'ap' })).toContain('within a second');
+  expect(summarize({ ...overrides, mode: 'ap' })).not.toContain('within a second');
+});
+
+test('does not count a voter with a full disk toward the fault tolerance', () => {
+  const status = createStatus(withMembers({ disk: { freeBytes: 0, totalBytes: 1e9, level: 'reserve' } }));
+  expect(describeCluster(status, null).isHealthy).toBe(false);
+  expect(getClusterNotes(status)).toEqual([expect.stringContaining('n1 is out of disk space')]);
+  expect(describeFailureImpact(status, getUnavailableNodes(status), getImpairedVoters(status)).remedy).not.toContain(
+    'Restart',
+  );
 });
 
 test("formats a member's replication lag", () => {
-  expect(describeLag(createMember('n1'), 100)).toBe('up to date');
-  expect(describeLag(createMember('n1', { behind: 24, behindMs: 38 }), 124)).toBe('24 behind, 38 ms');
-  expect(describeLag(createMember('n1', { connected: false, lastIndex: 90 }), 100)).toBe('10 behind');
+  expect(describeLag(createMember('n1'), 100)).toBe('None');
+  expect(describeLag(createMember('n1', { behind: 24, behindMs: 38 }), 124)).toBe('24 entries, 38 ms');
+  expect(describeLag(createMember('n1', { connected: false, lastIndex: 90 }), 100)).toBe('10 entries');
   expect(describeLag(createMember('n1', { behind: null }), 100)).toBe('');
 });
 
@@ -259,8 +276,8 @@ test('hides a removed node from the members, and advises stopping it', () => {
   });
   expect(excludeRemovedMembers(status).members.map(({ id }) => id)).toEqual(['n1']);
   expect(getClusterNotes(status)).toEqual([
-    'n5 does not belong to the cluster any more: stop it, and delete its data.',
-    'n6 at m6:4319 waits to be added: `quorate cluster add n6`',
+    'n5 is no longer a member: stop it and delete its data.',
+    'n6 at m6:4319 is waiting to join. To add it, run `quorate cluster add n6`.',
   ]);
 });
 
@@ -268,13 +285,13 @@ test('keeps a node that lost its disk as a member, but does not count its vote',
   const wiped = createMember('n1', { voter: false });
   const status = createStatus({ leader: null, members: [wiped, createMember('n2', down), createMember('n3')] });
   expect(excludeRemovedMembers(status).members).toHaveLength(3);
-  expect(describeRole(wiped, status)).toBe('has a new disk');
-  expect(describeCluster(status, null).text).toBe('1 of 3 voters is here, and 2 are needed.');
+  expect(describeRole(wiped, status).label).toBe('Data lost');
+  expect(describeCluster(status, null).text).toContain('1 of 3 voters is available, but it needs 2');
   expect(getClusterNotes({ ...status, applicants: [{ id: 'n1', peer: 'm1:4319' }] })).toEqual([
-    'n1 has lost its data. The others give it all again, as soon as a majority is there.',
+    'n1 has lost its data. It is restored from the other nodes once they have a quorum.',
   ]);
-  expect(describeFailureImpact(status, getUnavailableNodes(status), getWipedVoters(status)).remedy).toMatch(
-    /^Start n2 again/,
+  expect(describeFailureImpact(status, getUnavailableNodes(status), getImpairedVoters(status)).remedy).toMatch(
+    /^Restart n2\./,
   );
 });
 

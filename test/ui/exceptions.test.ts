@@ -3,6 +3,8 @@ import { expect, test } from 'vitest';
 import { parseQuery } from '../../src/query/language/parse-query.ts';
 import { parseTraceql } from '../../src/query/traceql/parse.ts';
 import {
+  filterExceptions,
+  findMostFrequent,
   groupExceptions,
   buildMetricsQueries,
   type MetricsResponse,
@@ -31,13 +33,12 @@ test('gives each row its most frequent message, and its first and last occurrenc
       { labels: toLabels('payments', 'nil', 'no money'), value: 4 },
     ],
   };
-  const rows = groupExceptions(occurrences, messages, stepMs);
+  const rows = groupExceptions(occurrences, messages, stepMs, messages);
   expect(rows).toMatchObject([
     {
       service: 'payments',
       type: 'Timeout',
-      message: 'after 1 s',
-      otherMessageCount: 1,
+      messages: ['after 1 s', 'after 2 s'],
       total: 5,
       firstMs: 60_000,
       lastMs: 240_000,
@@ -45,13 +46,12 @@ test('gives each row its most frequent message, and its first and last occurrenc
     {
       service: 'payments',
       type: null,
-      message: 'no money',
-      otherMessageCount: 0,
+      messages: ['no money'],
       total: 4,
       firstMs: 0,
       lastMs: 60_000,
     },
-    { service: 'search', type: 'Timeout', message: null, otherMessageCount: 0, total: 1 },
+    { service: 'search', type: 'Timeout', messages: [null], total: 1 },
   ]);
   expect(rows.map((row) => buildExceptionQuery(row))).toEqual([
     'service:payments exception.type=Timeout',
@@ -60,19 +60,44 @@ test('gives each row its most frequent message, and its first and last occurrenc
   ]);
 });
 
+const counts: MetricsResponse = {
+  series: [
+    { labels: toLabels('payments', 'Timeout'), samples: toSamples(7, 3) },
+    { labels: toLabels('search', 'Timeout'), samples: toSamples(0, 3) },
+    { labels: toLabels('cart', 'Expired'), samples: toSamples(2, 0) },
+  ],
+};
+/** The first step of `counts` precedes the period that these cover. */
+const messagesInPeriod: MetricsResponse = {
+  series: [
+    { labels: toLabels('payments', 'Timeout', 'no route'), value: 2 },
+    { labels: toLabels('payments', 'Timeout', 'TLS handshake'), value: 1 },
+    { labels: toLabels('search', 'Timeout', 'nil'), value: 3 },
+  ],
+};
+
+test('excludes exceptions outside the period from the totals', () => {
+  expect(groupExceptions(counts, messagesInPeriod, stepMs, messagesInPeriod).map(({ total }) => total)).toEqual([3, 3]);
+});
+
+test('names the most frequent exception only if the counts are complete and not tied', () => {
+  const groups = groupExceptions(counts, messagesInPeriod, stepMs, null);
+  expect(findMostFrequent({ groups, isPartial: false })?.service).toBe('payments');
+  expect(findMostFrequent({ groups, isPartial: true })).toBeNull();
+  const tiedGroups = groupExceptions(counts, messagesInPeriod, stepMs, messagesInPeriod);
+  expect(findMostFrequent({ groups: tiedGroups, isPartial: false })).toBeNull();
+});
+
+test('finds an exception by a less frequent message, without changing its total', () => {
+  const groups = groupExceptions(counts, messagesInPeriod, stepMs, messagesInPeriod);
+  expect(filterExceptions(groups, 'tls')).toMatchObject([{ total: 3, messages: ['TLS handshake', 'no route'] }]);
+  expect(filterExceptions(groups, '')).toEqual(groups);
+});
+
 test.each(['cart', '<img src=x onerror=alert(1)>', 'سلة', '', 'a"b\\', 'line\nline', '5'])(
   'builds valid search and metrics queries for the name %j',
   (name) => {
-    const row = {
-      service: name,
-      type: name,
-      message: name,
-      otherMessageCount: 0,
-      total: 1,
-      counts: [],
-      firstMs: 0,
-      lastMs: 0,
-    };
+    const row = { service: name, type: name };
     for (const query of [
       buildExceptionQuery(row),
       buildExceptionQuery(row, name),

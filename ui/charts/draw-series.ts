@@ -1,6 +1,5 @@
 /** Canvas drawing for time charts: bars, duration heatmaps and percentile lines. */
-import { chartFont } from './canvas.ts';
-import { type HeatmapGrid, getDurationLabels, toRelativeHeight } from './heatmap-grid.ts';
+import { type HeatmapGrid, toRelativeHeight } from './heatmap-grid.ts';
 import type { PlotArea } from './time-chart.tsx';
 
 /** Draws one bar per step, scaled so that `maxValue` fills the chart. */
@@ -36,20 +35,6 @@ export function drawHeatmapCells(
     ctx.fillRect(left, top, right - left, Math.round(height - row * rowHeight) - top - 1);
   }
   ctx.globalAlpha = 1;
-}
-
-/** Draws the duration labels (`10 ms`, `100 ms`), outlined so that they stay readable over the cells. */
-export function drawDurationLabels({ ctx, height, colors }: PlotArea, grid: HeatmapGrid): void {
-  ctx.font = chartFont;
-  ctx.textBaseline = 'middle';
-  ctx.lineWidth = 3;
-  ctx.strokeStyle = colors.ground;
-  ctx.fillStyle = colors.quiet;
-  for (const { text, height: relativeHeight } of getDurationLabels(grid)) {
-    const top = Math.min(height - 6, Math.max(6, height * (1 - relativeHeight)));
-    ctx.strokeText(text, 0, top);
-    ctx.fillText(text, 0, top);
-  }
 }
 
 /** Draws a line through one duration per step, with a break at each null value. */

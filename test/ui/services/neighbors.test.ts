@@ -2,7 +2,8 @@
 import { expect, test } from 'vitest';
 import { describeMissingNeighbors } from '../../../ui/views/services/neighbors.tsx';
 
-test('does not claim that callers send no spans while the map is incomplete', () => {
-  expect(describeMissingNeighbors('Its callers', true)).toBe('Its callers are not known yet. ');
-  expect(describeMissingNeighbors('Its callers', false)).toBe('Its callers send no spans. ');
+test('does not claim that a service has no neighbors while the map is incomplete', () => {
+  expect(describeMissingNeighbors(true, false)).toBe('Not known yet');
+  expect(describeMissingNeighbors(true, true)).toBe('None identified');
+  expect(describeMissingNeighbors(false, true)).toBe('None');
 });

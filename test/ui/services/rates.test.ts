@@ -6,13 +6,14 @@ import {
   type CallRates,
   toRatesPerSecond,
   formatRate,
+  getCoveredMs,
   type SeriesSummary,
   summarizeSeries,
   type RateSeries,
   formatPercent,
   trimRates,
 } from '../../../ui/views/services/rates.ts';
-import { findMostFailing, findLargestSlowdown } from '../../../ui/views/services/outliers.ts';
+import { findMostFailing, findLargestSlowdown, hasHighestErrorRate } from '../../../ui/views/services/outliers.ts';
 import { buildCallQuery } from '../../../ui/views/services/call-query.ts';
 import { findDeployments, getVersionLifetimes } from '../../../ui/views/services/versions.ts';
 
@@ -64,6 +65,40 @@ test('blames a version only if it fails while the others do not', () => {
   expect(findFailingVersion([old, createSeries('7.33.0', [400], [3])])).toBeNull();
 });
 
+test('does not blame a version if the other versions have too few spans to compare with', () => {
+  expect(
+    findFailingVersion([createSeries('1.0', [2, 0], [0, 0]), createSeries('2.0', [0, 1_000], [0, 50])]),
+  ).toBeNull();
+});
+
+test('does not blame a new version for an outage that also hits the old one', () => {
+  const old = createSeries('1.0', [50_000, 500], [0, 100]);
+  expect(findFailingVersion([old, createSeries('2.0', [0, 500], [0, 100])])).toBeNull();
+});
+
+test('calls an error rate the highest only if all others are lower', () => {
+  const item = { failed: 90, total: 1_000 };
+  expect(hasHighestErrorRate(item, [item, { failed: 1, total: 100 }, { failed: 0, total: 0 }])).toBe(true);
+  expect(hasHighestErrorRate(item, [item, { failed: 1, total: 1 }])).toBe(false);
+  expect(hasHighestErrorRate(item, [item, { ...item }])).toBe(false);
+  expect(hasHighestErrorRate(item, [item])).toBe(false);
+});
+
+test('computes a rate over all counted steps, even if they exceed the requested period', () => {
+  const calls = [...Array<number>(15).fill(60), 54];
+  const rates = trimRates(createRates(createSeries('cart', calls, [])), 15.9 * minuteMs);
+  expect(summarizeSeries(rates.series[0] as RateSeries, getCoveredMs(rates)).perSecond).toBeCloseTo(1);
+});
+
+test('reports no slowdown if a few calls move the median of a bimodal latency', () => {
+  const slowCounts = [49, 49, 49, 49, 49, 49, 52, 52];
+  const series: RateSeries = {
+    ...createSeries('cache', Array<number>(8).fill(100), []),
+    fineDurations: slowCounts.map((slow) => ({ longestNs: 2 ** 26, buckets: [335, 431], counts: [100 - slow, slow] })),
+  };
+  expect(findLargestSlowdown(toRates(series))).toBeNull();
+});
+
 test('ranks 400 failures in 1,000 calls above one failure in two', () => {
   const [few, many, healthy] = toRates(
     createSeries('few', [2], [1]),
@@ -113,10 +148,11 @@ test.each([
 ])('formats %d calls per second', (rate, _, text) => expect(formatRate(rate)).toBe(text));
 
 test.each([
-  [1, 12, '8.3 %'],
-  [1, 100_000, '<0.1 %'],
-  [99_999, 100_000, '>99.9 %'],
-  [5, 5, '100 %'],
+  [1, 12, '8.3%'],
+  [1, 100_000, '<0.1%'],
+  [99_999, 100_000, '>99.9%'],
+  [997, 1_000, '99.7%'],
+  [5, 5, '100%'],
 ])('formats %d of %d as a percentage', (part, total, text) => expect(formatPercent(part, total)).toBe(text));
 
 test('detects deployments and rollbacks', () => {
@@ -129,11 +165,11 @@ test('detects deployments and rollbacks', () => {
     findDeployments({ values }, minuteMs).map(({ atMs, text }) => `${atMs / minuteMs}: ${text}`);
   // A canary that was present from the start is not a deployment.
   expect(describeDeployments(version('2.5', 30, 60), version('2.4', 1, 31), version('2.4-canary', 2, 30))).toEqual([
-    '30: version 2.5 came',
+    '30: version 2.5 first seen',
   ]);
   expect(describeDeployments(version('2.5', 30, 40), version('2.4', 1, 60))).toEqual([
-    '30: version 2.5 came',
-    '40: version 2.5 went',
+    '30: version 2.5 first seen',
+    '40: version 2.5 last seen',
   ]);
   expect(describeDeployments()).toEqual([]);
 });
@@ -147,6 +183,28 @@ test("derives each version's lifetime from its first and last span", () => {
     { value: '2.4', firstMs: 100, lastMs: 120 },
     { value: '2.5', firstMs: 120, lastMs: 130 },
   ]);
+});
+
+test('reports no deployment for a version with sparse traffic, or from incomplete counts', () => {
+  const steps = Array.from({ length: 20 }, (_, step) => step);
+  const createVersion = (name: string, getCount: (step: number) => number) =>
+    createSeries(name, steps.map(getCount), []);
+  const stable = createVersion('2.4', () => 50);
+  const findMarks = (rates: CallRates) => findDeployments(getVersionLifetimes(rates), minuteMs);
+  expect(
+    findMarks(
+      createRates(
+        stable,
+        createVersion('canary', (step) => Number(step === 8 || step === 12)),
+      ),
+    ),
+  ).toEqual([]);
+  const rollout = createRates(
+    stable,
+    createVersion('2.5', (step) => (step < 10 ? 0 : 50)),
+  );
+  expect(findMarks(rollout)).toHaveLength(1);
+  expect(findMarks({ ...rollout, summarisedFrom: 10 * minuteMs })).toEqual([]);
 });
 
 test.each(['cart', 'a b"c\\', '<img src=x onerror=alert(1)>', 'سلة', '', '/x/', 'or', 'a*', "it's", '{}', '-x'])(

@@ -101,10 +101,10 @@ export interface ClusterEvent {
 }
 
 const transferReasons = {
-  asked: 'as it was asked to',
-  stopping: 'before it stopped',
-  'slow disk': 'because its disk is slow',
-  'low space': 'because its disk is nearly full',
+  asked: 'on request',
+  stopping: 'before shutting down',
+  'slow disk': 'because its disk was slow',
+  'low space': 'because its disk was nearly full',
 } as const;
 
 /**
@@ -124,19 +124,20 @@ export function listClusterEvents(
     ({ atMs, term, leader, before: previousLeader, gapMs, why: transferReason }, index): ClusterEvent[] => {
       if (previousLeader === null || gapMs === null) return [];
       const gapLabel = formatMs(gapMs);
-      const outage =
-        mode === 'cp' ? `${gapLabel} without an acknowledgement` : `${gapLabel} in which nothing was copied`;
+      const outage = `${mode === 'cp' ? 'Writes' : 'Replication'} paused for ${gapLabel}`;
       if (previousLeader === leader) {
         const isSameTerm = leaders[index - 1]?.term === term;
-        const text = isSameTerm ? `${selfId} had lost touch with ${leader}` : `${leader} was elected again`;
-        return [{ atMs, isGood: false, text: `${text}. ${outage}.` }];
+        const text = isSameTerm
+          ? `${selfId} lost contact with leader ${leader} for ${gapLabel}.`
+          : `${leader} was re-elected in term ${term}. ${outage}.`;
+        return [{ atMs, isGood: false, text }];
       }
       if (transferReason !== null)
         return [
           {
             atMs,
             isGood: true,
-            text: `${previousLeader} handed over to ${leader}, ${transferReasons[transferReason]}. ${outage}.`,
+            text: `${previousLeader} transferred leadership to ${leader} ${transferReasons[transferReason]}. ${outage}.`,
           },
         ];
       const disconnect = changes.findLast(
@@ -148,8 +149,9 @@ export function listClusterEvents(
           change.atMs >= atMs - gapMs - disconnectToleranceMs,
       );
       if (disconnect !== undefined) explainedChanges.add(disconnect);
-      const cause = disconnect === undefined ? `${previousLeader} no longer led` : `${previousLeader} was gone`;
-      return [{ atMs, isGood: false, text: `${cause}, and ${leader} was elected. ${outage}.` }];
+      const cause =
+        disconnect === undefined ? `${previousLeader} lost leadership` : `${previousLeader} became unreachable`;
+      return [{ atMs, isGood: false, text: `${cause}, and ${leader} was elected leader. ${outage}.` }];
     },
   );
   const otherEvents = changes
@@ -167,27 +169,27 @@ function describeChange({
   switch (changeKind) {
     case 'connection':
       return newState === 'up'
-        ? { text: `${nodeId} is back.`, isGood: true }
-        : { text: `${nodeId} is gone.`, isGood: false };
+        ? { text: `${nodeId} reconnected.`, isGood: true }
+        : { text: `${nodeId} became unreachable.`, isGood: false };
     case 'member':
       if (newState === null) return { text: `${nodeId} was removed from the cluster.`, isGood: true };
-      if (newState === 'voter') return { text: `${nodeId} has caught up, and votes now.`, isGood: true };
+      if (newState === 'voter') return { text: `${nodeId} caught up and became a voter.`, isGood: true };
       return {
-        text: oldState === null ? `${nodeId} joins, and copies the log.` : `${nodeId} votes no longer.`,
+        text: oldState === null ? `${nodeId} joined as a learner.` : `${nodeId} is no longer a voter.`,
         isGood: true,
       };
     case 'space':
       if (newState === 'ample') return { text: `${nodeId} has enough disk space again.`, isGood: true };
       return {
-        text: `The disk of ${nodeId} is ${newState === 'low' ? 'nearly full, so it takes no exports' : 'full'}: free some space.`,
+        text: `${nodeId} ${newState === 'low' ? 'is low on disk space and rejects exports' : 'ran out of disk space'}.`,
         isGood: false,
       };
     case 'clock':
       return newState === 'right'
-        ? { text: `The clock of ${nodeId} is right again.`, isGood: true }
+        ? { text: `The clock on ${nodeId} is in sync again.`, isGood: true }
         : { text: newState ?? '', isGood: false };
     case 'mode':
-      return { text: `${nodeId} acknowledges in mode ${newState} now.`, isGood: true };
+      return { text: `${nodeId} switched to mode ${newState}.`, isGood: true };
     default:
       return changeKind satisfies never;
   }

@@ -1,8 +1,14 @@
 /** The headline of the cluster view, and the status text of each member. */
 import type { ClusterInfo, ClusterMember } from '../../cluster-status.ts';
-import { formatBytes, formatCount } from '../../format.ts';
+import { formatBytes, pluralize } from '../../format.ts';
 import { formatMs } from './cluster-history.ts';
-import { joinNames, computeQuorumSize, evaluateQuorum, describeFaultTolerance } from './failure-impact.ts';
+import {
+  joinNames,
+  computeQuorumSize,
+  evaluateQuorum,
+  describeFaultTolerance,
+  type QuorumState,
+} from './failure-impact.ts';
 
 /**
  * Whether the configuration lists the node as a voter. A node that lost its disk stays listed, but cannot vote until it
@@ -11,83 +17,102 @@ import { joinNames, computeQuorumSize, evaluateQuorum, describeFaultTolerance } 
 const isInVoterSet = ({ voterSets }: ClusterInfo, { id }: ClusterMember): boolean =>
   voterSets.some((set) => set.includes(id));
 
-/** Returns the nodes that are unreachable from this one, and the configured voters that currently cannot vote. */
+/** Returns the nodes that do not count toward a quorum: those that are unreachable from this one, or impaired. */
 export const getUnavailableNodes = (cluster: ClusterInfo): ReadonlySet<string> =>
-  new Set([...cluster.members.filter(({ connected }) => !connected).map(({ id }) => id), ...getWipedVoters(cluster)]);
+  new Set([
+    ...cluster.members.filter(({ connected }) => !connected).map(({ id }) => id),
+    ...getImpairedVoters(cluster),
+  ]);
 
 /** In AP mode, spans that stay unreplicated for this long are reported. */
 const backlogWarningMs = 1_000;
 
 export interface ClusterSummary {
+  /** The state of the leader and of the quorum. */
   readonly text: string;
   /** The fault tolerance that remains, or the consequence of the current failure. */
   readonly outlook: string;
+  /** What an acknowledgement guarantees, or what still works during an outage. */
+  readonly detail: string;
   readonly isHealthy: boolean;
 }
 
-/**
- * Describes the leader, the meaning and latency of an acknowledgement, and the fault tolerance. `leaderSinceLabel` is
- * the formatted time of the last election.
- */
+/** Describes the cluster as the reporting node sees it. `leaderSinceLabel` is the formatted time of the last election. */
 export function describeCluster(cluster: ClusterInfo, leaderSinceLabel: string | null): ClusterSummary {
-  const { mode, id, acks, voterSets, members } = cluster;
-  const downNodes = getUnavailableNodes(cluster);
-  const leader = cluster.leader !== null && !downNodes.has(cluster.leader) ? cluster.leader : null;
-  const { hasQuorum, faultTolerance, shortfall, liveVoters } = evaluateQuorum(voterSets, downNodes);
+  const { mode, id, voterSets, members } = cluster;
   const voterCount = new Set(voterSets.flat()).size;
-  if (voterCount === 0) return { text: `${id} belongs to no cluster yet.`, outlook: '', isHealthy: false };
-  const latencyClause =
-    acks === null
-      ? '.'
-      : `: half of the time within ${formatMs(acks.p50Ms)}, 99 of 100 times within ${formatMs(acks.p99Ms)}.`;
+  if (voterCount === 0)
+    return { text: `${id} has not joined a cluster yet.`, outlook: '', detail: '', isHealthy: false };
+  const quorum = evaluateQuorum(voterSets, getUnavailableNodes(cluster));
+  const { hasQuorum, faultTolerance, shortfall, liveVoters } = quorum;
+  const isLeaderDown = members.some((member) => member.id === cluster.leader && !member.connected);
+  const leader = isLeaderDown ? null : cluster.leader;
   const leaderSentence =
-    leader === null
-      ? 'No node leads.'
-      : `${leader} leads${leaderSinceLabel === null ? '' : ` since ${leaderSinceLabel}`}.`;
-  if (mode === 'ap') {
-    const backloggedMembers = members.filter(({ uncopied: backlog }) => (backlog?.ageMs ?? 0) >= backlogWarningMs);
-    const backlogLabels = backloggedMembers.map(
-      ({ id: node, uncopied: backlog }) =>
-        `${node} ${formatBytes(backlog?.bytes ?? 0)}, the oldest ${formatMs(backlog?.ageMs ?? 0)}`,
-    );
+    leader !== null
+      ? `${leader} ${leaderSinceLabel === null ? 'is the leader' : `has been leader since ${leaderSinceLabel}`}.`
+      : isLeaderDown
+        ? `The leader, ${cluster.leader}, is unreachable.`
+        : `${id} has no leader.`;
+  const text = hasQuorum
+    ? leaderSentence
+    : `${id} has no quorum: ${liveVoters.length} of ${pluralize(voterCount, 'voter')} ${liveVoters.length === 1 ? 'is' : 'are'} available, but it needs ${liveVoters.length + shortfall}.`;
+  if (mode === 'ap')
     return {
-      text: `${leaderSentence} An export is acknowledged when the node that took it has it on disk${latencyClause}`,
-      outlook:
-        backloggedMembers.length === 0
-          ? 'The others have it within a second.'
-          : `Only there right now: ${backlogLabels.join('; ')}.`,
-      isHealthy: backloggedMembers.length === 0 && leader !== null && hasQuorum,
+      text,
+      ...describeReplication(cluster, leader !== null && hasQuorum, quorum),
+      detail: 'Writes are acknowledged once the receiving node has them on disk, and are replicated afterward.',
     };
-  }
-  if (!hasQuorum)
-    return {
-      text: `${liveVoters.length} of ${voterCount} voters ${liveVoters.length === 1 ? 'is' : 'are'} here, and ${liveVoters.length + shortfall} are needed.`,
-      outlook: `Writes wait. Reads show what ${id} has, perhaps without the newest spans.`,
-      isHealthy: false,
-    };
+  const staleReads = `Stale reads from ${id} still work, but may miss the newest spans.`;
+  if (!hasQuorum) return { text, outlook: `Writes to ${id} are blocked.`, detail: staleReads, isHealthy: false };
   if (leader === null)
+    return { text, outlook: 'Writes are blocked until a leader is elected.', detail: staleReads, isHealthy: false };
+  const quorumLabel =
+    voterCount === 1
+      ? `${leader} has`
+      : voterSets.length > 1
+        ? 'majorities of both the old and the new voters have'
+        : `${computeQuorumSize(voterCount)} of ${voterCount} voters have`;
+  return {
+    text,
+    outlook: voterCount === 1 ? 'It is the only voter, so there is no failover.' : describeFaultTolerance(quorum),
+    detail: `Writes are acknowledged once ${quorumLabel} them on disk.`,
+    isHealthy: faultTolerance > 0 || voterCount === 1,
+  };
+}
+
+/** Describes how quickly acknowledged spans reach other disks in AP mode. */
+function describeReplication(
+  { members }: ClusterInfo,
+  canCommit: boolean,
+  { liveVoters, failedVoters }: QuorumState,
+): Pick<ClusterSummary, 'outlook' | 'isHealthy'> {
+  if (!canCommit) return { outlook: 'Replication is paused, so new spans are on one disk only.', isHealthy: false };
+  const backlogs = members.flatMap(({ id, uncopied: backlog }) =>
+    backlog === null || backlog.ageMs < backlogWarningMs
+      ? []
+      : [`${formatBytes(backlog.bytes)} on ${id} (up to ${formatMs(backlog.ageMs)} old)`],
+  );
+  if (backlogs.length > 0) return { outlook: `Unreplicated spans: ${joinNames(backlogs)}.`, isHealthy: false };
+  if (failedVoters.length > 0)
     return {
-      text: cluster.leader === null ? 'No node leads.' : `${cluster.leader} is gone.`,
-      outlook: `Writes wait until ${joinNames(liveVoters, 'or')} is elected.`,
+      outlook: `${joinNames(failedVoters)} ${failedVoters.length === 1 ? 'is' : 'are'} unavailable, and may hold unreplicated spans.`,
       isHealthy: false,
     };
-  const quorumLabel =
-    voterSets.length > 1
-      ? 'a majority of the old and of the new nodes'
-      : `${computeQuorumSize(voterCount)} of ${voterCount} nodes`;
   return {
-    text: `${leaderSentence} An export is acknowledged when ${voterCount === 1 ? 'this one node has' : `${quorumLabel} have`} it on disk${latencyClause}`,
-    outlook: voterCount === 1 ? 'No other node has a copy.' : describeFaultTolerance(faultTolerance),
-    isHealthy: faultTolerance > 0 || voterCount === 1,
+    outlook:
+      liveVoters.length === 1
+        ? 'It is the only voter, so there is no failover.'
+        : 'Spans reach a quorum within a second.',
+    isHealthy: true,
   };
 }
 
 /** Returns the reason that leadership cannot be transferred to the member, or null if it can. */
 export function getTransferBlocker({ leader }: ClusterInfo, { id, voter, connected }: ClusterMember): string | null {
-  if (leader === id) return `${id} leads already`;
-  if (!connected) return `${id} is gone`;
-  if (!voter) return `${id} has no vote`;
-  return leader === null ? 'No node leads, so none can hand over' : null;
+  if (leader === id) return `${id} is already the leader`;
+  if (!connected) return `${id} is unreachable`;
+  if (!voter) return `${id} is not a voter`;
+  return leader === null ? 'There is no leader to transfer from' : null;
 }
 
 /**
@@ -122,16 +147,21 @@ export function getClusterNotes(cluster: ClusterInfo): string[] {
   return [
     ...applicants.map(({ id: node, peer }) =>
       voterSets.flat().includes(node)
-        ? `${node} has lost its data. The others give it all again, as soon as a majority is there.`
+        ? `${node} has lost its data. It is restored from the other nodes once they have a quorum.`
         : members.some((member) => member.id === node && isRemoved(cluster, member))
-          ? `${node} does not belong to the cluster any more: stop it, and delete its data.`
-          : `${node} at ${peer} waits to be added: \`quorate cluster add ${node}\``,
+          ? `${node} is no longer a member: stop it and delete its data.`
+          : `${node} at ${peer} is waiting to join. To add it, run \`quorate cluster add ${node}\`.`,
     ),
     ...(undrainedMembers.length === 0
       ? []
-      : [
-          `${joinNames(undrainedMembers)} may still have spans from mode ap that the others lack. They are being copied.`,
-        ]),
+      : [`${joinNames(undrainedMembers)} may still hold unreplicated spans from mode ap.`]),
+    ...members
+      .filter(({ connected, disk }) => connected && disk !== null && disk.level !== 'ample')
+      .map(({ id, disk }) =>
+        disk?.level === 'low'
+          ? `${id} is low on disk space, and rejects exports.`
+          : `${id} is out of disk space, and stores no new spans.`,
+      ),
     ...(clockAlarm === null ? [] : [clockAlarm]),
     ...(ready || notReadyReason === null || isBriefElection
       ? []
@@ -139,32 +169,44 @@ export function getClusterNotes(cluster: ClusterInfo): string[] {
   ];
 }
 
-/** Returns the configured voters that are connected but cannot vote, because they lost their data. */
-export const getWipedVoters = (cluster: ClusterInfo): ReadonlySet<string> =>
+/**
+ * Returns the configured voters that are connected but do not count toward a write quorum, because they lost their data
+ * or their disk is full.
+ */
+export const getImpairedVoters = (cluster: ClusterInfo): ReadonlySet<string> =>
   new Set(
     cluster.members
-      .filter((member) => member.connected && !member.voter && isInVoterSet(cluster, member))
+      .filter((member) => member.connected && isInVoterSet(cluster, member))
+      .filter(({ voter, disk }) => !voter || disk?.level === 'reserve')
       .map(({ id }) => id),
   );
 
-/** Returns a short status such as `leads`, `follows` or `gone`. */
-export function describeRole(member: ClusterMember, cluster: ClusterInfo): string {
-  const { id, connected, role, voter, learner, replaces: replacedId, recovering, ready } = member;
-  if (!connected) return 'gone';
-  if (role === 'leader') return 'leads';
-  if (!voter && isInVoterSet(cluster, member)) return 'has a new disk';
-  if (learner) return replacedId === null || replacedId === id ? 'is joining' : `replaces ${replacedId}`;
-  if (recovering === true) return 'gets lost entries';
-  if (cluster.leader === null) return cluster.mode === 'ap' ? 'takes spans' : 'waits';
-  return ready ? 'follows' : 'is not ready';
+export interface RoleBadge {
+  readonly label: string;
+  /** The class of the badge. */
+  readonly tone: 'accent' | 'warn' | 'error' | '';
 }
 
+/** Returns the member's Raft role, or the problem that overrides it. */
+export function describeRole(member: ClusterMember, cluster: ClusterInfo): RoleBadge {
+  const { id, connected, role, voter, learner, replaces: replacedId, recovering, ready } = member;
+  if (!connected) return { label: 'Unreachable', tone: 'error' };
+  if (role === 'leader') return { label: 'Leader', tone: 'accent' };
+  if (!voter && isInVoterSet(cluster, member)) return { label: 'Data lost', tone: 'warn' };
+  if (learner)
+    return { label: replacedId === null || replacedId === id ? 'Learner' : `Replacing ${replacedId}`, tone: '' };
+  if (recovering === true) return { label: 'Recovering', tone: 'warn' };
+  if (role === 'candidate') return { label: 'Candidate', tone: 'warn' };
+  return ready || cluster.leader === null ? { label: 'Follower', tone: '' } : { label: 'Not ready', tone: 'warn' };
+}
+
+/** Returns an empty string if the lag is unknown. */
 export function describeLag(member: ClusterMember, commitIndex: number): string {
   const missingCount = countMissingEntries(member, commitIndex);
   if (missingCount === null) return '';
-  if (missingCount === 0) return member.connected ? 'up to date' : '';
+  if (missingCount === 0) return member.connected ? 'None' : '';
   const { connected, behindMs } = member;
-  return `${formatCount(missingCount)} behind${behindMs === null || !connected ? '' : `, ${formatMs(behindMs)}`}`;
+  return `${pluralize(missingCount, 'entry', 'entries')}${behindMs === null || !connected ? '' : `, ${formatMs(behindMs)}`}`;
 }
 
 /**

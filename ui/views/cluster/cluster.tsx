@@ -3,27 +3,29 @@
  */
 import './cluster.css';
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { dayMs } from '../../../src/common/units.ts';
 import { replaceParameters, currentLocation } from '../../router.ts';
 import { getJson } from '../../api.ts';
 import { type ClusterInfo, clusterStatus, clusterError, startFastPolling } from '../../cluster-status.ts';
-import { formatTime } from '../../format.ts';
-import { useShortcuts } from '../../shortcuts.ts';
+import { formatCount, formatTime } from '../../format.ts';
+import { triggerAction, useShortcuts } from '../../shortcuts.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
 import { InlineCodeText } from '../../shared/inline-code-text.tsx';
+import { Card, PageHeader } from '../../shared/layout.tsx';
 import { useRequest } from '../../shared/use-request.ts';
 import { settings } from '../../settings.ts';
 import { showToast } from '../../shell/clipboard.ts';
 import { NodeDownBanner } from './node-down-banner.tsx';
 import { MemberList } from './member-list.tsx';
-import { listClusterEvents, type ClusterHistoryResponse } from './cluster-history.ts';
+import { formatMs, listClusterEvents, type ClusterHistoryResponse } from './cluster-history.ts';
 import { HistoryChart } from './history-chart.tsx';
-import { describeFailureImpact } from './failure-impact.ts';
+import { describeFailureImpact, evaluateQuorum } from './failure-impact.ts';
 import {
   getUnavailableNodes,
   getClusterNotes,
   describeCluster,
   getTransferBlocker,
-  getWipedVoters,
+  getImpairedVoters,
   excludeRemovedMembers,
 } from './cluster-summary.ts';
 
@@ -92,40 +94,54 @@ export function ClusterView() {
   if (snapshot === null)
     return (
       <div class="page">
-        {clusterError.value === null ? (
-          <h1 class="sentence">The cluster</h1>
-        ) : (
-          <ErrorMessage error={clusterError.value} />
-        )}
+        <PageHeader title="Cluster" />
+        {clusterError.value === null ? null : <ErrorMessage error={clusterError.value} />}
       </div>
     );
   const { status } = snapshot;
   const { zone } = settings.value;
-  const formatTimestamp = (ms: number): string => formatTime(ms, zone, { fraction: false });
+  const formatTimestamp = (ms: number): string =>
+    formatTime(ms, zone, { date: snapshot.atMs - ms > dayMs, fraction: false });
   const notes = clusterStatus.value === null ? [] : getClusterNotes(clusterStatus.value);
   const summary = describeCluster(status, status.leaderSinceMs === null ? null : formatTimestamp(status.leaderSinceMs));
+  const isPaused = pausedSnapshot !== null;
+  // After a failed poll, the status is that of the last successful one.
+  const isStale = clusterError.value !== null;
   return (
     <div class="page cluster">
-      <header>
-        <h1 class="sentence">
-          {summary.text} <span class={summary.isHealthy ? '' : 'warn'}>{summary.outlook}</span>{' '}
-          <StallTimer status={status} isPaused={pausedSnapshot !== null} />
-        </h1>
-        {status.leader === null && status.mode === 'cp' ? (
-          <p>
-            <a href="/ui/?consistency=stale">Look at the traces that {status.id} has</a>
-          </p>
-        ) : null}
-        {pausedSnapshot === null ? null : (
-          <p class="warn">
-            Paused at {formatTimestamp(pausedSnapshot.atMs)}.{' '}
-            <button onClick={() => setPausedSnapshot(null)}>
-              go on <kbd aria-hidden="true">r</kbd>
-            </button>
+      <PageHeader
+        title={
+          isStale ? (
+            'The current state of the cluster is unknown.'
+          ) : (
+            <>
+              {summary.text} <span class={summary.isHealthy ? '' : 'warn'}>{summary.outlook}</span>
+            </>
+          )
+        }
+        actions={<button onClick={() => triggerAction('pause')}>{isPaused ? 'Resume' : 'Pause'}</button>}
+      >
+        {isStale ? null : (
+          <p class="sentence">
+            <StallTimer status={status} isPaused={isPaused} /> {summary.detail}{' '}
+            {status.leader === null && status.mode === 'cp' ? (
+              <a href="/ui/?consistency=stale">View traces on {status.id}</a>
+            ) : null}
           </p>
         )}
-      </header>
-      {clusterError.value === null ? null : <NodeDownBanner status={status} />}
+      </PageHeader>
+      {isPaused ? <p class="notice quiet">Paused at {formatTimestamp(snapshot.atMs)}.</p> : null}
+      {clusterError.value === null ? null : clusterError.value.code === 'no-answer' ? (
+        <NodeDownBanner status={status} />
+      ) : (
+        <ErrorMessage error={clusterError.value} />
+      )}
+      {notes.map((note) => (
+        <p key={note} class="notice warn">
+          <InlineCodeText text={note} />
+        </p>
+      ))}
+      <ClusterStats status={status} />
       <MemberList
         status={status}
         simulatedDown={simulatedDown}
@@ -134,26 +150,40 @@ export function ClusterView() {
         isConfirming={isConfirming}
         onConfirmingChange={setIsConfirming}
       />
-      {notes.length === 0 ? null : (
-        <ul class="notes">
-          {notes.map((note) => (
-            <li key={note}>
-              <InlineCodeText text={note} />
-            </li>
-          ))}
-        </ul>
-      )}
       {snapshot.history === null ? null : <HistoryChart history={snapshot.history} status={status} />}
-      {history.error === null || clusterError.value !== null || status.voterSets.length === 0 ? null : (
+      {history.error === null || isStale || status.voterSets.length === 0 ? null : (
         <ErrorMessage error={history.error} />
       )}
-      <div class="below">
-        <FailureSimulator status={status} simulatedDown={simulatedDown} onToggle={toggleSimulatedFailure} />
+      <div class="card-grid">
         {snapshot.history === null ? null : (
           <EventList history={snapshot.history} status={status} formatTimestamp={formatTimestamp} />
         )}
+        <FailureSimulator status={status} simulatedDown={simulatedDown} onToggle={toggleSimulatedFailure} />
       </div>
     </div>
+  );
+}
+
+function ClusterStats({ status }: { readonly status: ClusterInfo }) {
+  const { mode, term, commitIndex, acks, voterSets } = status;
+  const { liveVoters, failedVoters } = evaluateQuorum(voterSets, getUnavailableNodes(status));
+  const stats = {
+    'Voters up': `${liveVoters.length} of ${liveVoters.length + failedVoters.length}`,
+    Mode: mode,
+    Term: formatCount(term),
+    'Commit index': formatCount(commitIndex),
+    'Write p50': acks === null ? '–' : formatMs(acks.p50Ms),
+    'Write p99': acks === null ? '–' : formatMs(acks.p99Ms),
+  };
+  return (
+    <dl class="card cluster-stats">
+      {Object.entries(stats).map(([label, value]) => (
+        <div key={label}>
+          <dt>{label}</dt>
+          <dd>{value}</dd>
+        </div>
+      ))}
+    </dl>
   );
 }
 
@@ -170,15 +200,14 @@ function EventList({
   const events = listClusterEvents(history, status.id, status.mode);
   const visibleEvents = isExpanded ? events : events.slice(0, initialEventCount);
   return (
-    <section aria-labelledby="happenings">
-      <h2 id="happenings">What happened</h2>
+    <Card title="Events">
       {events.length === 0 ? (
         <p class="quiet">
-          Nothing since{' '}
+          No events since{' '}
           {formatTimestamp(Math.max(history.sinceMs, history.toMs - history.spans.length * history.stepMs))}.
         </p>
       ) : (
-        <ol class="happenings">
+        <ol class="cluster-events">
           {visibleEvents.map(({ atMs, text, isGood }) => (
             <li key={`${atMs} ${text}`}>
               <time dateTime={new Date(atMs).toISOString()}>{formatTimestamp(atMs)}</time>{' '}
@@ -188,9 +217,9 @@ function EventList({
         </ol>
       )}
       {visibleEvents.length === events.length ? null : (
-        <button onClick={() => setIsExpanded(true)}>show all {events.length}</button>
+        <button onClick={() => setIsExpanded(true)}>Show all {events.length} events</button>
       )}
-    </section>
+    </Card>
   );
 }
 
@@ -216,8 +245,8 @@ function StallTimer({ status, isPaused }: { readonly status: ClusterInfo; readon
   }, [stalledMs, isPaused]);
   if (stalledMs === null) return null;
   return (
-    <span class="stopwatch">
-      <b ref={textRef} /> {mode === 'cp' ? 'without an acknowledgement' : 'without copies'}
+    <span class="warn">
+      {mode === 'cp' ? 'Writes have' : 'Replication has'} been stalled for <b ref={textRef} />.
     </span>
   );
 }
@@ -232,11 +261,11 @@ interface FailureSimulatorProps {
 function FailureSimulator({ status, simulatedDown, onToggle }: FailureSimulatorProps) {
   const unavailableNodes = getUnavailableNodes(status);
   const downNodes = new Set([...unavailableNodes, ...simulatedDown]);
-  const impact = downNodes.size === 0 ? null : describeFailureImpact(status, downNodes, getWipedVoters(status));
+  const impact = downNodes.size === 0 ? null : describeFailureImpact(status, downNodes, getImpairedVoters(status));
   return (
-    <section class="what-if" aria-labelledby="what-if">
-      <h2 id="what-if">What would happen without</h2>
-      <div role="group" aria-labelledby="what-if">
+    <Card title="Failure simulator" description="Does not affect the cluster" class="what-if">
+      <div class="toolbar" role="group" aria-label="Failed nodes">
+        <span class="quiet">Failed nodes</span>
         {status.members.map(({ id }) => (
           <button
             key={id}
@@ -249,9 +278,7 @@ function FailureSimulator({ status, simulatedDown, onToggle }: FailureSimulatorP
         ))}
       </div>
       {impact === null ? (
-        <p class="quiet">
-          Choose nodes, here or with <kbd>x</kbd> in the list above. Nothing is done to them.
-        </p>
+        <p class="quiet">Select nodes to see how their failure would affect reads and writes.</p>
       ) : (
         <dl aria-live="polite">
           <dt>Writes</dt>
@@ -262,12 +289,12 @@ function FailureSimulator({ status, simulatedDown, onToggle }: FailureSimulatorP
           <dd>
             <InlineCodeText text={impact.reads} />
           </dd>
-          <dt>What helps</dt>
+          <dt>Recovery</dt>
           <dd>
             <InlineCodeText text={impact.remedy} />
           </dd>
         </dl>
       )}
-    </section>
+    </Card>
   );
 }

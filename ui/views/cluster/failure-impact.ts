@@ -37,12 +37,15 @@ export const joinNames = (failedNames: readonly string[], conjunction = 'and'): 
     : `${failedNames.slice(0, -1).join(', ')} ${conjunction} ${failedNames.at(-1)}`;
 
 /**
- * Returns a sentence such as `Two more nodes may fail.` A cluster has at most seven voters, so `faultTolerance` is at
- * most 3.
+ * Returns a sentence such as `The cluster can tolerate two failures.` A cluster has at most seven voters, so
+ * `faultTolerance` is at most 3.
  */
-export const describeFaultTolerance = (faultTolerance: number): string =>
-  ['No other node may fail.', 'One more node may fail.', 'Two more nodes may fail.'][faultTolerance] ??
-  'Three more nodes may fail.';
+export function describeFaultTolerance({ faultTolerance, failedVoters }: QuorumState): string {
+  const isDegraded = failedVoters.length > 0;
+  if (faultTolerance === 0) return `The cluster cannot tolerate ${isDegraded ? 'another' : 'a'} failure.`;
+  const count = ['one', 'two'][faultTolerance - 1] ?? 'three';
+  return `The cluster can tolerate ${count}${isDegraded ? ' more' : ''} failure${faultTolerance === 1 ? '' : 's'}.`;
+}
 
 /** The effect of a failure on writes and reads, and how to recover. Commands are in backticks. */
 export interface FailureImpact {
@@ -55,54 +58,67 @@ export interface FailureImpact {
 export function describeFailureImpact(
   { voterSets, mode, leader }: Pick<ClusterInfo, 'voterSets' | 'mode' | 'leader'>,
   downNodes: ReadonlySet<string>,
-  /** Nodes that are running but have lost their data. */
-  wipedNodes: ReadonlySet<string> = new Set(),
+  /** Nodes that are running, but have lost their data or filled their disk. */
+  impairedNodes: ReadonlySet<string> = new Set(),
 ): FailureImpact {
-  const { hasQuorum, faultTolerance, shortfall, liveVoters, failedVoters } = evaluateQuorum(voterSets, downNodes);
-  const failedNames = joinNames(failedVoters);
-  const [pronoun, verb] = failedVoters.length === 1 ? ['it', 'is'] : ['they', 'are'];
+  const quorum = evaluateQuorum(voterSets, downNodes);
+  const { hasQuorum, shortfall, liveVoters, failedVoters } = quorum;
   if (failedVoters.length === 0)
     return {
       hasQuorum: true,
-      writes: `They go on. ${describeFaultTolerance(faultTolerance)}`,
-      reads: 'They go on.',
-      remedy: 'Nothing to do.',
+      writes: `Available. ${describeFaultTolerance(quorum)}`,
+      reads: 'Available.',
+      remedy: 'The quorum is not affected, so no action is required.',
     };
-  if (liveVoters.length === 0)
+  const stoppedVoters = failedVoters.filter((id) => !impairedNodes.has(id));
+  const remedy = describeRemedy(
+    quorum,
+    stoppedVoters,
+    failedVoters.filter((id) => impairedNodes.has(id)),
+  );
+  if (liveVoters.length === 0 && stoppedVoters.length === failedVoters.length)
     return {
       hasQuorum: false,
-      writes: 'No node takes spans. Exporters keep them for a while, and try again.',
-      reads: 'No node answers.',
-      remedy: 'Start the nodes again. They go on with the data on their disks.',
+      writes: 'Unavailable. Exporters buffer spans for a limited time and retry.',
+      reads: 'Unavailable.',
+      remedy: 'Restart the nodes. They resume from the data on their disks.',
     };
-  const stoppedVoters = failedVoters.filter((id) => !wipedNodes.has(id));
+  if (mode === 'ap')
+    return {
+      hasQuorum,
+      writes: `Available on the remaining nodes.${hasQuorum ? '' : ' New spans are not replicated until the quorum is restored.'}`,
+      reads: `Served from each node's local data. Unreplicated spans on ${joinNames(failedVoters)} are missing until ${failedVoters.length === 1 ? 'it returns' : 'they return'}.`,
+      remedy,
+    };
+  if (shortfall > 0)
+    return {
+      hasQuorum: false,
+      writes: 'Blocked until the quorum is restored. Exporters buffer spans for a limited time and retry.',
+      reads: `Blocked, except for stale reads (\`consistency=stale\`) from ${joinNames(liveVoters, 'or') || 'a running node'}.`,
+      remedy,
+    };
+  const needsElection = leader !== null && downNodes.has(leader);
+  const pause = `Paused briefly, until ${joinNames(liveVoters, 'or')} is elected leader.`;
+  return {
+    hasQuorum: true,
+    writes: `${needsElection ? pause : 'Available.'} ${describeFaultTolerance(quorum)}`,
+    reads: `${needsElection ? 'Paused during the election.' : 'Available.'} No acknowledged spans are lost.`,
+    remedy,
+  };
+}
+
+function describeRemedy(
+  { hasQuorum, shortfall }: QuorumState,
+  stoppedVoters: readonly string[],
+  impairedVoters: readonly string[],
+): string {
+  if (stoppedVoters.length === 0)
+    return `Check the disk on ${joinNames(impairedVoters)}: a voter needs free space and a complete log.`;
+  if (hasQuorum)
+    return `Restart ${joinNames(stoppedVoters)}, with an empty disk if the data is lost. To replace a node permanently, run \`quorate cluster replace ${stoppedVoters[0]} NEW\`.`;
   const nodesToStart =
     shortfall < stoppedVoters.length && shortfall > 1
       ? `${shortfall} of ${joinNames(stoppedVoters)}`
       : joinNames(stoppedVoters, shortfall === 1 ? 'or' : 'and');
-  const remedy = hasQuorum
-    ? `Start ${failedNames} again. If a disk is lost, an empty one will do. To give the place to a new node: \`quorate cluster replace ${failedVoters[0]} NEW\``
-    : `Start ${nodesToStart || 'more nodes'} again. Only if the disks are lost for good: \`quorate recover\``;
-  if (mode === 'ap')
-    return {
-      hasQuorum,
-      writes: `They go on at every node that is left.${hasQuorum ? '' : ' The spans stay on the disk of that node until a majority is back.'}`,
-      reads: `They show what the asked node has. Spans that only ${joinNames(failedVoters, 'or')} has are missing until ${pronoun} ${verb} back.`,
-      remedy,
-    };
-  if (!hasQuorum)
-    return {
-      hasQuorum: false,
-      writes: 'They wait for a majority. Exporters keep the spans for a while, and try again.',
-      reads: `With \`consistency=stale\` they show what ${joinNames(liveVoters, 'or')} has. Others wait.`,
-      remedy,
-    };
-  const needsElection = leader !== null && downNodes.has(leader);
-  const electionSentence = `They wait for about half a second, until ${liveVoters.length === 1 ? `${liveVoters[0]} leads` : `${joinNames(liveVoters, 'or')} is elected`}.`;
-  return {
-    hasQuorum: true,
-    writes: `${needsElection ? electionSentence : 'They go on.'} ${describeFaultTolerance(faultTolerance)}`,
-    reads: `${needsElection ? 'They wait as long. ' : 'They go on. '}Nothing that was acknowledged is missing.`,
-    remedy,
-  };
+  return `Restart ${nodesToStart}. Run \`quorate recover\` only if the disks are permanently lost.`;
 }

@@ -1,7 +1,10 @@
 /** Timeline of the last ten minutes: leadership, connectivity, and acknowledged spans per second. */
 import type { ClusterInfo } from '../../cluster-status.ts';
 import { computeTimeTicks } from '../../charts/time-ticks.ts';
+import { buildValueAxis } from '../../charts/value-axis.ts';
 import { formatCount } from '../../format.ts';
+import { Card } from '../../shared/layout.tsx';
+import { Legend } from '../../shared/legend.tsx';
 import { settings } from '../../settings.ts';
 import {
   getLeaderlessIntervals,
@@ -12,13 +15,19 @@ import {
   type TimeInterval,
 } from './cluster-history.ts';
 
-const chartHeightPx = 56;
+const chartHeightPx = 72;
 
 /** Width of a gap's label, in percent of the chart's width. */
 const labelWidthPercent = 7;
 
 /** The possible window lengths. The chart uses the shortest one that covers the node's history. */
 const windowMinutes = [1, 2, 5, 10] as const;
+
+const legendItems = [
+  { label: 'Leader', color: 'var(--accent)' },
+  { label: 'Connected', color: 'var(--bar)', isLine: true },
+  { label: 'No leader', color: 'var(--warn)' },
+];
 
 export function HistoryChart({
   history,
@@ -38,7 +47,8 @@ export function HistoryChart({
     width: `${toPercent(endMs) - toPercent(startMs)}%`,
   });
   const isVisible = ({ toMs: endMs }: TimeInterval): boolean => endMs > fromMs;
-  const maxCount = Math.max(1, ...spanCounts);
+  const peakCount = Math.max(0, ...spanCounts);
+  const maxCount = buildValueAxis(peakCount, formatCount, 1).max;
   // Omit the last second, which is still incomplete.
   const outline = spanCounts
     .slice(0, -1)
@@ -51,42 +61,41 @@ export function HistoryChart({
   /** Whether a gap ends so close to the right edge that its label must go on its left. */
   const isNearRightEdge = ({ toMs: endMs }: TimeInterval): boolean => toPercent(endMs) > 80;
   return (
-    <section class="past" aria-labelledby="past">
-      <h2 id="past">
-        {minutes === 1 ? 'The last minute' : `The last ${minutes} minutes`}, as {status.id} saw{' '}
-        {minutes === 1 ? 'it' : 'them'}
-      </h2>
+    <Card
+      title="Timeline"
+      description={`Last ${minutes === 1 ? 'minute' : `${minutes} minutes`}, as seen by ${status.id}`}
+      actions={<Legend items={legendItems} />}
+    >
       <div class="lanes">
         {status.members.map(({ id, connected }) => (
           <div key={id} class="lane">
-            <span>{id}</span>
+            <span class="truncate">{id}</span>
             <span class="track">
               {getConnectedIntervals(id, history, connected)
                 .filter(isVisible)
                 .map((interval) => (
-                  <i key={interval.fromMs} class="here" style={toBoxStyle(interval)} />
+                  <i key={interval.fromMs} class="connected" style={toBoxStyle(interval)} />
                 ))}
               {getLeaderIntervals(id, history, status.stalledMs)
                 .filter(isVisible)
                 .map((interval) => (
-                  <i key={interval.fromMs} class="led" style={toBoxStyle(interval)} />
+                  <i key={interval.fromMs} class="leader" style={toBoxStyle(interval)} />
                 ))}
             </span>
           </div>
         ))}
-        <div class="lane">
+        <div class="lane throughput">
           <span>
-            spans/s{' '}
-            <small>
-              {status.mode === 'ap' ? 'copied, ' : ''}up to {formatCount(maxCount)}
-            </small>
+            Spans/s
+            <small aria-hidden="true">{formatCount(maxCount)}</small>
+            <small aria-hidden="true">0</small>
           </span>
           <svg
             class="track"
             viewBox={`0 0 ${spanCounts.length} ${chartHeightPx}`}
             preserveAspectRatio="none"
             role="img"
-            aria-label={`Spans that a majority stored in each second, at most ${formatCount(maxCount)}`}
+            aria-label={`Committed spans per second, with a peak of ${formatCount(peakCount)}`}
           >
             <path d={`M0 ${chartHeightPx}${outline}V${chartHeightPx}Z`} />
           </svg>
@@ -123,6 +132,6 @@ export function HistoryChart({
           })}
         </div>
       </div>
-    </section>
+    </Card>
   );
 }

@@ -3,6 +3,7 @@ import { useLayoutEffect, useRef } from 'preact/hooks';
 import { sendRequest } from '../../api.ts';
 import type { ClusterInfo, ClusterMember } from '../../cluster-status.ts';
 import { formatBytes, formatCount } from '../../format.ts';
+import { Card } from '../../shared/layout.tsx';
 import { showToast } from '../../shell/clipboard.ts';
 import { formatMs } from './cluster-history.ts';
 import { describeLag, countMissingEntries, describeRole, getTransferBlocker } from './cluster-summary.ts';
@@ -28,76 +29,105 @@ export function MemberList({
 }: MemberListProps) {
   const { members, commitIndex, mode } = status;
   const oldestIndex = Math.min(...members.map(({ firstIndex }) => firstIndex ?? Infinity));
+  const selectedMember = members[selectedRow];
   return (
-    <>
-      <div class="member captions" aria-hidden="true">
-        <span />
-        <span>log, from the oldest entry kept to the newest</span>
-        <span class="number">newest</span>
-        <span />
-        <span>{mode === 'ap' ? 'waits in its own log, to be copied' : <LastWriteCaption status={status} />}</span>
-      </div>
-      <ol class="members" aria-label="Members">
-        {members.map((member, row) => {
-          const { id, connected, role, disk, syncP50Ms, lastIndex } = member;
-          const isSelected = row === selectedRow;
-          const isLowOnSpace = disk !== null && disk.level !== 'ample';
-          const freeFraction = disk === null || disk.totalBytes === 0 ? null : disk.freeBytes / disk.totalBytes;
-          const className = `member ${connected ? '' : 'away'} ${simulatedDown.has(id) ? 'lost' : ''} ${role === 'leader' ? 'leads' : ''}`;
-          return (
-            <li key={id} class={className} {...(isSelected ? { 'aria-current': 'true' as const } : {})}>
-              <button class="name" onClick={() => onSelect(row)}>
-                <b>{id}</b> {describeRole(member, status)}
-              </button>
-              <LogBar
-                member={member}
-                oldestIndex={oldestIndex}
-                missingCount={countMissingEntries(member, commitIndex)}
-              />
-              <span class="number newest" title="The newest entry of its log">
-                {lastIndex === null ? '' : formatCount(lastIndex)}
-              </span>
-              <span class={(member.behind ?? 0) > 0 ? '' : 'quiet'}>{describeLag(member, commitIndex)}</span>
+    <Card title="Members" isFlush>
+      <table class="table members">
+        <thead>
+          <tr>
+            <th class="node">Node</th>
+            <th class="role">Role</th>
+            <th class="log">Raft log</th>
+            <th class="number index">Last index</th>
+            <th class="number lag">Replication lag</th>
+            <th class="write">
               {mode === 'ap' ? (
-                <LocalLogBacklog status={status} member={member} />
+                'Unreplicated spans'
               ) : (
-                <LastWrite status={status} member={member} />
+                <>
+                  Replication latency (<i class="quorum-mark" /> quorum)
+                </>
               )}
-              <span class="quiet" title="How long the disk takes to store a write">
-                {syncP50Ms === null || !connected ? '' : `sync ${formatMs(syncP50Ms)}`}
-              </span>
-              <span
-                class={isLowOnSpace ? 'warn' : 'quiet'}
-                title={disk === null ? '' : `${formatBytes(disk.freeBytes)} free`}
+            </th>
+            <th class="number sync">Fsync p50</th>
+            <th class="number disk">Disk free</th>
+            <th class="actions">
+              <span class="spoken">Actions</span>
+            </th>
+          </tr>
+        </thead>
+        <tbody>
+          {members.map((member, row) => {
+            const { id, connected, role, disk, syncP50Ms, lastIndex } = member;
+            const { label, tone } = describeRole(member, status);
+            const lag = describeLag(member, commitIndex);
+            const isLowOnSpace = disk !== null && disk.level !== 'ample';
+            return (
+              <tr
+                key={id}
+                class={`${connected ? '' : 'unreachable'} ${simulatedDown.has(id) ? 'simulated' : ''} ${role === 'leader' ? 'leader' : ''}`}
+                {...(row === selectedRow ? { 'aria-current': 'true' as const } : {})}
               >
-                {freeFraction === null
-                  ? ''
-                  : `disk ${Math.floor(100 * freeFraction)} % free${isLowOnSpace ? ' !' : ''}`}
-              </span>
-              <TransferLeadershipButton
-                status={status}
-                member={member}
-                isSelected={isSelected}
-                isConfirming={isConfirming && isSelected}
-                onConfirmingChange={(shouldConfirm) => {
-                  onSelect(row);
-                  onConfirmingChange(shouldConfirm);
-                }}
-              />
-            </li>
-          );
-        })}
-      </ol>
-    </>
-  );
-}
-
-function LastWriteCaption({ status: { lastWrite } }: { readonly status: ClusterInfo }) {
-  if (lastWrite === null) return null;
-  return (
-    <>
-      how soon each disk had the newest write, <b>|</b> most had it
-    </>
+                <th scope="row" class="node">
+                  <button class="bare" title={id} onClick={() => onSelect(row)}>
+                    {id}
+                  </button>
+                </th>
+                <td class="role">
+                  <span class={`badge ${tone}`}>{label}</span>
+                </td>
+                <td class="log">
+                  <LogBar
+                    member={member}
+                    oldestIndex={oldestIndex}
+                    missingCount={countMissingEntries(member, commitIndex)}
+                  />
+                </td>
+                <td class="number index">{lastIndex === null ? '–' : formatCount(lastIndex)}</td>
+                <td class={`number lag ${(member.behind ?? 0) > 0 ? '' : 'quiet'}`}>{lag || '–'}</td>
+                <td class="write">
+                  {mode === 'ap' ? (
+                    <LocalLogBacklog status={status} member={member} />
+                  ) : (
+                    <LastWrite status={status} member={member} />
+                  )}
+                </td>
+                <td class="number sync">{syncP50Ms === null || !connected ? '–' : formatMs(syncP50Ms)}</td>
+                <td
+                  class={`number disk ${isLowOnSpace ? 'warn' : ''}`}
+                  title={
+                    disk === null ? undefined : `${formatBytes(disk.freeBytes)} of ${formatBytes(disk.totalBytes)}`
+                  }
+                >
+                  {disk === null || disk.totalBytes === 0
+                    ? '–'
+                    : `${isLowOnSpace ? '⚠ ' : ''}${Math.floor((100 * disk.freeBytes) / disk.totalBytes)}%`}
+                </td>
+                <td class="actions">
+                  {getTransferBlocker(status, member) === null ? (
+                    <button
+                      onClick={() => {
+                        onSelect(row);
+                        onConfirmingChange(true);
+                      }}
+                    >
+                      Make leader…
+                    </button>
+                  ) : null}
+                </td>
+              </tr>
+            );
+          })}
+        </tbody>
+      </table>
+      {isConfirming && selectedMember !== undefined && getTransferBlocker(status, selectedMember) === null ? (
+        <TransferConfirmation
+          key={selectedMember.id}
+          id={selectedMember.id}
+          onClose={() => onConfirmingChange(false)}
+        />
+      ) : null}
+    </Card>
   );
 }
 
@@ -111,7 +141,7 @@ function LastWrite({
   readonly status: ClusterInfo;
   readonly member: ClusterMember;
 }) {
-  if (lastWrite === null) return <span />;
+  if (lastWrite === null) return <span class="quiet">–</span>;
   const { committedMicros, onDiskMicros } = lastWrite;
   const writeLatencyMicros = onDiskMicros[member.id];
   // Cap the scale, so that one very slow disk does not make the other bars invisible.
@@ -121,13 +151,13 @@ function LastWrite({
   );
   const toPercent = (value: number): string => `${Math.min(100, (100 * value) / scaleMicros)}%`;
   return (
-    <span class="write">
-      <span class="way">
+    <span class="meter">
+      <span>
         <i style={{ width: writeLatencyMicros === undefined ? '0' : toPercent(writeLatencyMicros) }} />
         <u style={{ left: `min(100% - 2px, ${toPercent(committedMicros)})` }} />
       </span>
       <span class="number">
-        {writeLatencyMicros !== undefined ? formatMs(writeLatencyMicros / 1_000) : member.connected ? 'late' : ''}
+        {writeLatencyMicros !== undefined ? formatMs(writeLatencyMicros / 1_000) : member.connected ? 'Pending' : '–'}
       </span>
     </span>
   );
@@ -136,7 +166,7 @@ function LastWrite({
 /** In AP mode, shows the acknowledged spans that exist only on this member's disk. */
 function LocalLogBacklog({
   status: { members },
-  member: { uncopied: backlog },
+  member: { uncopied: backlog, connected },
 }: {
   readonly status: ClusterInfo;
   readonly member: ClusterMember;
@@ -144,11 +174,13 @@ function LocalLogBacklog({
   const { bytes = 0, ageMs = 0 } = backlog ?? {};
   const scaleBytes = Math.max(1_000_000, ...members.map((peer) => peer.uncopied?.bytes ?? 0));
   return (
-    <span class={`write ${bytes === 0 ? 'quiet none' : ''}`}>
-      <span class="way own">
+    <span class={`meter backlog ${bytes === 0 ? 'quiet' : ''}`}>
+      <span>
         <i style={{ width: bytes === 0 ? '0' : `max(2px, ${(100 * bytes) / scaleBytes}%)` }} />
       </span>
-      <span class="number">{bytes === 0 ? 'nothing' : `${formatBytes(bytes)}, ${formatMs(ageMs)}`}</span>
+      <span class="number">
+        {bytes === 0 ? (connected ? 'None' : 'Unknown') : `${formatBytes(bytes)}, ${formatMs(ageMs)}`}
+      </span>
     </span>
   );
 }
@@ -163,10 +195,10 @@ function LogBar({
   readonly oldestIndex: number;
   readonly missingCount: number | null;
 }) {
-  if (firstIndex === null || lastIndex === null || missingCount === null) return <span class="log" />;
+  if (firstIndex === null || lastIndex === null || missingCount === null) return <span class="log-bar" />;
   const totalEntryCount = Math.max(1, lastIndex + missingCount - oldestIndex + 1);
   return (
-    <span class="log" title={`entries ${formatCount(firstIndex)} to ${formatCount(lastIndex)}`}>
+    <span class="log-bar" title={`Entries ${formatCount(firstIndex)} to ${formatCount(lastIndex)}`}>
       <i
         style={{
           left: `${(100 * (firstIndex - oldestIndex)) / totalEntryCount}%`,
@@ -178,50 +210,28 @@ function LogBar({
   );
 }
 
-interface TransferLeadershipProps {
-  readonly status: ClusterInfo;
-  readonly member: ClusterMember;
-  readonly isSelected: boolean;
-  readonly isConfirming: boolean;
-  readonly onConfirmingChange: (isConfirming: boolean) => void;
-}
-
-function TransferLeadershipButton({
-  status,
-  member,
-  isSelected,
-  isConfirming,
-  onConfirmingChange,
-}: TransferLeadershipProps) {
-  const { id } = member;
+function TransferConfirmation({ id, onClose }: { readonly id: string; readonly onClose: () => void }) {
   const confirmButton = useRef<HTMLButtonElement>(null);
   // Use a layout effect, because users can press Enter before the next paint.
-  useLayoutEffect(() => {
-    if (isConfirming) confirmButton.current?.focus();
-  }, [isConfirming]);
-  if (getTransferBlocker(status, member) !== null) return null;
-  if (!isConfirming)
-    return (
-      <button class="act" title="Asks first. Nothing gets lost." onClick={() => onConfirmingChange(true)}>
-        make {id} lead…{isSelected ? <kbd aria-hidden="true">L</kbd> : null}
-      </button>
-    );
+  useLayoutEffect(() => confirmButton.current?.focus(), []);
   const transfer = async (): Promise<void> => {
-    onConfirmingChange(false);
+    onClose();
     const headers = { 'content-type': 'application/json' };
     const body = JSON.stringify({ to: id });
     await sendRequest('/api/v1/cluster/leader', { method: 'POST', headers, body }).then(
-      () => showToast(`${id} leads now`),
+      () => showToast(`${id} is now the leader`),
       (error: unknown) => showToast(error instanceof Error ? error.message : String(error)),
     );
   };
   return (
-    <span class="sure" role="group" aria-label={`Make ${id} the leader?`}>
-      Writes wait for some milliseconds.{' '}
-      <button ref={confirmButton} onClick={() => void transfer()}>
-        make {id} lead
-      </button>{' '}
-      <button onClick={() => onConfirmingChange(false)}>no</button>
-    </span>
+    <div class="toolbar transfer-confirmation" role="group" aria-label={`Transfer leadership to ${id}?`}>
+      <span>
+        <b>Transfer leadership to {id}?</b> Writes may pause briefly. No data is lost.
+      </span>
+      <button ref={confirmButton} class="primary" onClick={() => void transfer()}>
+        Transfer leadership
+      </button>
+      <button onClick={onClose}>Cancel</button>
+    </div>
   );
 }

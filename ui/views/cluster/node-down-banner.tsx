@@ -9,13 +9,13 @@ export function NodeDownBanner({ status }: { readonly status: ClusterInfo }) {
   const [firstLink] = links;
   useShortcuts(firstLink === undefined ? {} : { open: () => location.assign(firstLink.url) });
   return (
-    <p class="warn" role="alert">
-      {status.id} is gone, and this page shows what it said last.{' '}
+    <p class="notice warn" role="alert">
+      {status.id} is not responding, so this page is out of date.{' '}
       {firstLink === undefined ? (
-        'It knew of no other node: start it again.'
+        'No other node is known: restart it.'
       ) : (
         <>
-          Go on through <PeerLinks links={links} /> <kbd>Enter</kbd>
+          Continue on <PeerLinks links={links} /> <kbd>Enter</kbd>
         </>
       )}
     </p>

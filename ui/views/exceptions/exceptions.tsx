@@ -8,15 +8,25 @@ import { useRef } from 'preact/hooks';
 import { replaceParameters, navigate, currentLocation } from '../../router.ts';
 import { useSearchBox } from '../../search-box/search-box.tsx';
 import { Sparkline } from '../../charts/sparkline.tsx';
+import { getServiceColor } from '../../colors.ts';
 import { formatClock, pluralize, formatCount, formatDuration } from '../../format.ts';
 import { useRowShortcuts } from '../../shortcuts.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
-import { copyPeriodLink, type ViewPeriod, getPeriod, buildTracesLink } from '../../shared/period.ts';
+import { copyPeriodLink, getPeriod, buildTracesLink } from '../../shared/period.ts';
+import { Card, EmptyState, PageHeader } from '../../shared/layout.tsx';
 import { PeriodButtons } from '../../shared/period-buttons.tsx';
 import { useRequest } from '../../shared/use-request.ts';
 import { settings } from '../../settings.ts';
 import { buildServicesLink, buildServiceLink } from '../services/service-link.ts';
-import { fetchExceptions, type ExceptionGroup, buildExceptionQuery } from './fetch-exceptions.ts';
+import { SortHeader } from '../services/sort-header.tsx';
+import {
+  fetchExceptions,
+  filterExceptions,
+  findMostFrequent,
+  type ExceptionGroup,
+  type ExceptionReport,
+  buildExceptionQuery,
+} from './fetch-exceptions.ts';
 import { buildExceptionsLink } from './exceptions-link.ts';
 import { useRowSelection } from '../../shared/use-row-selection.ts';
 
@@ -36,19 +46,14 @@ export function ExceptionsView() {
   const order = Object.hasOwn(comparators, sort) ? (sort as SortOrder) : 'count';
   const { value, error, retry } = useRequest(
     JSON.stringify([service, period.key]),
-    (signal) => fetchExceptions(service, period, signal),
+    async (signal) => ({ service, ...(await fetchExceptions(service, period, signal)) }),
     { isIncomplete: ({ groups }) => groups.length === 0 && period.last !== null },
   );
-  const term = searchText.toLowerCase();
-  const rows = (value?.groups ?? [])
-    .filter((exception) =>
-      [exception.service, exception.type, exception.message].some((text) => text?.toLowerCase().includes(term)),
-    )
-    .toSorted(comparators[order]);
+  const rows = filterExceptions(value?.groups ?? [], searchText).toSorted(comparators[order]);
   const tableBodyRef = useRef<HTMLTableSectionElement>(null);
   const [selectedRow, select] = useRowSelection(tableBodyRef, rows.length);
   useSearchBox({
-    label: 'Find an exception, or paste a trace id',
+    label: 'Find an exception, or paste a trace ID',
     text: searchText,
     onType: (text) => replaceParameters({ find: text === '' ? null : text }),
     onEnter: () => select(0),
@@ -64,75 +69,98 @@ export function ExceptionsView() {
     },
     copyLink: () => copyPeriodLink((period.endMs ?? Date.now()) - period.durationMs, period.endMs ?? Date.now()),
   });
-  const renderHeader = (column: SortOrder, label: string) => (
-    <th class={column} aria-sort={column === order ? 'descending' : 'none'}>
-      <button class="bare" onClick={() => replaceParameters({ sort: column === 'count' ? null : column })}>
-        {label}
-      </button>
-    </th>
-  );
+  const sortProps = {
+    order,
+    onSort: (column: SortOrder) => replaceParameters({ sort: column === 'count' ? null : column }),
+  };
+  const allServicesButton =
+    service === null ? undefined : (
+      <a class="button" href={buildExceptionsLink(null)}>
+        Show all services
+      </a>
+    );
   return (
     <div class="page">
-      <header class="head">
-        <h1 class="sentence">
-          {value !== null ? (
-            <Headline groups={value.groups} service={service} period={period} />
-          ) : error === null ? (
-            'Counting exceptions'
-          ) : (
-            'The exceptions could not be counted.'
-          )}
-        </h1>
-        <PeriodButtons />
-      </header>
+      <PageHeader
+        breadcrumb={<a href={buildServicesLink()}>Services</a>}
+        title={value === null ? 'Exceptions' : <Headline report={value} service={value.service} />}
+        actions={<PeriodButtons />}
+      >
+        {value === null ? null : <MostFrequent report={value} />}
+      </PageHeader>
       {error === null ? null : <ErrorMessage error={error} retry={retry} />}
-      {value === null || value.groups.length === 0 ? null : rows.length === 0 ? (
-        <p>
-          No exception has “{searchText}” in its name or message.{' '}
-          <button onClick={() => replaceParameters({ find: null })}>show all</button>
-        </p>
-      ) : (
-        <table class="rates exceptions">
-          <thead>
-            <tr>
-              <th class="name">Exception</th>
-              <th class="service">Service</th>
-              {renderHeader('count', 'Spans')}
-              <th class="line">Over time</th>
-              {renderHeader('first', 'First')}
-              {renderHeader('last', 'Last')}
-            </tr>
-          </thead>
-          <tbody ref={tableBodyRef}>
-            {rows.map((row, index) => (
-              <ExceptionRow key={`${row.service} ${row.type}`} row={row} isCurrent={index === selectedRow} />
-            ))}
-          </tbody>
-        </table>
+      {value === null && error !== null ? null : (
+        <Card title="Exceptions" isFlush actions={allServicesButton}>
+          {value === null ? (
+            <EmptyState title="Counting exceptions…" />
+          ) : value.groups.length === 0 ? (
+            <EmptyState title="No exceptions found">
+              Spans with an error status appear here only if they also record an exception event.
+            </EmptyState>
+          ) : rows.length === 0 ? (
+            <EmptyState title={`No listed exception contains “${searchText}”`}>
+              <button onClick={() => replaceParameters({ find: null })}>Clear filter</button>
+            </EmptyState>
+          ) : (
+            <table class="table rates exceptions">
+              <thead>
+                <tr>
+                  <th class="name">Exception</th>
+                  <th class="service">Service</th>
+                  <SortHeader column="count" label="Spans" {...sortProps} />
+                  <th class="trend">Spans over time</th>
+                  <SortHeader column="first" label="First seen" {...sortProps} />
+                  <SortHeader column="last" label="Last seen" {...sortProps} />
+                </tr>
+              </thead>
+              <tbody ref={tableBodyRef}>
+                {rows.map((row, index) => (
+                  <ExceptionRow
+                    key={`${row.service} ${row.type}`}
+                    row={row}
+                    hasAllMessages={value.hasAllMessages}
+                    isCurrent={index === selectedRow}
+                  />
+                ))}
+              </tbody>
+            </table>
+          )}
+        </Card>
       )}
       {value === null || value.groups.length === 0 ? null : (
-        <p class="quiet">
-          A span counts with the first exception that it has noted. First and last are right to{' '}
-          {formatDuration(value.stepMs * 1e6)}.
-          {value.isPartial ? ' The time was not enough for the older ones: choose a shorter time.' : ''}
+        <p class="footnote">
+          Each span is counted once, under its first exception. First seen and last seen refer to this time range, and
+          are accurate to {formatDuration(value.stepMs * 1e6)}.
+          {value.isPartial
+            ? ' Not all exceptions could be counted: choose a shorter time range or a single service.'
+            : value.hasAllMessages
+              ? null
+              : ' Not all messages could be listed.'}
         </p>
       )}
     </div>
   );
 }
 
-function ExceptionRow({ row, isCurrent }: { readonly row: ExceptionGroup; readonly isCurrent: boolean }) {
-  const { service, type, message, otherMessageCount, total, counts, firstMs, lastMs } = row;
+interface ExceptionRowProps {
+  readonly row: ExceptionGroup;
+  readonly hasAllMessages: boolean;
+  readonly isCurrent: boolean;
+}
+
+function ExceptionRow({ row, hasAllMessages, isCurrent }: ExceptionRowProps) {
+  const { service, type, messages, total, counts, firstMs, lastMs } = row;
+  const [message, ...otherMessages] = messages;
   const { zone } = settings.value;
   return (
     <tr {...(isCurrent ? { 'aria-current': 'true' as const } : {})}>
       <th scope="row" class="name">
         <a href={buildTracesLink(buildExceptionQuery(row))}>
-          <bdi title={type ?? ''}>{type ?? 'without a type'}</bdi>
+          <bdi title={type ?? ''}>{type ?? '(no type)'}</bdi>
         </a>
         <small>
-          {message === null ? (
-            'without a message'
+          {message === undefined ? null : message === null ? (
+            '(no message)'
           ) : message.length > maxLinkedMessageLength ? (
             <bdi title={message}>{message}</bdi>
           ) : (
@@ -140,68 +168,54 @@ function ExceptionRow({ row, isCurrent }: { readonly row: ExceptionGroup; readon
               <bdi title={message}>{message}</bdi>
             </a>
           )}
-          {otherMessageCount === 0 ? null : `, and ${pluralize(otherMessageCount, 'other message')}`}
+          {otherMessages.length === 0
+            ? null
+            : ` and ${hasAllMessages ? '' : 'at least '}${pluralize(otherMessages.length, 'other message')}`}
         </small>
       </th>
       <td class="service" aria-label={service}>
+        <i class="swatch" style={{ background: getServiceColor(service) }} />
         <a class="own" href={buildServiceLink(service)}>
-          <bdi>{service || 'without a name'}</bdi>
+          <bdi>{service || '(unnamed service)'}</bdi>
         </a>
       </td>
-      <td class="number">{formatCount(total)}</td>
-      <td class="line">
+      <td class="number count">{formatCount(total)}</td>
+      <td class="trend">
         <Sparkline values={counts} />
       </td>
       <td class="number first">{formatClock(firstMs, zone)}</td>
-      <td class="number">{formatClock(Math.min(lastMs, Date.now()), zone)}</td>
+      <td class="number last">{formatClock(Math.min(lastMs, Date.now()), zone)}</td>
     </tr>
   );
 }
 
-function Headline({
-  groups,
-  service,
-  period,
-}: {
-  readonly groups: readonly ExceptionGroup[];
-  readonly service: string | null;
-  readonly period: ViewPeriod;
-}) {
-  const [topException] = groups;
-  const serviceSuffix =
-    service === null ? null : (
-      <>
-        {' '}
-        of{' '}
-        <a class="plain" href={buildServiceLink(service)}>
-          <bdi>{service}</bdi>
-        </a>
-      </>
-    );
-  if (topException === undefined)
-    return (
-      <>
-        No span{serviceSuffix} has noted an exception {period.label}.
-        {service === null ? null : (
-          <>
-            {' '}
-            <a class="plain" href={buildExceptionsLink(null)}>
-              See those of all services
-            </a>
-            .
-          </>
-        )}
-      </>
-    );
+function Headline({ report, service }: { readonly report: ExceptionReport; readonly service: string | null }) {
+  const { groups, isPartial, periodLabel } = report;
+  const spanCount = groups.reduce((sum, { total }) => sum + total, 0);
   return (
     <>
-      {pluralize(groups.length, 'exception')}
-      {serviceSuffix} {period.label}. <bdi>{topException.type ?? topException.message}</bdi> in{' '}
-      <bdi>{topException.service}</bdi> comes most:{' '}
-      <a class="plain" href={buildTracesLink(buildExceptionQuery(topException))}>
-        {pluralize(topException.total, 'time')}
-      </a>
-      .
+      {spanCount === 0 ? 'No spans' : `${isPartial ? 'At least ' : ''}${pluralize(spanCount, 'span')}`}
+      {service === null ? null : (
+        <>
+          {' '}
+          in{' '}
+          <a href={buildServiceLink(service)}>
+            <bdi>{service}</bdi>
+          </a>
+        </>
+      )}{' '}
+      recorded an exception {periodLabel}.
     </>
+  );
+}
+
+function MostFrequent({ report }: { readonly report: ExceptionReport }) {
+  const group = findMostFrequent(report);
+  if (group === null || report.groups.length === 1) return null;
+  return (
+    <p class="sentence">
+      The most frequent is <bdi>{group.type ?? 'an untyped exception'}</bdi> in <bdi>{group.service}</bdi>, with{' '}
+      <a href={buildTracesLink(buildExceptionQuery(group))}>{pluralize(group.total, 'span')}</a>.
+    </p>
   );
 }

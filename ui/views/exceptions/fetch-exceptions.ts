@@ -2,7 +2,7 @@
  * Counts the exceptions recorded on spans, by service and type. Uses TraceQL, which can group by several attributes of
  * the same event.
  */
-import { getJson, type QueryParameters } from '../../api.ts';
+import { buildRequestPath, sendRequest, type QueryParameters } from '../../api.ts';
 import { formatAttributeCondition, formatQueryValue } from '../../search-box/query-syntax.ts';
 import type { ViewPeriod } from '../../shared/period.ts';
 
@@ -14,17 +14,14 @@ interface MetricSeries {
 }
 export interface MetricsResponse {
   readonly series: readonly MetricSeries[];
-  /** Present if the query timed out before everything was counted. */
-  readonly metrics?: { readonly totalJobs?: number };
 }
 
 export interface ExceptionGroup {
   readonly service: string;
   /** Null if the spans have no exception type. */
   readonly type: string | null;
-  /** The most frequent message. `otherMessageCount` is the number of other distinct messages. */
-  readonly message: string | null;
-  readonly otherMessageCount: number;
+  /** The distinct messages, most frequent first. Null stands for spans without a message. */
+  readonly messages: readonly (string | null)[];
   readonly total: number;
   /** One count per time step. */
   readonly counts: readonly number[];
@@ -36,8 +33,12 @@ export interface ExceptionGroup {
 export interface ExceptionReport {
   readonly groups: readonly ExceptionGroup[];
   readonly stepMs: number;
-  /** Whether older exceptions may be missing. */
+  /** Whether exceptions may be missing, because a query timed out or found too many types. */
   readonly isPartial: boolean;
+  /** Whether each group lists all of its messages. */
+  readonly hasAllMessages: boolean;
+  /** For example, `in the last hour`. */
+  readonly periodLabel: string;
 }
 
 /** Builds the TraceQL queries for exception counts and messages. A null `service` selects all services. */
@@ -63,18 +64,25 @@ export async function fetchExceptions(
   const { from, to } = period.getParameters();
   const timeRange: QueryParameters = period.last === null ? { start: from, end: to } : { since: period.last };
   const stepMs = Math.max(minStepMs, Math.ceil(period.durationMs / stepCount / 1_000) * 1_000);
+  const fetchMetric = async (route: string, parameters: QueryParameters) => {
+    const path = buildRequestPath(`/tempo/api/metrics/${route}`, { ...parameters, ...timeRange });
+    const response = await sendRequest(path, { signal });
+    const { series } = (await response.json()) as MetricsResponse;
+    return { series, isComplete: !response.headers.has('quorate-partial') && !response.headers.has('quorate-more') };
+  };
   const [counts, messages] = await Promise.all([
-    getJson<MetricsResponse>(
-      '/tempo/api/metrics/query_range',
-      { q: queries.counts, ...timeRange, step: `${stepMs / 1_000}s` },
-      signal,
-    ),
-    getJson<MetricsResponse>('/tempo/api/metrics/query', { q: queries.messages, ...timeRange }, signal),
+    fetchMetric('query_range', { q: queries.counts, step: `${stepMs / 1_000}s` }),
+    fetchMetric('query', { q: queries.messages }),
   ]);
+  // The steps of a range query extend beyond the period, so the totals come from an instant query if possible.
+  const totals =
+    messages.isComplete || !counts.isComplete ? messages : await fetchMetric('query', { q: queries.counts });
   return {
-    groups: groupExceptions(counts, messages, stepMs),
+    groups: groupExceptions(counts, messages, stepMs, totals.isComplete ? totals : null),
     stepMs,
-    isPartial: [counts, messages].some(({ metrics }) => metrics?.totalJobs !== undefined),
+    isPartial: !counts.isComplete,
+    hasAllMessages: messages.isComplete,
+    periodLabel: period.label,
   };
 }
 
@@ -86,31 +94,38 @@ function getLabels({ labels }: MetricSeries): readonly (string | null)[] {
   return values.map((text) => (text === missingLabel ? null : text));
 }
 
-/** Returns the groups, most frequent first. */
+/** Returns the groups, most frequent first. Without `totalsResponse`, a total is the sum of the steps. */
 export function groupExceptions(
   countsResponse: MetricsResponse,
   messagesResponse: MetricsResponse,
   stepMs: number,
+  totalsResponse: MetricsResponse | null,
 ): ExceptionGroup[] {
   const toKey = (labels: readonly (string | null)[]): string => JSON.stringify(labels.slice(0, 2));
-  const messagesByException = Map.groupBy(messagesResponse.series, (series) => toKey(getLabels(series)));
+  const groupByException = (response: MetricsResponse) =>
+    Map.groupBy(response.series, (series) => toKey(getLabels(series)));
+  const messagesByException = groupByException(messagesResponse);
+  const totalsByException = totalsResponse && groupByException(totalsResponse);
   return countsResponse.series
     .flatMap((series): ExceptionGroup[] => {
       const [service, type = null] = getLabels(series);
       const samples = series.samples ?? [];
       const nonzeroSamples = samples.filter(({ value = 0 }) => value > 0);
       const [firstSample, lastSample] = [nonzeroSamples[0], nonzeroSamples.at(-1)];
-      if (firstSample === undefined || lastSample === undefined) return [];
-      const messagesByFrequency = (messagesByException.get(toKey([service ?? null, type])) ?? []).toSorted(
+      const key = toKey([service ?? null, type]);
+      const summands: readonly { readonly value?: number }[] =
+        totalsByException === null ? samples : (totalsByException.get(key) ?? []);
+      const total = summands.reduce((sum, { value = 0 }) => sum + value, 0);
+      if (firstSample === undefined || lastSample === undefined || total === 0) return [];
+      const messagesByFrequency = (messagesByException.get(key) ?? []).toSorted(
         (a, b) => (b.value ?? 0) - (a.value ?? 0),
       );
       return [
         {
           service: service ?? '',
           type,
-          otherMessageCount: Math.max(0, messagesByFrequency.length - 1),
-          message: messagesByFrequency[0] === undefined ? null : (getLabels(messagesByFrequency[0])[2] ?? null),
-          total: nonzeroSamples.reduce((sum, { value = 0 }) => sum + value, 0),
+          messages: messagesByFrequency.map((messageSeries) => getLabels(messageSeries)[2] ?? null),
+          total,
           counts: samples.map(({ value = 0 }) => value),
           firstMs: Number(firstSample.timestampMs) - stepMs,
           lastMs: Number(lastSample.timestampMs),
@@ -120,8 +135,32 @@ export function groupExceptions(
     .toSorted((a, b) => b.total - a.total);
 }
 
+/** Returns null if there is a tie, or if the counts are incomplete. */
+export function findMostFrequent({
+  groups: [first, second],
+  isPartial,
+}: Pick<ExceptionReport, 'groups' | 'isPartial'>): ExceptionGroup | null {
+  return first === undefined || isPartial || first.total === second?.total ? null : first;
+}
+
+/**
+ * Returns the groups whose service, type or any message contains `text`. A matching message moves to the front, so that
+ * the row shows why it matches.
+ */
+export function filterExceptions(groups: readonly ExceptionGroup[], text: string): ExceptionGroup[] {
+  const isMatch = (field: string | null): boolean => (field ?? '').toLowerCase().includes(text.toLowerCase());
+  return groups.flatMap((group) => {
+    if (isMatch(group.service) || isMatch(group.type)) return [group];
+    const messages = group.messages.toSorted((a, b) => Number(isMatch(b)) - Number(isMatch(a)));
+    return isMatch(messages[0] ?? null) ? [{ ...group, messages }] : [];
+  });
+}
+
 /** Returns a query for the spans with this exception, optionally restricted to one message. */
-export function buildExceptionQuery({ service, type }: ExceptionGroup, message: string | null = null): string {
+export function buildExceptionQuery(
+  { service, type }: Pick<ExceptionGroup, 'service' | 'type'>,
+  message: string | null = null,
+): string {
   const messageConditions = message === null ? [] : [formatAttributeCondition('exception.message', message, true)];
   const typeConditions =
     type === null

@@ -14,20 +14,16 @@ import { formatClock, pluralize, formatCount, formatDuration } from '../../forma
 import { useRowShortcuts } from '../../shortcuts.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
 import { copyPeriodLink, type ViewPeriod, getPeriod, buildTracesLink } from '../../shared/period.ts';
+import { Card, EmptyState, PageHeader } from '../../shared/layout.tsx';
 import { PeriodButtons } from '../../shared/period-buttons.tsx';
 import { useRequest } from '../../shared/use-request.ts';
 import { settings } from '../../settings.ts';
-import { ErrorRateLink } from '../services/error-rate-link.tsx';
+import { ErrorRateCell } from '../services/error-rate-link.tsx';
+import { formatPercent } from '../services/rates.ts';
+import { SortHeader } from '../services/sort-header.tsx';
 import { parseLastCondition, setLastCondition, ensureSpanCondition } from '../traces/search-period.ts';
 import { useRowSelection } from '../../shared/use-row-selection.ts';
-
-const columnLabels: Readonly<Record<GroupOrder, string>> = {
-  calls: 'Spans',
-  errors: 'Errors',
-  median: 'Half within',
-  p95: '95 % within',
-  longest: 'Longest',
-};
+import { describeGroups, findSlowGroup, getSampledFraction } from './group-summary.ts';
 
 /** The built-in fields that spans can be grouped by. */
 const builtInFields = ['service', 'version', 'operation', 'to', 'kind', 'status'];
@@ -53,6 +49,7 @@ export function GroupsView() {
     JSON.stringify([parameters, period.key]),
     async (signal) => ({
       by,
+      period,
       response: await getJson<GroupsResponse>('/api/v1/groups', { ...parameters, ...period.getParameters() }, signal),
     }),
     { isIncomplete: ({ response }) => buildRows(response, 'calls').length === 0 && period.last !== null },
@@ -65,7 +62,7 @@ export function GroupsView() {
   const tableBodyRef = useRef<HTMLTableSectionElement>(null);
   const [selectedRow, select] = useRowSelection(tableBodyRef, rows.length);
   useSearchBox({
-    label: 'Which spans count, for example service:checkout kind:server',
+    label: 'Filter spans, for example service:checkout kind:server',
     text: q,
     isQuery: true,
     onEnter: (text) => {
@@ -84,60 +81,81 @@ export function GroupsView() {
     back: () => navigate(q === '' ? '/ui/' : buildTracesLink(q)),
     ...(value === null ? {} : { copyLink: () => copyPeriodLink(value.response.fromMs, getEndMs(value.response)) }),
   });
+  const sortProps = {
+    order,
+    onSort: (column: GroupOrder) => replaceParameters({ sort: column === 'calls' ? null : column }),
+  };
   return (
     <div class="page">
-      <header class="head">
-        <h1 class="sentence">
-          {value === null ? (
-            error === null ? (
-              'Counting spans'
-            ) : (
-              'The spans could not be counted.'
-            )
-          ) : (
-            <Headline by={value.by} response={value.response} periodLabel={describePeriod(value.response, period)} />
-          )}
-        </h1>
-        <PeriodButtons />
-      </header>
-      <label class="by">
-        Group by{' '}
-        <input
-          key={by}
-          type="text"
-          defaultValue={by}
-          spellcheck={false}
-          list="keys"
-          onChange={({ currentTarget }) => pushParameters({ by: currentTarget.value.trim() || null })}
-        />
-        <datalist id="keys">
-          {keys.map((key) => (
-            <option key={key}>{key}</option>
-          ))}
-        </datalist>
-      </label>
+      <PageHeader
+        breadcrumb={<a href={q === '' ? '/ui/' : buildTracesLink(q)}>Traces</a>}
+        title={
+          value === null
+            ? 'Groups'
+            : describeGroups(value.response, value.by, describePeriod(value.response, value.period))
+        }
+        actions={<PeriodButtons />}
+      >
+        {value === null ? null : <SlowGroupFinding response={value.response} />}
+      </PageHeader>
       {error === null ? null : <ErrorMessage error={error} retry={retry} />}
-      {value === null || rows.length === 0 ? null : (
-        <table class="rates groups">
-          <thead>
-            <tr>
-              <th class="name">{value.by}</th>
-              <SortHeader column="calls" order={order} />
-              <th class="line">Over time</th>
-              <SortHeader column="errors" order={order} />
-              <SortHeader column="median" order={order} />
-              <SortHeader column="p95" order={order} />
-              <SortHeader column="longest" order={order} />
-            </tr>
-          </thead>
-          <tbody ref={tableBodyRef}>
-            {rows.map((row, index) => (
-              <GroupRow key={row.id} row={row} isCurrent={index === selectedRow} />
-            ))}
-          </tbody>
-        </table>
-      )}
-      {value === null ? null : <AccuracyNote response={value.response} />}
+      <Card isFlush>
+        <header>
+          <label class="group-by">
+            Group by
+            <input
+              key={by}
+              type="text"
+              defaultValue={by}
+              spellcheck={false}
+              list="keys"
+              onChange={({ currentTarget }) => pushParameters({ by: currentTarget.value.trim() || null })}
+            />
+            <datalist id="keys">
+              {keys.map((key) => (
+                <option key={key}>{key}</option>
+              ))}
+            </datalist>
+          </label>
+          {rows.length === 1 && rows[0]?.id === 'without' ? (
+            <button onClick={() => pushParameters({ q: `${by}=*`, over: null, upTo: null })}>
+              Search all spans for this attribute
+            </button>
+          ) : null}
+        </header>
+        {value === null ? (
+          error === null ? (
+            <EmptyState title="Counting spans…" />
+          ) : null
+        ) : rows.length === 0 ? (
+          <EmptyState title="No spans to group">Change the query, or choose a longer time range.</EmptyState>
+        ) : (
+          <table class="table rates groups">
+            <thead>
+              <tr>
+                <th class="name">{value.by}</th>
+                <SortHeader column="calls" label="Spans" {...sortProps} />
+                <th class="trend">Spans over time</th>
+                <SortHeader column="errors" label="Error rate" {...sortProps} />
+                <SortHeader column="median" label="p50" {...sortProps} />
+                <SortHeader column="p95" label="p95" {...sortProps} />
+                <SortHeader column="longest" label="Max" {...sortProps} />
+              </tr>
+            </thead>
+            <tbody ref={tableBodyRef}>
+              {rows.map((row, index) => (
+                <GroupRow
+                  key={row.id}
+                  row={row}
+                  isEstimate={getSampledFraction(value.response) < 1}
+                  isCurrent={index === selectedRow}
+                />
+              ))}
+            </tbody>
+          </table>
+        )}
+      </Card>
+      {value === null || rows.length === 0 ? null : <AccuracyNote response={value.response} />}
     </div>
   );
 }
@@ -161,27 +179,19 @@ function buildRows(
   return [
     ...groups
       .toSorted(groupOrders[order])
-      .map((group) => ({ id: `=${group.value}`, value: group.value, fallbackLabel: 'empty', group })),
-    ...createExtraRow('others', 'other values', otherValuesGroup),
-    ...createExtraRow('without', 'without it', missingValueGroup),
+      .map((group) => ({ id: `=${group.value}`, value: group.value, fallbackLabel: '(empty)', group })),
+    ...createExtraRow('others', '(other values)', otherValuesGroup),
+    ...createExtraRow('without', '(not set)', missingValueGroup),
   ];
-}
-
-function SortHeader({ column, order }: { readonly column: GroupOrder; readonly order: GroupOrder }) {
-  return (
-    <th class={column} aria-sort={column === order ? 'descending' : 'none'}>
-      <button class="bare" onClick={() => replaceParameters({ sort: column === 'calls' ? null : column })}>
-        {columnLabels[column]}
-      </button>
-    </th>
-  );
 }
 
 function GroupRow({
   row: { value, fallbackLabel, group },
+  isEstimate,
   isCurrent,
 }: {
   readonly row: Row;
+  readonly isEstimate: boolean;
   readonly isCurrent: boolean;
 }) {
   const { query, calls, errors, p50Ns, p95Ns, longestNs } = group;
@@ -193,18 +203,23 @@ function GroupRow({
       <th scope="row" class="name">
         {query === null ? name : <a href={buildTracesLink(query)}>{name}</a>}
       </th>
-      <td class="number">{formatCount(total)}</td>
-      <td class="line">
+      <td class="number">
+        {isEstimate ? '~' : ''}
+        {formatCount(total)}
+      </td>
+      <td class="trend">
         <Sparkline values={calls} errors={errors} />
       </td>
-      <td class="number" title={`${formatCount(errorCount)} of ${pluralize(total, 'span')}`}>
-        {query === null ? null : (
-          <ErrorRateLink failed={errorCount} total={total} href={buildTracesLink(addErrorCondition(query))} />
-        )}
-      </td>
-      <td class="number">{p50Ns === null ? null : formatDuration(p50Ns)}</td>
-      <td class="number">{p95Ns === null ? null : formatDuration(p95Ns)}</td>
-      <td class="number">{formatDuration(longestNs)}</td>
+      <ErrorRateCell
+        failed={errorCount}
+        total={total}
+        isEstimate={isEstimate}
+        href={query === null ? null : buildTracesLink(addErrorCondition(query))}
+        title={`${isEstimate ? 'About ' : ''}${formatCount(errorCount)} of ${pluralize(total, 'span')} failed`}
+      />
+      <td class="number median">{p50Ns === null ? null : formatDuration(p50Ns)}</td>
+      <td class="number p95">{p95Ns === null ? null : formatDuration(p95Ns)}</td>
+      <td class="number longest">{formatDuration(longestNs)}</td>
     </tr>
   );
 }
@@ -220,69 +235,36 @@ const describePeriod = ({ summarisedFrom }: GroupsResponse, { label }: ViewPerio
 const addErrorCondition = (query: string): string =>
   query.startsWith('{') ? query.replace(/^\{/, '{error ') : `${query} error`;
 
-function Headline(props: { readonly by: string; readonly response: GroupsResponse; readonly periodLabel: string }) {
-  const { by, response, periodLabel } = props;
-  const { groups, others: otherValuesGroup, without: missingValueGroup } = response;
-  const spanCount = [...groups, otherValuesGroup, missingValueGroup].reduce(
-    (sum, group) => sum + (group === null ? 0 : sumCalls(group)),
-    0,
-  );
-  if (spanCount === 0) return <>No span matches {periodLabel}.</>;
-  if (groups.length === 0 && otherValuesGroup === null)
-    return (
-      <>
-        None of the {pluralize(spanCount, 'span')} {periodLabel} has {by}.{' '}
-        <button onClick={() => pushParameters({ q: `${by}=*`, over: null, upTo: null })}>
-          count all spans that have it
-        </button>
-      </>
-    );
-  const slowestGroup = findSlowOutlier(groups);
+function SlowGroupFinding({ response }: { readonly response: GroupsResponse }) {
+  const slowGroup = findSlowGroup(response);
+  if (slowGroup === null) return null;
+  const { value, p50Ns, othersP50Ns } = slowGroup;
   return (
-    <>
-      {otherValuesGroup === null
-        ? pluralize(groups.length, 'value')
-        : `The ${pluralize(groups.length, 'largest value')}`}{' '}
-      of {by} {periodLabel}.
-      {slowestGroup === null ? null : (
-        <>
-          {' '}
-          <bdi>{slowestGroup.value}</bdi> takes longest: half within {formatDuration(slowestGroup.p50Ns ?? 0)}.
-        </>
-      )}
-    </>
+    <p class="sentence">
+      {response.counted === 'all' && response.more !== true ? null : 'In a sample of the spans, '}
+      <b>
+        <bdi>{value || '(empty)'}</bdi>
+      </b>{' '}
+      is slower than the rest: its p50 latency is {formatDuration(p50Ns)}, compared with {formatDuration(othersP50Ns)}.
+    </p>
   );
 }
 
-/** A smaller group can be slow by chance. */
-const minSpansForOutlier = 10;
-/** Minimum ratio of the slowest median to the second slowest. */
-const outlierFactor = 1.2;
-
-/** Returns the group that is clearly the slowest, or null if there is none. */
-function findSlowOutlier(groups: GroupsResponse['groups']): GroupsResponse['groups'][number] | null {
-  const [slowestGroup, runnerUp] = groups
-    .filter((group) => sumCalls(group) >= minSpansForOutlier)
-    .toSorted(groupOrders.median);
-  if (slowestGroup === undefined || runnerUp === undefined) return null;
-  return (slowestGroup.p50Ns ?? 0) >= outlierFactor * (runnerUp.p50Ns ?? 0) ? slowestGroup : null;
-}
-
-function AccuracyNote({
-  response: { counted: accuracy, more: isTruncated, summarisedFrom },
-}: {
-  readonly response: GroupsResponse;
-}) {
-  const sampledFraction = typeof accuracy === 'object' && 'share' in accuracy ? accuracy.share : 1;
+function AccuracyNote({ response }: { readonly response: GroupsResponse }) {
+  const { counted: accuracy, more: isTruncated, summarisedFrom, others, groups } = response;
+  const sampledFraction = getSampledFraction(response);
   return (
-    <p class="quiet">
-      Each row leads to its traces. A span with several values is in several rows.
+    <p class="footnote">
+      Select a row to view its traces. A span with several values is counted in each of their rows.
+      {others === null ? null : ` Only the ${pluralize(groups.length, 'most frequent value')} can be listed.`}
       {sampledFraction === 1
         ? null
-        : ` The numbers are estimates, from ${Math.max(0.1, 100 * sampledFraction).toFixed(1)} % of the spans.`}
-      {typeof accuracy === 'object' && 'atMost' in accuracy ? ' Only a part of the traces was counted.' : null}
-      {isTruncated === true ? ' There are so many values that some can have more spans than it says here.' : null}
-      {summarisedFrom === null ? null : ' Older spans are not counted yet: choose a shorter time.'}
+        : ` The numbers are estimated from ${formatPercent(sampledFraction, 1)} of the spans.`}
+      {typeof accuracy === 'object' && 'atMost' in accuracy
+        ? ` The counts are approximate: between ${formatCount(accuracy.atLeast)} and ${formatCount(accuracy.atMost)} spans match.`
+        : null}
+      {isTruncated === true ? ' There are too many values to count exactly, so some counts may be too low.' : null}
+      {summarisedFrom === null ? null : ' Older spans have not been counted yet: choose a shorter time range.'}
     </p>
   );
 }

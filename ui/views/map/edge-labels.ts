@@ -1,5 +1,5 @@
 /** Decides which edges of the map get a label, and where. */
-import { getErrorRateLowerBound } from '../services/outliers.ts';
+import { getErrorRateLowerBound } from '../services/significance.ts';
 import { getEdgeSeverity } from './edge-severity.ts';
 import type { PlacedEdge, PlacedMap, Point } from './layout.ts';
 import type { MapSelection } from './keyboard-navigation.ts';

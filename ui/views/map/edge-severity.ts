@@ -2,7 +2,8 @@
  * Maps an edge's error rate to a shade of red. Most systems have some failures, so red starts only above a normal rate.
  */
 import type { MapEdge } from '../../../src/common/api-types.ts';
-import { findMostFailing, getErrorRateLowerBound } from '../services/outliers.ts';
+import { findMostFailing } from '../services/outliers.ts';
+import { getErrorRateLowerBound } from '../services/significance.ts';
 
 const normalErrorRate = 0.01;
 const criticalErrorRate = 0.1;

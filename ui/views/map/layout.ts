@@ -56,7 +56,7 @@ const layoutStyles = {
       maxWidth: 184,
       nodeHeight: 36,
       nodeGap: 10,
-      layerGap: 24,
+      layerGap: 34,
       line: 10,
       label: { width: 54, height: 24 },
     },
@@ -79,7 +79,7 @@ const layoutStyles = {
       maxWidth: 106,
       nodeHeight: 36,
       nodeGap: 6,
-      layerGap: 10,
+      layerGap: 22,
       line: 8,
       label: { width: 50, height: 18 },
     },
@@ -104,7 +104,7 @@ interface LayerExtent {
 }
 
 /** With more edges, a labeled map would not fit on the screen. */
-const maxLabeledEdges = { wide: 60, tall: 16 } as const;
+export const maxLabeledEdges = { wide: 60, tall: 16 } as const;
 
 /** Limits the services per layer so that the map has roughly the aspect ratio of the screen. */
 const getMaxLayerSize = (serviceCount: number, isTall: boolean): number =>
@@ -179,4 +179,13 @@ export function buildEdgePath(points: readonly Point[], isTall: boolean): string
     return curve;
   });
   return `M${firstPoint.x} ${firstPoint.y}${curves.join('')}`;
+}
+
+/** Returns an SVG path of the arrowhead at the callee's end of an edge. */
+export function buildArrowPath(points: readonly Point[], isTall: boolean, sizePx: number): string {
+  const [previous, tip] = points.slice(-2);
+  if (previous === undefined || tip === undefined) return '';
+  const back = sizePx * Math.sign(isTall ? previous.y - tip.y : previous.x - tip.x);
+  const half = sizePx / 2;
+  return `M${tip.x} ${tip.y}l${isTall ? `${-half} ${back}h` : `${back} ${-half}v`}${sizePx}z`;
 }

@@ -7,7 +7,7 @@ import { getServiceColor } from '../../colors.ts';
 import { useShortcuts } from '../../shortcuts.ts';
 import { formatRate, formatPercent } from '../services/rates.ts';
 import { getEdgeSeverity, getEdgeColor } from './edge-severity.ts';
-import { buildEdgePath, type PlacedEdge, type PlacedMap, type PlacedNode } from './layout.ts';
+import { buildArrowPath, buildEdgePath, type PlacedEdge, type PlacedMap, type PlacedNode } from './layout.ts';
 import { getEdgeKey } from './service-map.ts';
 import { getEstimatePrefix, describeEdgeStats, formatNodeName } from './edge-description.tsx';
 import { MapViewport } from './viewport.ts';
@@ -27,9 +27,9 @@ export interface MapGraphProps {
   readonly buildNodeLink: (name: string) => string;
 }
 
-const kindLabels = { database: 'database', messaging: 'broker', outside: 'sends no spans' } as const;
+const kindLabels = { database: 'database', messaging: 'broker', outside: 'external' } as const;
 /** Stroke widths in px, for the fewest and the most calls. */
-const lineWidths = { detailed: [1.5, 6], dense: [1, 3] } as const;
+const lineWidths = { detailed: [1.25, 4], dense: [1, 2.5] } as const;
 
 export function MapGraph({
   map,
@@ -83,6 +83,10 @@ export function MapGraph({
       ? [edge.from, edge.to].includes(highlightedItem.name)
       : getEdgeKey(edge) === getEdgeKey(highlightedItem));
   const neighbors = new Set(map.edges.filter(isHighlighted).flatMap(({ from, to }) => [from, to]));
+  const callers = new Set(map.edges.map(({ from }) => from));
+  /** An address has outgoing edges only if several services are behind it. */
+  const describeKind = (name: string, kind: keyof typeof kindLabels): string =>
+    kind === 'outside' && callers.has(name) ? 'shared address' : kindLabels[kind];
   const maxCalls = Math.max(1, ...map.edges.map(({ calls }) => calls));
   const [minWidth, maxWidth] = lineWidths[map.isDetailed ? 'detailed' : 'dense'];
   const getAriaCurrentProps = (isSelected: boolean) => (isSelected ? { 'aria-current': 'true' as const } : {});
@@ -99,15 +103,17 @@ export function MapGraph({
               (a, b) => Number(isHighlighted(a)) - Number(isHighlighted(b)) || getEdgeSeverity(a) - getEdgeSeverity(b),
             )
             .map((edge) => (
-              <path
+              <g
                 key={getEdgeKey(edge)}
                 class={isHighlighted(edge) ? 'lit' : ''}
-                d={buildEdgePath(edge.points, map.isTall)}
-                style={{
-                  stroke: getEdgeColor(edge, isHighlighted(edge) && !map.isDetailed ? 'quiet' : 'bar'),
-                  strokeWidth: `${minWidth + (maxWidth - minWidth) * Math.sqrt(edge.calls / maxCalls)}px`,
-                }}
-              />
+                style={{ color: getEdgeColor(edge, isHighlighted(edge) ? 'quiet' : 'bar') }}
+              >
+                <path
+                  d={buildEdgePath(edge.points, map.isTall)}
+                  style={{ strokeWidth: `${minWidth + (maxWidth - minWidth) * Math.sqrt(edge.calls / maxCalls)}px` }}
+                />
+                <path class="arrow" d={buildArrowPath(edge.points, map.isTall, map.isDetailed ? 9 : 6)} />
+              </g>
             ))}
         </svg>
         {map.nodes.map((node) => (
@@ -124,7 +130,7 @@ export function MapGraph({
             <i {...(node.kind === 'service' ? { style: { background: getServiceColor(node.name) } } : {})} />
             <span>
               <bdi>{formatNodeName(node.name)}</bdi>
-              {node.kind === 'service' ? null : <small>{node.system ?? kindLabels[node.kind]}</small>}
+              {node.kind === 'service' ? null : <small>{node.system ?? describeKind(node.name, node.kind)}</small>}
             </span>
           </a>
         ))}
@@ -142,7 +148,7 @@ export function MapGraph({
           >
             {getEdgeSeverity(edge) === 0
               ? `${getEstimatePrefix(edge)}${formatRate(edge.calls / periodSeconds)}/s`
-              : `✕ ${formatPercent(edge.errors, edge.calls)}`}
+              : `✕ ${getEstimatePrefix(edge)}${formatPercent(edge.errors, edge.calls)}`}
           </a>
         ))}
       </div>

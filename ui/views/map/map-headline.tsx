@@ -1,66 +1,76 @@
 /** The headline of the map: its size, and the edge that fails most. */
 import type { MapEdge } from '../../../src/common/api-types.ts';
-import { formatUrl } from '../../router.ts';
 import { pluralize } from '../../format.ts';
-import { getPeriodParameters } from '../../shared/period.ts';
 import { findWorstEdge } from './edge-severity.ts';
-import { formatFailures } from '../services/rates.ts';
-import type { ServiceMap } from './service-map.ts';
-import { NodeName } from './edge-description.tsx';
+import { formatFailures, formatPercent, isComplete } from '../services/rates.ts';
+import type { ServiceMap, TimedServiceMap } from './service-map.ts';
+import { formatNodeName, NodeName } from './edge-description.tsx';
 import type { Subgraph } from './subgraph.ts';
 
-export function MapHeadline(props: {
-  readonly map: ServiceMap;
-  readonly subgraph: Subgraph;
-  readonly periodLabel: string;
-  readonly buildEdgeLink: (edge: MapEdge) => string;
-}) {
-  const { map, subgraph, periodLabel, buildEdgeLink } = props;
-  if (map.nodes.length === 0)
+export function MapHeadline({ map, subgraph }: { readonly map: TimedServiceMap; readonly subgraph: Subgraph }) {
+  const { periodLabel } = map;
+  const { center } = subgraph;
+  const atLeast = isComplete(map) ? '' : 'at least ';
+  if (center === null) {
+    const serviceCount = map.nodes.filter(({ kind }) => kind === 'service').length;
+    if (map.nodes.length === 0) return <>No service sent spans {periodLabel}.</>;
     return (
       <>
-        No service sent spans {periodLabel}. Choose a longer time, or{' '}
-        <a class="plain" href="/ui/send">
-          see how to send some
-        </a>
-        .
+        {atLeast && 'At least '}
+        {pluralize(serviceCount, 'service')} sent spans {periodLabel}.
       </>
     );
+  }
+  const name = <bdi>{formatNodeName(center)}</bdi>;
   if (subgraph.nodes.length === 0)
     return (
       <>
-        <NodeName name={subgraph.center ?? ''} /> sent no spans {periodLabel}. Choose a longer time, or{' '}
-        <a class="plain" href={formatUrl({ path: '/ui/map', parameters: { ...getPeriodParameters(), as: 'table' } })}>
-          see all calls
-        </a>
-        .
+        {name} was not seen {periodLabel}.
       </>
     );
-  const serviceCount = map.nodes.filter(({ kind }) => kind === 'service').length;
-  const callerCount = map.edges.filter(({ to }) => to === subgraph.center).length;
-  const calleeCount = map.edges.filter(({ from }) => from === subgraph.center).length;
-  const worstEdge = findWorstEdge(subgraph.edges);
+  const callerCount = map.edges.filter(({ to }) => to === center).length;
+  const dependencyCount = map.edges.filter(({ from }) => from === center).length;
   return (
     <>
-      {subgraph.center === null ? (
-        `${pluralize(serviceCount, 'service')} ${periodLabel}.`
+      {name} had {atLeast}
+      {pluralize(callerCount, 'known caller')} and {pluralize(dependencyCount, 'dependency', 'dependencies')}{' '}
+      {periodLabel}.
+    </>
+  );
+}
+
+/** Describes edges without failures. Only exact and complete counts prove that no call failed. */
+export function describeHealthyEdges(map: ServiceMap, edges: readonly MapEdge[]): string {
+  if (edges.length === 0) return 'No calls between services were found.';
+  const isExact = isComplete(map) && edges.every(({ about: isEstimate }) => isEstimate !== true);
+  return isExact
+    ? 'None of the calls on this map failed.'
+    : 'No failures were found among the calls that were examined.';
+}
+
+/** Returns `25% of calls`, `1 of 3 calls` or `An estimated 25% of calls`. */
+export const describeEdgeFailures = (map: ServiceMap, { errors, calls, about: isEstimate }: MapEdge): string =>
+  isEstimate === true || map.summarisedFrom != null
+    ? `An estimated ${formatPercent(errors, calls)} of calls`
+    : formatFailures(errors, calls);
+
+export function WorstEdge(props: {
+  readonly map: ServiceMap;
+  readonly edges: readonly MapEdge[];
+  readonly buildFailedLink: (edge: MapEdge) => string;
+}) {
+  const { map, edges, buildFailedLink } = props;
+  const edge = findWorstEdge(edges);
+  return (
+    <p class="sentence">
+      {edge === null ? (
+        describeHealthyEdges(map, edges)
       ) : (
         <>
-          <NodeName name={subgraph.center} /> had {pluralize(callerCount, 'caller')} and called{' '}
-          {calleeCount === 0 ? 'none of the others' : pluralize(calleeCount, 'other')} {periodLabel}.
-        </>
-      )}{' '}
-      {worstEdge === null ? (
-        'No call failed.'
-      ) : (
-        <>
-          Calls from <NodeName name={worstEdge.from} /> to <NodeName name={worstEdge.to} /> fail most:{' '}
-          <a class="plain" href={buildEdgeLink(worstEdge)}>
-            {formatFailures(worstEdge.errors, worstEdge.calls)}
-          </a>
-          .
+          <a href={buildFailedLink(edge)}>{describeEdgeFailures(map, edge)}</a> from <NodeName name={edge.from} /> to{' '}
+          <NodeName name={edge.to} /> failed.
         </>
       )}
-    </>
+    </p>
   );
 }

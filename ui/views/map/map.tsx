@@ -3,32 +3,36 @@
  * red shows the error rate.
  */
 import type { MapEdge, MapNode } from '../../../src/common/api-types.ts';
+import '../services/rates.css';
 import './map.css';
 import { signal } from '@preact/signals';
 import { useEffect, useMemo, useState } from 'preact/hooks';
-import {
-  replaceParameters,
-  withParameters,
-  navigate,
-  pushParameters,
-  currentLocation,
-  formatUrl,
-} from '../../router.ts';
+import { replaceParameters, withParameters, navigate, currentLocation, formatUrl } from '../../router.ts';
 import { useSearchBox } from '../../search-box/search-box.tsx';
 import { pluralize } from '../../format.ts';
 import { triggerAction, useShortcuts } from '../../shortcuts.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
-import { copyPeriodLink, getEffectivePeriod, getPeriod, buildTracesLink } from '../../shared/period.ts';
+import { copyPeriodLink, getPeriod, buildTracesLink } from '../../shared/period.ts';
+import { Card, EmptyState, PageHeader } from '../../shared/layout.tsx';
+import { Legend } from '../../shared/legend.tsx';
 import { PeriodButtons } from '../../shared/period-buttons.tsx';
+import { SegmentedControl } from '../../shared/segmented-control.tsx';
 import { useRequest } from '../../shared/use-request.ts';
+import { NoSpans } from '../services/no-spans.tsx';
 import { buildServiceLink } from '../services/service-link.ts';
 import { getEdgeSeverity } from './edge-severity.ts';
 import { MapGraph } from './map-graph.tsx';
 import { EdgeTable } from './edge-table.tsx';
 import { findServices } from './find-service.ts';
-import { layOutMap, type PlacedEdge } from './layout.ts';
-import { MapHeadline } from './map-headline.tsx';
-import { fetchMap, getEdgeKey, fetchUntilComplete, type ServiceMapWithStart } from './service-map.ts';
+import { layOutMap, maxLabeledEdges, type PlacedEdge } from './layout.ts';
+import { MapHeadline, WorstEdge } from './map-headline.tsx';
+import {
+  countUnattributedCalls,
+  fetchMap,
+  getEdgeKey,
+  fetchUntilComplete,
+  type TimedServiceMap,
+} from './service-map.ts';
 import { EdgeDescription, NodeName } from './edge-description.tsx';
 import { findBusiestService, selectSubgraph, type Subgraph } from './subgraph.ts';
 import { buildEdgeQuery } from './edge-query.ts';
@@ -53,29 +57,31 @@ export function MapView() {
   const period = getPeriod(currentLocation.value);
   const { at: centerName, find: searchText = '' } = parameters;
   const hops = parseHops(parameters['hops']);
-  const isTable = parameters['as'] === 'table';
   const isNarrow = useIsNarrow();
-  const fullMapRequest = useRequest<ServiceMapWithStart>(
+  const fullMapRequest = useRequest<TimedServiceMap>(
     period.key,
-    (abortSignal, onPartial) => fetchUntilComplete(() => fetchMap(period.getParameters(), {}, abortSignal), onPartial),
+    (abortSignal, onPartial) => fetchUntilComplete(() => fetchMap(period, {}, abortSignal), onPartial),
     {
       isIncomplete: ({ nodes }) => nodes.length === 0 && period.last !== null,
     },
   );
   // Only a map too large for one response needs another request when the center changes.
   const isTruncated = fullMapRequest.value?.more === true && centerName !== undefined;
-  const neighborhoodRequest = useRequest<ServiceMapWithStart | null>(
+  const neighborhoodRequest = useRequest<TimedServiceMap | null>(
     `${period.key} ${isTruncated ? `${hops} ${centerName}` : ''}`,
     async (abortSignal, onPartial) =>
-      isTruncated
-        ? fetchUntilComplete(() => fetchMap(period.getParameters(), { at: centerName, hops }, abortSignal), onPartial)
-        : null,
+      isTruncated ? fetchUntilComplete(() => fetchMap(period, { at: centerName, hops }, abortSignal), onPartial) : null,
   );
   const { value, error, retry } = isTruncated ? neighborhoodRequest : fullMapRequest;
   const subgraph = useMemo(
     (): Subgraph | null => (value === null ? null : selectSubgraph(value, centerName ?? null, hops)),
     [value, centerName, hops],
   );
+  // On a phone, a graph is legible only if it is small. The table links to the neighborhood of each service.
+  const defaultDisplay = isNarrow && (subgraph?.edges.length ?? 0) > maxLabeledEdges.tall ? 'table' : 'graph';
+  const isTable = (parameters['as'] ?? defaultDisplay) === 'table';
+  const setDisplay = (display: MapDisplay): void =>
+    replaceParameters({ as: display === defaultDisplay ? null : display });
   const layout = useMemo(
     () => (subgraph === null || isTable ? null : layOutMap(subgraph.nodes, subgraph.edges, isNarrow)),
     [subgraph, isTable, isNarrow],
@@ -114,7 +120,7 @@ export function MapView() {
     if (layout !== null && selection !== null) selectionSignal.value = moveSelection(layout, selection, direction);
   };
   useSearchBox({
-    label: 'Find a service by a part of its name, or paste a trace id',
+    label: 'Find a service, or paste a trace ID',
     text: searchText,
     onType: (text) => {
       selectionSignal.value = null;
@@ -129,7 +135,7 @@ export function MapView() {
   });
   useShortcuts({
     copyLink: () => copyPeriodLink((period.endMs ?? Date.now()) - period.durationMs, period.endMs ?? Date.now()),
-    table: () => replaceParameters({ as: isTable ? null : 'table' }),
+    table: () => setDisplay(isTable ? 'graph' : 'table'),
     ...(subgraph === null || isTable
       ? {}
       : {
@@ -154,76 +160,86 @@ export function MapView() {
           },
         }),
   });
-  const effectivePeriod = getEffectivePeriod(period, value?.firstMs ?? null);
-  const periodSeconds = effectivePeriod.durationMs / 1_000;
+  const { periodSeconds = 1 } = value ?? {};
   const matchingNames = new Set(matchingNodes.map(({ name }) => name));
   const tableEdges =
     subgraph?.edges.filter(({ from, to }) => searchText === '' || matchingNames.has(from) || matchingNames.has(to)) ??
     [];
+  const buildNodeLink = (name: string): string =>
+    name === subgraph?.center && getKind(name) === 'service' ? buildServiceLink(name) : buildCenterLink(name);
+  const allServicesLink = <a href={buildCenterLink(null)}>All services</a>;
+  if (value === null || subgraph === null)
+    return (
+      <div class="page">
+        <PageHeader title="Service map" actions={<PeriodButtons />} />
+        {error === null ? <EmptyState title="Counting calls…" /> : <ErrorMessage error={error} retry={retry} />}
+      </div>
+    );
   return (
     <div class="page">
-      <header class="head">
-        <h1 class="sentence">
-          {value === null || subgraph === null ? (
-            error === null ? (
-              'Counting calls'
-            ) : (
-              'The calls could not be counted.'
-            )
-          ) : (
-            <MapHeadline
-              map={value}
-              subgraph={subgraph}
-              periodLabel={effectivePeriod.label}
-              buildEdgeLink={(worstEdge) => buildEdgeLink(worstEdge, true)}
-            />
-          )}
-        </h1>
-        <PeriodButtons />
-      </header>
+      <PageHeader
+        breadcrumb={subgraph.center === null ? undefined : allServicesLink}
+        title={<MapHeadline map={value} subgraph={subgraph} />}
+        actions={<PeriodButtons />}
+      >
+        {subgraph.nodes.length === 0 ? null : (
+          <WorstEdge map={value} edges={subgraph.edges} buildFailedLink={(failing) => buildEdgeLink(failing, true)} />
+        )}
+      </PageHeader>
       {error === null ? null : <ErrorMessage error={error} retry={retry} />}
-      {subgraph === null || value === null || subgraph.nodes.length === 0 ? null : (
+      {subgraph.nodes.length === 0 ? (
+        <NoSpans />
+      ) : (
         <>
-          <div class="head">
-            <p role="status">
-              {searchText !== '' ? (
-                <MatchSummary names={matchingNodes.map(({ name }) => name)} find={searchText} />
-              ) : isTable ? null : (
-                <SelectionSummary {...{ node, edge, center: subgraph.center, periodSeconds, buildEdgeLink }} />
-              )}
-            </p>
-            <MapToolbar {...{ center: subgraph.center, hops, isTable }} />
-          </div>
-          {layout === null ? (
-            <EdgeTable edges={tableEdges} periodSeconds={periodSeconds} buildEdgeLink={buildEdgeLink} />
-          ) : (
-            <MapGraph
-              map={layout}
-              center={subgraph.center}
-              selection={selection}
-              isExplicitSelection={subgraph.center !== null || explicitSelection !== null}
-              matches={matchingNames}
-              periodSeconds={periodSeconds}
-              buildEdgeLink={buildEdgeLink}
-              buildNodeLink={(name) =>
-                name === subgraph.center && getKind(name) === 'service' ? buildServiceLink(name) : buildCenterLink(name)
-              }
-            />
-          )}
-          <p class="quiet">
-            A call counts if its caller names the address that it calls.
-            {value.edges.some(({ about: isEstimate }) => isEstimate === true)
-              ? ' The others are estimated, and say "about".'
+          <Card
+            title="Service map"
+            class="map-card"
+            isFlush
+            actions={<MapToolbar {...{ center: subgraph.center, hops, isTable }} onDisplayChange={setDisplay} />}
+          >
+            {layout === null ? (
+              <EdgeTable edges={tableEdges} {...{ periodSeconds, buildEdgeLink, buildNodeLink }} />
+            ) : (
+              <MapGraph
+                map={layout}
+                center={subgraph.center}
+                selection={selection}
+                isExplicitSelection={subgraph.center !== null || explicitSelection !== null}
+                matches={matchingNames}
+                {...{ periodSeconds, buildEdgeLink, buildNodeLink }}
+              />
+            )}
+            <footer>
+              <p role="status">
+                {searchText !== '' ? (
+                  <MatchSummary names={matchingNodes.map(({ name }) => name)} find={searchText} />
+                ) : isTable ? (
+                  <span class="quiet">Select a name to focus on it, or a rate to view its traces.</span>
+                ) : (
+                  <SelectionSummary {...{ map: value, node, edge, center: subgraph.center, buildEdgeLink }} />
+                )}
+              </p>
+              {isTable ? null : <Legend items={legendItems} />}
+            </footer>
+          </Card>
+          <p class="footnote">
+            Calls are identified by the address that the caller records, or else by parent spans.
+            {subgraph.edges.some(({ about: isEstimate }) => isEstimate === true)
+              ? ' Numbers with ~ are estimates.'
               : ''}
-            {value.more === true
-              ? ' Some calls are missing: their names are too long, or there are too many lines.'
-              : ''}
+            {value.more === true ? ' The map is incomplete: focus on one service, or choose a shorter time range.' : ''}
+            {value.summarisedFrom == null ? '' : ' Older spans are still being counted.'}
           </p>
         </>
       )}
     </div>
   );
 }
+
+const legendItems = [
+  { label: 'Calls (thicker is busier)', color: 'var(--bar)', isLine: true },
+  { label: 'High error rate', color: 'var(--error)', isLine: true },
+];
 
 /** Summarizes the services that match the search text. */
 function MatchSummary({
@@ -233,11 +249,11 @@ function MatchSummary({
   readonly names: readonly string[];
   readonly find: string;
 }) {
-  if (bestMatch === undefined) return <>No service has “{find}” in its name.</>;
+  if (bestMatch === undefined) return <>No service name contains “{find}”.</>;
   return (
     <>
-      {otherMatches.length === 0 ? null : `${pluralize(otherMatches.length + 1, 'name')} have “${find}”. `}
-      <kbd>Enter</kbd> puts <NodeName name={bestMatch} /> in the middle
+      {otherMatches.length === 0 ? null : `${pluralize(otherMatches.length + 1, 'name')} contain “${find}”. `}
+      Press Enter to focus on <NodeName name={bestMatch} />.
     </>
   );
 }
@@ -253,97 +269,99 @@ function setHops(hops: number): void {
   replaceParameters({ hops: clampHops(hops) === 1 ? null : String(clampHops(hops)) });
 }
 
+const displayOptions = [
+  { value: 'graph', label: 'Graph' },
+  { value: 'table', label: 'Table' },
+] as const;
+type MapDisplay = (typeof displayOptions)[number]['value'];
+
 interface MapToolbarProps {
   /** The service at the center, or null for the whole map. */
   readonly center: string | null;
   readonly hops: number;
   readonly isTable: boolean;
+  readonly onDisplayChange: (display: MapDisplay) => void;
 }
 
-function MapToolbar({ center, hops, isTable }: MapToolbarProps) {
+function MapToolbar({ center, hops, isTable, onDisplayChange }: MapToolbarProps) {
   return (
-    <div class="choices" role="group" aria-label="What is shown">
-      {center === null || isTable ? null : (
-        <>
-          <button onClick={() => pushParameters({ at: null })}>
-            all services <kbd aria-hidden="true">Esc</kbd>
-          </button>
-          <button disabled={hops === 1} onClick={() => setHops(hops - 1)}>
-            one hop less <kbd aria-hidden="true">-</kbd>
-          </button>
-          <button disabled={hops === maxHops} onClick={() => setHops(hops + 1)}>
-            one more hop <kbd aria-hidden="true">+</kbd>
-          </button>
-        </>
+    <>
+      {center === null ? null : (
+        <select aria-label="Depth" value={hops} onChange={({ currentTarget }) => setHops(Number(currentTarget.value))}>
+          {Array.from({ length: maxHops }, (_, index) => (
+            <option key={index} value={index + 1}>
+              {pluralize(index + 1, 'hop')}
+            </option>
+          ))}
+        </select>
       )}
       {isTable ? null : (
-        <>
-          <button onClick={() => triggerAction('zoomMapOut')}>
-            smaller <kbd aria-hidden="true">s</kbd>
+        <div class="toolbar zoom" role="group" aria-label="Zoom">
+          <button class="icon" aria-label="Zoom out" title="Zoom out (s)" onClick={() => triggerAction('zoomMapOut')}>
+            −
           </button>
-          <button onClick={() => triggerAction('zoomMapIn')}>
-            larger <kbd aria-hidden="true">w</kbd>
+          <button class="icon" aria-label="Zoom in" title="Zoom in (w)" onClick={() => triggerAction('zoomMapIn')}>
+            +
           </button>
-          <button onClick={() => triggerAction('fitMap')}>
-            fit <kbd aria-hidden="true">0</kbd>
+          <button title="Fit the whole map (0)" onClick={() => triggerAction('fitMap')}>
+            Fit
           </button>
-        </>
+        </div>
       )}
-      <button aria-pressed={isTable} onClick={() => replaceParameters({ as: isTable ? null : 'table' })}>
-        as a table <kbd aria-hidden="true">t</kbd>
-      </button>
-    </div>
+      <SegmentedControl
+        label="Display"
+        options={displayOptions}
+        value={isTable ? 'table' : 'graph'}
+        onChange={onDisplayChange}
+      />
+    </>
   );
 }
 
 interface SelectionSummaryProps {
+  readonly map: TimedServiceMap;
   readonly node: MapNode | undefined;
   readonly edge: PlacedEdge | undefined;
   /** The service at the center, or null for the whole map. */
   readonly center: string | null;
-  readonly periodSeconds: number;
   /** Returns a link to the traces of an edge, optionally only the failed ones. */
   readonly buildEdgeLink: (edge: PlacedEdge, isFailed?: boolean) => string;
 }
 
 /** Describes the selected node or edge, and what Enter does. */
-function SelectionSummary({ node, edge, center, periodSeconds, buildEdgeLink }: SelectionSummaryProps) {
+function SelectionSummary({ map, node, edge, center, buildEdgeLink }: SelectionSummaryProps) {
   if (edge !== undefined) {
     const isFailed = getEdgeSeverity(edge) > 0;
-    const [primaryLabel, secondaryLabel] = isFailed
-      ? ['the failed traces', 'all']
-      : ['the traces', 'those that failed'];
+    const renderLink = (isFailedOnly: boolean) => (
+      <a href={buildEdgeLink(edge, isFailedOnly)}>View {isFailedOnly ? 'failed' : 'all'} traces</a>
+    );
     return (
       <>
-        <EdgeDescription edge={edge} periodSeconds={periodSeconds} />{' '}
-        <a class="plain" href={buildEdgeLink(edge, isFailed)}>
-          Show {primaryLabel}
-        </a>{' '}
-        <kbd>Enter</kbd>
-        {edge.errors === 0 ? null : (
-          <>
-            {' '}
-            or{' '}
-            <a class="plain" href={buildEdgeLink(edge, !isFailed)}>
-              {secondaryLabel}
-            </a>
-          </>
-        )}
+        <EdgeDescription edge={edge} periodSeconds={map.periodSeconds} /> {renderLink(isFailed)} <kbd>Enter</kbd>{' '}
+        {edge.errors === 0 ? null : renderLink(!isFailed)}
       </>
     );
   }
   if (node === undefined) return null;
-  const { name, kind, otherCalls = 0 } = node;
-  const enterHint = name !== center ? 'puts it in the middle' : kind === 'service' ? 'shows its numbers' : null;
+  const { name, kind } = node;
+  const unattributedCount = countUnattributedCalls(map, name);
+  const enterHint = name !== center ? 'to focus on it' : kind === 'service' ? 'to open its page' : null;
   return (
     <span class="hint">
-      <NodeName name={name} />: <kbd>←</kbd> <kbd>→</kbd> go to its calls
-      {enterHint === null ? null : (
-        <>
-          , <kbd>Enter</kbd> {enterHint}
-        </>
-      )}
-      {otherCalls === 0 ? '' : `. ${pluralize(otherCalls, 'call')} came from callers that send no spans`}
+      <NodeName name={name} />{' '}
+      {unattributedCount === 0
+        ? 'is selected'
+        : `received ${pluralize(unattributedCount, 'call')} from unidentified callers`}
+      .{' '}
+      <span class="quiet">
+        Press <kbd>←</kbd> <kbd>→</kbd> to follow its calls
+        {enterHint === null ? null : (
+          <>
+            , or <kbd>Enter</kbd> {enterHint}
+          </>
+        )}
+        .
+      </span>
     </span>
   );
 }

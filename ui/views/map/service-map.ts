@@ -1,8 +1,9 @@
 /** Fetches the call graph between services, for the map and its table. */
 import type { MapEdge, MapNode } from '../../../src/common/api-types.ts';
 import { getJson, type QueryParameters } from '../../api.ts';
+import { getEffectivePeriod, type ViewPeriod } from '../../shared/period.ts';
 import { fetchRates } from '../services/fetch-rates.ts';
-import { trimRates } from '../services/rates.ts';
+import { getCoveredMs, isComplete, trimRates } from '../services/rates.ts';
 
 /** Response of `GET /api/v1/map` (docs/http.md). */
 export interface ServiceMap {
@@ -10,6 +11,30 @@ export interface ServiceMap {
   readonly edges: readonly MapEdge[];
   /** Whether the map is incomplete. */
   readonly more?: boolean;
+  /** The time in ms from which the counts are complete, or null if all of them are. */
+  readonly summarisedFrom?: number | null;
+}
+
+export const fetchServiceMap = async (parameters: QueryParameters, signal: AbortSignal): Promise<ServiceMap> =>
+  dropApportionedErrors(await getJson<ServiceMap>('/api/v1/map', parameters, signal));
+
+/**
+ * If several services share an address, the node divides that address's errors among them in proportion to their
+ * traffic, which blames the healthy ones too. The edge into the address keeps the exact count.
+ */
+export function dropApportionedErrors(map: ServiceMap): ServiceMap {
+  const addresses = new Set(map.nodes.filter(({ kind }) => kind === 'outside').map(({ name }) => name));
+  return { ...map, edges: map.edges.map((edge) => (addresses.has(edge.from) ? { ...edge, errors: 0 } : edge)) };
+}
+
+/**
+ * Returns the number of calls that a service received from callers that are not on the map. It is a difference of counts,
+ * so it is reported as 0 unless they are exact.
+ */
+export function countUnattributedCalls(map: ServiceMap, service: string): number {
+  const isExact =
+    isComplete(map) && map.edges.every(({ to, about: isEstimate }) => to !== service || isEstimate !== true);
+  return isExact ? (map.nodes.find(({ name }) => name === service)?.otherCalls ?? 0) : 0;
 }
 
 /** Further attempts are unlikely to complete the map. */
@@ -31,25 +56,32 @@ export async function fetchUntilComplete<Result extends ServiceMap>(
   }
 }
 
-export interface ServiceMapWithStart extends ServiceMap {
-  /** Start of the earliest calls, or null if there are none. */
-  readonly firstMs: number | null;
+export interface TimedServiceMap extends ServiceMap {
+  /** The time over which the calls arrived. */
+  readonly periodSeconds: number;
+  /** For example, `since 14:20`. */
+  readonly periodLabel: string;
 }
 
 /**
- * Fetches the map, and derives `firstMs` from the call rates. The map itself has only the times at which spans were
+ * Fetches the map, and derives its period from the call rates. The map itself has only the times at which spans were
  * stored, which would overstate the rate of calls that arrived late.
  */
 export async function fetchMap(
-  period: QueryParameters,
+  period: ViewPeriod,
   neighborhood: QueryParameters,
   signal: AbortSignal,
-): Promise<ServiceMapWithStart> {
-  const [map, rates] = await Promise.all([
-    getJson<ServiceMap>('/api/v1/map', { ...period, ...neighborhood }, signal),
-    fetchRates('/api/v1/services', period, signal),
+): Promise<TimedServiceMap> {
+  const [map, untrimmedRates] = await Promise.all([
+    fetchServiceMap({ ...period.getParameters(), ...neighborhood }, signal),
+    fetchRates('/api/v1/services', period.getParameters(), signal),
   ]);
-  return { ...map, firstMs: trimRates(rates, Date.now()).firstMs };
+  const rates = trimRates(untrimmedRates, Date.now());
+  return {
+    ...map,
+    periodSeconds: (rates.firstMs === null ? period.durationMs : getCoveredMs(rates)) / 1_000,
+    periodLabel: getEffectivePeriod(period, rates.firstMs).label,
+  };
 }
 
 export const getEdgeKey = ({ from, to }: Pick<MapEdge, 'from' | 'to'>): string => JSON.stringify([from, to]);

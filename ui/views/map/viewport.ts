@@ -44,7 +44,8 @@ export class MapViewport {
   }
 
   #getViewSize(): Size {
-    return { width: this.#scroller.clientWidth, height: Number.parseFloat(getComputedStyle(this.#scroller).maxHeight) };
+    const maxHeight = Number.parseFloat(getComputedStyle(this.#scroller).maxHeight);
+    return { width: this.#scroller.clientWidth, height: maxHeight || innerHeight };
   }
 
   #setScale(scale: number): void {

@@ -1,11 +1,13 @@
 /** Instructions for sending traces to this cluster. Also the landing page of an empty cluster. */
 import './send.css';
+import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import { navigate } from '../../router.ts';
 import { sendRequest, getAuthToken } from '../../api.ts';
+import { CopyButton } from '../../shared/copy-button.tsx';
 import { ErrorMessage } from '../../shared/error-message.tsx';
+import { Card, PageHeader } from '../../shared/layout.tsx';
 import { getNodeUrl } from '../../proxy-path.ts';
-import { copyToClipboard } from '../../shell/clipboard.ts';
 
 export const SendView = () => <SetupInstructions isFirstRun={false} />;
 export const FirstRun = () => <SetupInstructions isFirstRun />;
@@ -17,32 +19,54 @@ function SetupInstructions({ isFirstRun }: { readonly isFirstRun: boolean }) {
   const send = (): void => void sendSampleTrace().then((traceId) => navigate(`/ui/trace/${traceId}`), setError);
   return (
     <div class="page send">
-      <h1>{isFirstRun ? `No spans yet${hasToken ? ' that your token may see' : ''}` : 'Send traces'}</h1>
-      <p>
-        Start any application that has an OpenTelemetry SDK with these settings.
-        {isFirstRun ? ' Its first trace appears here by itself.' : null}
-      </p>
-      <CopyableSnippet text={buildSdkSnippet(receiver)} description="the settings" />
-      <p>An OpenTelemetry Collector needs this exporter, and its name in the pipeline of the traces:</p>
-      <CopyableSnippet text={buildCollectorSnippet(receiver)} description="the exporter" />
-      <p class="quiet">
-        gRPC is at port 4317, unless the node was started with another <code>--grpc</code>.
-      </p>
-      <p>
-        <button onClick={send}>send a trace from this page, and open it</button>
-      </p>
+      <PageHeader
+        title={isFirstRun ? `No spans yet${hasToken ? ' that you have access to' : ''}` : 'Send traces'}
+        actions={
+          <button class="primary" title="Sends a trace of this page's load, and opens it" onClick={send}>
+            Send a test trace
+          </button>
+        }
+      >
+        <p class="sentence">
+          Point any OpenTelemetry SDK or Collector at this node.
+          {isFirstRun ? ' This page updates when the first trace arrives.' : null}
+        </p>
+      </PageHeader>
       {error === null ? null : <ErrorMessage error={error} retry={send} />}
+      <SetupCard title="From an application" snippet={buildSdkSnippet(receiver)} snippetLabel="environment variables">
+        Set these environment variables, and start an application that is instrumented with OpenTelemetry.
+        {hasToken ? ' Replace TOKEN with a token that may send spans.' : null}
+      </SetupCard>
+      <SetupCard
+        title="From a Collector"
+        snippet={buildCollectorSnippet(receiver)}
+        snippetLabel="exporter configuration"
+      >
+        Add this exporter to the Collector's configuration, and list it in the <code>traces</code> pipeline.
+      </SetupCard>
+      <p class="quiet">
+        OTLP over gRPC uses port 4317, unless the node was started with a different <code>--grpc</code> address.
+      </p>
     </div>
   );
 }
 
-const CopyableSnippet = ({ text, description }: { readonly text: string; readonly description: string }) => (
-  <div class="lines">
-    <pre>{text}</pre>
-    <button aria-label={`Copy ${description}`} onClick={() => void copyToClipboard(text, description)}>
-      copy
-    </button>
-  </div>
+interface SetupCardProps {
+  readonly title: string;
+  readonly snippet: string;
+  /** Names the snippet, such as `environment variables`. */
+  readonly snippetLabel: string;
+  readonly children: ComponentChildren;
+}
+
+const SetupCard = ({ title, snippet, snippetLabel, children }: SetupCardProps) => (
+  <Card title={title}>
+    <p>{children}</p>
+    <div class="snippet">
+      <pre>{snippet}</pre>
+      <CopyButton text={snippet} label={snippetLabel} />
+    </div>
+  </Card>
 );
 
 const generateHexId = (sizeBytes: number): string =>
@@ -65,7 +89,7 @@ async function sendSampleTrace(): Promise<string> {
     endTimeUnixNano: `${Math.round((performance.timeOrigin + fromMs + durationMs) * 1e3)}000`,
   });
   const spans = [
-    createSpan('load the page', 0, pageLoadMs, true),
+    createSpan('page load', 0, pageLoadMs, true),
     ...resourceTimings
       .slice(0, 20)
       .map((timing) => createSpan(`GET ${new URL(timing.name).pathname}`, timing.startTime, timing.duration)),

@@ -11,15 +11,16 @@ export function AccuracyNote({
   if (series.length === 0) return null;
   const { zone } = settings.value;
   return (
-    <p class="quiet">
-      A call counts in the minute in which it started. If your applications sample, there were more calls.
+    <p class="footnote">
+      Calls are counted in the minute in which they started. If your applications sample traces, actual traffic is
+      higher.
       {summarisedFrom === null
         ? null
-        : ` Older spans are still being counted: the numbers are complete from ${formatClock(summarisedFrom, zone)} on.`}
+        : ` Older spans are still being counted, so the numbers before ${formatClock(summarisedFrom, zone)} are incomplete.`}
       {typeof accuracy === 'object' && 'atMost' in accuracy
-        ? ` Some exports came twice: these are between ${formatCount(accuracy.atLeast)} and ${formatCount(accuracy.atMost)} spans.`
+        ? ` Some exports were resent, so the number of distinct spans is between ${formatCount(accuracy.atLeast)} and ${formatCount(accuracy.atMost)}.`
         : null}
-      {isTruncated === true ? ' Some calls are missing: their names are too long, or there are too many names.' : null}
+      {isTruncated === true ? ' Some rows are omitted, because their names are too long or too numerous.' : null}
     </p>
   );
 }

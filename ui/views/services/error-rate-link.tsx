@@ -2,15 +2,35 @@
 import { isHighErrorRate } from '../../shared/error-rate.ts';
 import { formatPercent } from './rates.ts';
 
-export function ErrorRateLink(props: { readonly failed: number; readonly total: number; readonly href: string }) {
-  const { failed, total, href } = props;
-  return failed === 0 ? null : (
-    <a
-      class={`failures ${isHighErrorRate(failed, total) ? 'error' : 'quiet'}`}
-      href={href}
-      title="Show the failed traces"
-    >
-      ✕ {formatPercent(failed, total)}
+interface ErrorRateLinkProps {
+  readonly failed: number;
+  readonly total: number;
+  /** Null if no query selects these traces. */
+  readonly href: string | null;
+  readonly isEstimate?: boolean;
+}
+
+/** Renders nothing if there were no failures. */
+export function ErrorRateLink({ failed, total, href, isEstimate = false }: ErrorRateLinkProps) {
+  if (failed === 0) return null;
+  const isHigh = isHighErrorRate(failed, total);
+  const text = `${isHigh ? '✕ ' : ''}${isEstimate ? '~' : ''}${formatPercent(failed, total)}`;
+  const className = `failures ${isHigh ? 'error' : ''}`;
+  return href === null ? (
+    <span class={className}>{text}</span>
+  ) : (
+    <a class={className} href={href} title="View failed traces">
+      {text}
     </a>
+  );
+}
+
+/** A table cell with an error rate. An estimate of zero is left blank, because a sample can miss rare failures. */
+export function ErrorRateCell(props: ErrorRateLinkProps & { readonly title?: string }) {
+  const { failed, total, isEstimate = false, title } = props;
+  return (
+    <td class="number errors" title={title}>
+      {failed === 0 && total > 0 && !isEstimate ? <span class="quiet">0%</span> : <ErrorRateLink {...props} />}
+    </td>
   );
 }

@@ -1,8 +1,8 @@
 /**
  * Finds a version of a service that fails much more than its other versions, since most incidents start with a release.
  */
-import { getErrorRateLowerBound } from './outliers.ts';
 import { type RateSeries, sumValues } from './rates.ts';
+import { getErrorRateLowerBound, isSignificantlyHigher } from './significance.ts';
 
 export interface FailingVersion {
   readonly version: string;
@@ -22,27 +22,31 @@ const minFailures = 5;
 
 /** Returns null if no version stands out. `series` comes from `GET /api/v1/services/:service/red?by=version`. */
 export function findFailingVersion(series: readonly RateSeries[]): FailingVersion | null {
-  const counts = series.map(({ name, calls, errors }) => ({
-    version: name,
-    failed: sumValues(errors),
-    total: sumValues(calls),
-  }));
-  const [totalErrors, totalCalls] = [
-    sumValues(counts.map(({ failed }) => failed)),
-    sumValues(counts.map(({ total }) => total)),
-  ];
-  const candidates = counts
-    .map((entry) => ({ ...entry, othersFailed: totalErrors - entry.failed, othersTotal: totalCalls - entry.total }))
-    .filter(
-      ({ version, failed, total, othersFailed, othersTotal }) =>
-        version !== '' &&
-        failed >= minFailures &&
-        othersTotal > 0 &&
-        getErrorRateLowerBound(failed, total) > (minErrorRatio * othersFailed) / othersTotal,
-    );
+  const candidates = series.flatMap((candidate): FailingVersion[] => {
+    const { name: version, errors } = candidate;
+    if (version === '' || sumValues(errors) < minFailures) return [];
+    const others = series.filter((other) => other !== candidate);
+    const [failed, total] = countFailures([candidate]);
+    const [othersFailed, othersTotal] = countFailures(others);
+    const isWorse =
+      isSignificantlyHigher([failed, total], [othersFailed, othersTotal]) &&
+      getErrorRateLowerBound(failed, total) > (minErrorRatio * othersFailed) / othersTotal;
+    // During a rollout, an outage that hits all versions barely raises the old version's rate over the whole period.
+    const outage = [errors.findIndex((count) => count > 0), errors.findLastIndex((count) => count > 0) + 1] as const;
+    const [, totalInOutage] = countFailures([candidate], ...outage);
+    const [othersFailedInOutage, othersTotalInOutage] = countFailures(others, ...outage);
+    const isSharedOutage = minErrorRatio * othersFailedInOutage * totalInOutage > failed * othersTotalInOutage;
+    return isWorse && !isSharedOutage ? [{ version, failed, total, othersFailed, othersTotal }] : [];
+  });
   return (
     candidates.toSorted(
       (a, b) => getErrorRateLowerBound(b.failed, b.total) - getErrorRateLowerBound(a.failed, a.total),
     )[0] ?? null
   );
 }
+
+/** Sums the series over a half-open range of steps, by default over all of them. */
+const countFailures = (series: readonly RateSeries[], from?: number, to?: number): [failed: number, total: number] => [
+  sumValues(series.flatMap(({ errors }) => errors.slice(from, to))),
+  sumValues(series.flatMap(({ calls }) => calls.slice(from, to))),
+];

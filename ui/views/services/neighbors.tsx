@@ -1,83 +1,84 @@
-/** Lists the callers and callees of a service as links. */
+/** Lists the callers and dependencies of a service as links. */
 import type { MapEdge } from '../../../src/common/api-types.ts';
 import { formatUrl } from '../../router.ts';
+import { getServiceColor } from '../../colors.ts';
 import { pluralize } from '../../format.ts';
-import type { ServiceMap } from '../map/service-map.ts';
+import { countUnattributedCalls, type ServiceMap } from '../map/service-map.ts';
 import { getPeriodParameters, buildTracesLink } from '../../shared/period.ts';
-import { buildExceptionsLink } from '../exceptions/exceptions-link.ts';
 import { buildEdgeQuery } from '../map/edge-query.ts';
 import { ErrorRateLink } from './error-rate-link.tsx';
+import { isComplete } from './rates.ts';
 import { buildServiceLink } from './service-link.ts';
 
 const maxListedNeighbors = 8;
 
-const buildMapLink = (name: string): string =>
+export const buildMapLink = (name: string): string =>
   formatUrl({ path: '/ui/map', parameters: { ...getPeriodParameters(), at: name } });
 
 /**
- * Explains why the callers or callees of a service are not on the map. If the map is truncated, they may send spans and
- * still be missing from it.
+ * Explains why the map shows no callers, or no dependencies. `hasCalls` is whether the service has spans for such
+ * calls. An incomplete map may be missing neighbors that could be identified.
  */
-export const describeMissingNeighbors = (subject: string, isTruncated: boolean): string =>
-  isTruncated ? `${subject} are not known yet. ` : `${subject} send no spans. `;
+export const describeMissingNeighbors = (hasCalls: boolean, isMapComplete: boolean): string =>
+  !isMapComplete ? 'Not known yet' : hasCalls ? 'None identified' : 'None';
 
 interface NeighborsProps {
   readonly name: string;
+  /** Null while loading. */
   readonly map: ServiceMap | null;
-  /** Whether the service receives calls, and makes calls. The map shows only calls between instrumented services. */
+  /** Whether the service receives calls, and makes calls. */
   readonly isCalled: boolean;
   readonly isCalling: boolean;
 }
 
 export function Neighbors({ name, map, isCalled, isCalling }: NeighborsProps) {
-  if (map === null) return <p class="quiet appears">Counting the calls of its neighbours</p>;
-  const kindByName = new Map(map.nodes.map((node) => [node.name, node.kind]));
-  const renderList = (edges: readonly MapEdge[], endpoint: 'from' | 'to') => (
-    <>
-      {edges.slice(0, maxListedNeighbors).map((edge, index) => {
-        const neighbor = edge[endpoint];
-        return (
-          <span key={neighbor}>
-            {index === 0 ? ' ' : ', '}
-            <a href={kindByName.get(neighbor) === 'service' ? buildServiceLink(neighbor) : buildMapLink(neighbor)}>
-              <bdi>{neighbor || 'a service without a name'}</bdi>
-            </a>
-            {edge.errors === 0 ? null : ' '}
-            <ErrorRateLink
-              failed={edge.errors}
-              total={edge.calls}
-              href={buildTracesLink(buildEdgeQuery(edge, (nodeName) => kindByName.get(nodeName) ?? 'service', true))}
-            />
-          </span>
-        );
-      })}
-      {edges.length > maxListedNeighbors ? ` and ${edges.length - maxListedNeighbors} more` : null}.{' '}
-    </>
+  const kindByName = new Map(map?.nodes.map((node) => [node.name, node.kind]));
+  const getKind = (nodeName: string) => kindByName.get(nodeName) ?? 'service';
+  const renderNeighbor = (edge: MapEdge, neighbor: string) => (
+    <span key={neighbor}>
+      <a class="truncate" href={getKind(neighbor) === 'service' ? buildServiceLink(neighbor) : buildMapLink(neighbor)}>
+        <i
+          class="swatch"
+          style={{ background: getKind(neighbor) === 'service' ? getServiceColor(neighbor) : 'var(--bar)' }}
+        />
+        <bdi>{neighbor || '(unnamed service)'}</bdi>
+      </a>{' '}
+      <ErrorRateLink
+        failed={edge.errors}
+        total={edge.calls}
+        isEstimate={edge.about === true}
+        href={buildTracesLink(buildEdgeQuery(edge, getKind, true))}
+      />
+    </span>
   );
-  const callers = map.edges.filter(({ to }) => to === name);
-  const callees = map.edges.filter(({ from }) => from === name);
-  const { otherCalls = 0 } = map.nodes.find((node) => node.name === name) ?? {};
-  const isTruncated = map.more === true;
-  const noCallersMessage = isCalled ? describeMissingNeighbors('Its callers', isTruncated) : 'Nothing calls it. ';
-  const noCalleesMessage = isCalling
-    ? describeMissingNeighbors('The services that it calls', isTruncated)
-    : 'It calls nothing. ';
-  if (callers.length + callees.length === 0)
+  const renderList = (endpoint: 'from' | 'to', hasCalls: boolean) => {
+    if (map === null) return <span class="quiet">Loading…</span>;
+    // List the failing neighbors first, so that they are never cut off.
+    const edges = map.edges
+      .filter((edge) => edge[endpoint === 'from' ? 'to' : 'from'] === name)
+      .toSorted((a, b) => b.errors - a.errors);
+    if (edges.length === 0) return <span class="quiet">{describeMissingNeighbors(hasCalls, isComplete(map))}</span>;
+    const unattributedCount = endpoint === 'from' ? countUnattributedCalls(map, name) : 0;
     return (
-      <p class="quiet">
-        {noCallersMessage}
-        {noCalleesMessage}
-        <a href={buildExceptionsLink(name)}>Show its exceptions</a>
-      </p>
+      <>
+        {edges.slice(0, maxListedNeighbors).map((edge) => renderNeighbor(edge, edge[endpoint]))}
+        {edges.length > maxListedNeighbors ? (
+          <a class="plain" href={buildMapLink(name)}>
+            {edges.length - maxListedNeighbors} more
+          </a>
+        ) : null}
+        {unattributedCount === 0 ? null : (
+          <span class="quiet">{pluralize(unattributedCount, 'call')} from unidentified callers</span>
+        )}
+      </>
     );
+  };
   return (
-    <p class="leads">
-      {callers.length === 0 ? noCallersMessage : <>Called by{renderList(callers, 'from')}</>}
-      {callers.length === 0 || otherCalls === 0
-        ? ''
-        : `And ${pluralize(otherCalls, 'call')} from callers that send no spans. `}
-      {callees.length === 0 ? noCalleesMessage : <>Calls{renderList(callees, 'to')}</>}
-      <a href={buildMapLink(name)}>Show the map</a> <a href={buildExceptionsLink(name)}>and its exceptions</a>
-    </p>
+    <dl class="card neighbors">
+      <dt>Callers</dt>
+      <dd>{renderList('from', isCalled)}</dd>
+      <dt>Dependencies</dt>
+      <dd>{renderList('to', isCalling)}</dd>
+    </dl>
   );
 }

@@ -42,9 +42,9 @@ export async function fetchServiceRates(name: string, period: ViewPeriod, signal
 }
 
 const sections: readonly { readonly heading: string; readonly includesKind: (kind: string) => boolean }[] = [
-  { heading: 'Calls that came in', includesKind: (kind) => kind === 'server' || kind === 'consumer' },
-  { heading: 'Calls to others', includesKind: (kind) => kind === 'client' || kind === 'producer' },
-  { heading: 'Steps inside', includesKind: () => true },
+  { heading: 'Incoming calls', includesKind: (kind) => kind === 'server' || kind === 'consumer' },
+  { heading: 'Outgoing calls', includesKind: (kind) => kind === 'client' || kind === 'producer' },
+  { heading: 'Internal spans', includesKind: () => true },
 ];
 
 export interface OperationRow {

@@ -1,17 +1,7 @@
 /** Finds the services that fail most and that slowed down most, discounting small samples. */
 import { mergeDurations, computeQuantileNs } from '../../../src/common/duration-histogram.ts';
 import { type SeriesSummary, sumValues } from './rates.ts';
-
-/** The z-score of a two-sided 95% confidence interval. */
-const zScore = 1.96;
-
-/** Returns the lower bound of the Wilson score interval, so that 1 failure in 2 calls ranks below 400 in 1,000. */
-export function getErrorRateLowerBound(errorCount: number, callCount: number): number {
-  if (callCount === 0) return 0;
-  const errorRate = errorCount / callCount;
-  const margin = zScore * Math.sqrt((errorRate * (1 - errorRate)) / callCount + zScore ** 2 / (4 * callCount ** 2));
-  return Math.max(0, (errorRate + zScore ** 2 / (2 * callCount) - margin) / (1 + zScore ** 2 / callCount));
-}
+import { getErrorRateLowerBound, isSignificantlySlower } from './significance.ts';
 
 /** If any item has at least this many failures, items with fewer are ignored. */
 const minFailures = 5;
@@ -24,6 +14,18 @@ export function findMostFailing<Item extends Pick<SeriesSummary, 'failed' | 'tot
   const failingItems = significantItems.length > 0 ? significantItems : items.filter(({ failed }) => failed > 0);
   const getLowerBound = ({ failed, total }: Item): number => getErrorRateLowerBound(failed, total);
   return failingItems.toSorted((a, b) => getLowerBound(b) - getLowerBound(a))[0] ?? null;
+}
+
+/**
+ * Whether every other item has a lower error rate. This need not hold for the result of `findMostFailing`, which
+ * discounts small samples.
+ */
+export function hasHighestErrorRate<Item extends Pick<SeriesSummary, 'failed' | 'total'>>(
+  item: Item,
+  items: readonly Item[],
+): boolean {
+  const others = items.filter((other) => other !== item && other.total > 0);
+  return others.length > 0 && others.every(({ failed, total }) => failed / total < item.failed / item.total);
 }
 
 export interface Slowdown {
@@ -42,8 +44,8 @@ const minSlowdownFactor = 1.5;
 const minTailCalls = 10;
 
 /**
- * Compares the last quarter of the period with the rest. Returns the largest slowdown, or null if no latency grew by
- * `minSlowdownFactor`.
+ * Compares the last quarter of the period with the rest. Returns the largest slowdown, or null if no latency grew
+ * significantly and by at least `minSlowdownFactor`.
  */
 export function findLargestSlowdown(summaries: readonly SeriesSummary[]): Slowdown | null {
   const slowdowns = summaries.flatMap(({ name, calls, fineDurations }) => {
@@ -56,9 +58,10 @@ export function findLargestSlowdown(summaries: readonly SeriesSummary[]): Slowdo
       const beforeNs = computeQuantileNs(earlierDurations, quantile);
       const recentNs = computeQuantileNs(recentDurations, quantile);
       const isReliable = sampleSize * (1 - quantile) >= minTailCalls;
-      return beforeNs === null || recentNs === null || !isReliable || recentNs < minSlowdownFactor * beforeNs
-        ? []
-        : [{ name, quantile, beforeNs, recentNs, recentStepCount }];
+      if (beforeNs === null || recentNs === null || !isReliable || recentNs < minSlowdownFactor * beforeNs) return [];
+      return isSignificantlySlower(recentDurations, earlierDurations, Math.sqrt(beforeNs * recentNs))
+        ? [{ name, quantile, beforeNs, recentNs, recentStepCount }]
+        : [];
     });
   });
   return slowdowns.toSorted((a, b) => b.recentNs / b.beforeNs - a.recentNs / a.beforeNs)[0] ?? null;

@@ -2,12 +2,20 @@
 import type { Signal } from '@preact/signals';
 import { mergeDurations, computeQuantileNs } from '../../../src/common/duration-histogram.ts';
 import { navigate } from '../../router.ts';
-import { drawBars, drawHeatmapCells, drawDurationLabels, drawDurationLine } from '../../charts/draw-series.ts';
-import { buildHeatmapGrid, type DurationRange, getRowStartNs } from '../../charts/heatmap-grid.ts';
+import { drawBars, drawHeatmapCells, drawDurationLine } from '../../charts/draw-series.ts';
+import {
+  buildHeatmapGrid,
+  type DurationRange,
+  getDurationLabels,
+  getRowStartNs,
+  type HeatmapGrid,
+  toRelativeHeight,
+} from '../../charts/heatmap-grid.ts';
 import type { AxisRange } from '../../charts/range.ts';
 import { type ChartCursor, TimeChart } from '../../charts/time-chart.tsx';
 import type { ChartMark } from '../../charts/time-ticks.ts';
-import { formatClock, formatCount, formatDuration } from '../../format.ts';
+import { type AxisLabel, buildValueAxis } from '../../charts/value-axis.ts';
+import { formatClock, formatCount, formatDuration, pluralize } from '../../format.ts';
 import { settings } from '../../settings.ts';
 import { toRatesPerSecond, formatRate, type TrimmedRates, type RateSeries, formatPercent, sumValues } from './rates.ts';
 import { type CallFilter, buildStepTracesLink } from './call-query.ts';
@@ -20,18 +28,27 @@ export interface RateChartsProps {
   readonly callFilter: CallFilter;
 }
 
-/** The error axis extends to at least this fraction of the peak call rate. */
-const minErrorAxisFraction = 0.1;
+/** The error axis extends to at least this percentage, so that the bars stay low if only a few calls fail. */
+const minErrorAxisPercent = 10;
+
+const latencyLines = [
+  { label: 'p50', quantile: 0.5, color: 'text' },
+  { label: 'p95', quantile: 0.95, color: 'accent' },
+] as const;
+const latencyLegend = [
+  ...latencyLines.map(({ label, color }) => ({ label, color: `var(--${color})`, isLine: true })),
+  { label: 'Distribution', color: 'var(--bar)' },
+];
 
 export function RateCharts({ series, rates, marks, cursor, callFilter }: RateChartsProps) {
   const { fromMs, stepMs } = rates;
   const { zone } = settings.value;
   const stepCount = series.calls.length;
   const calls = toRatesPerSecond(series.calls, rates);
-  const errors = toRatesPerSecond(series.errors, rates);
-  const maxCallRate = Math.max(...calls, 1e-9);
-  // Keep the bars low if only a few calls fail.
-  const maxErrorAxisRate = Math.max(...errors, minErrorAxisFraction * maxCallRate);
+  const peakCallRate = Math.max(0, ...calls);
+  const callAxis = buildValueAxis(peakCallRate, String, 0.001);
+  const errorPercents = series.errors.map((count, step) => (100 * count) / Math.max(1, series.calls[step] ?? 0));
+  const errorAxis = buildValueAxis(Math.max(minErrorAxisPercent, ...errorPercents), (percent) => `${percent}%`);
   const grid = buildHeatmapGrid({ durations: series.durations, errorDurations: [] });
   const formatStep = (step: number): string => formatClock(fromMs + step * stepMs, zone);
   /** Formats the time range, with any deployment in it. */
@@ -50,51 +67,55 @@ export function RateCharts({ series, rates, marks, cursor, callFilter }: RateCha
       range === null
         ? describeSeries(series)
         : `${describeRange(range)}: ${describeSeries(sliceSeries(series, range))}`;
+  const describeCalls = ({ from, to }: AxisRange): string => {
+    const callCount = sumValues(series.calls.slice(from, to));
+    const elapsedMs = Math.min(to * stepMs, rates.durationMs) - from * stepMs;
+    return `${pluralize(callCount, 'call')}, ${formatRate((1_000 * callCount) / Math.max(1_000, elapsedMs))}/s`;
+  };
   const sharedProps = { fromMs, stepMs, steps: stepCount, marks, cursor };
   const openTraces = (overrides: Partial<CallFilter>, selectedSteps: AxisRange, durations?: DurationRange): void =>
     navigate(buildStepTracesLink({ ...callFilter, ...overrides }, { fromMs, stepMs }, selectedSteps, durations));
   return (
-    <div class="charts">
+    <div class="card-grid">
       <TimeChart
         {...sharedProps}
-        title="Calls"
+        title="Calls per second"
         label="Calls over time"
+        axis={callAxis.labels}
         describe={(range) =>
           range === null
-            ? `up to ${formatRate(maxCallRate)}/s`
-            : `${describeRange(range)}: ${formatRate(mean(calls.slice(range.from, range.to)))}/s`
+            ? `${pluralize(sumValues(series.calls), 'call')}, peak ${formatRate(peakCallRate)}/s`
+            : `${describeRange(range)}: ${describeCalls(range)}`
         }
-        draw={(area) => drawBars(area, calls, maxCallRate, area.colors.bar)}
+        draw={(area) => drawBars(area, calls, callAxis.max, area.colors.bar)}
         onSelect={(selectedSteps) => openTraces({}, selectedSteps)}
       />
       <TimeChart
         {...sharedProps}
-        title="Errors"
+        title="Error rate"
         label="Errors over time"
+        axis={errorAxis.labels}
         describe={createCaptionFormatter(describeErrors)}
-        draw={(area) => drawBars(area, errors, maxErrorAxisRate, area.colors.error)}
+        draw={(area) => drawBars(area, errorPercents, errorAxis.max, area.colors.error)}
         onSelect={(selectedSteps) => openTraces({ isFailed: true }, selectedSteps)}
       />
       <TimeChart
         {...sharedProps}
         canSelectHeight
-        title="Duration"
-        label="Durations over time"
+        title="Latency"
+        label="Latency over time"
+        axis={getLatencyLabels(grid)}
+        legend={latencyLegend}
         describe={createCaptionFormatter(describeDurations)}
         draw={(area) => {
           drawHeatmapCells(area, grid);
-          const lines = [
-            [0.5, area.colors.text],
-            [0.95, area.colors.accent],
-          ] as const;
-          for (const [quantile, color] of lines)
+          for (const { quantile, color } of latencyLines)
             drawDurationLine(
               area,
               series.fineDurations.map((step) => step && computeQuantileNs(step, quantile)),
               grid,
-              color,
+              area.colors[color],
             );
-          drawDurationLabels(area, grid);
         }}
         onSelect={(selectedSteps, heights) => {
           const [firstRow, endRow] = [Math.floor(heights.from * grid.rowCount), Math.ceil(heights.to * grid.rowCount)];
@@ -108,6 +129,16 @@ export function RateCharts({ series, rates, marks, cursor, callFilter }: RateCha
   );
 }
 
+/** Labels the powers of ten and, if the grid spans too few of them to show its scale, the values halfway between. */
+function getLatencyLabels(grid: HeatmapGrid): readonly AxisLabel[] {
+  const labels = getDurationLabels(grid);
+  if (labels.length >= 2) return labels;
+  const halfwayLabels = Array.from({ length: 11 }, (_, exponent) => 3 * 10 ** exponent)
+    .map((ns) => ({ text: formatDuration(ns).replace(/\.0+ /, ' '), height: toRelativeHeight(grid, ns) }))
+    .filter(({ height }) => height >= 0 && height <= 1);
+  return [...labels, ...halfwayLabels];
+}
+
 const sliceSeries = (
   { name, calls, errors, durations, fineDurations }: RateSeries,
   { from, to }: AxisRange,
@@ -119,19 +150,15 @@ const sliceSeries = (
   fineDurations: fineDurations.slice(from, to),
 });
 
-const mean = (values: readonly number[]): number => sumValues(values) / Math.max(1, values.length);
-
 function describeErrors({ calls, errors }: RateSeries): string {
   const errorCount = sumValues(errors);
   return errorCount === 0
-    ? 'none'
-    : `${formatCount(errorCount)}, ${formatPercent(errorCount, sumValues(calls))} of the calls`;
+    ? 'No errors'
+    : `${formatCount(errorCount)} of ${pluralize(sumValues(calls), 'call')} failed (${formatPercent(errorCount, sumValues(calls))})`;
 }
 
 function describeDurations({ fineDurations }: RateSeries): string {
   const mergedDurations = mergeDurations(fineDurations);
   const [p50Ns, p95Ns] = [computeQuantileNs(mergedDurations, 0.5), computeQuantileNs(mergedDurations, 0.95)];
-  return p50Ns === null || p95Ns === null
-    ? 'no call'
-    : `half up to ${formatDuration(p50Ns)}, 95 % up to ${formatDuration(p95Ns)}`;
+  return p50Ns === null || p95Ns === null ? 'No calls' : `p50 ${formatDuration(p50Ns)}, p95 ${formatDuration(p95Ns)}`;
 }

@@ -5,7 +5,7 @@ import { computeQuantileNs } from '../../../src/common/duration-histogram.ts';
 import { Sparkline } from '../../charts/sparkline.tsx';
 import { getServiceColor } from '../../colors.ts';
 import { pluralize, formatCount, formatDuration } from '../../format.ts';
-import { ErrorRateLink } from './error-rate-link.tsx';
+import { ErrorRateCell } from './error-rate-link.tsx';
 import {
   formatOperationLabel,
   type SeriesOrder,
@@ -14,45 +14,27 @@ import {
   type SeriesSummary,
   type TrimmedRates,
 } from './rates.ts';
-
-const columnLabels: Readonly<Record<Exclude<SeriesOrder, 'name'>, string>> = {
-  calls: 'Calls/s',
-  errors: 'Errors',
-  median: 'Half within',
-  p95: '95 % within',
-};
-const columnTooltips: Readonly<Partial<Record<SeriesOrder, string>>> = {
-  median: 'Half of the calls took at most this long',
-  p95: '95 of 100 calls took at most this long, and the others longer',
-};
+import { SortHeader } from './sort-header.tsx';
 
 /** The table header. Clicking a column sorts by it. */
-export function RateTableHead(props: {
+export function RateTableHead({
+  nameLabel,
+  ...sortProps
+}: {
   readonly nameLabel: string;
   readonly order: SeriesOrder;
   readonly onSort: (order: SeriesOrder) => void;
 }) {
-  const renderHeader = (order: SeriesOrder, label: string) => (
-    <th
-      key={order}
-      class={order}
-      aria-sort={props.order !== order ? 'none' : order === 'name' ? 'ascending' : 'descending'}
-    >
-      <button class="bare" title={columnTooltips[order]} onClick={() => props.onSort(order)}>
-        {label}
-      </button>
-    </th>
-  );
   return (
     <thead>
       <tr>
-        {renderHeader('name', props.nameLabel)}
-        {renderHeader('calls', columnLabels.calls)}
-        <th class="line">Calls over time</th>
-        {renderHeader('errors', columnLabels.errors)}
-        {renderHeader('median', columnLabels.median)}
-        {renderHeader('p95', columnLabels.p95)}
-        <th class="line">95 % within, over time</th>
+        <SortHeader column="name" label={nameLabel} {...sortProps} />
+        <SortHeader column="calls" label="Calls/s" {...sortProps} />
+        <th class="trend">Calls over time</th>
+        <SortHeader column="errors" label="Error rate" {...sortProps} />
+        <SortHeader column="median" label="p50" {...sortProps} />
+        <SortHeader column="p95" label="p95" {...sortProps} />
+        <th class="trend">p95 over time</th>
       </tr>
     </thead>
   );
@@ -77,9 +59,11 @@ export function RateRow({ summary, rates, href, failedHref, isService = false, i
   return (
     <tr class={isService ? 'service' : 'operation'} {...(isCurrent ? { 'aria-current': 'true' as const } : {})}>
       <th scope="row" class="name">
-        {isService ? <i style={{ background: getServiceColor(name) }} /> : null}
+        {isService ? <i class="swatch" style={{ background: getServiceColor(name) }} /> : null}
         <a href={href} onClick={onSelect}>
-          <bdi>{formatOperationLabel({ ...summary, name: name || (isService ? 'without a name' : 'no name') })}</bdi>
+          <bdi>
+            {formatOperationLabel({ ...summary, name: name || (isService ? '(unnamed service)' : '(unnamed)') })}
+          </bdi>
         </a>
       </th>
       {cells}
@@ -93,17 +77,20 @@ function renderCells(summary: SeriesSummary, rates: TrimmedRates, failedHref: st
   return (
     <>
       <td class="number" title={pluralize(total, 'call')}>
-        {total === 0 ? <span class="quiet">none</span> : formatRate(summary.perSecond)}
+        {total === 0 ? <span class="quiet">0</span> : formatRate(summary.perSecond)}
       </td>
-      <td class="line">
+      <td class="trend">
         <Sparkline values={calls} errors={toRatesPerSecond(summary.errors, rates)} />
       </td>
-      <td class="number" title={`${formatCount(failed)} of ${pluralize(total, 'call')}`}>
-        <ErrorRateLink failed={failed} total={total} href={failedHref} />
-      </td>
-      <td class="number">{p50Ns === null ? null : formatDuration(p50Ns)}</td>
-      <td class="number">{p95Ns === null ? null : formatDuration(p95Ns)}</td>
-      <td class="line">
+      <ErrorRateCell
+        failed={failed}
+        total={total}
+        href={failedHref}
+        title={`${formatCount(failed)} of ${pluralize(total, 'call')} failed`}
+      />
+      <td class="number median">{p50Ns === null ? null : formatDuration(p50Ns)}</td>
+      <td class="number p95">{p95Ns === null ? null : formatDuration(p95Ns)}</td>
+      <td class="trend">
         <Sparkline
           values={summary.fineDurations.slice(0, calls.length).map((step) => step && computeQuantileNs(step, 0.95))}
         />

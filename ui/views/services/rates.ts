@@ -30,6 +30,10 @@ export interface CallRates {
   readonly more?: boolean;
 }
 
+/** Whether a response covers every span in its period. Only then can a view state that something did not happen. */
+export const isComplete = (coverage: { readonly summarisedFrom?: number | null; readonly more?: boolean }): boolean =>
+  coverage.summarisedFrom == null && coverage.more !== true;
+
 export interface SeriesSummary extends RateSeries {
   /** Number of calls, and number of failed calls. */
   readonly total: number;
@@ -96,6 +100,16 @@ export function trimRates(rates: CallRates, nowMs: number): TrimmedRates {
   };
 }
 
+/** A shorter time would turn the first few calls into a huge rate. */
+const minCoveredMs = 10_000;
+
+/**
+ * Returns the time over which the calls arrived. It can exceed the requested period, whose start the node rounds down to
+ * a whole step.
+ */
+export const getCoveredMs = ({ fromMs, durationMs, firstMs }: TrimmedRates): number =>
+  Math.max(minCoveredMs, fromMs + durationMs - (firstMs ?? fromMs));
+
 /** The current step is omitted until this fraction of it has elapsed. */
 const minLastStepFraction = 1 / 4;
 
@@ -146,22 +160,26 @@ export type SeriesOrder = keyof typeof seriesComparators;
 
 const getErrorRate = ({ total, failed }: SeriesSummary): number => (total === 0 ? 0 : failed / total);
 
-/** Returns `8.3 %`. Never rounds a nonzero fraction down to 0%, or a fraction below 1 up to 100%. */
+/** Returns `8.3%`. Never rounds a nonzero fraction down to 0%, or a fraction below 1 up to 100%. */
 export function formatPercent(part: number, total: number): string {
   const percent = (100 * part) / total;
-  if (percent > 0 && percent < 0.1) return '<0.1 %';
-  if (part < total && percent > 99.9) return '>99.9 %';
-  return `${Number(percent.toFixed(percent < 10 ? 1 : 0))} %`;
+  if (percent > 0 && percent < 0.1) return '<0.1%';
+  if (part < total && percent > 99.9) return '>99.9%';
+  return `${Number(percent.toFixed(percent < 10 || percent > 99 ? 1 : 0))}%`;
 }
 
 /** Below this number of calls, counts are shown instead of rates and percentages, which would be misleading. */
 export const minCallsForRate = 20;
 
-/** Returns `8.3 %`, or `1 of 3 calls` if there are few calls. */
-export const formatFailures = (errorCount: number, callCount: number): string =>
+/** Returns `8.3% of calls`, or `1 of 3 calls` if there are few calls. */
+export const formatFailures = (errorCount: number, callCount: number, noun = 'call'): string =>
   callCount < minCallsForRate
-    ? `${errorCount} of ${pluralize(callCount, 'call')}`
-    : formatPercent(errorCount, callCount);
+    ? `${errorCount} of ${pluralize(callCount, noun)}`
+    : `${formatPercent(errorCount, callCount)} of ${noun}s`;
+
+/** Returns `36.2 calls/s`, or `3 calls` if there are few calls or the rate would round to zero. */
+export const formatTraffic = (callCount: number, perSecond: number, noun = 'call'): string =>
+  callCount < minCallsForRate || perSecond < 0.01 ? pluralize(callCount, noun) : `${formatRate(perSecond)} ${noun}s/s`;
 
 /** Returns `0.02`, `1.40`, `36.2` or `812`. */
 export function formatRate(rate: number): string {

@@ -4,23 +4,26 @@
 import './services.css';
 import { useSignal } from '@preact/signals';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
+import { minuteMs } from '../../../src/common/units.ts';
 import { replaceParameters, navigate, currentLocation, type ViewProps } from '../../router.ts';
 import { getJson } from '../../api.ts';
 import { useSearchBox } from '../../search-box/search-box.tsx';
 import { formatQueryValue } from '../../search-box/query-syntax.ts';
 import { type ChartCursor, toStepRange } from '../../charts/time-chart.tsx';
-import { formatClock, pluralize, formatDuration } from '../../format.ts';
+import { formatClock, formatDuration } from '../../format.ts';
 import { useRowShortcuts } from '../../shortcuts.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
 import { copyPeriodLink, getEffectivePeriod, getPeriod, buildTracesLink } from '../../shared/period.ts';
+import { Card, EmptyState, PageHeader } from '../../shared/layout.tsx';
 import { PeriodButtons } from '../../shared/period-buttons.tsx';
 import { useRequest } from '../../shared/use-request.ts';
 import { settings } from '../../settings.ts';
 import { AccuracyNote } from './accuracy-note.tsx';
-import { findFailingVersion } from './failing-version.ts';
-import { fetchUntilComplete, type ServiceMap } from '../map/service-map.ts';
+import { type FailingVersion, findFailingVersion } from './failing-version.ts';
+import { buildExceptionsLink } from '../exceptions/exceptions-link.ts';
+import { fetchServiceMap, fetchUntilComplete, type ServiceMap } from '../map/service-map.ts';
 import { RecentChanges, reportedChanges } from '../traces/recent-changes.tsx';
-import { Neighbors } from './neighbors.tsx';
+import { buildMapLink, Neighbors } from './neighbors.tsx';
 import { fetchServiceRates, toOperationParameters, findSelectedRow, buildOperationRows } from './operations.ts';
 import { RateCharts } from './rate-charts.tsx';
 import { RateTableHead, RateRow } from './rate-row.tsx';
@@ -30,10 +33,14 @@ import {
   minCallsForRate,
   type SeriesOrder,
   seriesComparators,
-  formatRate,
+  formatFailures,
+  formatTraffic,
+  getCoveredMs,
+  isComplete,
   type SeriesSummary,
   summarizeSeries,
   type RateSeries,
+  type TrimmedRates,
   formatPercent,
   mergeSeries,
 } from './rates.ts';
@@ -63,21 +70,20 @@ export function ServiceView({ path }: ViewProps) {
   const mapRequest = useRequest<ServiceMap>(
     period.key,
     (signal, onPartial) =>
-      fetchUntilComplete(
-        () => getJson('/api/v1/map', { ...period.getParameters(), at: name, hops: 1 }, signal),
-        onPartial,
-      ),
+      fetchUntilComplete(() => fetchServiceMap({ ...period.getParameters(), at: name, hops: 1 }, signal), onPartial),
     hasMap ? pollOptions : { pollIntervalMs: mapRetryMs },
   );
   useEffect(() => setHasMap(mapRequest.value !== null), [mapRequest.value]);
   const versionsRequest = useRequest(
     period.key,
-    (signal) =>
-      getJson<CallRates>(
+    async (signal) => ({
+      ...(await getJson<CallRates>(
         `/api/v1/services/${encodeURIComponent(name)}/red`,
         { ...period.getParameters(), by: 'version' },
         signal,
-      ),
+      )),
+      periodKey: period.key,
+    }),
     pollOptions,
   );
   const cursor = useSignal<ChartCursor | null>(null);
@@ -85,15 +91,13 @@ export function ServiceView({ path }: ViewProps) {
 
   const { rates = null, overall = mergeSeries(name, []), isCalled = false } = value ?? {};
   const { find: searchText = '' } = parameters;
-  const { periodLabel, rows, overallSummary } = useMemo(() => {
-    const effectivePeriod = getEffectivePeriod(period, rates?.firstMs ?? null);
+  // The label changes with the response, so that it never describes the numbers of another period.
+  const periodLabel = useMemo(() => getEffectivePeriod(period, rates?.firstMs ?? null).label, [value]);
+  const { rows, overallSummary } = useMemo(() => {
+    const coveredMs = rates === null ? period.durationMs : getCoveredMs(rates);
     return {
-      periodLabel: effectivePeriod.label,
-      rows: rates === null ? [] : buildOperationRows(rates, effectivePeriod.durationMs, { find: searchText, order }),
-      overallSummary: {
-        ...summarizeSeries(overall, effectivePeriod.durationMs),
-        name: isCalled ? 'All calls that came in' : 'All calls',
-      },
+      rows: rates === null ? [] : buildOperationRows(rates, coveredMs, { find: searchText, order }),
+      overallSummary: { ...summarizeSeries(overall, coveredMs), name: isCalled ? 'All incoming calls' : 'All spans' },
     };
   }, [value, searchText, order]);
   const isCalling = rates?.series.some((series) => series.kind === 'client' || series.kind === 'producer') === true;
@@ -125,7 +129,7 @@ export function ServiceView({ path }: ViewProps) {
       ? buildTracesLink(buildCallQuery(callFilter))
       : buildStepTracesLink(callFilter, { fromMs, stepMs }, cursorSteps);
   useSearchBox({
-    label: 'Find an operation, or paste a trace id',
+    label: 'Find an operation, or paste a trace ID',
     text: searchText,
     onType: (text) => replaceParameters({ ...toOperationParameters(rows, -1), find: text === '' ? null : text }),
     onEnter: () => select(0),
@@ -144,117 +148,159 @@ export function ServiceView({ path }: ViewProps) {
     },
     ...(rates === null ? {} : { copyLink: () => copyPeriodLink(fromMs, fromMs + durationMs) }),
   });
+  const breadcrumb = <a href={buildServicesLink()}>Services</a>;
+  const serviceName = <bdi>{name || '(unnamed service)'}</bdi>;
   if (rates !== null && rates.series.length === 0)
     return (
       <div class="page">
-        <header class="head">
-          <h1 class="sentence">
-            <bdi>{name}</bdi> sent no spans {period.label}. Choose a longer time, or{' '}
-            <a href={buildServicesLink()}>go to all services</a>.
-          </h1>
-          <PeriodButtons />
-        </header>
+        <PageHeader
+          breadcrumb={breadcrumb}
+          title={
+            <>
+              {serviceName} {isComplete(rates) ? 'sent no spans' : 'has no counted spans'} {periodLabel}.
+            </>
+          }
+          actions={<PeriodButtons />}
+        />
+        <Card>
+          <EmptyState title="No spans in this time range">
+            <p>Choose a longer time range, or check the name of the service.</p>
+            <a class="button" href={buildServicesLink()}>
+              View all services
+            </a>
+          </EmptyState>
+        </Card>
       </div>
     );
-  const marks =
-    versionsRequest.value === null
-      ? []
-      : findDeployments(getVersionLifetimes(versionsRequest.value), versionsRequest.value.stepMs);
+  const versions = versionsRequest.value?.periodKey === period.key ? versionsRequest.value : null;
+  const marks = versions === null ? [] : findDeployments(getVersionLifetimes(versions), versions.stepMs);
   const latestDeployment = marks.at(-1);
-  const failingVersion = versionsRequest.value === null ? null : findFailingVersion(versionsRequest.value.series);
+  const failingVersion = versions === null || !isComplete(versions) ? null : findFailingVersion(versions.series);
   const isAlreadyReported = reportedChanges.value.some(
     ({ service, attribute }) => service === name && attribute?.value === failingVersion?.version,
   );
   const formatMinute = (ms: number): string => formatClock(ms, zone);
   return (
     <div class="page">
-      <RecentChanges service={name} />
-      <header class="head">
-        <h1 class="sentence">
-          <b>
-            <bdi>{name || 'Without a name'}</bdi>
-          </b>
-          {rates === null ? null : ` ${describeService(overallSummary, periodLabel, isCalled)}`}
+      <PageHeader
+        breadcrumb={breadcrumb}
+        title={
+          <>
+            {serviceName}
+            {rates === null ? null : ` ${describeTraffic(overallSummary, rates, periodLabel, isCalled)}`}
+          </>
+        }
+        actions={<PeriodButtons />}
+      >
+        <p class="sentence">
+          {describeLatency(overallSummary)}
           {latestDeployment === undefined ? null : (
             <>
               {' '}
-              At {formatMinute(latestDeployment.atMs)} <bdi>{latestDeployment.text}</bdi>.
+              Version <bdi>{latestDeployment.version}</bdi> was {latestDeployment.event}{' '}
+              {versions?.stepMs === minuteMs ? 'at' : 'around'} {formatMinute(latestDeployment.atMs)}.
             </>
           )}
-          {failingVersion === null || isAlreadyReported ? null : (
-            <>
-              {' '}
-              Version <bdi>{failingVersion.version}</bdi> fails most:{' '}
-              <a class="plain" href={buildTracesLink(buildVersionErrorQuery(name, failingVersion.version))}>
-                {formatPercent(failingVersion.failed, failingVersion.total)} of its spans
-              </a>
-              , and {formatPercent(failingVersion.othersFailed, failingVersion.othersTotal)} of the others.
-            </>
-          )}
-        </h1>
-        <PeriodButtons />
-      </header>
-      <Neighbors name={name} map={rates === null ? null : mapRequest.value} isCalled={isCalled} isCalling={isCalling} />
+        </p>
+      </PageHeader>
       {error === null ? null : <ErrorMessage error={error} retry={retry} />}
-      {rates === null ? (
-        <div class="charts" />
-      ) : (
+      <RecentChanges service={name} />
+      {failingVersion === null || isAlreadyReported ? null : (
+        <FailingVersionNotice service={name} {...failingVersion} />
+      )}
+      {rates === null ? null : (
         <>
           <RateCharts series={displayedSeries} rates={rates} marks={marks} cursor={cursor} callFilter={callFilter} />
-          <p>
-            <a class="button" href={tracesHref}>
-              Show the traces of <bdi>{selectedRow === -1 ? name : formatOperationLabel(displayedSeries)}</bdi>
-              {cursorSteps === null
-                ? ` ${period.label}`
-                : ` from ${formatMinute(fromMs + cursorSteps.from * stepMs)} to ${formatMinute(fromMs + cursorSteps.to * stepMs)}`}
-            </a>{' '}
-            <kbd>Enter</kbd>
-          </p>
-          <table ref={tableRef} class="rates">
-            <RateTableHead
-              nameLabel="Operation"
-              order={order}
-              onSort={(sort) => replaceParameters({ sort: sort === 'calls' ? null : sort })}
-            />
-            <tbody>
-              <RateRow
-                summary={overallSummary}
-                rates={rates}
-                href={buildServiceLink(name)}
-                failedHref={buildTracesLink(buildCallQuery({ ...callFilter, operation: null, isFailed: true }))}
-                isCurrent={selectedRow === -1}
-                onSelect={(event) => {
-                  event.preventDefault();
-                  select(-1);
-                }}
-              />
-              {rows.flatMap(({ summary, heading }, row) => [
-                heading === null ? null : (
-                  <tr key={heading} class="heading">
-                    <th scope="rowgroup">{heading}</th>
-                  </tr>
-                ),
-                <RateRow
-                  key={`${summary.kind} ${formatOperationLabel(summary)}`}
-                  summary={summary}
-                  rates={rates}
-                  href={buildTracesLink(buildCallQuery({ ...callFilter, operation: toOperation(summary) }))}
-                  failedHref={buildTracesLink(
-                    buildCallQuery({ ...callFilter, operation: toOperation(summary), isFailed: true }),
+          <Neighbors name={name} map={mapRequest.value} isCalled={isCalled} isCalling={isCalling} />
+          <Card
+            title="Operations"
+            class="operations"
+            isFlush
+            actions={
+              <>
+                <a class="button" href={buildMapLink(name)}>
+                  View map
+                </a>
+                <a class="button" href={buildExceptionsLink(name)}>
+                  View exceptions
+                </a>
+                <a class="button primary truncate" href={tracesHref} title="Enter">
+                  View traces
+                  {selectedRow === -1 ? null : (
+                    <>
+                      {' '}
+                      of <bdi>{formatOperationLabel(displayedSeries)}</bdi>
+                    </>
                   )}
-                  isCurrent={row === selectedRow}
+                  {cursorSteps === null
+                    ? null
+                    : ` from ${formatMinute(fromMs + cursorSteps.from * stepMs)} to ${formatMinute(fromMs + cursorSteps.to * stepMs)}`}
+                </a>
+              </>
+            }
+          >
+            <table ref={tableRef} class="table rates">
+              <RateTableHead
+                nameLabel="Operation"
+                order={order}
+                onSort={(sort) => replaceParameters({ sort: sort === 'calls' ? null : sort })}
+              />
+              <tbody>
+                <RateRow
+                  summary={overallSummary}
+                  rates={rates}
+                  href={buildServiceLink(name)}
+                  failedHref={buildTracesLink(buildCallQuery({ ...callFilter, operation: null, isFailed: true }))}
+                  isCurrent={selectedRow === -1}
                   onSelect={(event) => {
-                    if (event.ctrlKey || event.metaKey || event.shiftKey) return;
                     event.preventDefault();
-                    select(row);
+                    select(-1);
                   }}
-                />,
-              ])}
-            </tbody>
-          </table>
+                />
+                {rows.flatMap(({ summary, heading }, row) => [
+                  heading === null ? null : (
+                    <tr key={heading} class="heading">
+                      <th scope="rowgroup">{heading}</th>
+                    </tr>
+                  ),
+                  <RateRow
+                    key={`${summary.kind} ${formatOperationLabel(summary)}`}
+                    summary={summary}
+                    rates={rates}
+                    href={buildTracesLink(buildCallQuery({ ...callFilter, operation: toOperation(summary) }))}
+                    failedHref={buildTracesLink(
+                      buildCallQuery({ ...callFilter, operation: toOperation(summary), isFailed: true }),
+                    )}
+                    isCurrent={row === selectedRow}
+                    onSelect={(event) => {
+                      if (event.ctrlKey || event.metaKey || event.shiftKey) return;
+                      event.preventDefault();
+                      select(row);
+                    }}
+                  />,
+                ])}
+              </tbody>
+            </table>
+            {rows.length === 0 ? <p class="quiet">No operation name contains “{searchText}”.</p> : null}
+          </Card>
           <AccuracyNote rates={rates} />
         </>
       )}
+    </div>
+  );
+}
+
+function FailingVersionNotice(props: FailingVersion & { readonly service: string }) {
+  const { service, version, failed, total, othersFailed, othersTotal } = props;
+  return (
+    <div class="notice error toolbar">
+      <p class="sentence">
+        ✕ In version <bdi>{version}</bdi>, {formatFailures(failed, total, 'span')} failed, compared with{' '}
+        {formatPercent(othersFailed, othersTotal)} in other versions.
+      </p>
+      <a class="button" href={buildTracesLink(buildVersionErrorQuery(service, version))}>
+        View failed traces
+      </a>
     </div>
   );
 }
@@ -264,20 +310,25 @@ const buildVersionErrorQuery = (service: string, version: string): string =>
 
 const toOperation = ({ name, kind = '', to = '' }: RateSeries): CallFilter['operation'] => ({ name, kind, to });
 
-function describeService(
-  { total, failed, perSecond, p50Ns, p95Ns }: SeriesSummary,
+/** Returns the headline, without its subject. */
+function describeTraffic(
+  { total, failed, perSecond }: SeriesSummary,
+  rates: TrimmedRates,
   periodLabel: string,
   isCalled: boolean,
 ): string {
-  const verb = isCalled ? 'had' : 'made';
-  const callsLabel = total < minCallsForRate ? pluralize(total, 'call') : `${formatRate(perSecond)} calls/s`;
-  const failureClause =
-    failed === 0 ? 'none failed' : `${total < minCallsForRate ? failed : formatPercent(failed, total)} failed`;
-  const latencySentence =
-    p50Ns === null || p95Ns === null
-      ? ''
-      : total === 1
-        ? ` It took ${formatDuration(p95Ns)}.`
-        : ` Half took up to ${formatDuration(p50Ns)}, 95 % up to ${formatDuration(p95Ns)}.`;
-  return `${verb} ${callsLabel} ${periodLabel}, ${failureClause}.${latencySentence}`;
+  // Omitted operations do not affect the total of the incoming calls.
+  const isExact = isCalled ? rates.summarisedFrom === null : isComplete(rates);
+  const traffic = `${isExact ? '' : 'at least '}${formatTraffic(total, perSecond, isCalled ? 'call' : 'span')}`;
+  const clause = `${isCalled ? 'handled' : 'recorded'} ${traffic} ${periodLabel}`;
+  if (failed === 0) return isExact ? `${clause}, with no errors.` : `${clause}.`;
+  if (total < minCallsForRate) return `${clause}, of which ${failed} failed.`;
+  return `${clause}, with an error rate of ${isExact ? '' : 'about '}${formatPercent(failed, total)}.`;
+}
+
+function describeLatency({ total, p50Ns, p95Ns }: SeriesSummary): string {
+  if (p50Ns === null || p95Ns === null) return '';
+  return total === 1
+    ? `It took ${formatDuration(p95Ns)}.`
+    : `Latency was ${formatDuration(p50Ns)} at p50 and ${formatDuration(p95Ns)} at p95.`;
 }

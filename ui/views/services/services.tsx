@@ -1,12 +1,14 @@
 /** The services view: rate, errors and latency of every service. The headline points out the likeliest problems. */
 import { signal } from '@preact/signals';
 import { useMemo, useRef } from 'preact/hooks';
+import { minuteMs } from '../../../src/common/units.ts';
 import { replaceParameters, navigate, currentLocation } from '../../router.ts';
 import { useSearchBox } from '../../search-box/search-box.tsx';
 import { pluralize, formatDuration } from '../../format.ts';
 import { useRowShortcuts } from '../../shortcuts.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
 import { copyPeriodLink, getEffectivePeriod, getPeriod, buildTracesLink } from '../../shared/period.ts';
+import { Card, EmptyState, PageHeader } from '../../shared/layout.tsx';
 import { PeriodButtons } from '../../shared/period-buttons.tsx';
 import { useRequest } from '../../shared/use-request.ts';
 import { buildExceptionsLink } from '../exceptions/exceptions-link.ts';
@@ -14,10 +16,14 @@ import { RecentChanges } from '../traces/recent-changes.tsx';
 import { RateTableHead, RateRow } from './rate-row.tsx';
 import {
   formatFailures,
+  formatPercent,
+  formatTraffic,
+  getCoveredMs,
+  isComplete,
   minCallsForRate,
   type SeriesOrder,
   seriesComparators,
-  formatRate,
+  sumValues,
   type SeriesSummary,
   summarizeSeries,
   type TrimmedRates,
@@ -25,8 +31,9 @@ import {
 } from './rates.ts';
 import { fetchRates } from './fetch-rates.ts';
 import { AccuracyNote } from './accuracy-note.tsx';
+import { NoSpans } from './no-spans.tsx';
 import { buildServiceLink } from './service-link.ts';
-import { findMostFailing, findLargestSlowdown } from './outliers.ts';
+import { findMostFailing, findLargestSlowdown, hasHighestErrorRate } from './outliers.ts';
 import { buildCallQuery } from './call-query.ts';
 
 const pollIntervalMs = 30_000;
@@ -46,13 +53,13 @@ export function ServicesView() {
       trimRates(await fetchRates('/api/v1/services', period.getParameters(), abortSignal), Date.now()),
     period.last === null ? {} : { pollIntervalMs, isIncomplete: ({ series }) => series.length === 0 },
   );
-  const { summaries, periodLabel } = useMemo(() => {
-    const effectivePeriod = getEffectivePeriod(period, value?.firstMs ?? null);
-    return {
-      summaries: value?.series.map((series) => summarizeSeries(series, effectivePeriod.durationMs)) ?? [],
-      periodLabel: effectivePeriod.label,
-    };
-  }, [value]);
+  const { summaries, periodLabel } = useMemo(
+    () => ({
+      summaries: value?.series.map((series) => summarizeSeries(series, getCoveredMs(value))) ?? [],
+      periodLabel: getEffectivePeriod(period, value?.firstMs ?? null).label,
+    }),
+    [value],
+  );
   const term = searchText.toLowerCase();
   const rows = summaries.filter(({ name }) => name.toLowerCase().includes(term)).toSorted(seriesComparators[order]);
   const selectedRow = Math.max(
@@ -70,7 +77,7 @@ export function ServicesView() {
     if (row !== undefined) navigate(buildServiceLink(row.name));
   };
   useSearchBox({
-    label: 'Find a service, or paste a trace id',
+    label: 'Find a service, or paste a trace ID',
     text: searchText,
     onType: (text) => replaceParameters({ find: text === '' ? null : text }),
     onEnter: openSelectedRow,
@@ -82,93 +89,118 @@ export function ServicesView() {
   });
   return (
     <div class="page">
-      <RecentChanges />
-      <header class="head">
-        <h1 class="sentence">
-          {value === null ? 'Services' : <Headline summaries={summaries} rates={value} periodLabel={periodLabel} />}
-        </h1>
-        <PeriodButtons />
-      </header>
+      <PageHeader
+        title={value === null ? 'Services' : describeServices(summaries, value, periodLabel)}
+        actions={<PeriodButtons />}
+      >
+        {value === null || summaries.length === 0 ? null : <Findings summaries={summaries} rates={value} />}
+      </PageHeader>
       {error === null ? null : <ErrorMessage error={error} retry={retry} />}
-      {value === null || summaries.length === 0 ? null : rows.length === 0 ? (
-        <p>
-          No service has “{searchText}” in its name.{' '}
-          <button onClick={() => replaceParameters({ find: null })}>show all</button>
-        </p>
+      <RecentChanges />
+      {value === null ? null : summaries.length === 0 ? (
+        <NoSpans />
       ) : (
-        <table class="rates">
-          <RateTableHead
-            nameLabel="Service"
-            order={order}
-            onSort={(sort) => replaceParameters({ sort: sort === 'calls' ? null : sort })}
-          />
-          <tbody ref={tableBodyRef}>
-            {rows.map((summary, row) => (
-              <RateRow
-                key={summary.name}
-                summary={summary}
-                rates={value}
-                href={buildServiceLink(summary.name)}
-                failedHref={buildFailedTracesLink(summary.name)}
-                isService
-                isCurrent={row === selectedRow}
+        <Card
+          title="Services"
+          isFlush
+          actions={
+            <a class="button" href={buildExceptionsLink(null)}>
+              View exceptions
+            </a>
+          }
+        >
+          {rows.length === 0 ? (
+            <EmptyState title={`No service name contains “${searchText}”`}>
+              <button onClick={() => replaceParameters({ find: null })}>Clear filter</button>
+            </EmptyState>
+          ) : (
+            <table class="table rates">
+              <RateTableHead
+                nameLabel="Service"
+                order={order}
+                onSort={(sort) => replaceParameters({ sort: sort === 'calls' ? null : sort })}
               />
-            ))}
-          </tbody>
-        </table>
+              <tbody ref={tableBodyRef}>
+                {rows.map((summary, row) => (
+                  <RateRow
+                    key={summary.name}
+                    summary={summary}
+                    rates={value}
+                    href={buildServiceLink(summary.name)}
+                    failedHref={buildFailedTracesLink(summary.name)}
+                    isService
+                    isCurrent={row === selectedRow}
+                  />
+                ))}
+              </tbody>
+            </table>
+          )}
+        </Card>
       )}
       {value === null ? null : <AccuracyNote rates={value} />}
     </div>
   );
 }
 
-function Headline({
+function describeServices(summaries: readonly SeriesSummary[], rates: TrimmedRates, periodLabel: string): string {
+  if (summaries.length === 0)
+    return isComplete(rates) ? `No service sent spans ${periodLabel}.` : `No spans have been counted ${periodLabel}.`;
+  const traffic = formatTraffic(
+    sumValues(summaries.map(({ total }) => total)),
+    sumValues(summaries.map(({ perSecond }) => perSecond)),
+  );
+  const services = pluralize(summaries.length, 'service');
+  return `${services} handled ${isComplete(rates) ? '' : 'at least '}${traffic} ${periodLabel}.`;
+}
+
+/** Points out the service that fails most, and the one that slowed down most. */
+function Findings({
   summaries,
   rates,
-  periodLabel,
 }: {
   readonly summaries: readonly SeriesSummary[];
   readonly rates: TrimmedRates;
-  readonly periodLabel: string;
 }) {
-  const { failingService, slowdown } = useMemo(
-    () => ({ failingService: findMostFailing(summaries), slowdown: findLargestSlowdown(summaries) }),
+  const { failing, slowdown } = useMemo(
+    () => ({
+      failing: findMostFailing(summaries),
+      // A slowdown is relative to the older calls, so all of them must have been counted.
+      slowdown: rates.summarisedFrom === null ? findLargestSlowdown(summaries) : null,
+    }),
     [summaries],
   );
-  if (summaries.length === 0)
-    return (
-      <>
-        No service sent spans {periodLabel}. Choose a longer time, or <a href="/ui/send">see how to send some</a>.
-      </>
-    );
-  const callsPerSecond = summaries.reduce((sum, { perSecond }) => sum + perSecond, 0);
+  const describeRecentTime = (recentStepCount: number): string => {
+    const earlierMs = ((summaries[0]?.calls.length ?? 0) - recentStepCount) * rates.stepMs;
+    return formatDuration(Math.max(1, Math.round((rates.durationMs - earlierMs) / minuteMs)) * minuteMs * 1e6);
+  };
   return (
-    <>
-      {pluralize(summaries.length, 'service')}, {formatRate(callsPerSecond)} calls/s {periodLabel}.{' '}
-      {failingService === null ? (
-        'No call failed.'
+    <p class="sentence">
+      {failing === null ? (
+        isComplete(rates) ? (
+          'No incoming calls failed.'
+        ) : (
+          'None of the counted calls failed.'
+        )
+      ) : isComplete(rates) && failing.total >= minCallsForRate && hasHighestErrorRate(failing, summaries) ? (
+        <>
+          <ServiceName name={failing.name} /> had the highest error rate:{' '}
+          <a href={buildFailedTracesLink(failing.name)}>{formatPercent(failing.failed, failing.total)}</a>.
+        </>
       ) : (
         <>
-          <ServiceName name={failingService.name} /> fails most:{' '}
-          <a class="plain" href={buildFailedTracesLink(failingService.name)}>
-            {formatFailures(failingService.failed, failingService.total)}
-            {failingService.total < minCallsForRate ? '' : ' of its calls'}
-          </a>
-          .
-        </>
-      )}{' '}
-      <a class="plain" href={buildExceptionsLink(null)}>
-        All exceptions
-      </a>
-      .{' '}
-      {slowdown === null ? null : (
-        <>
-          <ServiceName name={slowdown.name} /> got slower: {slowdown.quantile === 0.5 ? 'half' : '95 %'} of its calls
-          took up to {formatDuration(slowdown.beforeNs)}, and in the last{' '}
-          {formatDuration(slowdown.recentStepCount * rates.stepMs * 1e6)} up to {formatDuration(slowdown.recentNs)}.
+          <a href={buildFailedTracesLink(failing.name)}>{formatFailures(failing.failed, failing.total)}</a> to{' '}
+          <ServiceName name={failing.name} /> failed{isComplete(rates) ? '' : ', among those counted'}.
         </>
       )}
-    </>
+      {slowdown === null ? null : (
+        <>
+          {' '}
+          <ServiceName name={slowdown.name} /> slowed down: its p{100 * slowdown.quantile} latency was{' '}
+          {formatDuration(slowdown.recentNs)} in the final {describeRecentTime(slowdown.recentStepCount)}, up from{' '}
+          {formatDuration(slowdown.beforeNs)}.
+        </>
+      )}
+    </p>
   );
 }
 
@@ -176,7 +208,7 @@ const buildFailedTracesLink = (service: string): string =>
   buildTracesLink(buildCallQuery({ service, isCalled: true, operation: null, isFailed: true }));
 
 const ServiceName = ({ name }: { readonly name: string }) => (
-  <a class="plain" href={buildServiceLink(name)}>
-    <bdi>{name || 'the service without a name'}</bdi>
+  <a href={buildServiceLink(name)}>
+    <bdi>{name || '(unnamed service)'}</bdi>
   </a>
 );

@@ -3,28 +3,55 @@ import type { ChartMark } from '../../charts/time-ticks.ts';
 import { truncateMiddle } from '../../format.ts';
 import type { CallRates } from './rates.ts';
 
-/** The times of each version's first and last spans. */
+/** The times between which each version was running. */
 export interface VersionLifetimes {
   readonly values: readonly { readonly value: string; readonly firstMs: number; readonly lastMs: number }[];
 }
 
-/** Derives the lifetimes from the response of `GET /api/v1/services/:service/red?by=version`. */
-export const getVersionLifetimes = ({ series, fromMs, stepMs }: CallRates): VersionLifetimes => ({
-  values: series
-    .filter(({ name }) => name !== '')
-    .map(({ name, calls }) => ({
-      value: name,
-      firstMs: fromMs + stepMs * calls.findIndex((count) => count > 0),
-      lastMs: fromMs + stepMs * calls.findLastIndex((count) => count > 0),
-    })),
-});
+/** A version's absence is attributed to chance unless it is less probable than this. */
+const maxAbsenceProbability = 0.001;
+
+const sumSteps = (counts: readonly number[], from: number, to?: number): number =>
+  counts.slice(from, to).reduce((sum, count) => sum + count, 0);
+
+/**
+ * Derives the lifetimes from the response of `GET /api/v1/services/:service/red?by=version`. A version with little
+ * traffic can send no spans for a long time, so it is assumed to be running unless its absence is significant. Returns
+ * no lifetimes if the counts are incomplete.
+ */
+export function getVersionLifetimes({ series, fromMs, stepMs, summarisedFrom, more }: CallRates): VersionLifetimes {
+  if (summarisedFrom !== null || more === true) return { values: [] };
+  const totals =
+    series[0]?.calls.map((_, step) => series.reduce((sum, { calls }) => sum + (calls[step] ?? 0), 0)) ?? [];
+  const isActive = (count: number): boolean => count > 0;
+  const values = series
+    .filter(({ name, calls }) => name !== '' && calls.some(isActive))
+    .map(({ name, calls }) => {
+      const [first, last] = [calls.findIndex(isActive), calls.findLastIndex(isActive)];
+      const isAbsent = (spansWithout: number, spansWith: number): boolean =>
+        (1 - sumSteps(calls, 0) / spansWith) ** spansWithout < maxAbsenceProbability;
+      const hasStarted = isAbsent(sumSteps(totals, 0, first), sumSteps(totals, first));
+      const hasStopped = isAbsent(sumSteps(totals, last + 1), sumSteps(totals, 0, last + 1));
+      return {
+        value: name,
+        firstMs: fromMs + stepMs * (hasStarted ? first : totals.findIndex(isActive)),
+        lastMs: fromMs + stepMs * (hasStopped ? last : totals.findLastIndex(isActive)),
+      };
+    });
+  return { values };
+}
+
+export interface Deployment extends ChartMark {
+  readonly version: string;
+  readonly event: 'first seen' | 'last seen';
+}
 
 /** Long enough for a version number or a commit hash prefix. */
 const maxLabelLength = 12;
 /** Versions that start or end within this many steps of each other count as simultaneous. */
 const toleranceSteps = 2;
 
-export function findDeployments({ values }: VersionLifetimes, stepMs: number): ChartMark[] {
+export function findDeployments({ values }: VersionLifetimes, stepMs: number): Deployment[] {
   const isLater = (a: number, b: number): boolean => a - b > toleranceSteps * stepMs;
   const deployedVersions = values.filter(({ firstMs }) =>
     values.some((otherVersion) => isLater(firstMs, otherVersion.firstMs)),
@@ -33,16 +60,15 @@ export function findDeployments({ values }: VersionLifetimes, stepMs: number): C
   const rolledBackVersions = deployedVersions.filter(({ firstMs, lastMs }) =>
     values.some((otherVersion) => isLater(firstMs, otherVersion.firstMs) && isLater(otherVersion.lastMs, lastMs)),
   );
+  const createMark = (version: string, event: Deployment['event'], atMs: number): Deployment => ({
+    version,
+    event,
+    atMs,
+    label: truncateMiddle(version, maxLabelLength) + (event === 'last seen' ? ' ended' : ''),
+    text: `version ${version} ${event}`,
+  });
   return [
-    ...deployedVersions.map(({ value, firstMs }) => ({
-      atMs: firstMs,
-      label: truncateMiddle(value, maxLabelLength),
-      text: `version ${value} came`,
-    })),
-    ...rolledBackVersions.map(({ value, lastMs }) => ({
-      atMs: lastMs,
-      label: `${truncateMiddle(value, maxLabelLength)} went`,
-      text: `version ${value} went`,
-    })),
+    ...deployedVersions.map(({ value, firstMs }) => createMark(value, 'first seen', firstMs)),
+    ...rolledBackVersions.map(({ value, lastMs }) => createMark(value, 'last seen', lastMs)),
   ].toSorted((a, b) => a.atMs - b.atMs);
 }

@@ -29,7 +29,7 @@ export interface TailState {
 
 export const emptyTail: TailState = { lines: [], recentCounts: [], isTruncated: false };
 
-const maxLines = 300;
+export const maxLines = 300;
 const maxRecentMessages = 20;
 
 const compareNewestFirst = (a: TraceOverview, b: TraceOverview): number =>
@@ -90,6 +90,7 @@ export async function followTail(
 ): Promise<void> {
   let disconnectedAtMs: number | null = null;
   while (!abortSignal.aborted) {
+    const isResuming = resumeCursor.peek() !== null;
     try {
       for await (const { id, data } of streamEvents(
         '/api/v1/tail',
@@ -99,7 +100,8 @@ export async function followTail(
         resumeCursor.value = id;
         if (disconnectedAtMs !== null) {
           const seconds = Math.max(1, Math.round((Date.now() - disconnectedAtMs) / 1_000));
-          onUpdate((tail) => addNote(tail, `No connection for ${seconds} s. What came meanwhile follows.`, Date.now()));
+          const outcome = isResuming ? 'The stream resumed where it stopped.' : 'Traces from that time are not shown.';
+          onUpdate((tail) => addNote(tail, `Reconnected after ${seconds} s. ${outcome}`, Date.now()));
           disconnectedAtMs = null;
         }
         if (data !== null) onUpdate((tail) => applyTailMessage(tail, JSON.parse(data) as TailMessage));
@@ -109,7 +111,7 @@ export async function followTail(
       if (permanentErrorCodes.includes(code)) throw error;
       if (code === 'expired') {
         resumeCursor.value = null;
-        onUpdate((tail) => addNote(tail, 'Some traces have expired meanwhile.', Date.now()));
+        onUpdate((tail) => addNote(tail, 'Some traces expired before the stream could resume.', Date.now()));
       }
     }
     disconnectedAtMs ??= Date.now();

@@ -9,12 +9,21 @@ import { clusterStatus, clusterError } from '../../cluster-status.ts';
 import { pluralize, formatTime } from '../../format.ts';
 import { useShortcuts } from '../../shortcuts.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
+import { Card, EmptyState, PageHeader } from '../../shared/layout.tsx';
 import { settings } from '../../settings.ts';
 import { NodeDownBanner } from '../cluster/node-down-banner.tsx';
 import { createBarScale } from '../traces/bar-scale.ts';
 import { QueryErrorMessage } from '../traces/query-error.tsx';
 import { TraceRow } from '../traces/trace-row.tsx';
-import { emptyTail, followTail, type TailLine, resumeCursor, getSamplingRatio, type TailState } from './tail-stream.ts';
+import {
+  emptyTail,
+  followTail,
+  maxLines,
+  type TailLine,
+  resumeCursor,
+  getSamplingRatio,
+  type TailState,
+} from './tail-stream.ts';
 
 export function TailView() {
   const { q = '' } = currentLocation.value.parameters;
@@ -23,11 +32,12 @@ export function TailView() {
   const [tail, setTail] = useState(emptyTail);
   /** The snapshot shown while paused, or null while live. */
   const [pausedTail, setPausedTail] = useState<TailState | null>(null);
+  const pageRef = useRef<HTMLDivElement>(null);
   const latestTail = useRef(tail);
   latestTail.current = tail;
 
   useSearchBox({
-    label: 'Which traces to show, for example service:checkout error',
+    label: 'Filter traces, for example service:checkout error',
     text: q,
     isQuery: true,
     onEnter: (text) => replaceParameters({ q: text || null }),
@@ -51,7 +61,7 @@ export function TailView() {
   };
   const resume = (): void => {
     setPausedTail(null);
-    scrollTo({ top: 0 });
+    pageRef.current?.scrollTo({ top: 0 });
   };
   const handlePointerEnter = (): void => {
     if (pausedTail !== null) return;
@@ -62,11 +72,6 @@ export function TailView() {
     if (isPausedByHover.current) setPausedTail(null);
     isPausedByHover.current = false;
   };
-  useEffect(() => {
-    const handleScroll = (): void => (scrollY > 0 ? pause() : undefined);
-    addEventListener('scroll', handleScroll, { passive: true });
-    return () => removeEventListener('scroll', handleScroll);
-  }, []);
   const isNodeDown = clusterError.value?.code === 'no-answer';
   // Put the cursor in the URL, so that another node can resume without a gap.
   useEffect(() => replaceParameters({ after: isNodeDown ? resumeCursor.peek() : null }), [isNodeDown]);
@@ -82,62 +87,80 @@ export function TailView() {
   const getBarWidth = createBarScale(lines.flatMap((line) => ('note' in line ? [] : [Number(line.durationNs)])));
   const newTraceCount = pausedTail === null ? 0 : countNewTraces(tail.lines, pausedTail.lines);
   return (
-    <div class="page tail">
-      <header>
-        <h1 class="sentence">
-          {describeTail(q, pausedTail ?? tail)}
-          {lines.length === 0 && q === '' ? (
-            <>
-              {' '}
-              If none come, <a href="/ui/send">see how to send some</a>.
-            </>
-          ) : null}
-        </h1>
-        <p class="quiet" role="status">
-          {pausedTail === null ? (
-            <button onClick={pause}>
-              pause <kbd aria-hidden="true">Space</kbd>
+    <div ref={pageRef} class="page tail" onScroll={({ currentTarget }) => currentTarget.scrollTop > 0 && pause()}>
+      <PageHeader
+        title={describeTail(q, pausedTail ?? tail)}
+        actions={
+          <>
+            <span role="status">
+              {pausedTail === null ? (
+                isNodeDown || error !== null ? (
+                  <span class="badge warn">Disconnected</span>
+                ) : (
+                  <span class="badge good">Live</span>
+                )
+              ) : (
+                <span class="badge warn">
+                  Paused
+                  {newTraceCount === 0
+                    ? ''
+                    : ` · ${newTraceCount >= maxLines ? 'at least ' : ''}${pluralize(newTraceCount, 'new trace')}`}
+                </span>
+              )}
+            </span>
+            <button onClick={pausedTail === null ? pause : resume}>
+              {pausedTail === null ? 'Pause' : 'Resume'} <kbd aria-hidden="true">Space</kbd>
             </button>
-          ) : (
-            <>
-              Paused. {newTraceCount === 0 ? 'Nothing new.' : `${pluralize(newTraceCount, 'new trace')}.`}{' '}
-              <button onClick={resume}>
-                go on <kbd aria-hidden="true">r</kbd>
-              </button>
-            </>
-          )}
-        </p>
-      </header>
+          </>
+        }
+      />
       {isNodeDown && clusterStatus.value !== null ? <NodeDownBanner status={clusterStatus.value} /> : null}
       {error === null ? null : <ErrorMessage error={error} retry={() => setAttempt(attempt + 1)} />}
-      <ol
-        class="found"
-        aria-label="Traces, newest first"
-        onFocusCapture={pause}
-        onPointerEnter={handlePointerEnter}
-        onPointerLeave={handlePointerLeave}
-      >
-        {lines.map((line) =>
-          'note' in line ? (
-            <li key={`note ${line.atMs}`} class="note">
-              {formatTime(line.atMs, settings.value.zone, { fraction: false })} {line.note}
-            </li>
-          ) : (
-            <TraceRow key={line.traceId} trace={line} getBarWidth={getBarWidth} isCurrent={false} isMarked={false} />
-          ),
+      <Card isFlush>
+        {lines.length === 0 ? (
+          <EmptyState title={q === '' ? 'Waiting for traces' : 'Waiting for matching traces'}>
+            <p>New traces appear here as soon as they are stored.</p>
+            {q === '' ? (
+              <a class="button" href="/ui/send">
+                Send traces
+              </a>
+            ) : null}
+          </EmptyState>
+        ) : (
+          <ol
+            class="found"
+            aria-label="Traces, newest first"
+            onFocusCapture={pause}
+            onPointerEnter={handlePointerEnter}
+            onPointerLeave={handlePointerLeave}
+          >
+            {lines.map((line) =>
+              'note' in line ? (
+                <li key={`note ${line.atMs}`} class="note">
+                  {formatTime(line.atMs, settings.value.zone, { fraction: false })} {line.note}
+                </li>
+              ) : (
+                <TraceRow
+                  key={line.traceId}
+                  trace={line}
+                  getBarWidth={getBarWidth}
+                  isCurrent={false}
+                  isMarked={false}
+                />
+              ),
+            )}
+          </ol>
         )}
-      </ol>
+      </Card>
     </div>
   );
 }
 
 function describeTail(q: string, tail: TailState): string {
-  const subject = q === '' ? 'New traces' : 'New traces that match';
-  if (tail.lines.length === 0) return `${subject} appear here as soon as they are stored.`;
-  const ratio = Math.round(getSamplingRatio(tail));
-  const heading = q === '' ? 'New traces as they come in' : subject;
-  const qualifier = tail.isTruncated ? ', some of them' : ratio < 2 ? '' : `, about one of ${ratio}`;
-  return `${heading}${qualifier}.`;
+  const subject = q === '' ? 'new traces' : 'matching traces';
+  const ratio = getSamplingRatio(tail);
+  if (tail.isTruncated || (ratio > 1 && ratio < 2)) return `Showing a sample of ${subject} as they arrive.`;
+  return `Showing ${ratio === 1 ? '' : `about 1 in ${Math.round(ratio)} `}${subject} as they arrive.`;
 }
 
 function countNewTraces(lines: readonly TailLine[], pausedLines: readonly TailLine[]): number {

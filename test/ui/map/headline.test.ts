@@ -1,0 +1,51 @@
+/** Tests that the map presents only exact counts as facts. */
+import { expect, test } from 'vitest';
+import type { MapEdge } from '../../../src/common/api-types.ts';
+import { describeEdgeStats } from '../../../ui/views/map/edge-description.tsx';
+import { findWorstEdge } from '../../../ui/views/map/edge-severity.ts';
+import { describeEdgeFailures, describeHealthyEdges } from '../../../ui/views/map/map-headline.tsx';
+import { countUnattributedCalls, dropApportionedErrors, type ServiceMap } from '../../../ui/views/map/service-map.ts';
+import { parseTestMap } from './fixtures.ts';
+
+const toEstimate = (map: ServiceMap): ServiceMap => ({
+  ...map,
+  edges: map.edges.map((edge) => ({ ...edge, about: true })),
+});
+
+test('marks an estimated error rate, and never turns an estimate into a count', () => {
+  const describeFirstEdge = (map: ServiceMap): string => describeEdgeFailures(map, map.edges[0] as MapEdge);
+  const map = parseTestMap('web>bank:16/4');
+  expect(describeFirstEdge(map)).toBe('4 of 16 calls');
+  expect(describeFirstEdge(toEstimate(map))).toBe('An estimated 25% of calls');
+});
+
+test('claims that no call failed only if all calls were counted', () => {
+  const map = parseTestMap('web>bank:500');
+  const claimsNone = (candidate: ServiceMap): boolean =>
+    describeHealthyEdges(candidate, candidate.edges).startsWith('None');
+  expect(claimsNone(map)).toBe(true);
+  for (const candidate of [
+    toEstimate(map),
+    { ...map, more: true },
+    { ...map, summarisedFrom: 1 },
+    { ...map, edges: [] },
+  ])
+    expect(claimsNone(candidate)).toBe(false);
+  expect(describeEdgeStats(toEstimate(map).edges[0] as MapEdge, 60)).toBe('8.33/s (estimated).');
+});
+
+test("does not blame a service for a share of its load balancer's errors", () => {
+  const { nodes, edges } = parseTestMap('web>balancer:1000/104 balancer>cart:900/99 balancer>bank:100/5');
+  const map = {
+    edges,
+    nodes: nodes.map((node) => (node.name === 'balancer' ? { ...node, kind: 'outside' as const } : node)),
+  };
+  expect(findWorstEdge(dropApportionedErrors(map).edges)).toMatchObject({ from: 'web', to: 'balancer' });
+});
+
+test('does not attribute the error of an estimate to unidentified callers', () => {
+  const { nodes, edges } = parseTestMap('web>bank:480');
+  const map = { edges, nodes: nodes.map((node) => ({ ...node, otherCalls: 20 })) };
+  expect(countUnattributedCalls(map, 'bank')).toBe(20);
+  expect(countUnattributedCalls(toEstimate(map), 'bank')).toBe(0);
+});
