@@ -1,6 +1,6 @@
 /**
- * Measures whether a user can find hidden faults through the web UI alone. Simulated banks run in real time, as in
- * detect-in-api.ts. A fixed sequence of clicks then visits each bank's pages and records the causes that they report.
+ * Measures whether a user can find hidden faults through the web UI alone. Simulated banks run in real time, each with
+ * its own node. A fixed sequence of clicks then visits each bank's pages and records the causes that they report.
  * Only afterward are those causes compared with the injected faults.
  *
  *   node bench/hidden-faults/detect-in-ui.ts                       102 faults; takes an hour on an idle machine
@@ -18,7 +18,8 @@ import { TestBrowser } from '../../test/support/browser.ts';
 import { parsePositiveInteger, logProgress } from '../harness/command-line.ts';
 import { summarizeRounds } from '../harness/statistics.ts';
 import { type Cause, UiInvestigation } from './ui-investigation.ts';
-import { LiveBank } from './live-bank.ts';
+import { Bank } from './bank.ts';
+import { type BankNode, startRealNode } from './bank-node.ts';
 import { SimulatedUser } from './simulated-user.ts';
 
 const { values } = parseArgs({
@@ -42,7 +43,7 @@ interface FaultOutcome {
   readonly cause: Cause | null;
 }
 
-async function investigateBank(browser: TestBrowser, { name, url, faults }: LiveBank): Promise<FaultOutcome[]> {
+async function investigateBank(browser: TestBrowser, { name, faults }: Bank, url: string): Promise<FaultOutcome[]> {
   const user = await SimulatedUser.open(browser, `${url}/ui/`);
   const investigation = new UiInvestigation(user);
   await investigation
@@ -85,29 +86,30 @@ function formatReport(allOutcomes: readonly FaultOutcome[]): string {
 
 // Each cluster registers an exit listener.
 process.setMaxListeners(bankCount + 10);
-const runningBanks: { readonly bank: LiveBank; readonly work: Promise<void> }[] = [];
+const runningBanks: {
+  readonly bank: Bank;
+  readonly node: BankNode;
+  readonly url: string;
+  readonly work: Promise<void>;
+}[] = [];
 let isDone = false;
 const browser = await TestBrowser.start();
 try {
   for (let index = 0; index < bankCount; index += 1) {
-    const options = {
-      seed: firstSeed + index,
-      directory: join(directory, `bank-${index}`),
-      backfillMinutes: minutes - liveMinutes,
-    };
-    const bank = await LiveBank.start(options);
-    runningBanks.push({ bank, work: bank.run(() => isDone) });
+    const node = await startRealNode(join(directory, `bank-${index}`));
+    const bank = new Bank(node, { seed: firstSeed + index, hasFaults: true, backfillMinutes: minutes - liveMinutes });
+    runningBanks.push({ bank, node, url: node.url, work: bank.run(() => isDone) });
   }
   logProgress(`${bankCount} banks run`);
   const outcomes: FaultOutcome[] = [];
-  for (const { bank } of runningBanks) {
+  for (const { bank, url } of runningBanks) {
     await delay(Math.max(0, (minutes - bank.minute) * minuteMs));
-    outcomes.push(...(await investigateBank(browser, bank)));
+    outcomes.push(...(await investigateBank(browser, bank, url)));
   }
   console.log(formatReport(outcomes));
 } finally {
   isDone = true;
   await browser.close();
-  await Promise.all(runningBanks.map(async ({ bank, work }) => work.then(() => bank.cluster.stop())));
+  await Promise.all(runningBanks.map(async ({ node, work }) => work.then(node.stop)));
   rmSync(directory, { recursive: true });
 }

@@ -9,21 +9,29 @@ export interface Clue {
   readonly isCause: boolean;
 }
 
+const subject = String.raw`(?: (?<version>\d\S*))?: `;
+const condition = String.raw`(?: for \S+)? rose`;
 const changePatterns: readonly { readonly kind: Clue['kind']; readonly pattern: RegExp }[] = [
-  { kind: 'fails', pattern: /^(?<caller>\S+)(?: \d\S*)? calls (?<called>.+), which fails/ },
-  { kind: 'fails', pattern: /^(?<service>\S+)(?: (?<version>\d\S*))?(?: .+)? fails(?::| more often)/ },
-  { kind: 'slow', pattern: /^(?<service>\S+)(?: (?<version>\d\S*))? waits .+? for (?<called>.+) instead of / },
-  { kind: 'slow', pattern: /^(?<service>\S+)(?: (?<version>\d\S*))? .*takes .+ instead of / },
-  { kind: 'repeats', pattern: /^(?<service>\S+)(?: \d\S*)? calls (?<called>.+?) (?:[\d.]+ times|more often)/ },
+  {
+    kind: 'fails',
+    pattern: new RegExp(`^(?<caller>\\S+?)${subject}error rate of .+ calls to (?<called>\\S+)${condition}`),
+  },
+  { kind: 'fails', pattern: new RegExp(`^(?<service>\\S+?)${subject}error rate`) },
+  {
+    kind: 'slow',
+    pattern: new RegExp(`^(?<service>\\S+?)${subject}p\\d+ latency of (?<called>.+ calls to \\S+)${condition}`),
+  },
+  { kind: 'slow', pattern: new RegExp(`^(?<service>\\S+?)${subject}p\\d+ latency`) },
+  { kind: 'repeats', pattern: new RegExp(`^(?<service>\\S+?)${subject}(?<called>.+ calls to \\S+)${condition}`) },
 ];
 
-/** Parses a line of the "what changed" list. Returns null for any other line. */
+/** Parses the headline of a detected change. Returns null for any other line. */
 export function parseClue(line: string): Clue | null {
   for (const { kind, pattern } of changePatterns) {
     const { caller, called = '', version, service = toServiceName(called) } = pattern.exec(line)?.groups ?? {};
     if (service === '') continue;
     const tenant = parseTenant(line);
-    const names = [caller, version, tenant, ...called.split(' at ').map(toServiceName)];
+    const names = [caller, version, tenant, ...called.split(' calls to ').map(toServiceName)];
     return {
       kind,
       service,

@@ -235,6 +235,13 @@ export interface ChangeAlternative {
   readonly tookMs: number;
 }
 
+/** The rise of the p50 latency or, if only the slowest calls are affected, of the p95. */
+export interface LatencyChange {
+  readonly percentile: 50 | 95;
+  readonly ms: number;
+  readonly usualMs: number;
+}
+
 /**
  * An item in `GET /api/v1/changes`: calls that fail more often, take longer or occur more often than their baseline.
  */
@@ -251,6 +258,8 @@ export interface DetectedChange {
   readonly sinceMs: readonly [number, number];
   /** Null if the change is ongoing. */
   readonly untilMs: number | null;
+  /** The interval in which the change ended. Absent if it is ongoing, or if an older version published it. */
+  readonly untilRangeMs?: readonly [number, number];
   /**
    * `q` is a query for the affected spans within `time`: the failed ones, the slow ones, or all calls, depending on
    * `kind`. `spans` is their number, the numerator of the change's ratio.
@@ -266,9 +275,13 @@ export interface DetectedChange {
   readonly of: number;
   /** The accuracy of `spans` and `of`. See `GET /api/v1/traces/histogram`. */
   readonly counted: CountAccuracy;
-  /** The baseline: the fraction of other calls that fail or are slow, or the normal number of calls per request. */
+  /** The baseline: the fraction of calls that failed or were slow, or the number of calls per request. */
   readonly usual: number;
-  /** The geometric mean duration of the calls. `usualMs` is its baseline. */
+  /** The counts behind `usual`, from before the change. Absent from changes that an older version published. */
+  readonly baseline?: Pick<DetectedChange, 'q' | 'qOf' | 'time' | 'spans' | 'of'>;
+  /** Present if `kind` is `slow`, unless an older version published the change. */
+  readonly latency?: LatencyChange;
+  /** The geometric mean duration of the calls, from a sample unless `kind` is `slow`. `usualMs` is its baseline. */
   readonly tookMs: number;
   readonly usualMs: number;
   /** Other properties that single out the same calls. Absent from changes that an older version published. */
@@ -284,8 +297,10 @@ export interface ChangesResponse {
   readonly looked: { readonly fromMs: number; readonly toMs: number } | null;
   /** True while the node is still scanning the last few hours. Retry in a few seconds. */
   readonly isReading: boolean;
-  /** The fraction of spans that was sampled. */
+  /** The fraction of spans that was sampled to detect changes. */
   readonly share: number;
+  /** The number of suspected changes that are omitted because their calls could not be counted exactly. */
+  readonly unconfirmed?: number;
 }
 
 /** docs/deletion.md explains each reason. Clients must accept reasons that they do not know. */

@@ -1,61 +1,71 @@
 /** Describes a detected change for the web UI, events and webhooks. Callers display its time separately. */
+import type { ChangeAlternative, DetectedChange } from './api-types.ts';
 import { formatCount, formatDuration } from './format.ts';
-import type { DetectedChange, ChangeAlternative } from './api-types.ts';
 
-/** Example: `cards 7.33.0 fails: 5 % of 2,130 calls instead of 0.2 %` */
+/** The parts of a headline, which the web UI styles separately. */
+export interface ChangeHeadline {
+  /** The service, with its version if only that version is affected. */
+  readonly subject: string;
+  /** Example: `error rate rose from 0.2% to 5% (107 of 2,130 calls)` */
+  readonly finding: string;
+}
+
+/** Example: `cards 7.33.0: error rate rose from 0.2% to 5% (107 of 2,130 calls)` */
 export function formatChange(change: DetectedChange): string {
-  const {
-    kind,
-    service,
-    operation,
-    to: destination,
-    attribute,
-    spans: affectedCount,
-    of: totalCount,
-    counted: accuracy,
-    usual: baseline,
-    tookMs: durationMs,
-    usualMs: baselineMs,
-  } = change;
+  const { subject, finding } = formatChangeHeadline(change);
+  return `${subject}: ${finding}`;
+}
+
+export function formatChangeHeadline(change: DetectedChange): ChangeHeadline {
+  const { kind, service, operation, to, attribute } = change;
   const isVersion = attribute?.key === 'service.version';
-  const subject = isVersion ? `${service} ${attribute.value}` : service;
-  const condition = attribute === null || isVersion ? '' : `, if ${attribute.key}=${attribute.value}`;
-  const callee = destination === null ? (operation ?? '') : formatCallee(operation ?? '', destination);
-  // If counting timed out, both counts are partial and their ratio is meaningless.
-  const isPartial = typeof accuracy === 'object' && 'atLeast' in accuracy;
+  const subject = `${service || '(unnamed service)'}${isVersion ? ` ${attribute.value}` : ''}`;
+  const condition = attribute === null || isVersion ? '' : ` for ${attribute.key}=${attribute.value}`;
+  const calls = [operation, to === null && kind !== 'calls' ? '' : 'calls', to === null ? '' : `to ${to}`]
+    .filter(Boolean)
+    .join(' ');
+  const scope = `${calls === '' ? '' : ` of ${calls}`}${condition}`;
   switch (kind) {
-    case 'failed': {
-      const failingCall = destination === null ? `${subject} ${callee}`.trim() : `${subject} calls ${callee}, which`;
-      if (isPartial) return `${failingCall} fails more often than usual${condition}`;
-      return `${failingCall} fails: ${formatPercent(affectedCount / totalCount)} of ${formatCount(totalCount)} calls instead of ${formatPercent(baseline)}${condition}`;
-    }
+    case 'failed':
+      return { subject, finding: `error rate${scope} rose${formatRise(change)}` };
     case 'slow': {
-      const duration = formatMs(durationMs);
-      const baselineDuration = formatMs(baselineMs);
-      return destination === null
-        ? `${subject} ${callee} takes ${duration} instead of ${baselineDuration}${condition}`
-        : `${subject} waits ${duration} for ${callee} instead of ${baselineDuration}${condition}`;
+      const { percentile, ms, usualMs } = change.latency ?? { ...change, percentile: null, ms: change.tookMs };
+      const measure = percentile === null ? 'typical' : `p${percentile}`;
+      return { subject, finding: `${measure} latency${scope} rose from ${formatMs(usualMs)} to ${formatMs(ms)}` };
     }
     default:
-      if (isPartial) return `${subject} calls ${callee} more often than usual${condition}`;
-      return `${subject} calls ${callee} ${formatRatio(affectedCount / totalCount)} times a request instead of ${formatRatio(baseline)}${condition}`;
+      return { subject, finding: `${calls}${condition} rose${formatRise(change)}` };
   }
 }
 
-/** Example: `calls from cards (53 % of 400)` */
-export function formatChangeAlternative(
-  { attribute, caller, spans: affectedCount, of: totalCount, tookMs: durationMs }: ChangeAlternative,
-  kind: DetectedChange['kind'],
-): string {
-  const name = attribute === null ? `calls from ${caller}` : `${attribute.key}=${attribute.value}`;
-  return `${name} (${kind === 'slow' ? formatMs(durationMs) : `${formatPercent(affectedCount / totalCount)} of ${formatCount(totalCount)}`})`;
+/** Returns an empty string for an event of an older version whose counts were partial or capped. */
+function formatRise({ kind, spans, of, counted, usual, baseline }: DetectedChange): string {
+  const isExact = counted === 'all';
+  if (!(of > 0 && spans / of > usual) || (baseline === undefined && (!isExact || (kind === 'calls' && spans === of))))
+    return '';
+  const formatValue = kind === 'calls' ? formatRatio : formatPercent;
+  const rise = ` from ${formatValue(usual)} to ${isExact ? '' : 'about '}${formatValue(spans / of)}`;
+  if (kind === 'calls') return `${rise} per request`;
+  return isExact ? `${rise} (${formatCount(spans)} of ${formatCount(of)} calls)` : rise;
 }
 
-/** Omits the operation if it is empty or only an HTTP method, which is how HTTP client spans are named. */
-const formatCallee = (operation: string, destination: string): string =>
-  /^(?:[A-Z]+|)$/.test(operation) ? destination : `${operation} at ${destination}`;
+/** Example: `calls from cards`. The counts are omitted, because they come from a sample. */
+export const formatChangeAlternative = ({ attribute, caller }: ChangeAlternative): string =>
+  attribute === null ? `calls from ${caller}` : `${attribute.key}=${attribute.value}`;
+
+const maxExactErrorMs = 3 * 60_000;
+
+/** Whether the start or end of a change must be shown as approximate, given the interval in which it lies. */
+export const isApproximateTime = (estimateMs: number, [earliestMs, latestMs]: readonly [number, number]): boolean =>
+  Math.max(estimateMs - earliestMs, latestMs - estimateMs) > maxExactErrorMs;
 
 const formatMs = (ms: number): string => formatDuration(BigInt(Math.round(ms * 1e6)));
-const formatRatio = (ratio: number): string => String(Number(ratio.toPrecision(2)));
-const formatPercent = (fraction: number): string =>
-  `${Number.isFinite(fraction) ? Number((100 * fraction).toPrecision(fraction >= 0.995 ? 3 : 2)) : 0} %`;
+const formatRatio = (ratio: number): string =>
+  ratio >= 10 ? formatCount(Math.round(ratio)) : String(Number(ratio.toPrecision(2)));
+
+/** Never rounds to 0% or 100%. */
+function formatPercent(fraction: number): string {
+  if (fraction > 0 && fraction < 0.0001) return '<0.01%';
+  if (fraction >= 0.995 && fraction < 1) return `${Math.floor(1_000 * fraction) / 10}%`;
+  return `${formatRatio(100 * fraction)}%`;
+}

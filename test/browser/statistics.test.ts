@@ -99,16 +99,16 @@ test('shows a loading message and then the detected changes, each linked to its 
   };
   const responses: ChangesResponse[] = [
     { changes: [], looked: null, isReading: true, share: 1 },
-    { changes: [change], looked: { fromMs, toMs: Date.now() }, isReading: false, share: 0.5 },
+    { changes: [change], looked: { fromMs, toMs: Date.now() }, isReading: false, share: 0.5, unconfirmed: 1 },
   ];
   await page.route('**/api/v1/changes', (route) =>
     route.fulfill({ json: responses.length > 1 ? responses.shift() : responses[0] }),
   );
   await page.goto(`${node.url}/ui/`);
-  await page.getByText('This node is reading the last three hours').waitFor();
-  const line = page.getByRole('link', { name: 'web calls push.example, which fails: 25 % of 40 calls instead of 0 %' });
+  await page.getByText('Checking the last three hours').waitFor();
+  const line = page.getByRole('link', { name: 'web: error rate of POST calls to push.example rose from 0% to 25%' });
   await line.waitFor();
-  await page.getByText('This node looked for changes in 50 % of the spans').waitFor();
+  await page.getByText(/1 possible change is not shown.* 50% of spans/).waitFor();
   expect(await findAccessibilityViolations(page)).toEqual([]);
   await line.click();
   await page.getByText('These are all.').waitFor();

@@ -1,7 +1,12 @@
 /** Tests the list of detected changes on the home page, which must not present stale results as current. */
 import { expect, test } from 'vitest';
 import type { DetectedChange } from '../../src/common/api-types.ts';
-import { describeChangeContext, describeScanProgress } from '../../ui/views/traces/recent-changes.tsx';
+import {
+  describeChangeContext,
+  describeChangeTimes,
+  describeOmissions,
+  describeScanProgress,
+} from '../../ui/views/traces/recent-changes.tsx';
 
 const nowMs = Date.UTC(2026, 11, 24, 3, 47, 9);
 const response = { changes: [], share: 1, isReading: true };
@@ -9,9 +14,7 @@ const response = { changes: [], share: 1, isReading: true };
 test('reports when change detection is lagging', () => {
   const minutesAgo = (minutes: number) => ({ fromMs: 0, toMs: nowMs - 60_000 * minutes });
   expect(describeScanProgress({ ...response, looked: null }, 'utc', nowMs)).toMatch(/the last three hours/);
-  expect(describeScanProgress({ ...response, looked: minutesAgo(8) }, 'utc', nowMs)).toMatch(
-    /reading what came after .*03:39 to/,
-  );
+  expect(describeScanProgress({ ...response, looked: minutesAgo(8) }, 'utc', nowMs)).toMatch(/changes after .*03:39/);
   // Each minute is scanned after it ends, so a lag of one minute is normal.
   expect(describeScanProgress({ ...response, looked: minutesAgo(1) }, 'utc', nowMs)).toBeNull();
   expect(describeScanProgress({ ...response, looked: minutesAgo(8), isReading: false }, 'utc', nowMs)).toBeNull();
@@ -46,9 +49,30 @@ test('lists the affected operations and alternative causes of a change', () => {
   const cards = { attribute: null, caller: 'cards', spans: 213, of: 400, tookMs: 70.1 };
   const pod = { ...cards, attribute: { key: 'pod', value: 'a-1' }, caller: null };
   expect(describeChangeContext({ ...change, affects, alternatives: [cards, pod] })).toBe(
-    'Affects web GET /home, GET /cart. Could also be calls from cards (53 % of 400) or pod=a-1 (53 % of 400).',
+    'Affects web GET /home, GET /cart. Also correlates with calls from cards and pod=a-1.',
   );
   expect(describeChangeContext({ ...change, kind: 'slow', alternatives: [cards] })).toBe(
-    'Could also be calls from cards (70.1 ms).',
+    'Also correlates with calls from cards.',
   );
+});
+
+test('mentions unconfirmed changes even if there are no others', () => {
+  expect(describeOmissions({ ...response, looked: null })).toBe('');
+  expect(describeOmissions({ ...response, looked: null, unconfirmed: 2 })).toMatch(/^2 possible changes are not shown/);
+});
+
+const minuteMs = 60_000;
+const noonMs = Math.floor(Date.now() / (1_440 * minuteMs)) * 1_440 * minuteMs + 720 * minuteMs;
+const at = (minute: number): number => noonMs + minute * minuteMs;
+
+test.each([
+  [{}, 'Ongoing', 'Since 12:00'],
+  [{ sinceMs: [at(-8), at(1)] }, 'Ongoing', 'Since about 12:00'],
+  [{ time: { from: `${at(0)}000000`, to: `${at(15) - 1}999999` } }, 'No traffic', 'Since 12:00, no calls after 12:15'],
+  [{ untilMs: at(10), untilRangeMs: [at(9), at(11)] }, 'Ended', '12:00 to 12:10'],
+  [{ untilMs: at(10), untilRangeMs: [at(9), at(16)] }, 'Ended', '12:00 to about 12:10'],
+] as const)('describes the times of %o as "%s: %s"', (overrides, status, period) => {
+  const time = { from: `${at(0)}000000`, to: `${at(30) - 1}999999` };
+  const change = { sinceMs: [at(-1), at(1)], untilMs: null, time, ...overrides } as DetectedChange;
+  expect(describeChangeTimes(change, at(30), 'utc')).toMatchObject({ status, period });
 });

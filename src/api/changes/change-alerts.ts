@@ -39,7 +39,7 @@ export class ChangeAlerts {
     metrics.registerLabeledGauge(
       'kind',
       'quorate_changes',
-      'Changes that go on, as the first page of the web UI shows them: calls that fail, that are slow, or that are made more often.',
+      'Ongoing changes in error rate, latency or calls per request, as shown on the home page of the web UI.',
       () => ({
         failed: countOngoingChanges('failed'),
         slow: countOngoingChanges('slow'),
@@ -48,7 +48,7 @@ export class ChangeAlerts {
     );
     metrics.registerCounter(
       'quorate_changes_told_total',
-      'Changes that this node has told since its start. Only the leader tells them.',
+      'Change events that this node has published since it started. Only the leader publishes them.',
       () => this.#publishedCount,
     );
     this.#cancelTimer = clock.after(warmUpPollIntervalMs, () => void this.#poll());
@@ -71,7 +71,7 @@ export class ChangeAlerts {
       }
     } catch (error) {
       // The node has no log yet, is shutting down, or cannot reach a quorum.
-      logger.debug({ error: toError(error).message }, 'this node could not look for changes, or tell them');
+      logger.debug({ error: toError(error).message }, 'could not detect or publish changes');
     }
     if (!this.#isClosed) this.#cancelTimer = clock.after(delayMs, () => void this.#poll());
   }

@@ -1,29 +1,44 @@
 /**
- * Change detection across cells. Each cell detects its own changes, and a change that several cells report is listed
- * once.
+ * Change detection across cells. Each cell detects and confirms its own changes, but sees only its share of the calls.
+ * The gateway therefore confirms each change again with the counts of all cells, and lists it once.
  */
 import type { DetectedChange, ChangesResponse } from '../../common/api-types.ts';
+import { QuorateError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
+import { minuteMs, nsPerMinute } from '../../common/units.ts';
 import { parseQuery } from '../../query/language/parse-query.ts';
-import { compareOngoingFirst } from '../../service/changes/change-service.ts';
-import { countChange } from '../../service/changes/count-change.ts';
-import { isSameChange } from '../../service/changes/same-change.ts';
+import { sumCounts } from '../../query/counts.ts';
+import type { CountContext } from '../../service/changes/call-series.ts';
+import { confirmChange } from '../../service/changes/confirm-change.ts';
+import { compareOngoingFirst } from '../../service/changes/confirm-groups.ts';
+import { isSameChange, removeRepeatedChanges } from '../../service/changes/same-change.ts';
 import type { QueryService } from '../../service/trace-store.ts';
 import { CellFanOut } from './fan-out.ts';
 import { FederatedReads, type FederationOptions } from './federated-reads.ts';
+
+/** A change, with the time range that its cell analyzed. */
+interface CellReport {
+  readonly change: DetectedChange;
+  readonly looked: NonNullable<ChangesResponse['looked']>;
+}
 
 export const createFederatedChanges = (options: FederationOptions): QueryService['changes'] => ({
   read: async (services) => {
     const responses = await CellFanOut.run(options, null, (fanOut) =>
       fanOut.fetchJson<ChangesResponse>('/api/v1/changes', {}),
     );
+    const { clock } = options;
     const reads = new FederatedReads(options, services);
-    const changes: DetectedChange[] = [];
-    for (const change of deduplicateChanges(responses.flatMap((response) => response.changes))) {
-      const [affectedQuery, totalQuery] = [parseQuery(change.q).traces, parseQuery(change.qOf).traces];
-      const timeRange = { fromNs: BigInt(change.time.from), toNs: BigInt(change.time.to) };
-      // Recount across all cells, because cells that did not report the change can have matching spans too.
-      changes.push({ ...change, ...(await countChange({ affectedQuery, totalQuery, time: timeRange }, reads)) });
-    }
+    const context = { reads, clock, deadlineMs: clock.monotonicMs() + limits.readDeadlineMs };
+    const reports = responses.flatMap(({ changes, looked }) =>
+      looked === null ? [] : changes.map((change) => ({ change, looked })),
+    );
+    // A single cell has already counted all calls, unless it runs an older version, which reports no baseline.
+    const results =
+      responses.length === 1 && reports.every(({ change }) => change.baseline !== undefined)
+        ? [reports.map(({ change }) => change)]
+        : await Promise.all(deduplicateReports(reports).map((report) => confirmAcrossCells(report, context)));
+    const changes = removeRepeatedChanges(results.flatMap((result) => result ?? [])).toSorted(compareOngoingFirst);
     const scannedRanges = responses.flatMap((response) => response.looked ?? []);
     return {
       changes,
@@ -36,14 +51,41 @@ export const createFederatedChanges = (options: FederationOptions): QueryService
             },
       isReading: responses.some(({ isReading }) => isReading),
       share: Math.min(1, ...responses.map(({ share }) => share)),
+      unconfirmed:
+        results.filter((result) => result === null).length +
+        sumCounts(responses.map(({ unconfirmed = 0 }) => unconfirmed)),
     };
   },
 });
 
-/** Of several reports of the same change, keeps the one with the most spans. */
-function deduplicateChanges(changes: readonly DetectedChange[]): DetectedChange[] {
-  const uniqueChanges: DetectedChange[] = [];
-  for (const change of changes.toSorted((a, b) => b.spans - a.spans))
-    if (!uniqueChanges.some((existing) => isSameChange(existing, change))) uniqueChanges.push(change);
-  return uniqueChanges.toSorted(compareOngoingFirst);
+/** Resolves with null if the calls cannot be counted exactly. */
+async function confirmAcrossCells(
+  { change, looked }: CellReport,
+  context: CountContext,
+): Promise<DetectedChange[] | null> {
+  const { kind, q, qOf, time, affects } = change;
+  const suspect = {
+    ...change,
+    callsQuery: parseQuery(kind === 'calls' ? q : qOf).traces,
+    range: { start: Number(BigInt(time.from) / nsPerMinute), end: Number(BigInt(time.to) / nsPerMinute) + 1 },
+    analyzedRange: { start: Math.ceil(looked.fromMs / minuteMs), end: Math.floor(looked.toMs / minuteMs) },
+  };
+  try {
+    return (await confirmChange(suspect, context)).map((confirmed) => ({ ...confirmed, ...(affects && { affects }) }));
+  } catch (error) {
+    if (error instanceof QuorateError) return null;
+    throw error;
+  }
+}
+
+/** Of several cells' reports of the same change, keeps those of the cell with the most spans. */
+function deduplicateReports(reports: readonly CellReport[]): CellReport[] {
+  const unique: CellReport[] = [];
+  for (const report of reports.toSorted((a, b) => b.change.spans - a.change.spans)) {
+    // The reports of one cell share their `looked` object, and are distinct changes.
+    const isRepeat = ({ change, looked }: CellReport): boolean =>
+      looked !== report.looked && isSameChange(change, report.change);
+    if (!unique.some(isRepeat)) unique.push(report);
+  }
+  return unique;
 }

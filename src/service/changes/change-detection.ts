@@ -170,7 +170,25 @@ class OperationChangeDetector {
     this.#ranges = ranges;
     this.#hasInstrumentedCallee = hasInstrumentedCallee(operation, visibility);
     this.#minuteCount = operationSums.calls.length - 1;
-    this.#dispersionScale = Math.sqrt(estimateOverdispersion(operationSums));
+    this.#dispersionScale = Math.sqrt(estimateOverdispersion(operationSums, this.#findLargestSlowdown()));
+  }
+
+  /** Returns the range in which all calls of the operation most clearly slowed down, or null if there is none. */
+  #findLargestSlowdown(): MinuteRange | null {
+    const sums = this.#operationSums;
+    const [allSlowCalls, allCalls] = [sums.slow[this.#minuteCount] as number, sums.calls[this.#minuteCount] as number];
+    if (allSlowCalls < thresholds.slow.minCount) return null;
+    let best: { readonly range: MinuteRange | null; readonly score: number } = { range: null, score: 0 };
+    for (const range of this.#ranges) {
+      if (!this.#isSubstantiallySlower(sums, range, minSlowdown)) continue;
+      const [slowCalls, calls] = [
+        sumRange(sums.slow, range.start, range.end),
+        sumRange(sums.calls, range.start, range.end),
+      ];
+      const score = computeSignedLikelihoodRoot(slowCalls, calls, allSlowCalls - slowCalls, allCalls - calls);
+      if (score > best.score) best = { range, score };
+    }
+    return best.range;
   }
 
   detectRateChanges(attribute: CallAttribute | null, sums: PrefixSums): CallChange[] {
@@ -246,9 +264,12 @@ class OperationChangeDetector {
     return isLikeOtherValues ? 0 : score;
   }
 
-  #isSubstantiallySlower(sums: PrefixSums, { start, end }: MinuteRange): boolean {
-    const { baselineMs, durationMs } = this.#computeMeanDurations(sums, { start, end });
-    const factor = end - start >= sustainedMinutes ? minSustainedSlowdown : minSlowdown;
+  #isSubstantiallySlower(
+    sums: PrefixSums,
+    range: MinuteRange,
+    factor = range.end - range.start >= sustainedMinutes ? minSustainedSlowdown : minSlowdown,
+  ): boolean {
+    const { baselineMs, durationMs } = this.#computeMeanDurations(sums, range);
     return durationMs >= factor * baselineMs && durationMs - baselineMs >= minSlowdownMs;
   }
 
@@ -378,12 +399,15 @@ function listCandidateRanges(minuteCount: number): MinuteRange[] {
 /**
  * Estimates the overdispersion of slow calls: the ratio of their variance over time to the binomial variance, and never
  * less than one. Caches, noisy neighbors and garbage collection all raise it. The estimate uses the upper quartile of
- * the squared Pearson residuals rather than their mean, so that a single real change does not inflate it.
+ * the squared Pearson residuals rather than their mean, so that a brief change does not inflate it. A
+ * long or severe slowdown would shift every residual and so hide itself, which is why `excluded` is left out.
  */
-function estimateOverdispersion({ calls, slow }: PrefixSums): number {
+function estimateOverdispersion({ calls, slow }: PrefixSums, excluded: MinuteRange | null): number {
   const minuteCount = calls.length - 1;
   const totalCalls = calls[minuteCount] as number;
-  const slowRate = (slow[minuteCount] as number) / totalCalls;
+  const sumIncluded = (sums: Float64Array): number =>
+    (sums[minuteCount] as number) - (excluded === null ? 0 : sumRange(sums, excluded.start, excluded.end));
+  const slowRate = sumIncluded(slow) / sumIncluded(calls);
   if (!(slowRate > 0 && slowRate < 1)) return 1;
   let bucketMinutes = 2;
   while (
@@ -394,7 +418,8 @@ function estimateOverdispersion({ calls, slow }: PrefixSums): number {
   const squaredResiduals: number[] = [];
   for (let start = 0; start + bucketMinutes <= minuteCount; start += bucketMinutes) {
     const callCount = sumRange(calls, start, start + bucketMinutes);
-    if (callCount > 0)
+    const isExcluded = excluded !== null && start < excluded.end && start + bucketMinutes > excluded.start;
+    if (callCount > 0 && !isExcluded)
       squaredResiduals.push(
         (sumRange(slow, start, start + bucketMinutes) - callCount * slowRate) ** 2 /
           (callCount * slowRate * (1 - slowRate)),

@@ -1,33 +1,45 @@
 /**
  * Samples frames of the log for change detection. Below a limit on spans per second, all frames are read. Above it, the
  * fraction is halved until the limit is met. The sample depends only on the log, so all nodes read the same frames.
+ *
+ * The rate is measured in the time of the spans, not of their arrival, so a backfill is sampled like the live traffic
+ * that it replays.
  */
 import { limits } from '../../common/limits.ts';
 import { minuteMs } from '../../common/units.ts';
 import type { Entry } from '../../raft/types.ts';
+import { retainedMinutes } from './call-table.ts';
 
 const maxSpansPerMinute = 60 * limits.watchedSpansPerSecond;
 
-export class FrameSampler {
-  #minute = 0;
-  /** The number of spans in the current minute so far, and in the previous minute. */
-  #spanCount = 0;
-  #previousSpanCount = 0;
+export interface SampledBlock {
+  readonly spanCount: number;
+  readonly frames: number;
+  /** The latest end of a span in the block. */
+  readonly lastSpanMs: number;
+}
 
-  /** Must be called for every block, in log order. */
+export class FrameSampler {
+  /** The number of spans so far, by minute. A block counts toward the minute of its last span. */
+  readonly #spanCounts = new Map<number, number>();
+  #logMinute = 0;
+
+  /** Must be called for every block, in log order. Selects no frames of a block that is too old to be analyzed. */
   sample(
     { index, timeMs }: Pick<Entry, 'index' | 'timeMs'>,
-    block: { readonly spanCount: number; readonly frames: number },
+    block: SampledBlock,
   ): { readonly samplingFraction: number; readonly frames: readonly number[] } {
-    const minute = Math.floor(timeMs / minuteMs);
-    if (minute !== this.#minute) {
-      this.#previousSpanCount = minute === this.#minute + 1 ? this.#spanCount : 0;
-      this.#spanCount = 0;
-      this.#minute = minute;
-    }
-    this.#spanCount += block.spanCount;
+    const logMinute = Math.floor(timeMs / minuteMs);
+    const isExpired = (minute: number): boolean => minute <= logMinute - retainedMinutes;
+    if (logMinute !== this.#logMinute)
+      for (const minute of this.#spanCounts.keys()) if (isExpired(minute)) this.#spanCounts.delete(minute);
+    this.#logMinute = logMinute;
+    const minute = Math.min(logMinute, Math.floor(block.lastSpanMs / minuteMs));
+    if (isExpired(minute)) return { samplingFraction: 1, frames: [] };
+    const spanCount = (this.#spanCounts.get(minute) ?? 0) + block.spanCount;
+    this.#spanCounts.set(minute, spanCount);
     let samplingFraction = 1;
-    while (samplingFraction * Math.max(this.#spanCount, this.#previousSpanCount) > maxSpansPerMinute)
+    while (samplingFraction * Math.max(spanCount, this.#spanCounts.get(minute - 1) ?? 0) > maxSpansPerMinute)
       samplingFraction /= 2;
     const frames = Array.from({ length: block.frames }, (_, frame) => frame);
     return {

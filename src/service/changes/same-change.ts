@@ -25,3 +25,14 @@ export function isSameChange(first: DetectedChange, second: DetectedChange): boo
     !startsMuchLater(second, first)
   );
 }
+
+/** Drops changes that describe the same calls at the same time as an earlier one in the list. */
+export function removeRepeatedChanges(changes: readonly DetectedChange[]): DetectedChange[] {
+  const isRepeat = (a: DetectedChange, b: DetectedChange): boolean =>
+    a.kind === b.kind &&
+    a.qOf === b.qOf &&
+    (a.kind !== 'calls' || a.q === b.q) &&
+    BigInt(a.time.from) <= BigInt(b.time.to) &&
+    BigInt(b.time.from) <= BigInt(a.time.to);
+  return changes.filter((change, index) => !changes.slice(0, index).some((earlier) => isRepeat(earlier, change)));
+}

@@ -1,7 +1,8 @@
 /**
  * Assembles traces from spans that arrive in several blocks, because the services of a request, and often its calls,
- * are exported separately. Timeouts use only the time of log entries, so all nodes assemble the same traces.
+ * are exported separately. Timeouts use only the log's time, so all nodes assemble the same traces.
  */
+import { nsPerMs, nsPerMsNumber } from '../../common/units.ts';
 import { traceIdBytes } from '../../otlp/constants.ts';
 import { getResourceAttributes, readServiceName } from '../../otlp/span-fields.ts';
 import type { StoredSpan } from '../../query/scan/block-spans.ts';
@@ -12,11 +13,17 @@ import type { WatchedResource, WatchedSpan } from './watched-span.ts';
 
 /** Exporters typically send every five seconds. */
 const assemblyWaitMs = 15_000;
+/** A span that ended this long before it was stored is late: it comes from a backfill, an import or a backlog. */
+const lateAfterMs = 60_000;
+/** Late spans are sent as fast as possible, not at the pace of an exporter. */
+const lateAssemblyWaitMs = 2_000;
 /** Beyond this limit, the oldest traces are released early. */
 const maxBufferedSpans = 20_000;
 
 interface PendingTrace {
   readonly firstSeenMs: number;
+  /** Whether the first span was late. */
+  readonly isLate: boolean;
   /** The addresses of the trace's spans in `PackedSpanBuffer`. */
   readonly recordAddresses: number[];
   readonly resources: WatchedResource[];
@@ -28,6 +35,12 @@ export class TraceAssembler {
   readonly #resources = new ResourceInterner();
   readonly #spanBuffer = new PackedSpanBuffer();
   #spanCount = 0;
+  /** The number of spans in late traces that have been added, and the number that have been taken. */
+  readonly lateSpans = { added: 0, taken: 0 };
+
+  get isEmpty(): boolean {
+    return this.#traces.size === 0;
+  }
 
   add(span: StoredSpan, nowMs: number): void {
     const { traceIdOffset } = span.fields;
@@ -36,12 +49,14 @@ export class TraceAssembler {
     const resource = this.#resources.intern(span.scope);
     let trace = this.#traces.get(id);
     if (trace === undefined) {
-      trace = { firstSeenMs: nowMs, recordAddresses: [], resources: [] };
+      const endMs = Number(span.fields.startNs / nsPerMs) + span.fields.durationNs / nsPerMsNumber;
+      trace = { firstSeenMs: nowMs, isLate: endMs < nowMs - lateAfterMs, recordAddresses: [], resources: [] };
       this.#traces.set(id, trace);
     }
     trace.recordAddresses.push(address);
     trace.resources.push(resource);
     this.#spanCount += 1;
+    if (trace.isLate) this.lateSpans.added += 1;
   }
 
   /** Removes and yields the traces that are probably complete. Must be called after each block. */
@@ -49,9 +64,10 @@ export class TraceAssembler {
     this.#resources.endBlock();
     for (const [id, trace] of this.#traces) {
       const hasRoom = this.#spanCount <= maxBufferedSpans && !this.#spanBuffer.isFull;
-      if (nowMs - trace.firstSeenMs < assemblyWaitMs && hasRoom) return;
+      if (nowMs - trace.firstSeenMs < (trace.isLate ? lateAssemblyWaitMs : assemblyWaitMs) && hasRoom) return;
       this.#traces.delete(id);
       this.#spanCount -= trace.recordAddresses.length;
+      if (trace.isLate) this.lateSpans.taken += trace.recordAddresses.length;
       const spans = this.#read(trace);
       const [oldest] = this.#traces.values();
       this.#spanBuffer.releaseBefore(oldest?.recordAddresses[0] ?? this.#spanBuffer.endAddress);

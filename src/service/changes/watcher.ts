@@ -4,10 +4,12 @@
  */
 import { toError } from '../../common/errors.ts';
 import type { Logger } from '../../common/logger.ts';
-import { minuteMs } from '../../common/units.ts';
+import { minuteMs, nsPerMs } from '../../common/units.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Codec } from '../../platform/codec.ts';
+import { runSync } from '../../platform/executor.ts';
 import { Sleeper } from '../../platform/timers.ts';
+import { sumCounts } from '../../query/counts.ts';
 import { visitFrameSpans } from '../../query/scan/block-spans.ts';
 import type { QueryThrottle } from '../../query/scan/throttle.ts';
 import { emptyLog, type Entry, type LogIndex } from '../../raft/types.ts';
@@ -48,34 +50,53 @@ const retryDelayMs = 5_000;
 const maxLagMs = 15_000;
 /** If the log's time moves back by more than this, the watcher restarts. */
 const clockToleranceMs = minuteMs;
+/** Late spans invalidate a result if they exceed this fraction of all spans. A steady trickle stays below it. */
+const maxLateFraction = 0.02;
 
 /** The state that one run of the watcher has accumulated. */
 export class WatchState {
   readonly counter = new CallCounter();
-  /** The time of the last entry read, or the start time if there is none. */
+  /** The log's time up to which all entries have been read. */
   timeMs: number;
-  /** The log's time when this run started. Reading began a little over three hours earlier in the log. */
-  readonly startedAtMs: number;
+  /** The latest log time that this run has seen. Reading began a little over three hours before the first. */
+  latestLogTimeMs: number;
   readonly lastDeletionIndex: LogIndex;
   /** The last entry read. */
   lastIndex: LogIndex;
   /** The log entries of the changes that were published in the last three hours. */
   changeEntries: readonly Entry[] = [];
-  /** The lowest sampling fraction in each minute that was sampled. */
-  readonly #samplingFractions = new Map<number, number>();
+  /** The lowest sampling fraction and the number of spans read, for each retained minute of the log. */
+  readonly #minutes = new Map<number, { samplingFraction: number; spanCount: number }>();
+  /** The log's time when the watcher had last read every entry. */
+  #caughtUpAtMs = 0;
   readonly #sampler = new FrameSampler();
   readonly #assembler = new TraceAssembler();
 
   constructor(nowMs: number, lastIndex: LogIndex, lastDeletionIndex = emptyLog.index) {
     this.timeMs = nowMs;
-    this.startedAtMs = nowMs;
+    this.latestLogTimeMs = nowMs;
     this.lastDeletionIndex = lastDeletionIndex;
     this.lastIndex = lastIndex;
   }
 
   /** The lowest sampling fraction in the retained minutes. */
   get samplingFraction(): number {
-    return Math.min(1, ...this.#samplingFractions.values());
+    return Math.min(1, ...Array.from(this.#minutes.values(), ({ samplingFraction }) => samplingFraction));
+  }
+
+  /** The number of late spans that have been counted, such as those of a backfill. */
+  get countedLateSpans(): number {
+    return this.#assembler.lateSpans.taken;
+  }
+
+  /** Whether a result that includes this many late spans lacks enough others to be misleading. */
+  isMissingLateSpans(countedLateSpans: number): boolean {
+    const spanCount = sumCounts(Array.from(this.#minutes.values(), (minute) => minute.spanCount));
+    return this.#assembler.lateSpans.added - countedLateSpans > maxLateFraction * spanCount;
+  }
+
+  get hasPendingTraces(): boolean {
+    return !this.#assembler.isEmpty;
   }
 
   /** Calls that started before this minute have been counted. */
@@ -86,7 +107,6 @@ export class WatchState {
   /** Yields periodically. */
   *addEntry(entry: Entry, codec: Codec): Generator<void, void, void> {
     const { timeMs } = entry;
-    this.timeMs = timeMs;
     this.lastIndex = entry.index;
     if (entry.kind === 'notice')
       this.changeEntries = [
@@ -98,21 +118,41 @@ export class WatchState {
       const { samplingFraction, frames } = this.#sampler.sample(entry, {
         spanCount: block.header.spanCount,
         frames: block.frameCount,
+        lastSpanMs: Number(block.header.maxEndUnixNano / nsPerMs),
       });
-      this.#recordSamplingFraction(Math.floor(timeMs / minuteMs), samplingFraction);
-      yield* visitFrameSpans(block, frames, (span) => this.#assembler.add(span, timeMs));
+      const minute = Math.floor(timeMs / minuteMs);
+      const totals = this.#minutes.get(minute) ?? { samplingFraction, spanCount: 0 };
+      this.#minutes.set(minute, totals);
+      totals.samplingFraction = Math.min(totals.samplingFraction, samplingFraction);
+      yield* visitFrameSpans(block, frames, (span) => {
+        totals.spanCount += 1;
+        // Entries that a lagging node applies after the watcher has passed their time are like a backfill.
+        this.#assembler.add(span, Math.max(timeMs, this.#caughtUpAtMs));
+      });
     }
+    yield* this.#advanceTo(timeMs);
+  }
+
+  /** Advances to the log's current time, once every entry has been read. Yields periodically. */
+  *catchUpTo(logTimeMs: number): Generator<void, void, void> {
+    this.latestLogTimeMs = Math.max(this.latestLogTimeMs, logTimeMs);
+    this.#caughtUpAtMs = logTimeMs;
+    yield* this.#advanceTo(Math.max(this.timeMs, logTimeMs));
+  }
+
+  /** Counts the traces that are complete at this log time. Yields after each one. */
+  *#advanceTo(timeMs: number): Generator<void, void, void> {
     for (const trace of this.#assembler.takeCompleted(timeMs)) {
       this.counter.add(trace, timeMs);
       yield;
     }
-  }
-
-  #recordSamplingFraction(minute: number, samplingFraction: number): void {
-    if (samplingFraction < (this.#samplingFractions.get(minute) ?? 1))
-      this.#samplingFractions.set(minute, samplingFraction);
-    for (const sampledMinute of this.#samplingFractions.keys())
-      if (sampledMinute <= minute - retainedMinutes) this.#samplingFractions.delete(sampledMinute);
+    const minute = Math.floor(timeMs / minuteMs);
+    this.counter.table.advanceTo(minute);
+    for (const oldMinute of this.#minutes.keys()) {
+      if (oldMinute > minute - retainedMinutes) break;
+      this.#minutes.delete(oldMinute);
+    }
+    this.timeMs = timeMs;
   }
 }
 
@@ -138,14 +178,14 @@ export class ChangeWatcher {
 
   /**
    * True if traces have been deleted since this run started, or if the log's time has moved back. The clocks were then
-   * ahead at the start, so the run skipped earlier change events.
+   * ahead, so the run may have skipped change events and discarded recent counts.
    */
   get #mustRestart(): boolean {
     const { log } = this.#options;
     if (this.state === null) return false;
     return (
       this.state.lastDeletionIndex !== log.lastDeletionIndex ||
-      log.logTimeMs < this.state.startedAtMs - clockToleranceMs
+      log.logTimeMs < this.state.latestLogTimeMs - clockToleranceMs
     );
   }
 
@@ -171,7 +211,7 @@ export class ChangeWatcher {
         await this.#follow();
       } catch (error) {
         // The entries have expired, or the log is temporarily unreadable.
-        this.#options.logger.debug({ error: toError(error).message }, 'the search for changes begins again');
+        this.#options.logger.debug({ error: toError(error).message }, 'restarting change detection');
         if (this.#isActive) await this.#sleeper.sleep(retryDelayMs);
       }
     this.state = null;
@@ -191,12 +231,21 @@ export class ChangeWatcher {
         if (!this.#isActive) return;
         await throttle.run(state.addEntry(entry, codec)).catch((error: unknown) => {
           // Skip a corrupt block. The scrub finds and repairs it.
-          logger.debug({ entry: entry.index, error: toError(error).message }, 'a block is left out of what changed');
+          logger.debug({ entry: entry.index, error: toError(error).message }, 'change detection skipped a block');
         });
       }
+      if (state.lastIndex >= log.appliedIndex) await this.#advanceWithoutEntries(state);
       // Under load there is always another entry, so a small lag counts as caught up.
       this.#hasCaughtUp = state.lastIndex >= log.appliedIndex || log.logTimeMs - state.timeMs < maxLagMs;
       if (entries.length === 0 && this.#isActive) await this.#sleeper.sleep(pollIntervalMs);
     }
+  }
+
+  /** Without this, the last traces before a pause in traffic would never be counted. */
+  async #advanceWithoutEntries(state: WatchState): Promise<void> {
+    const { log, throttle } = this.#options;
+    const job = state.catchUpTo(log.logTimeMs);
+    if (state.hasPendingTraces) await throttle.run(job);
+    else runSync(job);
   }
 }

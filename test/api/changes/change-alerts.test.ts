@@ -25,7 +25,7 @@ const errorRateChange: DetectedChange = {
 };
 
 test('formats a change as a one-line message', () => {
-  expect(formatChange(errorRateChange)).toBe('cards 7.33.0 fails: 5 % of 2,130 calls instead of 0.2 %');
+  expect(formatChange(errorRateChange)).toBe('cards 7.33.0: error rate rose from 0.2% to 5% (107 of 2,130 calls)');
   const latencyChange: DetectedChange = {
     ...{
       ...errorRateChange,
@@ -39,7 +39,7 @@ test('formats a change as a one-line message', () => {
     attribute: { key: 'tenant.id', value: 'kestrel' },
   };
   expect(formatChange(latencyChange)).toBe(
-    'loans waits 250 ms for bureau.example instead of 120 ms, if tenant.id=kestrel',
+    'loans: typical latency of GET calls to bureau.example for tenant.id=kestrel rose from 120 ms to 250 ms',
   );
 });
 

@@ -1,49 +1,101 @@
-/** A change that several cells detect is reported once, with the spans of all of them. */
-import { expect, onTestFinished, test } from 'vitest';
+/** A gateway confirms the changes of its cells with the counts of all of them, and reports each change once. */
+import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { DetectedChange, ChangesResponse } from '../../../src/common/api-types.ts';
-import { noParent, type WatchedSpan } from '../../../src/service/changes/watched-span.ts';
+import { formatChange } from '../../../src/common/format-change.ts';
+import { minuteMs } from '../../../src/common/units.ts';
+import type { WatchedSpan } from '../../../src/service/changes/watched-span.ts';
+import { faultMinute, generateCartTraffic, trafficMinutes } from '../../service/changes/cart-traffic.ts';
 import { toJsonExport } from '../../service/changes/span-export.ts';
 import { FederatedCells } from './federated-cells.ts';
 
-const minuteMs = 60_000;
-const startMs = Math.floor(Date.now() / minuteMs - 10) * minuteMs;
+const endMs = Math.floor(Date.now() / minuteMs - 1) * minuteMs;
+const startMs = endMs - trafficMinutes * minuteMs;
+const faultMs = startMs + faultMinute * minuteMs;
 
+/** As an older version reports it: without a baseline, and with the counts of one cell. */
 const failing: DetectedChange = {
-  ...{ kind: 'failed', service: 'cards', operation: null, to: null, attribute: null, untilMs: null },
-  ...{ sinceMs: [startMs, startMs], q: 'service:cards error', qOf: 'service:cards', counted: 'all' },
-  time: { from: `${startMs}000000`, to: `${startMs + 5 * minuteMs}000000` },
-  ...{ spans: 1, of: 2, usual: 0, tookMs: 1, usualMs: 1 },
+  ...{ kind: 'failed', service: 'cart', operation: null, to: null, untilMs: null, sinceMs: [faultMs, faultMs] },
+  attribute: { key: 'service.version', value: '1.1' },
+  ...{ q: 'service:cart kind:server service.version=1.1 error', qOf: 'service:cart kind:server service.version=1.1' },
+  time: { from: `${faultMs}000000`, to: `${endMs - 1}999999` },
+  ...{ spans: 1, of: 2, counted: 'all', usual: 0, tookMs: 1, usualMs: 1 },
 };
+const failingHeadline = 'cart 1.1: error rate rose from 0% to 100% (180 of 180 calls)';
 
-/** Creates `count` calls, of which the first fails. */
-const createCalls = (count: number): WatchedSpan[][] =>
-  Array.from({ length: count }, (_, index) => [
-    {
-      ...{ resource: { service: 'cards', attributes: new Map() }, name: 'pay', kind: 2, peer: null, parent: noParent },
-      ...{ startMs: startMs + 1_000 * index, durationMs: 1, hasFailed: index === 0, attributes: new Map() },
-    },
-  ]);
+let cells: FederatedCells;
 
-test('merges the same change from two cells into one', async () => {
-  const cells = await FederatedCells.start(2);
-  onTestFinished(async () => cells.stop());
-  for (const [index, node] of cells.nodes.entries()) {
-    const body = JSON.stringify(toJsonExport(createCalls(3 + index), index));
+beforeAll(async () => {
+  cells = await FederatedCells.start(2);
+  const traces = generateCartTraffic(
+    startMs,
+    ({ version, tenant, minute }) => ({
+      requestFails: version === '1.1',
+      queryDelayMs: tenant === 'elm' && minute < faultMinute + 5 ? 500 : 0,
+    }),
+    { hasGateway: false },
+  );
+  for (const [cell, node] of cells.nodes.entries()) {
+    const share: readonly WatchedSpan[][] = traces.filter((_, index) => index % 2 === cell);
+    const body = JSON.stringify(toJsonExport(share, 0));
     const headers = { 'content-type': 'application/json' };
     expect((await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body })).status).toBe(200);
-    const change = { ...failing, spans: 1 + index, sinceMs: [startMs + index * minuteMs, startMs + index * minuteMs] };
-    cells.responseTransforms.set(index, (responseBody) => {
-      const parsed = JSON.parse(responseBody.toString()) as object;
-      // This change has more spans in its cell, but has ended.
-      const ended = { ...change, kind: 'slow', spans: 9, untilMs: startMs + 5 * minuteMs };
-      return 'isReading' in parsed
-        ? Buffer.from(JSON.stringify({ ...parsed, changes: [ended, change] }))
-        : responseBody;
-    });
   }
-  const response = (await (await fetch(`${cells.url}/api/v1/changes`)).json()) as ChangesResponse;
-  expect(response.changes).toMatchObject([
-    { kind: 'failed', service: 'cards', spans: 2, of: 7, counted: 'all' },
-    { kind: 'slow' },
+});
+afterAll(() => cells.stop());
+
+/** Reads the changes through the gateway, while the cells report these. */
+async function readChanges(
+  changesByCell: readonly (readonly DetectedChange[])[],
+  overrideCounts: object = {},
+): Promise<ChangesResponse> {
+  for (const [cell, changes] of changesByCell.entries())
+    cells.responseTransforms.set(cell, (body) => {
+      // Traces are protobuf.
+      if (!body.toString().startsWith('{')) return body;
+      const parsed = JSON.parse(body.toString()) as object;
+      const overrides = 'isReading' in parsed ? { changes, looked: { fromMs: startMs, toMs: endMs } } : overrideCounts;
+      return Buffer.from(JSON.stringify({ ...parsed, ...overrides }));
+    });
+  return (await (await fetch(`${cells.url}/api/v1/changes`)).json()) as ChangesResponse;
+}
+
+test('merges the same change from two cells into one, and lists ongoing changes first', async () => {
+  // The gateway reads each of these traces, so select those of one pod to keep the test short.
+  const calls = '{service:cart operation:"SELECT items" to:db} {tenant.id=elm k8s.pod.name=cart-0}';
+  // This change has more spans in its cell, but has ended.
+  const slow: DetectedChange = {
+    ...{ ...failing, kind: 'slow', operation: 'SELECT items', to: 'db', q: calls, qOf: calls, spans: 9 },
+    attribute: { key: 'tenant.id', value: 'elm' },
+  };
+  const { changes, unconfirmed } = await readChanges([
+    [slow, failing],
+    [slow, { ...failing, sinceMs: [faultMs + minuteMs, faultMs + minuteMs] }],
   ]);
+  expect(changes.map(formatChange)).toEqual([
+    failingHeadline,
+    'cart: p50 latency of SELECT items calls to db for tenant.id=elm rose from 10.0 ms to 510 ms',
+  ]);
+  expect(changes).toMatchObject([
+    { counted: 'all', untilMs: null },
+    { spans: 20, of: 20, untilMs: faultMs + 5 * minuteMs },
+  ]);
+  expect(unconfirmed).toBe(0);
+});
+
+test('keeps a change ongoing that only one cell considers over', async () => {
+  const { changes } = await readChanges([[{ ...failing, untilMs: faultMs + 5 * minuteMs }], []]);
+  expect(changes.map((change) => [formatChange(change), change.untilMs])).toEqual([[failingHeadline, null]]);
+});
+
+test('drops a change that the counts of all cells refute', async () => {
+  const queries = { q: 'service:cart kind:client', qOf: 'service:cart kind:server' };
+  const change: DetectedChange = { ...failing, ...queries, kind: 'calls', attribute: null };
+  expect(await readChanges([[change], []])).toMatchObject({ changes: [], unconfirmed: 0 });
+});
+
+test('omits a change that the cells can only estimate, and says so', async () => {
+  expect(await readChanges([[failing], []], { counted: { share: 0.5 } })).toMatchObject({
+    changes: [],
+    unconfirmed: 1,
+  });
 });

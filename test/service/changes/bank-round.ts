@@ -1,6 +1,7 @@
 /**
- * Simulates one round: 45 minutes of traffic at a fictional bank. Three subtle faults can be injected: a call that is
- * slower for one tenant, a version that fails some calls, and a retry storm. A round is deterministic for a given seed.
+ * Simulates one round: 45 minutes of traffic at a fictional bank. Four subtle faults can be injected: a call that is
+ * slower for one tenant, a version that fails some calls, a retry storm, and a query that starts to be repeated. A round
+ * is deterministic for a given seed.
  */
 import { minuteMs } from '../../../src/common/units.ts';
 import { noParent, type WatchedResource, type WatchedSpan } from '../../../src/service/changes/watched-span.ts';
@@ -9,6 +10,8 @@ import { bankServices, entryPoints, type LeafCall, type ServiceCall, type Step }
 
 export interface RoundOptions {
   readonly hasFaults: boolean;
+  /** Adds the repeated query to the other three faults. */
+  readonly hasQueryRegression?: boolean;
   /** Adds harmless releases, a fivefold variation in load, and occasional calls that take 5 s. */
   readonly isNoisy?: boolean;
   /**
@@ -47,6 +50,7 @@ export interface GroundTruth {
   readonly slow: Caller & { readonly tenant: string; readonly sinceMinute: number };
   readonly broken: { readonly service: string; readonly version: string; readonly sinceMinute: number };
   readonly storm: Caller & { readonly to: string; readonly fromMinute: number; readonly untilMinute: number };
+  readonly repeats?: { readonly service: string; readonly query: string; readonly sinceMinute: number };
 }
 
 export class BankRound {
@@ -61,6 +65,7 @@ export class BankRound {
   readonly #brokenFailureRate: number;
   readonly #stormCall: ServiceCall;
   readonly #repeatedQuery: { readonly step: LeafCall; readonly table: string };
+  readonly #regression: { readonly step: LeafCall; readonly extraCalls: number } | null = null;
   readonly #driftByService = new Map<string, readonly number[]>();
 
   constructor(seed: number, options: RoundOptions) {
@@ -137,6 +142,17 @@ export class BankRound {
       ).step,
       table: this.#pick(['addresses', 'merchants', 'categories', 'consents', 'currencies']),
     };
+    if (options.hasQueryRegression !== true) return;
+    const { service, step } = this.#pick(
+      leaves.filter(
+        (leaf) =>
+          leaf.step.name.startsWith('SELECT') &&
+          leaf.step !== this.#repeatedQuery.step &&
+          ![...excludedServices, storm.service].includes(leaf.service),
+      ),
+    );
+    this.#regression = { step, extraCalls: this.#randomInteger(3, 12) };
+    this.truth = { ...this.truth, repeats: { service, query: step.name, sinceMinute: this.#randomInteger(15, 36) } };
   }
 
   /** Yields the traces in order of start time. `minutes` may exceed the length of a round. */
@@ -231,6 +247,12 @@ export class BankRound {
         (isSlow ? this.#extraLatencyMs * (0.7 + this.#random.fraction() * 0.6) : 0);
       this.#endSpan(span(step.name, step.to, spanKinds.client, startMs), startMs + durationMs, false);
       let endMs = startMs + durationMs;
+      if (step === this.#regression?.step && this.#isFaultActive(startMs, this.truth.repeats?.sinceMinute ?? 0))
+        for (let call = 0; call < this.#regression.extraCalls; call += 1) {
+          const extraSpan = span(step.name, step.to, spanKinds.client, endMs);
+          endMs += this.#sampleDurationMs(step.medianMs);
+          this.#endSpan(extraSpan, endMs, false);
+        }
       for (
         let remaining = step === this.#repeatedQuery.step ? this.#randomInteger(8, 17) : 0;
         remaining > 0;
@@ -367,5 +389,12 @@ export class BankRound {
     return medianMs * Math.exp(0.45 * this.#sampleNormal()) * (this.#random.fraction() < 0.004 ? 6 : 1);
   }
 }
+
+/** Whether `caller` is `service`, or calls it directly or indirectly. */
+export const dependsOn = (caller: string, service: string): boolean =>
+  caller === service ||
+  Object.values(bankServices[caller] ?? {})
+    .flatMap((steps) => steps.flatMap(flattenStep))
+    .some((step) => 'operation' in step && dependsOn(step.service, service));
 
 const flattenStep = (step: Step): readonly (LeafCall | ServiceCall)[] => ('all' in step ? step.all : [step]);

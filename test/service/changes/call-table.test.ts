@@ -67,7 +67,9 @@ test('samples the same frames on every node when the span rate exceeds the limit
   const samples = Array.from({ length: 1_200 }, (_, index) => {
     const entry = { index: asIndex(index + 1), timeMs: (startMinute + Math.floor(index / 400)) * 60_000 };
     // This amounts to 4,000 spans per second.
-    const [first, second] = samplers.map((sampler) => sampler.sample(entry, { spanCount: 600, frames: 4 }));
+    const [first, second] = samplers.map((sampler) =>
+      sampler.sample(entry, { spanCount: 600, frames: 4, lastSpanMs: entry.timeMs }),
+    );
     expect(second).toEqual(first);
     return first;
   });
@@ -76,4 +78,13 @@ test('samples the same frames on every node when the span rate exceeds the limit
   expect(samples.at(-1)?.samplingFraction).toBe(0.25);
   const share = laterFrameCounts.reduce((sum, frames) => sum + frames, 0) / (4 * laterFrameCounts.length);
   expect(Math.abs(share - 0.25)).toBeLessThanOrEqual(0.03);
+});
+
+test('reads a whole backfill whose original span rate was below the limit, and skips expired blocks', () => {
+  const sampler = new FrameSampler();
+  const entry = { index: asIndex(1), timeMs: startMinute * 60_000 };
+  const sample = (minutesAgo: number) =>
+    sampler.sample(entry, { spanCount: 10_000, frames: 4, lastSpanMs: entry.timeMs - minutesAgo * 60_000 });
+  for (let minutesAgo = 120; minutesAgo >= 0; minutesAgo -= 1) expect(sample(minutesAgo).frames).toHaveLength(4);
+  expect(sample(retainedMinutes).frames).toEqual([]);
 });

@@ -29,8 +29,8 @@ function detectPrimaryChanges(round: BankRound): readonly CallChange[] {
 }
 
 const toReportedChange = ({ kind, operation, attribute, start, changePointRange }: CallChange): ReportedChange => ({
-  ...{ kind, service: operation.service, callee: operation.callee, value: attribute?.value ?? null },
-  ...{ startMinute: start, startRange: changePointRange },
+  ...{ kind, service: operation.service, operation: operation.name, callee: operation.callee },
+  ...{ value: attribute?.value ?? null, startMinute: start, startRange: changePointRange },
 });
 
 function evaluate(rounds: number, firstSeed: number, options: RoundOptions): Evaluation {

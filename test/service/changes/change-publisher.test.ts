@@ -68,7 +68,11 @@ test('publishes a change once, across nodes, restarts and leader changes', async
 
   const events = await readEvents(cluster, leader);
   expect(events.map(({ json }) => JSON.parse(json) as object)).toMatchObject([
-    { type: 'io.quorate.change.found', text: 'cards 7.33.0 fails: 5 % of 2,130 calls instead of 0.2 %', data: failing },
+    {
+      type: 'io.quorate.change.found',
+      text: 'cards 7.33.0: error rate rose from 0.2% to 5% (107 of 2,130 calls)',
+      data: failing,
+    },
     { type: 'io.quorate.change.found', data: slow },
   ]);
   for (const node of followers) expect(await readEvents(cluster, node)).toEqual(events);

@@ -1,25 +1,30 @@
 /** Lists the changes detected in the last few hours, for all services or for one. Each links to the affected traces. */
 import { signal } from '@preact/signals';
 import { useEffect, useState } from 'preact/hooks';
-import { formatChangeAlternative, formatChange } from '../../../src/common/format-change.ts';
-import type { DetectedChange, ChangesResponse } from '../../../src/common/api-types.ts';
-import { formatUrl } from '../../router.ts';
+import type { ChangesResponse, DetectedChange } from '../../../src/common/api-types.ts';
+import { formatChangeAlternative, formatChangeHeadline, isApproximateTime } from '../../../src/common/format-change.ts';
 import { getJson } from '../../api.ts';
 import { formatClock, toMs, type TimeZone } from '../../format.ts';
-import { useRequest } from '../../shared/use-request.ts';
+import { formatUrl } from '../../router.ts';
 import { settings } from '../../settings.ts';
+import { Card } from '../../shared/layout.tsx';
+import { useRequest } from '../../shared/use-request.ts';
+import './recent-changes.css';
 
 /** The poll interval while the node is still scanning recent data. */
-const catchUpPollMs = 5_000;
+const catchUpPollMs = 2_000;
 const idlePollMs = 60_000;
-/** A start time that is less certain than this is prefixed with "about". */
-const exactToleranceMs = 3 * 60_000;
+/** Each minute is analyzed after it ends, so a shorter lag or pause is not worth mentioning. */
+const maxNormalLagMs = 3 * 60_000;
+/** More changes than this are collapsed. On a phone, recent-changes.css shows only the first. */
+const collapsedCount = 4;
 
 /** The changes most recently shown, so that the rest of the page can avoid repeating them. */
 export const reportedChanges = signal<readonly DetectedChange[]>([]);
 
 export function RecentChanges({ service = null }: { readonly service?: string | null }) {
   const [pollIntervalMs, setPollIntervalMs] = useState(catchUpPollMs);
+  const [isExpanded, setExpanded] = useState(false);
   const fetchChanges = (abortSignal: AbortSignal): Promise<ChangesResponse> =>
     getJson<ChangesResponse>('/api/v1/changes', {}, abortSignal);
   const { value } = useRequest('changes', fetchChanges, { pollIntervalMs });
@@ -30,53 +35,69 @@ export function RecentChanges({ service = null }: { readonly service?: string | 
   if (value === null) return null;
   const { zone } = settings.value;
   const changes = value.changes.filter((change) => service === null || change.service === service);
-  const progress = service === null ? describeScanProgress(value, zone) : null;
-  if (changes.length === 0) return progress === null ? null : <p class="quiet appears">{progress}</p>;
+  const notes = [describeScanProgress(value, zone), describeOmissions(value)].filter(Boolean).join(' ');
+  if (changes.length === 0) return notes === '' || service !== null ? null : <p class="quiet appears">{notes}</p>;
+  const toggle = (
+    <button
+      class={changes.length > collapsedCount ? 'bare' : 'bare phone-only'}
+      aria-expanded={isExpanded}
+      onClick={() => setExpanded(!isExpanded)}
+    >
+      {isExpanded ? 'Show fewer' : `Show all ${changes.length}`}
+    </button>
+  );
   return (
-    <>
-      <ul class="changed" aria-label="What changed in the last three hours">
-        {changes.map((change) => (
-          <li key={`${change.q} ${change.time.from}`} class={change.untilMs === null ? 'goes-on' : ''}>
-            <span>{formatChangePeriod(change, zone)}</span>
-            <span>
-              <a class="plain" href={formatUrl({ path: '/ui/', parameters: { q: change.q, ...change.time } })}>
-                <b>{change.service}</b>
-                {formatChange(change).slice(change.service.length)}
-              </a>
-              <span class="more">{describeChangeContext(change)}</span>
-            </span>
-          </li>
+    <Card
+      title="Recent changes"
+      description="Last 3 hours"
+      actions={changes.length > 1 ? toggle : undefined}
+      class={isExpanded ? 'recent-changes' : 'recent-changes collapsed'}
+      isFlush
+    >
+      <ul>
+        {changes.slice(0, isExpanded ? undefined : collapsedCount).map((change) => (
+          <ChangeRow key={`${change.q} ${change.time.from}`} change={change} analyzedToMs={value.looked?.toMs ?? 0} />
         ))}
       </ul>
-      {value.share === 1 ? null : (
-        <p class="quiet">
-          This node looked for changes in {Number((100 * value.share).toPrecision(2))} % of the spans, and can have
-          missed some.
-        </p>
-      )}
-      {progress === null ? null : <p class="quiet appears">{progress}</p>}
-    </>
+      {notes === '' ? null : <p class="quiet">{notes}</p>}
+    </Card>
   );
 }
 
-/** Returns `Affects shop GET /home, GET /cart. Could also be calls from cards (53 % of 400).` */
-export function describeChangeContext({
-  kind,
-  service,
-  operation,
-  affects = [],
-  alternatives = [],
-}: DetectedChange): string {
+function ChangeRow({ change, analyzedToMs }: { readonly change: DetectedChange; readonly analyzedToMs: number }) {
+  const { subject, finding } = formatChangeHeadline(change);
+  const { status, tone, period, detail } = describeChangeTimes(change, analyzedToMs, settings.value.zone);
+  const context = describeChangeContext(change);
+  return (
+    <li>
+      <span class={`badge ${tone}`}>{status}</span>
+      <div>
+        <a href={formatUrl({ path: '/ui/', parameters: { q: change.q, ...change.time } })}>
+          <b>{subject}:</b> {finding}
+        </a>
+        {context === '' ? null : <p class="quiet">{context}</p>}
+      </div>
+      <span class="quiet period" title={detail}>
+        {period}
+      </span>
+    </li>
+  );
+}
+
+/** Returns `Affects shop GET /home, GET /cart. Also correlates with calls from cards.` */
+export function describeChangeContext({ service, operation, affects = [], alternatives = [] }: DetectedChange): string {
   const affectedOperations = affects.filter((item) => item.service !== service || item.operation !== operation);
   const affectedLabels = Array.from(
     Map.groupBy(affectedOperations, (item) => item.service),
     ([rootService, operations]) => `${rootService} ${operations.map((item) => item.operation).join(', ')}`,
   );
-  const alternativeLabels = alternatives.map((item) => formatChangeAlternative(item, kind));
+  const alternativeLabels = alternatives.map((item) => formatChangeAlternative(item));
   return [
-    affectedLabels.length === 0 ? '' : `Affects ${affectedLabels.join(' and ')}. `,
-    alternativeLabels.length === 0 ? '' : `Could also be ${alternativeLabels.join(' or ')}.`,
-  ].join('');
+    affectedLabels.length === 0 ? '' : `Affects ${affectedLabels.join(' and ')}.`,
+    alternativeLabels.length === 0 ? '' : `Also correlates with ${alternativeLabels.join(' and ')}.`,
+  ]
+    .join(' ')
+    .trim();
 }
 
 /**
@@ -88,15 +109,54 @@ export function describeScanProgress(
   zone: TimeZone,
   nowMs = Date.now(),
 ): string | null {
-  if (scannedRange === null) return 'This node is reading the last three hours to see what changed.';
-  return isScanning && nowMs - scannedRange.toMs > exactToleranceMs
-    ? `This node is reading what came after ${formatClock(scannedRange.toMs, zone)} to see what changed.`
+  if (scannedRange === null) return 'Checking the last three hours for changes…';
+  return isScanning && nowMs - scannedRange.toMs > maxNormalLagMs
+    ? `Checking for changes after ${formatClock(scannedRange.toMs, zone)}…`
     : null;
 }
 
-/** Returns `since 12:57`, `since about 12:57` or `13:04 to 13:16, over`. */
-function formatChangePeriod({ sinceMs: [firstMs, lastMs], untilMs, time }: DetectedChange, zone: TimeZone): string {
+/** Explains why changes may be missing. Returns an empty string if there is no reason. */
+export function describeOmissions({ changes, share, unconfirmed = 0 }: ChangesResponse): string {
+  const suspects = unconfirmed === 1 ? '1 possible change is' : `${unconfirmed} possible changes are`;
+  return [
+    unconfirmed === 0 ? '' : `${suspects} not shown, because the calls could not be counted exactly.`,
+    share === 1 || changes.length === 0
+      ? ''
+      : `Detection sampled as few as ${Number((100 * share).toPrecision(2))}% of spans, so it may miss small changes.`,
+  ]
+    .join(' ')
+    .trim();
+}
+
+interface ChangeTimes {
+  readonly status: string;
+  /** The class of the status badge. */
+  readonly tone: 'error' | 'warn' | '';
+  /** Examples: `Since 12:57`, `Since about 12:57`, `13:04 to 13:16` */
+  readonly period: string;
+  /** The intervals in which the change began and ended. */
+  readonly detail: string;
+}
+
+export function describeChangeTimes(
+  { sinceMs, untilMs, untilRangeMs, time }: DetectedChange,
+  analyzedToMs: number,
+  zone: TimeZone,
+): ChangeTimes {
+  const formatEstimate = (ms: number, rangeMs: readonly [number, number] = [ms, ms]): string =>
+    `${isApproximateTime(ms, rangeMs) ? 'about ' : ''}${formatClock(ms, zone)}`;
+  const formatRange = (rangeMs: readonly [number, number]): string =>
+    `between ${rangeMs.map((ms) => formatClock(ms, zone)).join(' and ')}`;
   // Use the same start as the linked search.
-  const startLabel = `${lastMs - firstMs > exactToleranceMs ? 'about ' : ''}${formatClock(toMs(time.from), zone)}`;
-  return untilMs === null ? `since ${startLabel}` : `${startLabel} to ${formatClock(untilMs, zone)}, over`;
+  const start = formatEstimate(toMs(time.from), sinceMs);
+  const detail = `Began ${formatRange(sinceMs)}${untilRangeMs === undefined ? '' : `, ended ${formatRange(untilRangeMs)}`}`;
+  if (untilMs !== null) {
+    const period = `${start.replace('about', 'About')} to ${formatEstimate(untilMs, untilRangeMs)}`;
+    return { status: 'Ended', tone: '', period, detail };
+  }
+  const lastCallMs = toMs(time.to) + 1;
+  if (analyzedToMs - lastCallMs <= maxNormalLagMs)
+    return { status: 'Ongoing', tone: 'error', period: `Since ${start}`, detail };
+  const period = `Since ${start}, no calls after ${formatClock(lastCallMs, zone)}`;
+  return { status: 'No traffic', tone: 'warn', period, detail };
 }

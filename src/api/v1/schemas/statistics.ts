@@ -239,6 +239,11 @@ export const serviceMap = object({
 
 const attribute = object({ key: [string, 'The name of the attribute.'], value: [string, 'Its value.'] }).nullable();
 
+const changeTime = object({
+  from: [nanoseconds, 'The start, in nanoseconds since the Unix epoch.'],
+  to: [nanoseconds, 'The end, in nanoseconds since the Unix epoch.'],
+});
+
 const change = object({
   kind: [z.enum(['failed', 'slow', 'calls']), 'Whether the calls fail more often, take longer, or are more frequent.'],
   service: [string, 'The affected service.'],
@@ -247,19 +252,35 @@ const change = object({
   attribute: [attribute, 'Only calls with this attribute changed. Null if all did.'],
   sinceMs: [z.tuple([number, number]), 'The change began between these times, in milliseconds since the Unix epoch.'],
   untilMs: [number.nullable(), 'When the change ended, or null if it is ongoing.'],
-  q: [string, 'A query for the failed, slow or repeated calls.'],
-  time: [
-    object({
-      from: [nanoseconds, 'The start, in nanoseconds since the Unix epoch.'],
-      to: [nanoseconds, 'The end, in nanoseconds since the Unix epoch.'],
-    }),
-    'The time range of `spans` and `of`.',
+  untilRangeMs: [
+    z.tuple([number, number]).optional(),
+    'The change ended between these times. Absent if it is ongoing.',
   ],
+  q: [string, 'A query for the failed, slow or repeated calls.'],
+  time: [changeTime, 'The time range of `spans` and `of`.'],
   spans: [number, 'The number of spans that match `q`.'],
   qOf: [string, 'A query for all such calls or, for the kind `calls`, for the requests that made them.'],
   of: [number, 'The number of spans that match `qOf`.'],
   counted,
   usual: [number, 'The baseline fraction of failed or slow calls, or the baseline number of calls per request.'],
+  baseline: [
+    object({
+      q: [string, 'A query for the failed, slow or repeated calls.'],
+      qOf: [string, 'A query for all such calls or, for the kind `calls`, for the requests that made them.'],
+      time: [changeTime, 'The time range of the baseline, which precedes the change.'],
+      spans: [number, 'The number of spans that match `q`.'],
+      of: [number, 'The number of spans that match `qOf`.'],
+    }).optional(),
+    'The counts behind `usual`. They cover the whole operation if the attribute value had too few earlier calls.',
+  ],
+  latency: [
+    object({
+      percentile: [z.literal([50, 95]), '50, or 95 if only the slowest calls are affected.'],
+      ms: [number, 'The percentile during the change, in milliseconds.'],
+      usualMs: [number, 'The percentile in the baseline, in milliseconds.'],
+    }).optional(),
+    'The latency percentile that rose. Present only for the kind `slow`.',
+  ],
   tookMs: [number, 'The geometric mean of the duration during the change, in milliseconds.'],
   usualMs: [number, 'The geometric mean of the baseline duration, in milliseconds.'],
   alternatives: [
@@ -301,5 +322,9 @@ export const changeList = schemaFor<ChangesResponse>()(
     ],
     isReading: [boolean, 'Whether the analysis is still catching up. If so, retry in a few seconds.'],
     share: [number, 'The fraction of the spans that was analyzed.'],
+    unconfirmed: [
+      integer.optional(),
+      'The number of suspected changes that are omitted because their calls could not be counted exactly.',
+    ],
   }),
 );

@@ -1,0 +1,191 @@
+/**
+ * Counts the calls that match a query, minute by minute, through the ordinary read operations of a node or a gateway.
+ * A count is never sampled or partial: a range that is too large for one read is split, and if the deadline passes
+ * first, the count rejects with `unavailable`.
+ */
+import type { CountAccuracy } from '../../common/api-types.ts';
+import {
+  type DurationHistogram,
+  HistogramAccumulator,
+  mergeDurations,
+  toSingleValueHistogram,
+} from '../../common/duration-histogram.ts';
+import { toFineBucket } from '../../common/duration-buckets.ts';
+import { QuorateError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
+import { minuteMs, nsPerMinute } from '../../common/units.ts';
+import { statusCode } from '../../otlp/constants.ts';
+import type { Clock } from '../../platform/clock.ts';
+import { getMaxDuplicates } from '../../query/aggregate/resent-spans.ts';
+import { TraceSpanFeeder } from '../../query/aggregate/span-histogram.ts';
+import { hasOnlySpanConditions } from '../../query/language/query-rewrites.ts';
+import type { TraceCondition } from '../../query/language/query.ts';
+import { createStepsWithin } from '../../query/scan/time-steps.ts';
+import type { SpanSlice } from '../../query/scan/trace-spans.ts';
+import { type TimeRangeNs, toTimeRangeNs } from '../../query/time-range.ts';
+import type { SearchService } from '../searches.ts';
+import type { StatisticsService } from '../statistics.ts';
+import type { MinuteRange } from './change-detection.ts';
+import { selectSlowCalls } from './change-queries.ts';
+
+/** The read operations of one client, limited to the services that it may see. */
+export interface ChangeReads {
+  readonly searches: Pick<SearchService, 'readPage'>;
+  readonly statistics: Pick<StatisticsService, 'computeHistogram' | 'groupSpans'>;
+}
+
+export interface CountContext {
+  readonly reads: ChangeReads;
+  readonly clock: Pick<Clock, 'monotonicMs'>;
+  /** No read starts after this monotonic time. */
+  readonly deadlineMs: number;
+}
+
+/** One count per minute of a range. */
+export interface CallCounts {
+  readonly calls: readonly number[];
+  readonly failed: readonly number[];
+  /** An upper bound on the calls that were counted twice because their export was resent. */
+  readonly maxDuplicates: number;
+}
+
+export interface CallSeries extends CallCounts {
+  /** `thresholdNs` must be the upper bound of a duration bucket. */
+  readonly countSlow: (thresholdNs: number) => Promise<readonly number[]>;
+  /** `range` must lie within the range of the series. */
+  readonly readDurations: (range: MinuteRange) => Promise<DurationHistogram>;
+}
+
+/** Converts minutes since the Unix epoch. */
+export const toTimeRange = ({ start, end }: MinuteRange): TimeRangeNs =>
+  toTimeRangeNs({ fromMs: start * minuteMs, toMs: end * minuteMs });
+
+/** `range` is in minutes since the Unix epoch. */
+export async function loadCallSeries(
+  query: TraceCondition,
+  range: MinuteRange,
+  context: CountContext,
+): Promise<CallSeries> {
+  if (!hasOnlySpanConditions(query)) return loadFromTraces(query, range, context);
+  return {
+    ...(await countSpans(query, range, context)),
+    countSlow: async (thresholdNs) => (await countSpans(selectSlowCalls(query, thresholdNs), range, context)).calls,
+    readDurations: (part) => readDurations(query, part, context),
+  };
+}
+
+/** `query` must have only span conditions. */
+export async function countSpans(
+  query: TraceCondition,
+  range: MinuteRange,
+  context: CountContext,
+): Promise<CallCounts> {
+  requireTimeLeft(context);
+  const steps = createStepsWithin(toTimeRange(range), minuteMs);
+  const { result } = await context.reads.statistics.computeHistogram(null, steps, query);
+  const { counts, errors, counted, searchedTo } = result;
+  // A scan that times out has counted the newest minutes.
+  const firstCountedMinute = searchedTo === null ? range.start : Number(BigInt(searchedTo) / nsPerMinute) + 1;
+  if (isSampled(counted) || firstCountedMinute >= range.end) {
+    const [older, newer] = splitRange(range);
+    return concatCounts(await countSpans(query, older, context), await countSpans(query, newer, context));
+  }
+  const skipped = Math.max(0, firstCountedMinute - range.start);
+  const newest = {
+    calls: counts.slice(skipped),
+    failed: errors.slice(skipped),
+    maxDuplicates: getMaxDuplicates(result),
+  };
+  if (skipped === 0) return newest;
+  return concatCounts(await countSpans(query, { start: range.start, end: firstCountedMinute }, context), newest);
+}
+
+const concatCounts = (older: CallCounts, newer: CallCounts): CallCounts => ({
+  calls: [...older.calls, ...newer.calls],
+  failed: [...older.failed, ...newer.failed],
+  maxDuplicates: older.maxDuplicates + newer.maxDuplicates,
+});
+
+async function readDurations(
+  query: TraceCondition,
+  range: MinuteRange,
+  context: CountContext,
+): Promise<DurationHistogram> {
+  requireTimeLeft(context);
+  const steps = createStepsWithin(toTimeRange(range), minuteMs);
+  const { result } = await context.reads.statistics.groupSpans(
+    null,
+    { key: { field: 'service' }, steps, limit: 1 },
+    query,
+  );
+  const { groups, others, without, counted, summarisedFrom } = result;
+  if (!isSampled(counted) && (summarisedFrom === null || summarisedFrom <= steps.fromMs))
+    return mergeDurations([...groups, others, without].map((group) => group?.fineDurations ?? null));
+  const [older, newer] = splitRange(range);
+  return mergeDurations([await readDurations(query, older, context), await readDurations(query, newer, context)]);
+}
+
+/** Reads every matching trace, because the query has conditions on other spans than the calls themselves. */
+async function loadFromTraces(query: TraceCondition, range: MinuteRange, context: CountContext): Promise<CallSeries> {
+  const time = toTimeRange(range);
+  const minutes = Array.from({ length: range.end - range.start }, () => ({
+    calls: 0,
+    failed: 0,
+    durations: new HistogramAccumulator(),
+  }));
+  const feeder = new TraceSpanFeeder(query, time, {
+    addSpan: (_scope, _bytes, fields) => {
+      const minute = minutes[Number(fields.startNs / nsPerMinute) - range.start] as (typeof minutes)[number];
+      minute.calls += 1;
+      if (fields.statusCode === statusCode.error) minute.failed += 1;
+      minute.durations.add(toSingleValueHistogram(fields.durationNs));
+    },
+  });
+  // A search also visits some traces of the next page.
+  const visitedTraceIds = new Set<string>();
+  const visit = (traceId: string, spans: readonly SpanSlice[]): Iterable<void> => {
+    if (visitedTraceIds.has(traceId)) return [];
+    visitedTraceIds.add(traceId);
+    return feeder.add(spans);
+  };
+  // Among equally selective conditions, a search scans for the first. The request's attribute is the rarer one.
+  const traces = query.kind === 'and' ? { ...query, operands: query.operands.toReversed() } : query;
+  let after: string | null = null;
+  do {
+    const timeBudgetMs = Math.min(requireTimeLeft(context), limits.searchStreamMs);
+    const request = { query: { traces, lastMs: null }, time, limit: limits.searchResultsMax, timeBudgetMs, visit };
+    ({ next: after } = (await context.reads.searches.readPage({ ...request, after }, null)).end);
+  } while (after !== null);
+  return {
+    calls: minutes.map(({ calls }) => calls),
+    failed: minutes.map(({ failed }) => failed),
+    maxDuplicates: 0,
+    countSlow: async (thresholdNs) => minutes.map(({ durations }) => countLongerThan(durations, thresholdNs)),
+    readDurations: async ({ start, end }) =>
+      mergeDurations(minutes.slice(start - range.start, end - range.start).map(({ durations }) => durations)),
+  };
+}
+
+function countLongerThan({ buckets, counts }: HistogramAccumulator, thresholdNs: number): number {
+  const thresholdBucket = toFineBucket(thresholdNs);
+  return counts.reduce((sum, count, index) => sum + ((buckets[index] as number) > thresholdBucket ? count : 0), 0);
+}
+
+const isSampled = (counted: CountAccuracy): boolean =>
+  typeof counted === 'object' && 'share' in counted && counted.share < 1;
+
+function splitRange({ start, end }: MinuteRange): readonly [MinuteRange, MinuteRange] {
+  if (end - start < 2) throw new QuorateError('unavailable', 'one minute has too many spans to count exactly');
+  const middle = Math.floor((start + end) / 2);
+  return [
+    { start, end: middle },
+    { start: middle, end },
+  ];
+}
+
+/** Returns the remaining time in ms. */
+function requireTimeLeft({ clock, deadlineMs }: CountContext): number {
+  const remainingMs = deadlineMs - clock.monotonicMs();
+  if (remainingMs <= 0) throw new QuorateError('unavailable', 'timed out while counting the calls of a change');
+  return remainingMs;
+}

@@ -1,0 +1,80 @@
+/**
+ * Builds the queries of a change. They use `version:`, `to:` and duration bucket boundaries wherever possible, because
+ * rollups can count those conditions without a scan.
+ */
+import type { DetectedChange } from '../../common/api-types.ts';
+import { spanKind, statusCode } from '../../otlp/constants.ts';
+import { getPrimarySpanCondition, narrowQuery } from '../../query/language/query-rewrites.ts';
+import type { SpanCondition, TraceCondition } from '../../query/language/query.ts';
+import type { CallChange } from './change-detection.ts';
+import type { CallAttribute } from './watched-span.ts';
+
+const versionKey = 'service.version';
+
+/** The same definition of a request as in the list of services. */
+const requestCondition: SpanCondition = {
+  kind: 'or',
+  operands: [
+    { kind: 'span-kind', value: spanKind.server },
+    { kind: 'span-kind', value: spanKind.consumer },
+    { kind: 'root' },
+  ],
+};
+
+const matchText = (kind: 'service' | 'operation' | 'version' | 'to', text: string): SpanCondition => ({
+  kind,
+  test: { kind: 'equals', text },
+});
+
+const matchAll = (...operands: readonly SpanCondition[]): TraceCondition => ({
+  kind: 'some',
+  spans: { kind: 'and', operands },
+});
+
+/** Whether calls with this attribute can only be counted by reading their spans. */
+export const requiresScan = (attribute: CallAttribute | null): boolean =>
+  attribute !== null && !(attribute.isResourceAttribute && attribute.key === versionKey);
+
+export const buildRequestsQuery = (service: string): TraceCondition =>
+  matchAll(matchText('service', service), requestCondition);
+
+/** Returns a query for the calls that a change describes, regardless of their outcome. */
+export function buildCallsQuery({ operation, attribute }: Pick<CallChange, 'operation' | 'attribute'>): TraceCondition {
+  const { name, kind, peer, isRequest } = operation;
+  const service = matchText('service', operation.service);
+  const call: readonly SpanCondition[] =
+    name === null
+      ? [service, requestCondition]
+      : [
+          service,
+          matchText('operation', name),
+          { kind: 'span-kind', value: kind },
+          ...(peer === null ? [] : [matchText('to', peer.value)]),
+        ];
+  if (attribute === null) return matchAll(...call);
+  const { key, value, isResourceAttribute } = attribute;
+  const hasAttribute: SpanCondition = requiresScan(attribute)
+    ? { kind: 'attribute', key, test: { kind: 'equals', text: value, isString: false } }
+    : matchText('version', value);
+  // An outgoing call inherits the attributes of its request, which is a different span of the trace.
+  return isResourceAttribute || isRequest
+    ? matchAll(...call, hasAttribute)
+    : { kind: 'and', operands: [matchAll(...call), matchAll(service, hasAttribute)] };
+}
+
+/** Widens a result of `buildCallsQuery` to all values of its attribute. */
+export function removeAttribute(
+  query: TraceCondition,
+  { key }: NonNullable<DetectedChange['attribute']>,
+): TraceCondition {
+  const spans = getPrimarySpanCondition(query);
+  const isAttribute = (operand: SpanCondition): boolean =>
+    operand.kind === 'version' || (operand.kind === 'attribute' && operand.key === key);
+  return matchAll(...(spans.kind === 'and' ? spans.operands : [spans]).filter((operand) => !isAttribute(operand)));
+}
+
+export const selectFailedCalls = (query: TraceCondition): TraceCondition =>
+  narrowQuery(query, { kind: 'status', value: statusCode.error });
+
+export const selectSlowCalls = (query: TraceCondition, thresholdNs: number): TraceCondition =>
+  narrowQuery(query, { kind: 'duration', operator: '>', ns: BigInt(thresholdNs) });

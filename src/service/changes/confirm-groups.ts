@@ -1,0 +1,126 @@
+/**
+ * Turns the detector's suspicions into the changes that are reported. Only the primary of each group is confirmed. If
+ * the counts refute it, the rest is regrouped, so that a false suspicion cannot hide a real change.
+ */
+import type { ChangesResponse, DetectedChange } from '../../common/api-types.ts';
+import { QuorateError } from '../../common/errors.ts';
+import type { Logger } from '../../common/logger.ts';
+import { parseQuery } from '../../query/language/parse-query.ts';
+import type { Visibility } from '../../query/visibility.ts';
+import { findAlternatives } from './alternatives.ts';
+import type { ChangeReads, CountContext } from './call-series.ts';
+import type { CallChange, MinuteRange } from './change-detection.ts';
+import { type ChangeGroup, groupChangesByCause } from './change-groups.ts';
+import { buildCallsQuery, requiresScan } from './change-queries.ts';
+import { confirmChange, type SuspectedChange } from './confirm-change.ts';
+import { removeRepeatedChanges } from './same-change.ts';
+
+export interface Suspicions {
+  /** The result of `detectChanges`. */
+  readonly suspects: readonly CallChange[];
+  /** The minute, counted from the Unix epoch, to which the minutes of `suspects` are relative. */
+  readonly firstMinute: number;
+  readonly analyzedRange: MinuteRange;
+  readonly callees: ReadonlyMap<string, ReadonlySet<string>>;
+  readonly visibility: Visibility;
+}
+
+const maxChanges = 20;
+const changeTimeoutMs = 15_000;
+/** Well under a minute, after which the result is out of date. */
+const totalTimeoutMs = 30_000;
+
+export const compareOngoingFirst = (a: DetectedChange, b: DetectedChange): number =>
+  Number(a.untilMs !== null) - Number(b.untilMs !== null);
+
+export async function confirmGroups(
+  suspicions: Suspicions,
+  { reads, clock, logger }: Omit<CountContext, 'deadlineMs'> & { readonly logger: Logger },
+): Promise<Required<Pick<ChangesResponse, 'changes' | 'unconfirmed'>>> {
+  const { callees, visibility } = suspicions;
+  const totalDeadlineMs = clock.monotonicMs() + totalTimeoutMs;
+  const remaining = new Set(suspicions.suspects);
+  const confirmed = new Map<CallChange, readonly DetectedChange[]>();
+  let unconfirmed = 0;
+  let groups = groupChangesByCause([...remaining], callees, visibility).slice(0, maxChanges);
+  for (;;) {
+    const pending = groups.filter(({ primary }) => !confirmed.has(primary));
+    // Scans come last, so that they cannot use up the time of changes that rollups can confirm.
+    const group = pending.find(({ primary }) => !requiresScan(primary.attribute)) ?? pending[0];
+    if (group === undefined) break;
+    if (clock.monotonicMs() >= totalDeadlineMs) {
+      unconfirmed += pending.length;
+      break;
+    }
+    const { primary, related } = group;
+    const deadlineMs = Math.min(totalDeadlineMs, clock.monotonicMs() + changeTimeoutMs);
+    try {
+      const changes = await confirmChange(toSuspectedChange(group, suspicions), { reads, clock, deadlineMs });
+      if (changes.length > 0) {
+        confirmed.set(primary, await addAffectedRoots(changes, reads));
+        continue;
+      }
+    } catch (error) {
+      if (!(error instanceof QuorateError)) throw error;
+      logger.debug({ service: primary.operation.service, error: error.message }, 'could not confirm a change');
+      unconfirmed += 1;
+      // After a failed scan, a broader symptom may still be confirmed from rollups.
+      for (const other of related)
+        if (!requiresScan(primary.attribute) || requiresScan(other.attribute)) remaining.delete(other);
+    }
+    remaining.delete(primary);
+    groups = groupChangesByCause([...remaining], callees, visibility).slice(0, maxChanges);
+  }
+  const changes = removeRepeatedChanges(groups.flatMap(({ primary }) => confirmed.get(primary) ?? []));
+  return { changes: changes.toSorted(compareOngoingFirst).slice(0, maxChanges), unconfirmed };
+}
+
+function toSuspectedChange(group: ChangeGroup, { firstMinute, analyzedRange }: Suspicions): SuspectedChange {
+  const { kind, operation, attribute, start, end, durationMs, baselineMs } = group.primary;
+  return {
+    kind,
+    service: operation.service,
+    operation: operation.name,
+    to: operation.peer?.value ?? null,
+    attribute: attribute === null ? null : { key: attribute.key, value: attribute.value },
+    tookMs: durationMs,
+    usualMs: baselineMs,
+    alternatives: findAlternatives(group),
+    callsQuery: buildCallsQuery(group.primary),
+    range: { start: firstMinute + start, end: firstMinute + end },
+    analyzedRange,
+  };
+}
+
+const maxRootSampleTraces = 40;
+const rootSampleTimeBudgetMs = 300;
+const maxAffectedRoots = 3;
+
+/** Adds the external requests that each change affects: the roots of some matching traces, most frequent first. */
+async function addAffectedRoots(
+  changes: readonly DetectedChange[],
+  { searches }: ChangeReads,
+): Promise<DetectedChange[]> {
+  const completed: DetectedChange[] = [];
+  for (const change of changes) {
+    const request = {
+      query: parseQuery(change.q),
+      time: { fromNs: BigInt(change.time.from), toNs: BigInt(change.time.to) },
+      limit: maxRootSampleTraces,
+      after: null,
+      timeBudgetMs: rootSampleTimeBudgetMs,
+    };
+    const { traces } = await searches.readPage(request, null).catch((error: unknown) => {
+      // The change is confirmed, so report it even if the node is too busy for a search.
+      if (error instanceof QuorateError) return { traces: [] };
+      throw error;
+    });
+    const roots = traces.flatMap(({ root }) => (root === null ? [] : { service: root.service, operation: root.name }));
+    const affects = [...Map.groupBy(roots, ({ service, operation }) => `${service}\0${operation}`).values()]
+      .toSorted((a, b) => b.length - a.length)
+      .slice(0, maxAffectedRoots)
+      .flatMap(([root]) => root ?? []);
+    completed.push({ ...change, affects });
+  }
+  return completed;
+}

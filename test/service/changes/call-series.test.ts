@@ -1,0 +1,52 @@
+/** Counts must be exact and cover their whole range, even if a busy node returns partial or sampled results. */
+import { expect, test } from 'vitest';
+import { minuteMs } from '../../../src/common/units.ts';
+import { parseQuery } from '../../../src/query/language/parse-query.ts';
+import { getStepsEndMs, type TimeSteps } from '../../../src/query/scan/time-steps.ts';
+import { type ChangeReads, countSpans } from '../../../src/service/changes/call-series.ts';
+
+const range = { start: 29_968_179, end: 29_968_179 + 44 };
+const query = parseQuery('service:accounts k8s.pod.name=accounts-1').traces;
+
+interface NodeLimits {
+  /** The node times out after counting the newest spans of this period. */
+  readonly coveredMs?: number;
+  /** The node samples longer ranges. */
+  readonly maxExactMinutes?: number;
+  readonly deadlineMs?: number;
+}
+
+/** Counts on a node with one span per second, on which each request takes a second. */
+async function count({ coveredMs = Infinity, maxExactMinutes = Infinity, deadlineMs = Infinity }: NodeLimits) {
+  const requestedSteps: number[] = [];
+  const computeHistogram = async (_consistency: null, steps: TimeSteps) => {
+    requestedSteps.push(steps.count);
+    const completeMs = getStepsEndMs(steps) - coveredMs;
+    const isSampled = steps.count > maxExactMinutes;
+    const counts = Array.from({ length: steps.count }, (_, step) => {
+      const missingMs = Math.max(0, completeMs - (steps.fromMs + step * minuteMs));
+      return isSampled ? 100 : Math.max(0, 60 - missingMs / 1_000);
+    });
+    const searchedTo = completeMs <= steps.fromMs ? null : `${completeMs}000000`;
+    return { result: { counts, errors: counts, counted: isSampled ? { share: 0.1 } : 'all', searchedTo } };
+  };
+  const reads = { statistics: { computeHistogram } } as unknown as ChangeReads;
+  const clock = { monotonicMs: () => 1_000 * requestedSteps.length };
+  return { ...(await countSpans(query, range, { reads, clock, deadlineMs })), requestedSteps };
+}
+
+test.each([
+  ['in one request', {}, [44]],
+  ['by continuing after a timeout', { coveredMs: 20.5 * minuteMs }, [44, 24, 4]],
+  ['by splitting a range that the node samples', { maxExactMinutes: 20 }, [44, 22, 11, 11, 22, 11, 11]],
+])('counts the whole range %s', async (_, nodeLimits, requestedSteps) => {
+  expect(await count(nodeLimits)).toMatchObject({ calls: Array<number>(44).fill(60), requestedSteps });
+});
+
+test.each([
+  ['the node cannot count a single minute', { coveredMs: minuteMs / 2 }],
+  ['the node samples even a single minute', { maxExactMinutes: 0 }],
+  ['the deadline passes', { coveredMs: 2.5 * minuteMs, deadlineMs: 5_000 }],
+])('rejects if %s', async (_, nodeLimits) => {
+  await expect(count(nodeLimits)).rejects.toMatchObject({ code: 'unavailable' });
+});

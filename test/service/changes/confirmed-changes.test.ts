@@ -1,0 +1,200 @@
+/** Every kind of change, from a backfill into a fresh node that receives no further traffic to its headline. */
+import { afterEach, expect, test, vi } from 'vitest';
+import type { ChangesResponse, DetectedChange } from '../../../src/common/api-types.ts';
+import { QuorateError } from '../../../src/common/errors.ts';
+import { formatChange } from '../../../src/common/format-change.ts';
+import { limits } from '../../../src/common/limits.ts';
+import { minuteMs } from '../../../src/common/units.ts';
+import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
+import type { ServiceSet } from '../../../src/otlp/services.ts';
+import { FrameSampler } from '../../../src/service/changes/frame-sampler.ts';
+import type { WatchedSpan } from '../../../src/service/changes/watched-span.ts';
+import { StatisticsService } from '../../../src/service/statistics.ts';
+import { epochMs } from '../../sim/platform/clock.ts';
+import { StoreCluster } from '../store-cluster.ts';
+import { type CartFault, type CartRequest, faultMinute, generateCartTraffic, trafficMinutes } from './cart-traffic.ts';
+import { toJsonExport } from './span-export.ts';
+
+const startMs = epochMs - trafficMinutes * minuteMs;
+const toMinute = (ms: number): number => (ms - startMs) / minuteMs;
+const tracesPerExport = 48;
+
+afterEach(() => void vi.restoreAllMocks());
+
+async function startNode() {
+  const cluster = new StoreCluster({ logVerifyBytes: 1e6 });
+  const [node] = cluster.nodes;
+  node.members = new Map([[node.id, node.address]]);
+  await cluster.start(node);
+  await cluster.waitUntilCaughtUp();
+  // The last minute of the traffic must be complete.
+  await cluster.runFor(20_000);
+  return {
+    cluster,
+    node,
+    async write(traces: readonly (readonly WatchedSpan[])[]): Promise<void> {
+      for (let index = 0; index < traces.length; index += tracesPerExport) {
+        const body = JSON.stringify(toJsonExport(traces.slice(index, index + tracesPerExport), 0));
+        await cluster.scheduler.complete(node.runningStore.write(decodeJsonExport(Buffer.from(body), limits).request));
+      }
+    },
+    async read(services: ServiceSet = null): Promise<ChangesResponse> {
+      for (let attempt = 0; attempt < 50; attempt += 1) {
+        await cluster.runFor(1_000);
+        const response = await cluster.scheduler.complete(node.runningStore.changes.read(services));
+        if (!response.isReading) return response;
+      }
+      throw new Error('the node did not catch up with the log');
+    },
+  };
+}
+
+const describe = (change: DetectedChange): string =>
+  `${formatChange(change)}, ${toMinute(Number(change.time.from) / 1e6)}-${change.untilMs === null ? '' : toMinute(change.untilMs)}`;
+
+const queries = 'SELECT items calls to db';
+
+test.each<[string, (request: CartRequest) => CartFault | false]>([
+  ['cart: error rate rose from 0% to 100% (360 of 360 calls), 25-', () => ({ requestFails: true })],
+  [
+    'cart: error rate rose from 0% to 100% (120 of 120 calls), 25-30',
+    ({ minute }) => minute < 30 && { requestFails: true },
+  ],
+  [
+    'cart 1.1: error rate rose from 0% to 100% (180 of 180 calls), 25-',
+    ({ version }) => version === '1.1' && { requestFails: true },
+  ],
+  [
+    'cart: error rate for k8s.pod.name=cart-3 rose from 0% to 100% (90 of 90 calls), 25-',
+    ({ pod }) => pod === 'cart-3' && { requestFails: true },
+  ],
+  [
+    'cart: error rate for tenant.id=elm rose from 0% to 100% (120 of 120 calls), 25-',
+    ({ tenant }) => tenant === 'elm' && { requestFails: true },
+  ],
+  [`cart: error rate of ${queries} rose from 0% to 100% (720 of 720 calls), 25-`, () => ({ queryFails: true })],
+  [
+    `cart: error rate of ${queries} for tenant.id=elm rose from 0% to 100% (240 of 240 calls), 25-`,
+    ({ tenant }) => tenant === 'elm' && { queryFails: true },
+  ],
+  ['cart: p50 latency of GET /cart rose from 30.0 ms to 330 ms, 25-', () => ({ requestDelayMs: 300 })],
+  [
+    'cart: p95 latency of GET /cart rose from 30.0 ms to 3.03 s, 25-',
+    ({ minute }) => minute % 1 < 0.4 && { requestDelayMs: 3_000 },
+  ],
+  [
+    'cart 1.1: p50 latency of GET /cart rose from 30.0 ms to 330 ms, 25-32',
+    ({ version, minute }) => version === '1.1' && minute < 32 && { requestDelayMs: 300 },
+  ],
+  [
+    'cart: p50 latency of GET /cart for tenant.id=elm rose from 30.0 ms to 330 ms, 25-',
+    ({ tenant }) => tenant === 'elm' && { requestDelayMs: 300 },
+  ],
+  [`cart: p50 latency of ${queries} rose from 10.0 ms to 110 ms, 25-`, () => ({ queryDelayMs: 100 })],
+  [
+    `cart: p50 latency of ${queries} for k8s.pod.name=cart-3 rose from 10.0 ms to 110 ms, 25-`,
+    ({ pod }) => pod === 'cart-3' && { queryDelayMs: 100 },
+  ],
+  [
+    `cart: p50 latency of ${queries} for tenant.id=elm rose from 10.0 ms to 1.51 s, 25-`,
+    ({ tenant }) => tenant === 'elm' && { queryDelayMs: 1_500 },
+  ],
+  [`cart: ${queries} rose from 2 to 20 per request, 25-`, () => ({ queries: 20 })],
+  [`cart: ${queries} rose from 2 to 8 per request, 25-33`, ({ minute }) => minute < 33 && { queries: 8 }],
+])('reports %s', async (headline, getFault) => {
+  const { write, read } = await startNode();
+  await write(generateCartTraffic(startMs, getFault));
+  const { changes, unconfirmed } = await read();
+  expect({ headlines: changes.map(describe), unconfirmed }).toEqual({ headlines: [headline], unconfirmed: 0 });
+  expect(changes[0]?.sinceMs.map(toMinute)).toEqual([faultMinute - 1, faultMinute + 1]);
+});
+
+const repeatedQueries = generateCartTraffic(startMs, () => ({ queries: 16 }), { hasGateway: false });
+const repeatedQueriesHeadline = `cart: ${queries} rose from 2 to 16 per request, 25-`;
+
+test('reports a backfill at once, even if it has just reported that nothing changed', async () => {
+  const { write, read } = await startNode();
+  expect((await read()).changes).toEqual([]);
+  await write(repeatedQueries);
+  expect((await read()).changes).toMatchObject([{ spans: 5_760, of: 360, baseline: { spans: 1_200, of: 600 } }]);
+});
+
+test('reports the same change after a restart, and does not end it because traffic has stopped', async () => {
+  const { cluster, node, write, read } = await startNode();
+  await write(repeatedQueries);
+  const { changes } = await read();
+  await cluster.scheduler.complete(node.stop());
+  await cluster.runFor(10 * minuteMs);
+  await cluster.start(node);
+  await cluster.waitUntilCaughtUp();
+  expect(changes.map(describe)).toEqual([repeatedQueriesHeadline]);
+  expect((await read()).changes).toMatchObject(
+    changes.map(({ spans, of, time }) => ({ spans, of, time, untilMs: null })),
+  );
+});
+
+test('marks the counts as approximate if an export was resent', async () => {
+  const { write, read } = await startNode();
+  await write(repeatedQueries);
+  await write(repeatedQueries.slice(-tracesPerExport));
+  const { changes } = await read();
+  expect(changes.map(describe)).toEqual([`cart: ${queries} rose from 2 to about 16 per request, 25-`]);
+  expect(changes[0]?.counted).toEqual({ atLeast: 5_760, atMost: 5_760 + 16 * tracesPerExport });
+});
+
+/** Stores all spans, but the detector's sample includes only those that `isSeen` accepts. */
+async function readWithUnevenSample(
+  traces: readonly (readonly WatchedSpan[])[],
+  isSeen: (span: WatchedSpan) => boolean,
+) {
+  const { node, write, read } = await startNode();
+  await write(traces.map((trace) => trace.filter(isSeen)).filter((trace) => trace.length > 0));
+  const lastSeenIndex = node.runningStore.events.appliedIndex;
+  await write(traces.map((trace) => trace.filter((span) => !isSeen(span))).filter((trace) => trace.length > 0));
+  vi.spyOn(FrameSampler.prototype, 'sample').mockImplementation(({ index }, { frames }) => ({
+    samplingFraction: 0.5,
+    frames: index > lastSeenIndex ? [] : Array.from({ length: frames }, (_, frame) => frame),
+  }));
+  return read();
+}
+
+test('drops a change that exists only in the sample', async () => {
+  const traces = generateCartTraffic(startMs, () => false, { hasGateway: false });
+  const isSeen = ({ kind, startMs: ms }: WatchedSpan): boolean =>
+    kind === 3 || toMinute(ms) < faultMinute || toMinute(ms) % 1 < 0.2;
+  expect(await readWithUnevenSample(traces, isSeen)).toMatchObject({ changes: [], unconfirmed: 0 });
+});
+
+test('takes the start and the end from exact counts if the sample lacks the first and last failures', async () => {
+  const traces = generateCartTraffic(startMs, ({ minute }) => ({ requestFails: minute % 1 < 0.5 }), {
+    hasGateway: false,
+  });
+  const isSeen = ({ hasFailed, startMs: ms }: WatchedSpan): boolean => !hasFailed || Math.abs(toMinute(ms) - 31) < 3;
+  const { changes } = await readWithUnevenSample(
+    traces.map((trace) => trace.slice(0, 1)),
+    isSeen,
+  );
+  expect(changes.map(describe)).toEqual(['cart: error rate rose from 0% to 50% (180 of 360 calls), 25-']);
+});
+
+test('omits a change that it cannot count, says so, and reports it once it can', async () => {
+  const { cluster, write, read } = await startNode();
+  await write(repeatedQueries);
+  const timeout = new QuorateError('unavailable', 'timed out');
+  vi.spyOn(StatisticsService.prototype, 'computeHistogram').mockRejectedValue(timeout);
+  expect(await read()).toMatchObject({ changes: [], unconfirmed: 1 });
+  vi.restoreAllMocks();
+  await cluster.runFor(minuteMs);
+  expect(await read()).toMatchObject({ changes: [{ kind: 'calls' }], unconfirmed: 0 });
+});
+
+test('confirms a change for a restricted client without the spans of other services', async () => {
+  const { write, read } = await startNode();
+  await write(generateCartTraffic(startMs, ({ tenant }) => tenant === 'elm' && { queryDelayMs: 1_500 }));
+  const forCart = await read(new Set(['cart']));
+  expect(forCart.changes).toMatchObject([{ service: 'cart', of: 240, affects: [] }]);
+  expect(JSON.stringify(forCart)).not.toContain('gateway');
+  const forGateway = await read(new Set(['gateway']));
+  expect(forGateway.changes).toMatchObject([{ service: 'gateway', kind: 'slow', of: 120 }]);
+  expect(JSON.stringify(forGateway)).not.toContain('service:cart');
+});

@@ -1,0 +1,118 @@
+/** When a change began, and whether it has ended, according to exact per-minute counts. */
+import { expect, test } from 'vitest';
+import type { ChangeKind } from '../../../src/service/changes/change-detection.ts';
+import { findEpisodes, RatioSeries } from '../../../src/service/changes/episodes.ts';
+
+/** Consecutive minutes with the same counts. */
+type Phase = readonly [minutes: number, affected: number, total: number];
+
+function toSeries(phases: readonly Phase[]): RatioSeries {
+  const column = (index: 1 | 2): number[] => phases.flatMap((phase) => Array<number>(phase[0]).fill(phase[index]));
+  return new RatioSeries(column(1), column(2));
+}
+
+/** Describes each episode as `start-end` or `start-`. The detector suspects minutes 30 to 40. */
+function find(kind: ChangeKind, phases: readonly Phase[], operationPhases?: readonly Phase[]): string[] {
+  const series = toSeries(phases);
+  const operationSeries = operationPhases === undefined ? series : toSeries(operationPhases);
+  const suspected = { start: 30, end: 40 };
+  const result = findEpisodes({ kind, series, operationSeries, suspected, canBeReplaced: series !== operationSeries });
+  return (result?.episodes ?? []).map(({ start, end, endRange }) => `${start}-${endRange === null ? '' : end}`);
+}
+
+const healthy = (minutes: number): Phase => [minutes, 0, 30];
+const failing = (minutes: number): Phase => [minutes, 18, 30];
+const silent = (minutes: number): Phase => [minutes, 0, 0];
+
+test.each<[string, readonly Phase[], readonly string[]]>([
+  ['never happened', [[60, 3, 30]], []],
+  [
+    'is too small to matter',
+    [
+      [30, 100, 10_000],
+      [30, 200, 10_000],
+    ],
+    [],
+  ],
+  ['is an improvement', [failing(30), healthy(30)], []],
+  ['has no baseline', [silent(30), failing(10), healthy(20)], []],
+  ['continues past the suspected end', [healthy(30), failing(30)], ['30-']],
+  ['began later than suspected', [healthy(36), failing(24)], ['36-']],
+  ['began mildly', [healthy(20), [10, 3, 30], failing(30)], ['20-']],
+  ['has ended', [healthy(30), failing(10), healthy(20)], ['30-40']],
+  ['has only just stopped', [healthy(30), failing(10), healthy(2)], ['30-']],
+  ['has eased but continues', [healthy(30), failing(10), [20, 3, 30]], ['30-']],
+  ['is followed by too few calls to tell', [healthy(30), failing(10), [5, 0, 1]], ['30-']],
+  ['is followed by no traffic', [healthy(30), failing(10), silent(20)], ['30-']],
+  ['has returned', [healthy(30), failing(10), healthy(15), failing(5)], ['30-40', '55-']],
+  ['follows an earlier incident', [healthy(5), failing(5), healthy(20), failing(30)], ['30-']],
+])('a rise in errors that %s', (_, phases, episodes) => {
+  expect(find('failed', phases)).toEqual(episodes);
+});
+
+test.each<[string, readonly Phase[], readonly string[]]>([
+  ['never happened', [[60, 1_950, 30]], []],
+  [
+    'is tenfold',
+    [
+      [30, 60, 30],
+      [15, 600, 30],
+    ],
+    ['30-'],
+  ],
+  [
+    'has ended',
+    [
+      [30, 60, 30],
+      [10, 600, 30],
+      [10, 60, 30],
+    ],
+    ['30-40'],
+  ],
+  [
+    'is only more traffic',
+    [
+      [30, 60, 30],
+      [15, 600, 300],
+    ],
+    [],
+  ],
+  [
+    'is only missing request spans',
+    [
+      [30, 60, 30],
+      [15, 60, 3],
+    ],
+    [],
+  ],
+])('a rise in calls per request that %s', (_, phases, episodes) => {
+  expect(find('calls', phases)).toEqual(episodes);
+});
+
+test('a slowdown ends although latency keeps drifting', () => {
+  expect(
+    find('slow', [
+      [30, 5, 100],
+      [10, 95, 100],
+      [20, 17, 100],
+    ]),
+  ).toEqual(['30-40']);
+});
+
+test('a rollback ends a change, unless the other versions fail too', () => {
+  const version = [silent(30), failing(10), silent(10)];
+  expect(
+    find('failed', version, [
+      [30, 0, 60],
+      [10, 18, 60],
+      [10, 0, 60],
+    ]),
+  ).toEqual(['30-40']);
+  expect(
+    find('failed', version, [
+      [30, 0, 60],
+      [10, 18, 60],
+      [10, 18, 60],
+    ]),
+  ).toEqual(['30-']);
+});
