@@ -1,13 +1,11 @@
 /** Implements `quorate dev`: runs a cluster of local processes, optionally with sample traces. */
 import { accessSync, constants, mkdirSync } from 'node:fs';
 import { CommandError } from '../src/cli/command.ts';
+import { toError } from '../src/common/errors.ts';
 import type { DevConfig } from '../src/config/dev-flags.ts';
 import type { LocalCluster } from './local-cluster.ts';
 import { resolveClusterLayout, runNodes, readSharedSettings } from './run-nodes.ts';
-import { runSteadyLoad } from './sample/sample-load.ts';
-import { createSampleShop } from './sample/sample-traces.ts';
-import { SeededRandom } from './sample/seeded-random.ts';
-import { SupportAgent } from './sample/support-agent.ts';
+import { SampleScenario } from './sample/sample-scenario.ts';
 import { formatQuickStart } from './startup-messages.ts';
 
 const nodeCountPhrases: Readonly<Record<number, string>> = {
@@ -15,15 +13,15 @@ const nodeCountPhrases: Readonly<Record<number, string>> = {
   3: 'Three nodes are',
   5: 'Five nodes are',
 };
-const tracesPerSecond = 10;
 
-/** Sends traces until the program exits. If a node is down, its exports go to the next one. */
-function startSampleLoad({ nodes }: LocalCluster): void {
+/** Stores an hour of sample history, and then keeps sending traces in the background. */
+async function startSample({ nodes }: LocalCluster): Promise<void> {
   const urls = nodes.map(({ http }) => http);
-  const random = new SeededRandom(Date.now());
-  const shop = createSampleShop(random);
-  const agent = new SupportAgent(shop, random);
-  void runSteadyLoad(shop, random, { urls, tracesPerSecond, agent, onFailure: () => undefined });
+  const scenario = new SampleScenario(Date.now());
+  await scenario.sendHistory(urls[0] ?? '').catch((error: unknown) => {
+    process.stderr.write(`Could not load the sample history: ${toError(error).message}\n`);
+  });
+  void scenario.sendLiveTraces(urls);
 }
 
 /** Runs the nodes until Ctrl-C, and then exits the process. */
@@ -51,6 +49,6 @@ export async function runDev({ sample, nodes, mode, data, basePort, host }: DevC
       `${nodeCountPhrases[nodeCount] ?? `${nodeCount} nodes are`} running. Press Ctrl-C to stop. The traces stay in ${data}.
 
 ${await formatQuickStart(cluster)}`,
-    ...(sample && { onReady: startSampleLoad }),
+    ...(sample && { onReady: startSample }),
   });
 }

@@ -134,8 +134,8 @@ export interface RunNodesOptions extends Pick<LocalClusterOptions, 'environment'
   /** Returns the text to print once the nodes are ready. */
   readonly formatReadyMessage: (cluster: LocalCluster) => Promise<string>;
   readonly shouldRestartKilledNodes?: boolean;
-  /** Called once the nodes are ready, to start background work. */
-  readonly onReady?: (cluster: LocalCluster) => void;
+  /** Called once the nodes are ready. The ready message is printed after it resolves. */
+  readonly onReady?: (cluster: LocalCluster) => Promise<void>;
 }
 
 /** Starts the nodes, runs them until Ctrl-C, stops them, and exits the process. Rejects if a node fails to start. */
@@ -178,13 +178,13 @@ export async function runNodes(options: RunNodesOptions): Promise<never> {
     const outcome = await Promise.race([ready.then(() => 'serving' as const), stopRequested]);
     if (outcome === 'serving') {
       isServing = true;
+      if (canServe) await Promise.race([options.onReady?.(cluster), stopRequested]);
       const text =
         members === null || canServe
           ? await options.formatReadyMessage(cluster)
           : `${formatNodeTable(startedNodes)}\n\n${formatLostQuorumInstructions(members, cluster)}`;
       process.stdout.write(`\n${text}\n\n`);
       for (const node of startedNodes) if (!nodesWithData.includes(node)) void reportWhenRecovered(node);
-      if (canServe) options.onReady?.(cluster);
       await stopRequested;
       isServing = false;
     }

@@ -36,6 +36,16 @@ export async function sendLargeTrace(url: string, shop: SampleShop, spanCount: n
   return traceId;
 }
 
+/** Returns a function that generates the next trace: mostly product views, some orders, and a few agent turns. */
+export function createTraceMix(shop: SampleShop, random: SeededRandom, agent?: SupportAgent): () => SampleCall {
+  let traceCount = 0;
+  return () => {
+    traceCount += 1;
+    if (agent !== undefined && traceCount % tracesPerAgentTrace === 1) return agent.nextTurn();
+    return random.below(3) === 0 ? shop.createCheckoutTrace() : shop.createProductTrace();
+  };
+}
+
 /**
  * Sends traces indefinitely, to the nodes in round-robin order. A failed export is reported to `onFailure`, and retried
  * on the next node.
@@ -45,12 +55,7 @@ export async function runSteadyLoad(
   random: SeededRandom,
   { urls, tracesPerSecond, agent, onFailure }: SteadyLoadOptions,
 ): Promise<never> {
-  let traceCount = 0;
-  const nextTrace = (): SampleCall => {
-    traceCount += 1;
-    if (agent !== undefined && traceCount % tracesPerAgentTrace === 1) return agent.nextTurn();
-    return random.below(3) === 0 ? shop.createCheckoutTrace() : shop.createProductTrace();
-  };
+  const nextTrace = createTraceMix(shop, random, agent);
   for (let requestCount = 0, dueTraceCount = 0; ; dueTraceCount += tracesPerSecond / exportsPerSecond) {
     const spansByService: SampleSpans = new Map();
     for (; dueTraceCount >= 1; dueTraceCount -= 1)

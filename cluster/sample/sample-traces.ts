@@ -6,6 +6,8 @@ import { encodeAttribute, spanKindCodes } from './span-fields.ts';
 /** A span of a sample trace, with its child spans in `calls`. */
 export interface SampleCall {
   readonly service: string;
+  /** The `service.version`, if it is not the shop's usual one. */
+  readonly version?: string;
   readonly name: string;
   readonly kind: number;
   /** The self time, which excludes child calls. */
@@ -16,7 +18,7 @@ export interface SampleCall {
   readonly failure?: string;
 }
 
-/** Encoded spans, by service. */
+/** Encoded spans, by service. The key is `service@version` if a call specifies its version. */
 export type SampleSpans = Map<string, EncodedProtobuf[]>;
 
 export interface SampleShop {
@@ -189,8 +191,9 @@ export function createSampleShop(random: SeededRandom): SampleShop {
         ...Object.entries(attributes).map(([key, value]) => encodeAttribute(9, key, value)),
         ...(failure === undefined ? [] : [event, messageField(15, [bytesField(2, failure), varintField(3, 2)])]),
       ]);
-      const serviceSpans = spansByService.get(call.service) ?? [];
-      spansByService.set(call.service, serviceSpans);
+      const resourceKey = call.version === undefined ? call.service : `${call.service}@${call.version}`;
+      const serviceSpans = spansByService.get(resourceKey) ?? [];
+      spansByService.set(resourceKey, serviceSpans);
       serviceSpans.push(span);
       return callEndMs;
     };
@@ -202,15 +205,16 @@ export function createSampleShop(random: SeededRandom): SampleShop {
 }
 
 const encodedResources = new Map<string, EncodedProtobuf>();
-function encodeResource(service: string): EncodedProtobuf {
+function encodeResource(resourceKey: string): EncodedProtobuf {
+  const [service = '', version = '2.4.1'] = resourceKey.split('@');
   const encoded =
-    encodedResources.get(service) ??
+    encodedResources.get(resourceKey) ??
     messageField(1, [
       encodeAttribute(1, 'service.name', service),
-      encodeAttribute(1, 'service.version', '2.4.1'),
+      encodeAttribute(1, 'service.version', version),
       encodeAttribute(1, 'host.name', `${service}-7c9f`),
     ]);
-  encodedResources.set(service, encoded);
+  encodedResources.set(resourceKey, encoded);
   return encoded;
 }
 

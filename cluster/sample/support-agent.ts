@@ -10,7 +10,7 @@ import { spanKindCodes } from './span-fields.ts';
 const service = 'support';
 const model = 'opal-4';
 const instructions =
-  'You help the customers of a shop.\nFind their order first. Order nothing that they did not ask for.';
+  'You are the support assistant of an online shop.\nLook up the order first, and never order anything that the customer did not ask for.';
 const products = ['espresso machine', 'milk jug', 'grinder', 'scale'];
 /** The card is declined in every Nth conversation, starting with the first. */
 const conversationsPerDecline = 3;
@@ -32,11 +32,13 @@ export class SupportAgent {
   readonly #shop: Pick<SampleShop, 'createCheckoutTrace' | 'createProductTrace'>;
   readonly #random: SeededRandom;
   #conversationCount = 0;
+  #orderNumber: number;
   #remainingTurns: (() => SampleCall)[] = [];
 
   constructor(shop: Pick<SampleShop, 'createCheckoutTrace' | 'createProductTrace'>, random: SeededRandom) {
     this.#shop = shop;
     this.#random = random;
+    this.#orderNumber = 100_000 + random.below(800_000);
   }
 
   /** Returns the trace of the next turn. */
@@ -48,7 +50,9 @@ export class SupportAgent {
   #planConversation(): (() => SampleCall)[] {
     const isDeclined = this.#conversationCount % conversationsPerDecline === 0;
     this.#conversationCount += 1;
-    const orderNumber = 4_000 + this.#random.below(5_000);
+    // Order numbers only increase, because they also identify the conversations.
+    this.#orderNumber += 2 + this.#random.below(40);
+    const orderNumber = this.#orderNumber;
     const item = this.#random.pick(products);
     const conversation = new Conversation(`c-${orderNumber}`, this.#random);
     const findOrder = {
@@ -63,16 +67,16 @@ export class SupportAgent {
       result: { order: orderNumber + 1, state: 'paid' },
       shopCall: this.#shop.createCheckoutTrace(shouldFail),
     });
-    const confirmation = `Done: the ${item} is on its way. Your order has the number ${orderNumber + 1}.`;
+    const confirmation = `Done! Your **${item}** is on its way.\n\n- Order number: \`${orderNumber + 1}\`\n- Delivery: 2 to 3 business days`;
     const createFirstTurn = (): SampleCall =>
       conversation.addTurn(
-        `Please send me the same as in my order ${orderNumber}, and take the same card.`,
+        `Please send me the same item as in order ${orderNumber}, and charge the same card.`,
         [findOrder, placeOrder('the same', isDeclined)],
         isDeclined ? `I found the ${item}, but the bank declined your card. Do you have another one?` : confirmation,
       );
     const createSecondTurn = (): SampleCall =>
       isDeclined
-        ? conversation.addTurn('Yes, take my new card.', [placeOrder('new', false)], confirmation)
+        ? conversation.addTurn('Yes, please use my new card.', [placeOrder('new', false)], confirmation)
         : conversation.addTurn('Thanks!', [], 'You are welcome.');
     return [createFirstTurn, createSecondTurn];
   }
