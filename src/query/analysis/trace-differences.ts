@@ -1,7 +1,7 @@
 /**
  * Finds the features that distinguish one set of traces from another. Every attribute value, operation, slow call and
  * error is a feature. The analyzer counts the traces on each side that have it, and reports the differences that are
- * statistically significant.
+ * statistically significant and not merely the result of one side having more spans (span-rates.ts).
  */
 import { nsPerMsNumber } from '../../common/units.ts';
 import { readPeerAddress, getDistinguishingAddress } from '../../otlp/peer-address.ts';
@@ -17,10 +17,12 @@ import { getCanonicalType, canonicalizeAttribute, valueTypes } from '../../store
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { formatCanonicalValue, maxListedValueBytes } from '../aggregate/attribute-values.ts';
 import { decodeUtf8Range } from '../filter/string-predicates.ts';
+import { isErrorIndicator } from '../language/error-indicators.ts';
 import { formatQuery } from '../language/format-query.ts';
 import type { SpanCondition } from '../language/query.ts';
 import type { SpanSlice } from '../scan/trace-spans.ts';
 import { computeSignedLikelihoodRoot } from './likelihood-ratio.ts';
+import { type OperationSpans, type Side, SpanRates } from './span-rates.ts';
 
 export interface TraceDifference {
   /**
@@ -62,16 +64,15 @@ interface Feature {
   readonly outside: SideCount;
   /** A bitset of the traces that have the feature. */
   traceBitset: bigint;
+  /** The number of spans that have the feature. Empty for operations and call counts, which describe a whole trace. */
+  readonly hits: Map<OperationSpans, number>;
 }
-
-/** `inside` is the set of traces of interest, and `outside` is the control group. */
-type Side = 'inside' | 'outside';
 
 /** The features that all spans of a resource and scope share. */
 interface ScopeFeatures {
   /** In latin1, as in feature keys. */
   readonly service: string;
-  readonly keys: readonly string[];
+  readonly keys: ReadonlySet<string>;
 }
 
 interface SignificantFeature extends Readonly<Record<Side, number>> {
@@ -85,6 +86,8 @@ interface SignificantFeature extends Readonly<Record<Side, number>> {
 /** Bounds memory. Most features are IDs, which occur in only one trace. */
 const maxFeatures = 30_000;
 const maxSpansPerTrace = 5_000;
+/** Bounds memory. The spans of further operations are counted together, by service and kind. */
+const maxOperationsPerTrace = 100;
 const spansPerYield = 64;
 const featuresPerYield = 512;
 /** In a smaller sample, any feature can be shared by chance. */
@@ -115,6 +118,7 @@ const callCountTag = 'm';
 interface Call {
   readonly id: string;
   readonly operation: string;
+  readonly operationSpans: OperationSpans;
   readonly durationNs: number;
 }
 
@@ -123,6 +127,7 @@ export class DifferenceAnalyzer {
   readonly #scopeFeatures = new WeakMap<BlockScope, ScopeFeatures>();
   readonly #fields = new SpanFields();
   readonly #traceCounts = { inside: 0, outside: 0 };
+  readonly #operationSpans: OperationSpans[] = [];
   /** By operation: the number of calls in each trace. */
   readonly #callCounts = new Map<string, Readonly<Record<Side, number[]>>>();
   /** The key prefixes of the integer attributes that exceeded `maxIntegersPerTrace`. */
@@ -132,10 +137,11 @@ export class DifferenceAnalyzer {
   *add(side: Side, spans: readonly SpanSlice[]): Generator<void, void, void> {
     this.#traceCounts[side] += 1;
     const traceNumber = this.#traceCounts.inside + this.#traceCounts.outside;
-    const record = (key: string): boolean => this.#recordFeature(key, side, traceNumber);
+    const record = (key: string, operationSpans?: OperationSpans): boolean =>
+      this.#recordFeature(key, side, traceNumber, operationSpans);
     const integerCounts = new Map<string, number>();
     const callsByOperation = new Map<string, number>();
-    const scopes = new Set<BlockScope>();
+    const spansByOperation = new Map<string, OperationSpans>();
     const parents = new Set<string>();
     const calls: Call[] = [];
     for (const [index, { scope, bytes, start, end }] of spans.slice(0, maxSpansPerTrace).entries()) {
@@ -146,31 +152,40 @@ export class DifferenceAnalyzer {
       const readLatin1 = (rangeStart: number, length: number): string =>
         bytes.toString('latin1', rangeStart, rangeStart + length);
       const { service, keys } = this.#getScopeFeatures(scope);
-      if (!scopes.has(scope)) for (const key of keys) record(key);
-      scopes.add(scope);
-      for (const key of listAttributeFeatures(bytes, fields.attributes)) {
-        if (!record(key) || key.codePointAt(0) !== valueTypes.integer) continue;
-        const name = getAttributePrefix(key);
-        const valueCount = (integerCounts.get(name) ?? 0) + 1;
-        integerCounts.set(name, valueCount);
-        if (valueCount > maxIntegersPerTrace) this.#counterAttributes.add(name);
-      }
-      if (fields.statusCode === statusCode.error) record(errorTag);
-      if (nameLength > maxListedValueBytes) continue;
-      const name = readLatin1(nameOffset, nameLength);
+      const name = nameLength > maxListedValueBytes ? null : readLatin1(nameOffset, nameLength);
       const address = Buffer.from(readPeerAddress(bytes, fields)).toString('latin1');
-      const operation = `${service}\0${address.length > maxListedValueBytes ? '' : getDistinguishingAddress(name, address)}\0${name}`;
+      const family = `${service}\0${fields.kind}`;
+      const operation =
+        name === null
+          ? family
+          : `${service}\0${address.length > maxListedValueBytes ? '' : getDistinguishingAddress(name, address)}\0${name}`;
+      const operationKey = spansByOperation.has(operation) || spansByOperation.size < maxOperationsPerTrace ? operation : family;
+      const operationSpans = spansByOperation.get(operationKey) ?? { side, traceNumber, operation: operationKey, family, count: 0 };
+      spansByOperation.set(operationKey, operationSpans);
+      operationSpans.count += 1;
+      for (const key of keys) record(key, operationSpans);
+      // A span can repeat an attribute, for example in several events.
+      for (const key of new Set(listAttributeFeatures(bytes, fields.attributes))) {
+        if (keys.has(key) || !record(key, operationSpans) || key.codePointAt(0) !== valueTypes.integer) continue;
+        const prefix = getAttributePrefix(key);
+        const valueCount = (integerCounts.get(prefix) ?? 0) + 1;
+        integerCounts.set(prefix, valueCount);
+        if (valueCount > maxIntegersPerTrace) this.#counterAttributes.add(prefix);
+      }
+      if (fields.statusCode === statusCode.error) record(errorTag, operationSpans);
+      if (name === null) continue;
       record(operationTag + operation);
       callsByOperation.set(operation, (callsByOperation.get(operation) ?? 0) + 1);
       if (fields.isRoot(bytes)) continue;
       parents.add(readLatin1(parentSpanIdOffset, parentSpanIdLength));
-      calls.push({ id: readLatin1(spanIdOffset, spanIdBytes), operation, durationNs: fields.durationNs });
+      calls.push({ id: readLatin1(spanIdOffset, spanIdBytes), operation, operationSpans, durationNs: fields.durationNs });
     }
-    for (const [index, { id, operation, durationNs }] of calls.entries()) {
+    this.#operationSpans.push(...spansByOperation.values());
+    for (const [index, { id, operation, operationSpans, durationNs }] of calls.entries()) {
       if (index % spansPerYield === 0) yield;
       if (parents.has(id)) continue;
       for (const [level, ms] of slowThresholdsMs.entries())
-        if (durationNs > ms * nsPerMsNumber) record(slowTag + String.fromCodePoint(level) + operation);
+        if (durationNs > ms * nsPerMsNumber) record(slowTag + String.fromCodePoint(level) + operation, operationSpans);
     }
     for (const [operation, callCount] of callsByOperation) {
       const counts = this.#callCounts.get(operation);
@@ -188,17 +203,17 @@ export class DifferenceAnalyzer {
     const { resourceBytes, scopeBytes } = scope;
     const features = {
       service: Buffer.from(readServiceName(resourceBytes)).toString('latin1'),
-      keys: [
+      keys: new Set([
         ...listAttributeFeatures(resourceBytes, getResourceAttributes(resourceBytes)),
         ...listAttributeFeatures(scopeBytes, getScopeAttributes(scopeBytes)),
-      ],
+      ]),
     };
     this.#scopeFeatures.set(scope, features);
     return features;
   }
 
   /** Returns true if the feature is new for this trace. */
-  #recordFeature(key: string, side: Side, traceNumber: number): boolean {
+  #recordFeature(key: string, side: Side, traceNumber: number, operationSpans?: OperationSpans): boolean {
     let feature = this.#features.get(key);
     if (feature === undefined) {
       if (this.#features.size >= maxFeatures) return false;
@@ -206,9 +221,11 @@ export class DifferenceAnalyzer {
         inside: { count: 0, lastTraceNumber: 0 },
         outside: { count: 0, lastTraceNumber: 0 },
         traceBitset: 0n,
+        hits: new Map(),
       };
       this.#features.set(key, feature);
     }
+    if (operationSpans !== undefined) feature.hits.set(operationSpans, (feature.hits.get(operationSpans) ?? 0) + 1);
     const sideCount = feature[side];
     if (sideCount.lastTraceNumber === traceNumber) return false;
     sideCount.lastTraceNumber = traceNumber;
@@ -225,8 +242,9 @@ export class DifferenceAnalyzer {
     const { inside, outside } = this.#traceCounts;
     const allTraces = (1n << BigInt(inside + outside + 1)) - 2n;
     const significantFeatures: SignificantFeature[] = [];
+    const spanRates = yield* SpanRates.build(this.#operationSpans, this.#traceCounts);
     let visitedFeatureCount = 0;
-    for (const [key, { traceBitset, ...sideCounts }] of this.#features) {
+    for (const [key, { traceBitset, hits, ...sideCounts }] of this.#features) {
       visitedFeatureCount += 1;
       if (visitedFeatureCount % featuresPerYield === 0) yield;
       if (key.codePointAt(0) === valueTypes.integer && this.#counterAttributes.has(getAttributePrefix(key))) continue;
@@ -235,7 +253,11 @@ export class DifferenceAnalyzer {
       const isOverrepresented = counts.inside / inside > counts.outside / outside;
       if (score <= 0) continue;
       const condition = key.startsWith(callCountTag) ? null : toCondition(key);
-      if (condition === null || !isImplied(condition))
+      if (condition !== null && isImplied(condition)) continue;
+      yield;
+      const verdict = spanRates.check(hits, isOverrepresented ? 'inside' : 'outside');
+      // An error is worth reporting even if the other side has no calls to compare it with.
+      if (verdict === 'confirmed' || (verdict === 'no-baseline' && condition !== null && isErrorIndicator(condition)))
         significantFeatures.push({ key, traceBitset, ...counts, score, isOverrepresented });
     }
     const orderedFeatures = significantFeatures
