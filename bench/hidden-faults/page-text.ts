@@ -50,11 +50,10 @@ const toServiceName = (address: string): string => address.replace(/^(\S+?)\..*$
 
 /**
  * Extracts the service and the call from a trace's latency summary, such as
- * `74 % of the time went into 2 calls of loans GET → bureau.example, 135 ms each.`
+ * `74% of the time was spent in 2 calls to loans GET → bureau.example (135 ms on average).`
  */
 export function parseBottleneck(line: string): readonly string[] | null {
-  const summaryPattern =
-    /% of the \S+ (?:part )?(?:went into|was spent in) (?:[\d,]+ calls? of )?(\S+) (.+?)(?:: | itself|, )/;
+  const summaryPattern = /% of the \S+ (?:subtree )?was spent in (?:[\d,]+ calls to )?(\S+) (.+?)(?: itself)? \(\d/;
   const [, service, call] = summaryPattern.exec(line) ?? [];
   return service === undefined || call === undefined ? null : [service, call];
 }

@@ -122,11 +122,11 @@ export class UiInvestigation {
 
   async #explainSlowTraces(): Promise<boolean> {
     const { page } = this.#user;
-    await this.#user.click(page.getByRole('button', { name: /^(?:why|look at each operation)$/ }));
+    await this.#user.click(page.getByRole('button', { name: /^(?:Show comparison|Compare by operation)$/ }));
     const [tenant] = (await this.#user.readRows()).flatMap(([condition = '']) => parseTenant(condition) ?? []);
     if (tenant === undefined) return false;
     const row = page.getByRole('row').filter({ hasText: `tenant.id=${tenant}` });
-    await this.#user.click(row.getByRole('button', { name: 'only these' }));
+    await this.#user.click(row.getByRole('button', { name: 'Include' }));
     await this.#user.click(page.getByRole('button', { name: 'longest first' }));
     await this.#user.click(page.getByRole('list', { name: /^Traces/ }).getByRole('link'));
     const bottleneck = (await this.#user.readLines()).map(parseBottleneck).find((parsed) => parsed !== null);

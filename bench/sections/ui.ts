@@ -62,7 +62,7 @@ interface UiSample {
   readonly memoryMiB: number;
 }
 
-const completeMessage = 'Complete: all spans that arrived';
+const completeMessage = 'Complete as of';
 /** Records the times inside the page, because Playwright polls only twice a second. */
 const timingScript = `
   const times = (globalThis.times = {});

@@ -29,15 +29,16 @@ test("navigates from an agent's trace to its conversation, and on to all its tur
   }).generateAllTurns();
   for (const { body } of turns) await exportJson(body);
   const page = await browser.open(`${node.url}/ui/trace/${turns[2]?.traceId}`);
-  await page.getByRole('button', { name: 'Read what was said' }).click();
+  await page.getByRole('button', { name: 'Conversation' }).click();
   const conversation = page.getByRole('region', { name: 'Conversation' });
   await conversation.getByText('The card did not work, so here is a voucher').waitFor();
+  await conversation.locator('[data-speaker=Assistant] code', { hasText: 'KAFFEE-10' }).waitFor();
   expect(new URL(page.url()).searchParams.get('view')).toBe('conversation');
   expect(await findAccessibilityViolations(page)).toEqual([]);
 
   // The details panel and the waterfall both select the span of the current step.
   await page.keyboard.press('End');
-  const details = page.getByRole('complementary', { name: 'The selected span' });
+  const details = page.getByRole('complementary', { name: 'Span details' });
   await details.getByRole('heading', { name: 'response' }).waitFor();
   await page.keyboard.press('r');
   await page.getByRole('treeitem', { selected: true, name: /response/ }).waitFor();
@@ -49,9 +50,15 @@ test("navigates from an agent's trace to its conversation, and on to all its tur
   await page.keyboard.press('Enter');
   await conversation.locator('[aria-current]').getByText('429: too many requests').waitFor();
 
-  await page.getByRole('link', { name: 'Whole conversation' }).click();
-  await page.getByRole('heading', { name: 'support answered 4 times' }).waitFor();
-  await page.getByText('Before turn 4 the history was rewritten').waitFor();
+  await page.getByRole('link', { name: 'View all turns' }).click();
+  await page.getByRole('heading', { name: '4 turns with support' }).waitFor();
+  await page.getByText('The history was rewritten before this turn').waitFor();
+  // Each message has a speaker, and is rendered as Markdown without running its HTML.
+  const turnItems = page.getByRole('listitem');
+  await turnItems.first().locator('strong', { hasText: 'Lübeck' }).waitFor();
+  expect(await turnItems.first().locator('.speaker').allInnerTexts()).toEqual(['User', 'Tools', 'Assistant']);
+  await turnItems.nth(1).getByText('<script>alert(1)</script>').waitFor();
+  expect(await page.locator('main :is(img, script)').count()).toBe(0);
   expect(await page.getByRole('listitem').count()).toBe(4);
   expect(await findAccessibilityViolations(page)).toEqual([]);
   await page.keyboard.press('Enter');

@@ -32,7 +32,7 @@ test('reports the loss of quorum, and offers a stale read from the local node', 
   await cluster.startAll();
   await page.getByText('A majority is there again').waitFor();
   await page.getByRole('button', { name: 'show everything' }).click();
-  await page.getByText('Complete: all spans that arrived').waitFor();
+  await page.getByText('Complete as of').waitFor();
   expect(browser.pageErrors).toEqual([]);
 });
 

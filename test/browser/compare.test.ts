@@ -39,21 +39,21 @@ test.each(['light', 'dark'] as const)(
     await page.keyboard.press('Enter');
     await page.getByRole('heading', { name: 'Pay' }).waitFor();
     await page.keyboard.press('b');
-    await page.getByText('A took 465 ms longer than B, the median of 3').waitFor();
-    await page.getByText(/attributes? of the first span differ/).click();
+    await page.getByText('A was 465 ms slower than B, the median of 3').waitFor();
+    await page.getByText(/root span attributes? differ/).click();
     await page.getByRole('row', { name: 'card amex visa' }).waitFor();
-    await page.getByText(/attributes? of the first span differ/).click();
+    await page.getByText(/root span attributes? differ/).click();
     const lines = page.getByRole('table').last().locator('tbody').getByRole('row');
     expect(await lines.allInnerTexts()).toEqual([
       expect.stringMatching(/^\+370 ms\s+bank Debit/),
-      expect.stringMatching(/^\+95\.0 ms\s+postgres SELECT.*20 instead of 1/s),
+      expect.stringMatching(/^\+95\.0 ms\s+postgres SELECT.*\s20\s+1\s*$/s),
       expect.stringMatching(/^0\s+till Pay/),
     ]);
     for (const key of ['j', 'Enter']) await page.keyboard.press(key);
-    const treeA = page.getByRole('tree', { name: 'The place in A' });
+    const treeA = page.getByRole('tree', { name: 'Call in trace A' });
     await treeA.getByRole('treeitem', { name: /^postgres SELECT ×20/, selected: true }).waitFor();
     await page
-      .getByRole('tree', { name: 'The place in B' })
+      .getByRole('tree', { name: 'Call in trace B' })
       .getByRole('treeitem', { name: /^postgres SELECT/, selected: true })
       .waitFor();
     expect(await findAccessibilityViolations(page)).toEqual([]);

@@ -1,5 +1,6 @@
-/** Tests the button that deletes a trace. */
+/** Tests deleting a trace from its page. */
 import { join } from 'node:path';
+import type { Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { createGap } from '../../src/api/deletion/gaps.ts';
 import { TestNode } from '../api/test-node.ts';
@@ -29,18 +30,40 @@ beforeAll(async () => {
 }, 120_000);
 afterAll(() => tearDown(browser, node));
 
-async function openAs(client: string, width: number) {
+/** Opens the trace and its menu. `prepare` runs before the token is entered. */
+async function openAs(client: string, width: number, prepare?: (page: Page) => Promise<unknown>) {
   const page = await browser.open(`${node.url}/ui/trace/${traceId}`, 'light', { width, height: 740 });
+  await prepare?.(page);
   await page.getByLabel('Token').fill(deriveTestToken(client));
   await page.getByRole('button', { name: 'use this token' }).click();
   await page.getByRole('treeitem').first().waitFor();
+  await page.getByText('Actions', { exact: true }).click();
+  await page.getByRole('button', { name: 'Download as HTML' }).waitFor();
   return page;
 }
 
 test('hides the delete button from a read-only user', async () => {
   const page = await openAs('bob', 1_280);
   await page.waitForLoadState('networkidle');
-  expect(await page.getByRole('button', { name: 'delete' }).count()).toBe(0);
+  expect(await page.getByRole('button', { name: 'Delete trace…' }).count()).toBe(0);
+  await page.close();
+});
+
+test('offers deletion although the first permission check fails', async () => {
+  const page = await openAs('ada', 1_280, (newPage) =>
+    newPage.route('**/api/v1/deletions/allowed', (route) => route.abort(), { times: 1 }),
+  );
+  await page.getByRole('button', { name: 'Delete trace…' }).waitFor();
+  await page.close();
+});
+
+test('shows the trace ID, and copies it', async () => {
+  const page = await openAs('bob', 1_280, (newPage) =>
+    newPage.context().grantPermissions(['clipboard-read', 'clipboard-write']),
+  );
+  await page.getByRole('main').getByText(traceId).waitFor();
+  await page.getByRole('button', { name: 'Copy trace ID' }).click();
+  await expect.poll(() => page.evaluate('navigator.clipboard.readText()')).toBe(traceId);
   await page.close();
 });
 
@@ -48,9 +71,9 @@ test('keeps the dialog open and shows the reason when a deletion is incomplete',
   const page = await openAs('ada', 1_280);
   const gaps = [createGap('archive-stopped', [], 'The archive was stopped.')];
   await page.route('**/api/v1/deletions', (route) => route.fulfill({ json: { complete: false, gaps } }));
-  await page.getByRole('button', { name: 'delete' }).click();
-  const dialog = page.getByRole('dialog', { name: 'Delete this trace' });
-  await dialog.getByLabel('Type 2 to go on').fill('2');
+  await page.getByRole('button', { name: 'Delete trace…' }).click();
+  const dialog = page.getByRole('dialog', { name: 'Delete trace' });
+  await dialog.getByLabel('Type 2 to confirm').fill('2');
   await dialog.getByRole('button', { name: 'Delete' }).click();
   expect(await dialog.getByRole('alert').textContent()).toMatch(/incomplete.*archive was stopped/);
   await page.close();
@@ -58,16 +81,16 @@ test('keeps the dialog open and shows the reason when a deletion is incomplete',
 
 test('deletes a trace with a ticket once the user confirms the span count', async () => {
   const page = await openAs('ada', 360);
-  await page.getByRole('button', { name: 'delete' }).click();
-  const dialog = page.getByRole('dialog', { name: 'Delete this trace' });
-  await dialog.getByText('All 2 spans of this trace will be deleted').waitFor();
+  await page.getByRole('button', { name: 'Delete trace…' }).click();
+  const dialog = page.getByRole('dialog', { name: 'Delete trace' });
+  await dialog.getByText('This deletes all 2 spans of this trace').waitFor();
   expect(await findAccessibilityViolations(page)).toEqual([]);
   expect(await page.evaluate('document.documentElement.scrollWidth <= innerWidth')).toBe(true);
   const button = dialog.getByRole('button', { name: 'Delete' });
   await dialog.getByLabel('Ticket').fill('DSR-812');
-  await dialog.getByLabel('Type 2 to go on').fill('3');
+  await dialog.getByLabel('Type 2 to confirm').fill('3');
   expect(await button.isDisabled()).toBe(true);
-  await dialog.getByLabel('Type 2 to go on').fill('2');
+  await dialog.getByLabel('Type 2 to confirm').fill('2');
   await button.click();
   await page.getByText('The trace was deleted.').waitFor();
   const response = await fetchAsAdmin('/api/v1/deletions/1');

@@ -43,7 +43,7 @@ test('keeps the selected row visible next to the details panel on a phone, and h
   await page.getByRole('treeitem').first().waitFor();
   await page.keyboard.press('End');
   const row = page.getByRole('treeitem', { selected: true });
-  await page.getByRole('complementary', { name: 'The selected span' }).waitFor();
+  await page.getByRole('complementary', { name: 'Span details' }).waitFor();
   const selectedId = await row.getAttribute('id');
   const tree = await page.getByRole('tree', { name: 'Spans' }).boundingBox();
   const rowBox = await row.boundingBox();

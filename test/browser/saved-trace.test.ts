@@ -56,9 +56,10 @@ test('opens a saved trace offline, and does not execute markup from its spans', 
   await exportSpansWithText(xssPayload);
   const page = await browser.open(`${node.url}/ui/trace/${traceId}?find=${encodeURIComponent(xssPayload)}`);
   await page.getByRole('treeitem').nth(1).waitFor();
+  await page.getByText('Actions', { exact: true }).click();
   const [download] = await Promise.all([
     page.waitForEvent('download'),
-    page.getByRole('button', { name: 'save' }).click(),
+    page.getByRole('button', { name: 'Download as HTML' }).click(),
   ]);
   const file = join(directory, download.suggestedFilename());
   await download.saveAs(file);
@@ -73,9 +74,10 @@ test('opens a saved trace offline, and does not execute markup from its spans', 
   await saved.context().setOffline(true);
   await saved.reload();
   await saved.getByRole('treeitem').nth(1).waitFor();
-  await saved.getByText('Complete: all spans that arrived').waitFor();
+  await saved.getByText('Complete as of').waitFor();
+  await saved.getByText(traceId).waitFor();
   for (const key of ['e', 'e']) await saved.keyboard.press(key);
-  const details = saved.getByRole('complementary', { name: 'The selected span' });
+  const details = saved.getByRole('complementary', { name: 'Span details' });
   // The status message, the name, the attributes, and so on.
   await details.getByText(xssPayload).nth(8).waitFor();
   expect(await saved.locator('img').count()).toBe(0);

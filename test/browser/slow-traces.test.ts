@@ -31,7 +31,7 @@ afterAll(() => tearDown(browser, node));
 test('treats a trace as slow only relative to other traces of the same operation', async () => {
   const page = await browser.open(`${node.url}/ui/`);
   const rows = page.getByRole('listitem');
-  await page.getByText('Slow traces more often have card=amex: 4 of 4, and 0 of').waitFor();
+  await page.getByText('Slow traces more often have card=amex: 4 of 4, compared with 0 of').waitFor();
   await page.getByRole('button', { name: 'Slow traces' }).click();
   await page.getByText('These are all.').waitFor();
   expect(await rows.count()).toBe(4);
@@ -44,7 +44,7 @@ test('treats a trace as slow only relative to other traces of the same operation
   await page.getByText('slower than 99 % of 100 such calls in that hour').waitFor();
   // The comparison with a typical trace names the cause.
   await page.keyboard.press('b');
-  await page.getByText(/^A has card=amex in bank, B has not\. Of the slowest traces/).waitFor();
+  await page.getByText(/^A has card=amex in bank, but B does not\. It appears in 4 of 4 slow traces/).waitFor();
 });
 
 test('sorts by duration across all matching traces, not only the newest page', async () => {
@@ -63,5 +63,5 @@ test('draws no conclusion about slow traces when there is no baseline', async ()
   await page.route('**/traces/differences?*', (route) => route.fulfill({ json: noBaseline }));
   await page.goto(`${node.url}/ui/?why=slow`);
   await page.getByText('Too few traces were found in time to compare them').waitFor();
-  expect(await page.getByText('nothing in common').count()).toBe(0);
+  expect(await page.getByText('No attribute distinguishes').count()).toBe(0);
 });

@@ -103,7 +103,7 @@ test('lists individual spans with custom columns, a CSV download and a shareable
   expect(lines).toHaveLength(31);
   expect(lines[1]).toMatch(new RegExp(`,shop,Pay,39,false,${'b'.repeat(16)},0{30}30,card29$`));
   await rows.first().click();
-  await page.getByRole('complementary', { name: 'The selected span' }).getByText('card29').waitFor();
+  await page.getByRole('complementary', { name: 'Span details' }).getByText('card29').waitFor();
   await page.goBack();
   await rows.first().getByText('39.0 ms').waitFor();
 });
@@ -121,8 +121,8 @@ test("shows a span's logs as plain text, or explains why they are unavailable", 
   const template = `http://127.0.0.1:${port}/loki?query={app="{service}"} |= "{traceId}"&start={start}`;
   await page.evaluate((address) => localStorage.setItem('quorate', JSON.stringify({ logs: address })), template);
   await page.reload();
-  const panel = page.getByRole('complementary', { name: 'The selected span' });
-  await panel.getByText('1 line of logs').waitFor();
+  const panel = page.getByRole('complementary', { name: 'Span details' });
+  await panel.getByText('1 log line').waitFor();
   await panel.getByText(xssPayload).waitFor();
   expect(new URL(requestedUrls[0] ?? '', 'http://logs').searchParams.get('query')).toBe(
     `{app="shop"} |= "${'1'.padStart(32, '0')}"`,
@@ -130,6 +130,6 @@ test("shows a span's logs as plain text, or explains why they are unavailable", 
   expect(await findAccessibilityViolations(page)).toEqual([]);
   isCorsEnabled = false;
   await page.reload();
-  await panel.getByText(`does not let pages of ${node.url} read its answers (CORS)`).waitFor();
-  await panel.getByRole('link', { name: 'of this time' }).waitFor();
+  await panel.getByText(`CORS policy does not allow ${node.url}`).waitFor();
+  await panel.getByRole('link', { name: 'Open logs' }).waitFor();
 });

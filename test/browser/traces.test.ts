@@ -120,11 +120,11 @@ test('reaches every trace in the list by keyboard', async () => {
 
 test('shows what slow traces have in common, and searches for that condition', async () => {
   const page = await browser.open(`${node.url}/ui/?over=134217728`, 'light');
-  await page.getByText('Those over 134 ms more often have card=amex: 5 of 5, and 0 of').waitFor();
+  await page.getByText('Those over 134 ms more often have card=amex: 5 of 5, compared with 0 of').waitFor();
   await page.keyboard.press('w');
   await page.getByRole('row', { name: 'card=amex' }).getByText('5 of 5').waitFor();
   expect(await findAccessibilityViolations(page)).toEqual([]);
-  await page.getByRole('button', { name: 'only these' }).first().click();
+  await page.getByRole('button', { name: 'Include' }).first().click();
   await page.getByText('5 traces in the last hour, 1 failed').waitFor();
   // The list is loaded by a separate request.
   await page.getByText('These are all.').waitFor();
@@ -161,7 +161,7 @@ test("never shows the previous search's summary above new results", async () => 
   release();
   await page.getByText('5 traces in the last hour').waitFor();
   expect(await page.getByRole('listitem').count()).toBe(5);
-  await page.getByText('more often have card=amex: 5 of 5, and 0 of').waitFor();
+  await page.getByText('more often have card=amex: 5 of 5, compared with 0 of').waitFor();
 });
 
 test('finds the attribute that contains a bare word, and suggests operations without requiring a service', async () => {
@@ -232,5 +232,5 @@ test('steps to the previous and next trace of the same operation with the bracke
   }
   await page.getByRole('heading', { name: 'Pay 200' }).waitFor();
   await page.keyboard.press(']');
-  await page.getByText('No trace of this operation came after this one.').waitFor();
+  await page.getByText('No later trace of this operation was found.').waitFor();
 });

@@ -30,7 +30,7 @@ test('shows setup instructions on an empty cluster, and sends a first trace from
   await page.getByText('No spans yet').waitFor();
   await page.getByRole('button', { name: 'Send a test trace' }).click();
   await page.getByRole('heading', { name: 'page load' }).waitFor();
-  await page.getByText('Complete: all spans that arrived').waitFor();
+  await page.getByText('Complete as of').waitFor();
   // The other tab updates without any interaction.
   await otherTab.getByRole('listitem').filter({ hasText: 'page load' }).waitFor();
 });
@@ -55,7 +55,7 @@ test('searches, opens a trace, selects the failed span, finds text and goes back
   await page.getByRole('listitem').filter({ hasText: 'till Pay' }).waitFor();
   await page.keyboard.press('Enter');
   await page.getByRole('treeitem', { name: /^bank Debit/ }).waitFor();
-  await page.getByText('A call in it failed: no money, in bank Debit.').waitFor();
+  await page.getByText('A call failed: no money, in bank Debit.').waitFor();
   await page.keyboard.press('e');
   await page.getByRole('complementary').getByText('no money').first().waitFor();
   await page.keyboard.press('Escape');
@@ -90,7 +90,7 @@ test('shares the selection between the flame graph and the waterfall', async () 
   const page = await browser.open(`${node.url}/ui/trace/${id}`);
   await page.getByRole('treeitem').nth(1).waitFor();
   await page.keyboard.press('v');
-  const flame = page.getByRole('tree', { name: 'Spans, as a flame graph' });
+  const flame = page.getByRole('tree', { name: 'Flame graph' });
   await flame.waitFor();
   for (const key of ['j', 'j']) await page.keyboard.press(key);
   await flame.getByRole('treeitem', { name: /^db SELECT/, selected: true }).waitFor();
@@ -137,11 +137,11 @@ test('links spans to their logs once a valid log URL is configured', async () =>
   const field = page.getByRole('textbox', { name: 'Logs of a span are at' });
   await field.fill('javascript:alert(1)//{traceId}');
   await page.getByText('Write an address that begins with https://').waitFor();
-  expect(await page.getByRole('link', { name: 'of this time', includeHidden: true }).count()).toBe(0);
+  expect(await page.getByRole('link', { name: 'Open logs', includeHidden: true }).count()).toBe(0);
   await field.fill('https://logs.example/?trace={traceId}');
   expect(await findAccessibilityViolations(page)).toEqual([]);
   await page.keyboard.press('Escape');
-  const link = page.getByRole('link', { name: 'of this time' });
+  const link = page.getByRole('link', { name: 'Open logs' });
   expect(await link.getAttribute('href')).toBe(`https://logs.example/?trace=${id}`);
 });
 
@@ -166,7 +166,7 @@ test('does not execute markup in span data', async () => {
 test('keeps the DOM small while scrolling through 20,000 spans', async () => {
   const [id = ''] = await exportTraces(shop.createLargeTrace(20_000));
   const page = await browser.open(`${node.url}/ui/trace/${id}?show=all&groups=off`);
-  await page.getByText('20,000 spans').waitFor();
+  await page.getByRole('definition').getByText('20,000', { exact: true }).waitFor();
   const elements = page.locator('main *');
   const count = await elements.count();
   expect(count).toBeLessThan(500);

@@ -32,23 +32,24 @@ test('navigates from the navigation bar to a conversation, a failing tool, and i
     }
   const page = await browser.open(`${node.url}/ui/`);
   await page.getByRole('link', navLink).click();
-  await page.getByText('10 conversations of AI agents in the last hour. All had a failure.').waitFor();
+  await page.getByText('10 conversations in the last hour, all with failures.').waitFor();
   expect(await findAccessibilityViolations(page)).toEqual([]);
   await page
-    .getByRole('link', { name: /My order 4711 .* pay_credit: card declined.* 4 turns/ })
+    .getByRole('row', { name: /My order 4711 .* pay_credit: card declined.* 4 / })
     .first()
+    .getByRole('link')
     .click();
-  await page.getByRole('heading', { name: 'answered 4 times' }).waitFor();
+  await page.getByRole('heading', { name: '4 turns with' }).waitFor();
   await page.getByRole('link', { name: 'pay_credit: card declined' }).click();
   const conversation = page.getByRole('region', { name: 'Conversation' });
   await conversation.locator('[aria-current]').getByText('card declined').waitFor();
 
   await page.getByRole('link', navLink).click();
-  await page.getByRole('button', { name: 'models' }).click();
-  const headline = page.getByRole('heading', { name: /calls of models/ });
-  expect(await headline.textContent()).toMatch(/^\d+ calls of models in the last hour\. 10 failed\. They read/);
+  await page.getByRole('button', { name: 'Models' }).click();
+  const headline = page.getByRole('heading', { name: /model calls/ });
+  expect(await headline.textContent()).toMatch(/^\d+ model calls in the last hour used .* tokens.*\. 10 failed\.$/);
   await page.getByText('No price is known for opal-4').waitFor();
-  await page.getByRole('button', { name: 'tools' }).click();
+  await page.getByRole('button', { name: 'Tools' }).click();
   const payRow = page.getByRole('row', { name: /^pay_credit 20 ✕ 50%/ });
   await payRow.waitFor();
   expect(await findAccessibilityViolations(page)).toEqual([]);
@@ -62,19 +63,35 @@ test('finds the conversations that contain a word', async () => {
   await page.keyboard.press('/');
   await page.keyboard.type('NEEDLE');
   await page.keyboard.press('Enter');
-  await page.getByText('No conversations of AI agents').waitFor();
+  await page.getByText('No matching conversations').waitFor();
   await page.keyboard.press('/');
   await page.keyboard.type('Lübeck');
   await page.keyboard.press('Enter');
-  await page.getByText('10 conversations').waitFor();
-  await page.getByRole('button', { name: 'most expensive first' }).click();
-  await page.getByText('The most expensive 10 conversations').waitFor();
+  await page.getByText('10 matching conversations').waitFor();
+  await page.close();
+});
+
+test('shows the same facts about a conversation whatever the search, filter or order, and the matching text', async () => {
+  const page = await browser.open(`${node.url}/ui/agents`);
+  const rows = page.locator('tbody').getByRole('row');
+  const readFacts = async (): Promise<string[]> => {
+    await page.getByText('in the last hour, all with failures.').waitFor();
+    return (await rows.locator('td, a, .error').allInnerTexts()).toSorted();
+  };
+  const facts = await readFacts();
+  // The word and the failure are in different turns.
+  for (const parameters of ['failed=1', 'sort=cost', 'q=text:money&failed=1&sort=cost', 'q=text:money']) {
+    await page.goto(`${node.url}/ui/agents?${parameters}`);
+    expect(await readFacts(), parameters).toEqual(facts);
+  }
+  await rows.filter({ hasText: 'User: Then I want my money back.' }).locator('mark').nth(9).waitFor();
+  expect(await findAccessibilityViolations(page)).toEqual([]);
   await page.close();
 });
 
 test('redirects the old usage URL to the agents view', async () => {
   const page = await browser.open(`${node.url}/ui/usage?last=6h`);
-  await page.getByText(/calls of models in the last 6 h/).waitFor();
+  await page.getByText(/model calls in the last 6 h/).waitFor();
   expect(new URL(page.url()).pathname).toBe('/ui/agents');
   await page.close();
 });

@@ -49,8 +49,8 @@ async function openSpanPanel(attributes: Readonly<Record<string, string>>) {
   });
   expect(response.status).toBe(200);
   const page = await browser.open(`${node.url}/ui/trace/${traceId}?span=${span.spanId}`);
-  const panel = page.getByRole('complementary', { name: 'The selected span' });
-  await panel.getByText('Span', { exact: true }).last().waitFor();
+  const panel = page.getByRole('complementary', { name: 'Span details' });
+  await panel.getByText('Span attributes', { exact: true }).last().waitFor();
   return { page, panel };
 }
 
@@ -65,9 +65,9 @@ test('collapses a 40-turn prompt to one screen, and expands the turn that matche
   expect(await panel.getByText('Turn 7:').count()).toBe(0);
   expect(await findAccessibilityViolations(page)).toEqual([]);
   await panel.getByRole('searchbox').fill('');
-  await panel.getByRole('button', { name: 'as text' }).click();
+  await panel.getByRole('button', { name: 'Raw' }).click();
   await panel.getByText('[{"role":"user"').waitFor();
-  await panel.getByRole('button', { name: /^all \d\d\.\d KB$/ }).click();
+  await panel.getByRole('button', { name: /^Show all \(\d\d\.\d KB\)$/ }).click();
   expect(await page.title()).toBe('Trace · Quorate');
 });
 
@@ -79,8 +79,8 @@ test('shows the stack trace first, with one line per frame', async () => {
   expect((await stackTrace.boundingBox())?.y).toBeLessThan(500);
   const height = async () => (await stackTrace.boundingBox())?.height ?? 0;
   const collapsedHeight = await height();
-  await panel.getByRole('button', { name: /^all/ }).click();
-  await panel.getByRole('button', { name: 'only 12 lines' }).waitFor();
+  await panel.getByRole('button', { name: /^Show all/ }).click();
+  await panel.getByRole('button', { name: 'Show less' }).waitFor();
   expect((await height()) / collapsedHeight).toBeCloseTo(61 / 12, 0);
   // A short attribute takes a single line.
   const attribute = await panel.getByRole('listitem').filter({ hasText: 'key.0' }).boundingBox();
@@ -91,7 +91,7 @@ test('searches for a nested JSON value without rounding large integers', async (
   const { page, panel } = await openSpanPanel({ call: '{"tool":"pay","order":9007199254740993}' });
   const item = panel.getByRole('listitem').filter({ hasText: '9007199254740993' }).last();
   await item.hover();
-  await item.getByRole('link', { name: 'search everywhere' }).click();
+  await item.getByRole('link', { name: 'Search traces' }).click();
   await page.getByRole('listitem').filter({ hasText: 'chat' }).first().waitFor();
   expect(new URL(page.url()).searchParams.get('q')).toBe(String.raw`call=/"order":9007199254740993\b/`);
 });
@@ -100,7 +100,7 @@ test('resizes the panel by mouse and keyboard, and keeps the width after a reloa
   const { page, panel } = await openSpanPanel({ a: 'b' });
   const width = async () => Math.round((await panel.boundingBox())?.width ?? 0);
   const before = await width();
-  const edge = page.getByRole('separator', { name: 'Width of the details' });
+  const edge = page.getByRole('separator', { name: 'Resize details panel' });
   await edge.press('ArrowLeft');
   expect(await width()).toBe(before + 40);
   await edge.hover();

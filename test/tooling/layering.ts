@@ -158,7 +158,7 @@ const rules: Readonly<Record<string, ImportRule>> = {
       'src/otlp/address-keys.ts',
     ],
     deny: ['src/common/program-files.ts'],
-    packages: ['preact', '@preact/signals'],
+    packages: ['preact', '@preact/signals', 'marked'],
   },
   'ui/vite.config.ts': { allow: ['ui/saved/build.ts'], packages: ['vite'] },
   'ui/saved/build.ts': { allow: ['ui/saved/saved-trace.ts'], packages: ['vite', 'node:crypto'] },

@@ -104,13 +104,13 @@ async function captureNormalViews(cluster: TestCluster): Promise<void> {
     ({ calls }) => (calls?.[1]?.calls?.length ?? 0) > 60,
   );
   const traceUrl = `${url}/ui/trace/${await sendTrace(url, slowCall ?? shop.createCheckoutTrace())}`;
-  await capture('trace', traceUrl, /Complete: all/, 'j', 'j');
-  await capture('flame-graph', traceUrl, /Complete: all/, 'v');
-  await capture('compare', traceUrl, /Complete: all| than B/, 'b');
+  await capture('trace', traceUrl, /Complete as of/, 'j', 'j');
+  await capture('flame-graph', traceUrl, /Complete as of/, 'v');
+  await capture('compare', traceUrl, /Complete as of| than B/, 'b');
   await capture(
     'large-trace',
     `${url}/ui/trace/${await sendTrace(url, shop.createLargeTrace(largeTraceSpans))}`,
-    /Complete: all/,
+    /Complete as of/,
     'e',
   );
 }
@@ -134,13 +134,9 @@ async function captureEdgeCaseViews(cluster: TestCluster): Promise<void> {
       body: JSON.stringify(body),
     });
 
-  await capture('odd-agents', `${url}/ui/agents`, / of AI agents in /);
-  await capture('odd-agents-models', `${url}/ui/agents?by=model`, / calls of models /);
-  await capture(
-    'odd-agents-story',
-    `${url}/ui/story?q=conversation:${conversations[0]?.session}`,
-    / answered 4 times /,
-  );
+  await capture('odd-agents', `${url}/ui/agents`, / conversations? in /);
+  await capture('odd-agents-models', `${url}/ui/agents?by=model`, / model calls /);
+  await capture('odd-agents-story', `${url}/ui/story?q=conversation:${conversations[0]?.session}`, /4 turns with /);
   await capture('odd-agents-turn', `${url}/ui/trace/${turns[2]?.traceId}?view=conversation`, /Fine, do that/);
   await capture('odd-traces', `${url}/ui/`, / in the last hour/);
   await capture('odd-services', `${url}/ui/services`, / since /);
@@ -148,7 +144,8 @@ async function captureEdgeCaseViews(cluster: TestCluster): Promise<void> {
   await capture('odd-map', `${url}/ui/map`, / since /);
   await capture('odd-map-part', `${url}/ui/map?at=svc-40-gate`, / since /);
   await capture('odd-exceptions', `${url}/ui/exceptions`, / recorded an exception /);
-  for (const [name, id] of ids) await capture(`odd-${name}`, `${url}/ui/trace/${id}`, / arrived/, 'j');
+  for (const [name, id] of ids)
+    await capture(`odd-${name}`, `${url}/ui/trace/${id}`, /Complete as of|received by/, 'j');
 }
 
 if (isFullRun) rmSync(outputDir, { recursive: true, force: true });

@@ -67,11 +67,16 @@ test('summarizes the number of conversations and failures', () => {
     [],
   );
   const summarize = (subset: typeof rows) => summarizeConversations(subset, { selection: '', periodLabel });
-  expect(summarize(rows)).toBe('2 conversations of AI agents in the last hour. 1 had a failure.');
-  expect(summarize(rows.slice(0, 1))).toBe('1 conversation of AI agents in the last hour. It had a failure.');
-  expect(summarize(rows.slice(1))).toBe('1 conversation of AI agents in the last hour. None had a failure.');
-  expect(summarize([])).toBe('No conversations of AI agents in the last hour.');
-  expect(summarizeConversations(rows, { selection: 'newest', periodLabel })).toMatch(/^The newest 2 conversations of/);
+  expect(summarize(rows)).toBe('2 conversations in the last hour, 1 with failures.');
+  expect(summarize(rows.slice(0, 1))).toBe('1 conversation in the last hour, with failures.');
+  expect(summarize(rows.slice(1))).toBe('1 conversation in the last hour, with no failures.');
+  expect(summarize([])).toBe('No conversations in the last hour.');
+  expect(summarizeConversations(rows, { selection: 'most recent', periodLabel })).toMatch(
+    /^The 2 most recent conversations /,
+  );
+  expect(summarizeConversations(rows, { selection: '', periodLabel, isFiltered: true })).toMatch(/^2 matching /);
+  // An empty page does not prove that there are no conversations.
+  expect(summarizeConversations([], { selection: 'most recent', periodLabel })).toContain('so far');
 });
 
 test('builds valid queries for conversations', () => {
@@ -83,7 +88,7 @@ test('builds valid queries for conversations', () => {
     { ...createUsageRow('', 1, 9), value: null },
   ]);
   expect(mostExpensive).toBe('{conversation:"a \\"b\\"" or conversation:cheap}');
-  expect(() => parseQuery(`${mostExpensive} ${buildAgentsQuery('', true)}`)).not.toThrow();
+  expect(() => parseQuery(buildAgentsQuery(mostExpensive, false))).not.toThrow();
 });
 
 test('turns plain words into a text search, and leaves conditions unchanged', () => {

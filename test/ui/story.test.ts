@@ -89,17 +89,18 @@ test('collapses consecutive calls of a tool that have the same outcome', () => {
 });
 
 test('summarizes the turns, failures and token usage', () => {
-  expect(summarizeStory(traces)).toBe('support answered 4 times in 1 min 34 s, and a tool failed once.');
+  expect(summarizeStory(traces)).toBe('4 turns with support over 1 min 34 s. 1 tool call failed.');
+  expect(summarizeStory(traces, true)).toMatch(/^The first 4 turns /);
   expect(summarizeStory(traces.map((trace) => ({ ...trace, steps: [] })))).toBe(
-    '4 traces in 1 min 34 s, the oldest first.',
+    '4 traces over 1 min 34 s, oldest first.',
   );
   const allFailed = traces.map((trace) => ({
     ...trace,
     steps: trace.steps.map((step) => ({ ...step, error: '503' })),
   }));
-  expect(summarizeStory(allFailed)).toMatch(/^support gave no answer in/);
+  expect(summarizeStory(allFailed)).toMatch(/ 4 turns ended in a model error/);
   expect(summarizeTurn(allFailed[3] ?? { steps: [] }).modelError).toBe('503');
-  expect(summarizeStory([...traces.slice(0, 3), ...allFailed.slice(3)])).toMatch(/^support answered 3 of 4 times in/);
+  expect(summarizeStory([...traces.slice(0, 3), ...allFailed.slice(3)])).toMatch(/ 1 turn ended in a model error/);
   expect(sumStoryTokens(traces).read).toBe(traces.reduce((sum, { tokens }) => sum + tokens.read, 0));
   expect(getTimeRange([])).toEqual({ from: '0', to: '1' });
 });
@@ -107,10 +108,10 @@ test('summarizes the turns, failures and token usage', () => {
 test('names a model that has no price instead of treating it as free', () => {
   const priced = { model: 'a', cost: 0.0042, unpriced: { calls: 0 } };
   const unpriced = { model: 'b', cost: null, unpriced: { calls: 2 } };
-  expect(describeCost([priced])).toBe('The tokens cost about $0.0042.');
+  expect(describeCost([priced])).toBe('Estimated cost: $0.0042.');
   expect(describeCost([{ ...priced, cost: 3 }, unpriced])).toBe(
-    'The tokens cost more than $3.00. No price is known for b: the file of --prices can have it.',
+    'Estimated cost: at least $3.00. No price is known for b. Add prices with --prices.',
   );
-  expect(describeCost([priced], true)).toBe('The tokens cost more than $0.0042.');
+  expect(describeCost([priced], true)).toBe('Estimated cost: at least $0.0042.');
   expect(describeCost([])).toBe('');
 });

@@ -44,7 +44,7 @@ async function buildPage(entryPath: string, options: Pick<InlineConfig, 'oxc' | 
   const script = output.find(({ type }) => type === 'chunk')?.code ?? '';
   const style = output.find(({ type }) => type === 'asset')?.source ?? '';
   if (output.length !== 2 || /<\/script|<!--/i.test(script) || /<\/style/i.test(style))
-    throw new Error('the page of a saved trace must be one script and one style sheet that can stand in HTML');
+    throw new Error('the saved-trace viewer must build to one script and one style sheet that can be inlined in HTML');
   const toCspHash = (text: string): string => `'sha256-${createHash('sha256').update(text).digest('base64')}'`;
   const policy = [
     "default-src 'none'",
@@ -68,7 +68,7 @@ async function buildPage(entryPath: string, options: Pick<InlineConfig, 'oxc' | 
 <style>${style}</style>
 </head>
 <body>
-<noscript>This file shows a trace. It needs JavaScript, and no network.</noscript>
+<noscript>Enable JavaScript to view this trace. No network connection is needed.</noscript>
 <script type="application/json" id="saved">${tracePlaceholder}</script>
 <script>${script}</script>
 </body>

@@ -15,6 +15,7 @@ import { persistSettings, updateSettings, settings } from '../settings.ts';
 import { toastMessage } from '../shell/clipboard.ts';
 import { HelpDialog, isHelpOpen } from '../shell/help.tsx';
 import { ConversationPanel } from '../trace/agents/conversation.tsx';
+import { DetailsPanel } from '../trace/details-panel.tsx';
 import { decodeSpanDetails } from '../trace/span-details.ts';
 import { findSpans } from '../trace/find-spans.ts';
 import { analyzeTrace } from '../trace/analyze-trace.ts';
@@ -40,9 +41,9 @@ function SavedTracePage({ saved, state }: { readonly saved: SavedTrace; readonly
   return (
     <>
       <header class="bar">
-        <b>quorate</b>
+        <b>Quorate</b>
         <span class="quiet">
-          Trace {saved.id}, saved {formatTime(saved.savedMs, zone, { date: true, fraction: false })} from {saved.from}
+          Saved {formatTime(saved.savedMs, zone, { date: true, fraction: false })} from {saved.from}
         </span>
         <form
           class="box"
@@ -67,7 +68,13 @@ function SavedTracePage({ saved, state }: { readonly saved: SavedTrace; readonly
         </form>
       </header>
       <main>
-        <TraceViewer state={state} loaded={loaded} conversation={ConversationPanel} onLeave={() => undefined} />
+        <TraceViewer
+          state={state}
+          loaded={loaded}
+          conversation={ConversationPanel}
+          details={DetailsPanel}
+          onLeave={() => undefined}
+        />
       </main>
       <HelpDialog />
       <div role="status">{toastMessage.value === '' ? null : <div class="toast">{toastMessage.value}</div>}</div>
@@ -89,7 +96,7 @@ function ignoreHistoryErrors(): void {
   };
 }
 
-/** Opens links to searches and other traces on the node that this trace was saved from. */
+/** Opens links to other traces on the node that this trace was saved from. */
 function redirectLinksToNode(nodeUrl: string): void {
   document.addEventListener('click', (event) => {
     const path = event.target instanceof Element ? event.target.closest('a')?.getAttribute('href') : null;

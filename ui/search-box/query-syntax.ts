@@ -33,3 +33,11 @@ export function formatAttributeCondition(key: string, value: string, isString: b
   const isNumberOrBoolean = /^[-+.\d]/.test(value) || /^(?:true|false)$/.test(value);
   return `${formatQueryKey(key)}=${isString && isNumberOrBoolean ? quoteQueryString(value) : formatQueryValue(value)}`;
 }
+
+const escapes: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t' };
+
+/** The inverse of `quoteQueryString`. Returns unquoted text unchanged. */
+export function unquoteQueryString(text: string): string {
+  const content = /^"(.*)"$/s.exec(text)?.[1];
+  return content?.replaceAll(/\\(.)/gs, (_, letter: string) => escapes[letter] ?? letter) ?? text;
+}

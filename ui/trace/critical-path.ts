@@ -58,3 +58,16 @@ export function computeCriticalPath(trace: Trace): CriticalPath {
   }
   return { root, selfNs, subtreeNs, fromNs, untilNs };
 }
+
+/** Returns the time during which none of the span's children was running, whether on the critical path or not. */
+export function computeSelfTimeNs(trace: Trace, span: number): number {
+  const getStartNs = (index: number): number => trace.startNs[index] as number;
+  const endNs = getEndNs(trace, span);
+  let selfNs = 0;
+  let cursorNs = getStartNs(span);
+  for (const child of [...iterateChildren(trace, span)].sort((a, b) => getStartNs(a) - getStartNs(b))) {
+    selfNs += Math.max(0, Math.min(getStartNs(child), endNs) - cursorNs);
+    cursorNs = Math.max(cursorNs, getEndNs(trace, child));
+  }
+  return selfNs + Math.max(0, endNs - cursorNs);
+}

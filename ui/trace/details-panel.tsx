@@ -2,13 +2,14 @@
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import { formatUrl } from '../router.ts';
 import { getServiceColor } from '../colors.ts';
-import { pluralize, formatDuration, formatTime } from '../format.ts';
+import { pluralize, formatCount, formatDuration, formatTime } from '../format.ts';
 import { triggerAction, hasHandler } from '../shortcuts.ts';
 import { updateSettings, settings } from '../settings.ts';
-import { copyToClipboard } from '../shell/clipboard.ts';
-import { buildSimilarSpansLink } from './similar-spans-link.ts';
+import { CopyButton } from '../shared/copy-button.tsx';
+import { DetailRow } from './detail-row.tsx';
+import { computeSelfTimeNs } from './critical-path.ts';
 import type { SpanDetails, SpanEvent } from './span-details.ts';
-import type { LiveFeatures } from './live-features.ts';
+import type { LiveSpanFeatures } from './live-features.ts';
 import type { AnalyzedTrace } from './worker-protocol.ts';
 import { spanKindNames } from './span-columns.ts';
 import type { TraceState } from './trace-state.ts';
@@ -28,13 +29,13 @@ import { getFailureReason } from './failure-cause.ts';
 import { ResizeHandle } from './resize-handle.tsx';
 import { nsPerMs } from '../../src/common/units.ts';
 
-interface PanelProps {
+export interface DetailsPanelProps {
   readonly state: TraceState;
   readonly loaded: AnalyzedTrace;
-  readonly liveFeatures: LiveFeatures | undefined;
+  readonly spanFeatures?: LiveSpanFeatures | undefined;
 }
 
-export function DetailsPanel({ state, loaded, liveFeatures }: PanelProps) {
+export function DetailsPanel({ state, loaded, spanFeatures }: DetailsPanelProps) {
   const span = state.selectedSpan.value;
   const row = state.cursor.value;
   const rows = state.rows.value;
@@ -48,14 +49,14 @@ export function DetailsPanel({ state, loaded, liveFeatures }: PanelProps) {
     <>
       <ResizeHandle
         class="panel-edge"
-        label="Width of the details"
+        label="Resize details panel"
         width={width}
         minWidth={260}
         maxWidth={2_400}
         computeWidth={(clientX, { nextElementSibling: panel }) => (panel?.getBoundingClientRect().right ?? 0) - clientX}
         onResize={(detailsWidth) => updateSettings({ detailsWidth })}
       />
-      <aside class="details" aria-label="The selected span" style={{ '--details': `${width}px` }}>
+      <aside class="details" aria-label="Span details" style={{ '--details': `${width}px` }}>
         <header>
           <i style={{ background: getServiceColor(trace.strings[trace.service[span] ?? 0] ?? '') }} />
           <div>
@@ -66,7 +67,7 @@ export function DetailsPanel({ state, loaded, liveFeatures }: PanelProps) {
               <bdi title={formatCall(trace, span)}>{formatCall(trace, span)}</bdi>
             </h2>
           </div>
-          <button aria-label="Close" onClick={() => state.select(noIndex)}>
+          <button class="ghost icon" aria-label="Close" onClick={() => state.select(noIndex)}>
             ×
           </button>
         </header>
@@ -77,7 +78,7 @@ export function DetailsPanel({ state, loaded, liveFeatures }: PanelProps) {
             state={state}
           />
         ) : (
-          <SingleSpanDetails key={span} span={span} state={state} loaded={loaded} liveFeatures={liveFeatures} />
+          <SingleSpanDetails key={span} span={span} state={state} loaded={loaded} spanFeatures={spanFeatures} />
         )}
       </aside>
     </>
@@ -95,28 +96,27 @@ function GroupDetails({
 }) {
   const spansByDuration = members.toSorted((a, b) => (trace.durationNs[a] ?? 0) - (trace.durationNs[b] ?? 0));
   const getQuantileNs = (quantile: number): number =>
-    trace.durationNs[spansByDuration[Math.floor(quantile * (members.length - 1))] ?? 0] ?? 0;
+    trace.durationNs[spansByDuration[Math.ceil(quantile * members.length) - 1] ?? 0] ?? 0;
   const sumNs = members.reduce((sum, span) => sum + (trace.durationNs[span] ?? 0), 0);
   const failedSpans = members.filter((span) => trace.isError[span] === 1);
   const [slowestSpan = noIndex, firstFailedSpan = noIndex] = [spansByDuration.at(-1), failedSpans[0]];
   return (
     <>
-      <p>
-        {pluralize(members.length, 'call')} with the same parent, {formatDuration(sumNs)} in all.
-      </p>
       <dl>
-        <DetailRow name="Median">{formatDuration(getQuantileNs(0.5))}</DetailRow>
-        <DetailRow name="99 of 100">{formatDuration(getQuantileNs(0.99))}</DetailRow>
-        <DetailRow name="Slowest">
+        <DetailRow name="Calls">{formatCount(members.length)}</DetailRow>
+        <DetailRow name="Total">{formatDuration(sumNs)}</DetailRow>
+        <DetailRow name="p50">{formatDuration(getQuantileNs(0.5))}</DetailRow>
+        <DetailRow name="p99">{formatDuration(getQuantileNs(0.99))}</DetailRow>
+        <DetailRow name="Max">
           <button class="bare" onClick={() => state.select(slowestSpan)}>
             {formatDuration(getQuantileNs(1))}
           </button>
         </DetailRow>
-        <DetailRow name="Failed">
+        <DetailRow name="Errors">
           {failedSpans.length === 0 ? (
-            'none'
+            0
           ) : (
-            <button class="bare error" onClick={() => state.select(firstFailedSpan)}>
+            <button class="bare danger" onClick={() => state.select(firstFailedSpan)}>
               ✕ {failedSpans.length}
             </button>
           )}
@@ -126,9 +126,9 @@ function GroupDetails({
   );
 }
 
-function SingleSpanDetails({ span, state, loaded, liveFeatures }: PanelProps & { readonly span: number }) {
+function SingleSpanDetails({ span, state, loaded, spanFeatures }: DetailsPanelProps & { readonly span: number }) {
   const { trace, path } = loaded;
-  const { Links, Logs, LatencyRank } = liveFeatures ?? {};
+  const { Links, Logs, LatencyRank } = spanFeatures ?? {};
   const [details, setDetails] = useState<SpanDetails | null>(null);
   const [filterText, setFilterText] = useState('');
   useEffect(() => {
@@ -142,11 +142,12 @@ function SingleSpanDetails({ span, state, loaded, liveFeatures }: PanelProps & {
   const startNs = trace.startNs[span] ?? 0;
   const durationNs = trace.durationNs[span] ?? 0;
   const parent = trace.parent[span] ?? noIndex;
+  const selfNs = useMemo(() => computeSelfTimeNs(trace, span), [trace, span]);
   const criticalNs = path.selfNs[span] ?? 0;
   const reportedStartNs = getReportedStartNs(trace, span);
   const startMs = Number(reportedStartNs / nsPerMs);
   const logsUrl =
-    liveFeatures?.buildLogLink(logUrlTemplate, {
+    spanFeatures?.buildLogLink(logUrlTemplate, {
       traceId: state.traceId,
       spanId: getSpanId(trace, span),
       service: getServiceName(trace, span),
@@ -159,16 +160,16 @@ function SingleSpanDetails({ span, state, loaded, liveFeatures }: PanelProps & {
     operation: getSpanName(trace, span),
     kind: spanKindNames[trace.kind[span] ?? 0] ?? '',
   };
-  const buildGroupLink = (key: string): string => buildSimilarSpansLink(key, { ...identity, startMs });
+  const attributeLinks = spanFeatures?.createAttributeLinks({ ...identity, startMs });
   const pattern = useMemo(() => compileFilter(filterText), [filterText]);
   const renderEvents = (events: readonly SpanEvent[]) =>
     events.map((event, index) => (
       <AttributeList
         key={index}
-        title={`${event.name || 'Event'} after ${formatDuration(Number(event.timeNs - reportedStartNs))}`}
+        title={`${event.name || 'Event'} at +${formatDuration(Number(event.timeNs - reportedStartNs))}`}
         attributes={event.attributes}
         pattern={pattern}
-        buildGroupLink={buildGroupLink}
+        links={attributeLinks}
         isShownWhenEmpty={pattern === null}
       />
     ));
@@ -179,9 +180,13 @@ function SingleSpanDetails({ span, state, loaded, liveFeatures }: PanelProps & {
           ✕{' '}
           <div>
             {details === null ? (
-              'failed'
+              'Failed'
             ) : (
-              <TextValue name="" text={getFailureReason(details) || 'It failed, and gives no reason.'} pattern={null} />
+              <TextValue
+                name=""
+                text={getFailureReason(details) || 'Failed without an error message.'}
+                pattern={null}
+              />
             )}
           </div>
         </div>
@@ -191,40 +196,33 @@ function SingleSpanDetails({ span, state, loaded, liveFeatures }: PanelProps & {
           {formatDuration(durationNs)}
           {details === null || LatencyRank === undefined ? null : <LatencyRank {...{ state, trace, span, details }} />}
         </DetailRow>
-        <DetailRow name="Adds">
-          {criticalNs > 0
-            ? `${formatDuration(criticalNs)} to the trace, without the calls in it`
-            : `nothing to the trace${durationNs === 0 ? '' : ': other work ran until later'}`}
+        <DetailRow name="Self time">{formatDuration(selfNs)}</DetailRow>
+        <DetailRow name="Critical path">
+          {criticalNs > 0 ? `${formatDuration(criticalNs)} of self time` : 'No self time'}
         </DetailRow>
-        <DetailRow name="Began">
+        <DetailRow name="Started">
           {formatTime(startMs, zone)}
-          {trace.adjustmentNs[span] === 0 ? '' : ' by its own clock'},{' '}
-          {startNs === 0 ? 'when' : `${formatDuration(startNs)} after`} the trace began
-          {startsBeforeParent ? <span class="warn"> and before its parent: clocks differ</span> : null}
+          {trace.adjustmentNs[span] === 0 ? '' : ' as reported'} <span class="quiet">(+{formatDuration(startNs)})</span>
+          {startsBeforeParent ? <div class="warn">Starts before its parent: possible clock skew</div> : null}
         </DetailRow>
-        <DetailRow name="Kind">{spanKindNames[trace.kind[span] ?? 0] || 'not given'}</DetailRow>
-        <DetailRow name="Span">
-          <button
-            class="bare"
-            title="Copy the id"
-            onClick={() => void copyToClipboard(getSpanId(trace, span), 'the id of the span')}
-          >
-            <code>{getSpanId(trace, span)}</code>
-          </button>{' '}
+        <DetailRow name="Kind">{spanKindNames[trace.kind[span] ?? 0] || 'unspecified'}</DetailRow>
+        <DetailRow name="Span ID">
+          <code>{getSpanId(trace, span)}</code>
+          <CopyButton text={getSpanId(trace, span)} label="span ID" />
           {hasHandler('copyLink') ? (
-            <button class="bare" title="Copy a link to this span" onClick={() => triggerAction('copyLink')}>
-              copy link <kbd aria-hidden="true">y</kbd>
+            <button class="bare" title="Copy a link to this span (y)" onClick={() => triggerAction('copyLink')}>
+              Copy link
             </button>
           ) : null}
         </DetailRow>
         {logsUrl === null ? null : (
           <DetailRow name="Logs">
             <a class="plain" href={logsUrl} target="_blank" rel="noreferrer noopener">
-              of this time
+              Open logs
             </a>
           </DetailRow>
         )}
-        {trace.isOrphan[span] === 1 ? <DetailRow name="Parent">It is missing.</DetailRow> : null}
+        {trace.isOrphan[span] === 1 ? <DetailRow name="Parent">Missing</DetailRow> : null}
         {details === null || Links === undefined ? null : (
           <Links
             traceId={state.traceId}
@@ -239,17 +237,17 @@ function SingleSpanDetails({ span, state, loaded, liveFeatures }: PanelProps & {
           <input
             type="search"
             value={filterText}
-            placeholder="Find an attribute or a value"
-            aria-label="Find an attribute or a value"
+            placeholder="Filter attributes"
+            aria-label="Filter attributes"
             onInput={({ currentTarget }) => setFilterText(currentTarget.value)}
           />
           {/* Newest first, because the last exception is the cause of the failure. */}
           {renderEvents(details.events.filter(isException).toReversed())}
           <AttributeList
-            title="Span"
+            title="Span attributes"
             attributes={details.attributes}
             pattern={pattern}
-            buildGroupLink={buildGroupLink}
+            links={attributeLinks}
           />
           {renderEvents(details.events.filter((event) => !isException(event)))}
           {details.links.map((link) => (
@@ -261,32 +259,23 @@ function SingleSpanDetails({ span, state, loaded, liveFeatures }: PanelProps & {
               >
                 Span {link.spanId} of trace {link.traceId.slice(0, 8)}…
               </a>
-              <AttributeList title="" attributes={link.attributes} pattern={pattern} buildGroupLink={buildGroupLink} />
+              <AttributeList title="" attributes={link.attributes} pattern={pattern} links={attributeLinks} />
             </section>
           ))}
           <AttributeList
-            title="Resource"
+            title="Resource attributes"
             attributes={details.resource}
             pattern={pattern}
-            buildGroupLink={buildGroupLink}
+            links={attributeLinks}
           />
           <p class="quiet">
-            {details.scope === '' ? '' : `Instrumented with ${details.scope}.`}{' '}
+            {details.scope === '' ? '' : `Instrumentation scope: ${details.scope}.`}{' '}
             {details.droppedCount > 0
-              ? `The sender left out ${pluralize(details.droppedCount, 'attribute, event or link', 'attributes, events or links')}.`
+              ? `The SDK dropped ${pluralize(details.droppedCount, 'attribute, event or link', 'attributes, events or links')}.`
               : ''}
           </p>
         </>
       )}
-    </>
-  );
-}
-
-function DetailRow({ name, children }: { readonly name: string; readonly children: preact.ComponentChildren }) {
-  return (
-    <>
-      <dt>{name}</dt>
-      <dd>{children}</dd>
     </>
   );
 }

@@ -65,9 +65,9 @@ export function describeFailureCause(trace: Trace, { span, reason }: FailureCaus
   const spanLabel = formatSpanLabel(trace, span);
   const firstLine = reason.split('\n', 1)[0]?.replace(/[\s.]+$/, '') ?? '';
   const shortReason = truncateMiddle(firstLine, maxReasonLength);
-  return shortReason === '' ? `${spanLabel} gives no reason` : `${shortReason}, in ${spanLabel}`;
+  return shortReason === '' ? `${spanLabel} (no error message)` : `${shortReason}, in ${spanLabel}`;
 }
 
 /** Returns the headline for a trace with a failure. */
 export const summarizeFailure = (trace: Trace, failure: FailureCause): string =>
-  `${failure.isRootFailure ? 'Failed' : 'A call in it failed'}: ${describeFailureCause(trace, failure)}.`;
+  `${failure.isRootFailure ? 'Failed' : 'A call failed'}: ${describeFailureCause(trace, failure)}.`;

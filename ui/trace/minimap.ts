@@ -121,7 +121,7 @@ export class Minimap {
     const left = (range.from / trace.extentNs) * width;
     const right = Math.max(left + 2, (range.to / trace.extentNs) * width);
     ctx.globalAlpha = 0.72;
-    ctx.fillStyle = palette.ground;
+    ctx.fillStyle = palette.raised;
     ctx.fillRect(0, 0, left, height);
     ctx.fillRect(right, 0, width - right, height);
     ctx.globalAlpha = 1;

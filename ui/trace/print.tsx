@@ -5,7 +5,7 @@
 import { render } from 'preact';
 import { useEffect } from 'preact/hooks';
 import { type AxisRange, getRangeLength } from '../charts/range.ts';
-import { formatCount, formatDuration } from '../format.ts';
+import { formatCount, formatDuration, pluralize } from '../format.ts';
 import { assignServiceColors } from './scene.ts';
 import type { TraceState } from './trace-state.ts';
 import { formatCall, getEndNs, getServiceName, type Trace } from './trace.ts';
@@ -82,9 +82,7 @@ function PrintedRows({
           </li>
         );
       })}
-      {rows.count > maxPrintedRows ? (
-        <li>{formatCount(rows.count - maxPrintedRows)} more rows are not printed.</li>
-      ) : null}
+      {rows.count > maxPrintedRows ? <li>{pluralize(rows.count - maxPrintedRows, 'more row')} not printed</li> : null}
     </>
   );
 }

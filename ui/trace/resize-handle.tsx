@@ -37,7 +37,7 @@ export function ResizeHandle({
       aria-valuemin={minWidth}
       aria-valuemax={maxWidth}
       tabIndex={0}
-      title="Drag to change the width"
+      title="Drag to resize"
       onPointerDown={(event) => event.currentTarget.setPointerCapture(event.pointerId)}
       onPointerMove={({ currentTarget, pointerId, clientX }) => {
         if (currentTarget.hasPointerCapture(pointerId)) resizeTo(currentTarget, clientX);

@@ -1,5 +1,5 @@
 /** The waterfall's name column, as a virtualized list: a small pool of elements is reused while scrolling. */
-import { formatCount } from '../format.ts';
+import { formatCount, pluralize } from '../format.ts';
 import { rowHeightPx, type Scene, describeRow } from './scene.ts';
 import { formatCall, getServiceName } from './trace.ts';
 import { describeGap } from './trace-summary.ts';
@@ -26,7 +26,7 @@ export const getRowElementId = (row: number, containerId = ''): string => `${con
 export class RowElementPool {
   readonly #parent: HTMLElement;
   readonly #elements: RowElement[] = [];
-  #scene: Pick<Scene, 'rows' | 'trace'> | null = null;
+  #scene: Pick<Scene, 'rows' | 'trace' | 'palette'> | null = null;
 
   constructor(parent: HTMLElement) {
     this.#parent = parent;
@@ -34,7 +34,11 @@ export class RowElementPool {
 
   /** Shows the rows in [firstRow, endRow). */
   show(scene: Scene, firstRow: number, endRow: number, scrollTopPx: number): void {
-    if (this.#scene?.rows !== scene.rows || this.#scene.trace !== scene.trace) {
+    if (
+      this.#scene?.rows !== scene.rows ||
+      this.#scene.trace !== scene.trace ||
+      this.#scene.palette !== scene.palette
+    ) {
       for (const element of this.#elements) element.renderKey = '';
       this.#scene = scene;
     }
@@ -113,6 +117,7 @@ function renderRow(
   if (isOpen === null) element.removeAttribute('aria-expanded');
   else element.setAttribute('aria-expanded', String(isOpen));
   element.style.setProperty('--level', String(Math.min(depth, maxIndentLevels)));
+  element.style.setProperty('--service', scene.colors[trace.service[span] as number] ?? '');
   setText(expander, isOpen === null ? '' : isOpen ? '▾' : '▸');
   const gap = rows.gaps.get(row);
   element.classList.toggle('gap', gap !== undefined);
@@ -134,6 +139,6 @@ function renderRow(
     errorBadge,
     errorCount === 0 ? '' : errorCount === 1 && ownErrorCount === 1 ? '✕' : `✕${formatCount(errorCount)}`,
   );
-  errorBadge.title = hiddenErrorCount > 0 ? `${formatCount(hiddenErrorCount)} failed below` : '';
+  errorBadge.title = hiddenErrorCount > 0 ? `${pluralize(hiddenErrorCount, 'error')} in collapsed spans` : '';
   setText(bar, describeRow(scene, row));
 }

@@ -31,7 +31,7 @@ function encodeBase64(blob: Blob): Promise<string> {
   return new Promise((resolve, reject) => {
     reader.addEventListener('load', () => resolve((reader.result as string).replace(/^[^,]*,/, '')));
     reader.addEventListener('error', () =>
-      reject(new Error('This browser could not save the trace: try another one.')),
+      reject(new Error('The browser could not create the file. Try another browser.')),
     );
     reader.readAsDataURL(blob);
   });

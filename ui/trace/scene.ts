@@ -32,7 +32,7 @@ export function assignServiceColors({ strings, service }: Trace): string[] {
 /** Describes a row's bar for screen readers. */
 export function describeRow({ trace, rows }: Pick<Scene, 'trace' | 'rows'>, row: number): string {
   const gap = rows.gaps.get(row);
-  if (gap !== undefined) return `after ${formatDuration(gap.fromNs)}`;
+  if (gap !== undefined) return `starting at ${formatDuration(gap.fromNs)}`;
   const groupSize = rows.size[row] as number;
   const firstMember = rows.firstMember[row] as number;
   let sumNs = 0;
@@ -43,6 +43,6 @@ export function describeRow({ trace, rows }: Pick<Scene, 'trace' | 'rows'>, row:
   }
   const startOffset = formatDuration(trace.startNs[rows.span[row] as number] as number);
   if (groupSize > 1)
-    return `${pluralize(groupSize, 'call')}, ${formatDuration(sumNs)} in all, the first after ${startOffset}${errorCount > 0 ? `, ${errorCount} failed` : ''}`;
-  return `${formatDuration(sumNs)}, after ${startOffset}${errorCount > 0 ? ', failed' : ''}`;
+    return `${pluralize(groupSize, 'call')}, ${formatDuration(sumNs)} total, starting at ${startOffset}${errorCount > 0 ? `, ${errorCount} failed` : ''}`;
+  return `${formatDuration(sumNs)}, starting at ${startOffset}${errorCount > 0 ? ', failed' : ''}`;
 }

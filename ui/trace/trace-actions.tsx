@@ -1,8 +1,11 @@
-/** Actions on a whole trace: move to neighboring traces of the same operation, compare, save and delete. */
+/** Actions on a whole trace: move to neighboring traces of the same operation, compare, download and delete. */
+import { useState } from 'preact/hooks';
 import { navigate } from '../router.ts';
 import { useShortcuts } from '../shortcuts.ts';
 import { lazy } from '../shared/lazy.tsx';
+import { Menu, MenuItem } from '../shared/menu.tsx';
 import { showToast } from '../shell/clipboard.ts';
+import { useCanDelete } from './deletion/use-can-delete.ts';
 import type { AnalyzedTrace } from './worker-protocol.ts';
 import type { TraceReader } from './trace-reader.ts';
 import { getRootOperation, findNextTrace, findPreviousTrace } from './same-operation.ts';
@@ -15,31 +18,34 @@ interface TraceActionsProps {
   readonly reader: TraceReader;
 }
 
-const DeleteButton = lazy(async () => (await import('./deletion/delete-button.tsx')).DeleteButton);
+const DeleteDialog = lazy(async () => (await import('./deletion/delete-dialog.tsx')).DeleteDialog);
 
 export function TraceActions({ id, loaded, reader }: TraceActionsProps) {
   const { trace } = loaded;
   const root = findMainRoot(trace);
+  const canDelete = useCanDelete();
+  const [isDeleting, setIsDeleting] = useState(false);
   const openRelatedTrace = async (relation: 'before' | 'after' | 'typical'): Promise<void> => {
     if (root === noIndex || trace.isOrphan[root] === 1)
-      return showToast('The root span is missing, so no trace is like this one.');
+      return showToast('Cannot find related traces, because the root span is missing.');
     const rootOperation = getRootOperation(trace, root);
     if (relation === 'typical') {
       const durationNs = trace.isError[root] === 1 ? null : (trace.durationNs[root] as number);
       const { findMedianTrace } = await import('./median-trace.ts');
       const median = await findMedianTrace(rootOperation, { traceId: id, durationNs });
-      if (median === null) return showToast('No other trace of this operation succeeded around that time.');
+      if (median === null) return showToast('No successful trace of this operation was found to compare with.');
       return navigate(`/ui/compare/${id}/${median.traceId}?like=${median.count}`);
     }
     const nowNs = BigInt(Date.now()) * nsPerMs;
     const traceId = await (relation === 'before'
       ? findPreviousTrace(rootOperation)
       : findNextTrace(rootOperation, nowNs));
-    if (traceId === null) return showToast(`No trace of this operation came ${relation} this one.`);
+    if (traceId === null)
+      return showToast(`No ${relation === 'before' ? 'earlier' : 'later'} trace of this operation was found.`);
     return navigate(`/ui/trace/${traceId}`);
   };
   const save = async (): Promise<void> => {
-    if (!loaded.isComplete) return showToast('The rest of the trace is on its way. Save it when all of it is here.');
+    if (!loaded.isComplete) return showToast('The trace is still loading. Try again when it has finished.');
     const { saveTrace } = await import('./save.ts');
     return saveTrace(id, loaded, reader);
   };
@@ -52,23 +58,39 @@ export function TraceActions({ id, loaded, reader }: TraceActionsProps) {
   ];
   useShortcuts({ previousTrace: openPrevious, nextTrace: openNext, compare });
   return (
-    <>
-      <span role="group" aria-label="Others like this trace">
-        Same operation:
-        <button class="bare" title="The previous trace of the same operation" onClick={openPrevious}>
-          previous <kbd aria-hidden="true">[</kbd>
-        </button>
-        <button class="bare" title="The next trace of the same operation" onClick={openNext}>
-          next <kbd aria-hidden="true">]</kbd>
-        </button>
-        <button class="bare" title="Compare with the median trace of this operation" onClick={compare}>
-          compare <kbd aria-hidden="true">b</kbd>
-        </button>
-      </span>
-      <button class="bare" title="As one HTML file that opens without a node" onClick={withErrorToast(save)}>
-        save
+    <div class="toolbar">
+      <button
+        class="icon"
+        aria-label="Previous trace"
+        title="Previous trace of this operation ([)"
+        onClick={openPrevious}
+      >
+        <Chevron path="M9 3 5 7l4 4" />
       </button>
-      {loaded.isComplete ? <DeleteButton traceId={id} spanCount={trace.count} /> : null}
-    </>
+      <button class="icon" aria-label="Next trace" title="Next trace of this operation (])" onClick={openNext}>
+        <Chevron path="m5 3 4 4-4 4" />
+      </button>
+      <button title="Compare with the median trace of this operation (b)" onClick={compare}>
+        Compare
+      </button>
+      <Menu label="Actions">
+        <MenuItem onSelect={withErrorToast(save)}>Download as HTML</MenuItem>
+        {canDelete && loaded.isComplete ? (
+          <>
+            <hr />
+            <MenuItem isDestructive onSelect={() => setIsDeleting(true)}>
+              Delete trace…
+            </MenuItem>
+          </>
+        ) : null}
+      </Menu>
+      {isDeleting ? <DeleteDialog traceId={id} spanCount={trace.count} close={() => setIsDeleting(false)} /> : null}
+    </div>
   );
 }
+
+const Chevron = ({ path }: { readonly path: string }) => (
+  <svg width="14" height="14" fill="none" stroke="currentColor" stroke-width="1.5" aria-hidden="true">
+    <path d={path} />
+  </svg>
+);

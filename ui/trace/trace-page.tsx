@@ -2,20 +2,21 @@
 import './trace.css';
 import type { ComponentChildren, ComponentType } from 'preact';
 import { useMemo } from 'preact/hooks';
-import { replaceParameters, currentLocation, formatUrl } from '../router.ts';
-import { formatQueryValue } from '../search-box/query-syntax.ts';
-import { pluralize, formatDuration, formatTime } from '../format.ts';
+import { replaceParameters, currentLocation } from '../router.ts';
+import { pluralize, formatCount, formatDuration, formatTime } from '../format.ts';
 import { useShortcuts } from '../shortcuts.ts';
 import { settings } from '../settings.ts';
-import { DetailsPanel } from './details-panel.tsx';
+import { CopyButton } from '../shared/copy-button.tsx';
+import { DetailRow } from './detail-row.tsx';
+import type { DetailsPanelProps } from './details-panel.tsx';
 import type { LiveFeatures } from './live-features.ts';
 import type { AnalyzedTrace } from './worker-protocol.ts';
 import { usePrintLayout } from './print.tsx';
 import { type VisualizationProps, WaterfallView } from './waterfall-view.tsx';
-import type { SpanFilter } from './trace-state.ts';
+import type { SpanFilter, TraceState } from './trace-state.ts';
 import { findMainRoot, getSpanName, noIndex } from './trace.ts';
 import { summarizeFailure } from './failure-cause.ts';
-import { formatTraceDurations, summarizeBottleneck, summarizeCompleteness } from './trace-summary.ts';
+import { formatTraceDuration, summarizeBottleneck, summarizeCompleteness } from './trace-summary.ts';
 import { nsPerMs } from '../../src/common/units.ts';
 
 export interface TraceViewerProps extends VisualizationProps {
@@ -24,6 +25,7 @@ export interface TraceViewerProps extends VisualizationProps {
   readonly actions?: ComponentChildren;
   /** The conversation view, for traces with AI agents. */
   readonly conversation: ComponentType<VisualizationProps>;
+  readonly details: ComponentType<DetailsPanelProps>;
   readonly liveFeatures?: LiveFeatures;
 }
 
@@ -45,7 +47,15 @@ function toggleViewMode(targetMode: ViewMode): void {
   });
 }
 
-export function TraceViewer({ state, loaded, actions, conversation, liveFeatures, onLeave }: TraceViewerProps) {
+export function TraceViewer({
+  state,
+  loaded,
+  actions,
+  conversation,
+  details: Details,
+  liveFeatures,
+  onLeave,
+}: TraceViewerProps) {
   usePrintLayout(state);
   const mode = getViewMode();
   useShortcuts({
@@ -57,145 +67,162 @@ export function TraceViewer({ state, loaded, actions, conversation, liveFeatures
   const Visualization = { rows: WaterfallView, flame: liveFeatures?.Flame ?? WaterfallView, conversation }[mode];
   return (
     <>
-      <TraceHeader loaded={loaded} state={state} actions={actions} hasFlame={liveFeatures !== undefined} />
+      <TraceHeader loaded={loaded} state={state} actions={actions} liveFeatures={liveFeatures} />
       <div class="trace">
-        <Visualization state={state} onLeave={onLeave} />
-        <DetailsPanel state={state} loaded={loaded} liveFeatures={liveFeatures} />
+        <Visualization state={state} onLeave={onLeave} Minimap={liveFeatures?.Minimap} />
+        <Details state={state} loaded={loaded} />
       </div>
     </>
   );
 }
 
 interface TraceHeaderProps extends Pick<TraceViewerProps, 'loaded' | 'state' | 'actions'> {
-  readonly hasFlame: boolean;
+  readonly liveFeatures: LiveFeatures | undefined;
 }
 
-function TraceHeader({ loaded, state, actions, hasFlame }: TraceHeaderProps) {
+function TraceHeader({ loaded, state, actions, liveFeatures }: TraceHeaderProps) {
   const { trace, source, isComplete, failure } = loaded;
-  const { zone } = settings.value;
   const bottleneck = useMemo(() => summarizeBottleneck(trace, loaded.path), [loaded]);
-  const completeness = summarizeCompleteness(trace, source, isComplete, zone);
-  const errorCount = useMemo(() => trace.isError.reduce((sum, flag) => sum + flag, 0), [trace]);
-  const matchCount = useMemo(
-    () => state.matches.value?.reduce((sum, flag) => sum + flag, 0) ?? 0,
-    [state.matches.value],
-  );
-  const serviceCount = useMemo(() => new Set(trace.service).size, [trace]);
+  const completeness = summarizeCompleteness(trace, source, isComplete, settings.value.zone);
+  const errorCount = useMemo(() => countFlags(trace.isError), [trace]);
   const root = findMainRoot(trace);
-  const skew = state.skew.value;
   const run = state.run.value;
   const mode = getViewMode();
+  const hasFlame = liveFeatures !== undefined;
   const hasConversation = run != null || mode === 'conversation';
-  const renderModeButton = (targetMode: ViewMode, label: string, key: string) => (
-    <button aria-pressed={mode === targetMode} onClick={() => toggleViewMode(targetMode)}>
-      {label} {key === '' ? null : <kbd aria-hidden="true">{key}</kbd>}
-    </button>
-  );
-  const renderFilterButton = (name: SpanFilter, label: string, key: string) => (
-    <button aria-pressed={state.filter.value === name} onClick={() => state.toggleFilter(name)}>
-      {label} {key === '' ? null : <kbd aria-hidden="true">{key}</kbd>}
+  const renderModeButton = (targetMode: ViewMode, label: string, title?: string) => (
+    <button aria-pressed={mode === targetMode} title={title} onClick={() => toggleViewMode(targetMode)}>
+      {label}
     </button>
   );
   return (
     <header class="trace-head">
-      <div class="facts">
+      <div class="trace-title">
         <h1>
           <bdi>{root === noIndex ? 'Empty trace' : getSpanName(trace, root)}</bdi>
         </h1>
-        {formatTraceDurations(trace).map((text) => (
-          <span key={text}>{text}</span>
-        ))}
-        <span>{pluralize(trace.count, 'span')}</span>
-        <span>{pluralize(serviceCount, 'service')}</span>
-        {errorCount === 0 ? (
-          <span>no errors</span>
-        ) : (
-          <button
-            class="bare error"
-            title="Go to what made the trace fail, then to the next error"
-            onClick={() => state.selectNextError(1)}
-          >
-            ✕ {pluralize(errorCount, 'error')} <kbd aria-hidden="true">e</kbd>
-          </button>
-        )}
-        <span>
-          {formatTime(Number(trace.originNs / nsPerMs), zone, { date: true })}
-          {zone === 'utc' ? ' UTC' : ''}
-        </span>
         {actions}
       </div>
+      <TraceFacts state={state} loaded={loaded} errorCount={errorCount} />
       {failure === null ? null : (
         <p class="sentence">
           <span class="error">✕</span> {summarizeFailure(trace, failure)}{' '}
           <button class="bare" onClick={() => state.select(failure.span)}>
-            Show it
+            Show error
           </button>
         </p>
       )}
       <p class="sentence">
-        {isComplete ? bottleneck.text : 'Reading the rest of the trace'}{' '}
+        {isComplete ? bottleneck.text : 'Loading the rest of the trace…'}{' '}
         {bottleneck.span === noIndex || !isComplete ? null : (
           <button class="bare" onClick={() => state.select(bottleneck.span)}>
-            Show {bottleneck.callCount > 1 ? 'the first' : 'it'}
+            Show {bottleneck.callCount > 1 ? 'first call' : 'span'}
           </button>
         )}
       </p>
       {run == null ? null : (
         <p class="sentence">
           {run.sentence}{' '}
-          {mode === 'conversation' ? null : (
-            <button class="bare" onClick={() => toggleViewMode('conversation')}>
-              Read what was said
-            </button>
-          )}{' '}
-          {run.conversation === null ? null : (
-            <a
-              href={formatUrl({
-                path: '/ui/story',
-                parameters: { q: `conversation:${formatQueryValue(run.conversation)}` },
-              })}
-            >
-              Whole conversation
-            </a>
+          {run.conversation === null || liveFeatures === undefined ? null : (
+            <a href={liveFeatures.buildStoryLink(run.conversation)}>View all turns</a>
           )}
         </p>
       )}
       <div class="tools">
-        <p class={completeness.severity === 'good' ? 'quiet' : 'warn'}>
-          <span class={completeness.severity}>{completeness.severity === 'good' ? '✓' : '!'}</span> {completeness.text}
-        </p>
-        {mode === 'conversation' ? null : (
-          <div role="group" aria-label="What is shown">
-            {state.searchText.value === ''
-              ? null
-              : renderFilterButton('matches', `only the ${pluralize(matchCount, 'match', 'matches')}`, 'm')}
-            {errorCount === 0 ? null : renderFilterButton('errors', 'only errors', '')}
-            {renderFilterButton('path', 'only where the time went', 'c')}
-            <button aria-pressed={state.isGrouped.value} onClick={() => state.toggleGroups()}>
-              repeated calls as one row <kbd aria-hidden="true">g</kbd>
-            </button>
-            {skew === null || skew.callCount === 0 ? null : (
-              <button
-                aria-pressed={state.isSkewAdjusted.value}
-                title={`${pluralize(skew.callCount, 'call')} did not fit into the time of the parent, by up to ${formatDuration(skew.maxNs)}`}
-                onClick={() => state.toggleSkew()}
-              >
-                clocks differ: align the times <kbd aria-hidden="true">t</kbd>
-              </button>
-            )}
-            {state.isZoomed.value ? (
-              <button onClick={() => state.showRange(state.fullRange)}>
-                whole time <kbd aria-hidden="true">0</kbd>
-              </button>
-            ) : null}
-          </div>
-        )}
-        <div role="group" aria-label="How it is shown">
-          {hasConversation ? renderModeButton('rows', 'waterfall', '') : null}
-          {hasFlame ? renderModeButton('flame', 'flame graph', 'v') : null}
-          {hasConversation ? renderModeButton('conversation', 'conversation', 'r') : null}
+        <div class="toolbar">
+          {hasFlame || hasConversation ? (
+            <div class="segmented" role="group" aria-label="View">
+              {renderModeButton('rows', 'Waterfall')}
+              {hasFlame ? renderModeButton('flame', 'Flame graph', 'Shortcut: v') : null}
+              {hasConversation ? renderModeButton('conversation', 'Conversation', 'Shortcut: r') : null}
+            </div>
+          ) : null}
+          {mode === 'conversation' ? null : <SpanFilters state={state} hasErrors={errorCount > 0} />}
         </div>
+        <p class={completeness.severity === 'good' ? 'quiet' : 'warn'}>
+          <span class={completeness.severity}>{completeness.severity === 'good' ? '✓' : '⚠'}</span> {completeness.text}
+        </p>
       </div>
     </header>
+  );
+}
+
+const countFlags = (flags: Uint8Array | null): number => flags?.reduce((sum, flag) => sum + flag, 0) ?? 0;
+
+interface TraceFactsProps extends Pick<TraceViewerProps, 'loaded' | 'state'> {
+  readonly errorCount: number;
+}
+
+function TraceFacts({ state, loaded: { trace }, errorCount }: TraceFactsProps) {
+  const { zone } = settings.value;
+  const serviceCount = useMemo(() => new Set(trace.service).size, [trace]);
+  return (
+    <dl class="trace-facts">
+      <DetailRow name="Trace ID">
+        <code>{state.traceId}</code>
+        <CopyButton text={state.traceId} label="trace ID" />
+      </DetailRow>
+      <DetailRow name="Started">
+        {formatTime(Number(trace.originNs / nsPerMs), zone, { date: true })}
+        {zone === 'utc' ? ' UTC' : ''}
+      </DetailRow>
+      <DetailRow name="Duration">{formatTraceDuration(trace)}</DetailRow>
+      <DetailRow name="Spans">{formatCount(trace.count)}</DetailRow>
+      <DetailRow name="Services">{formatCount(serviceCount)}</DetailRow>
+      <DetailRow name="Errors">
+        {errorCount === 0 ? (
+          0
+        ) : (
+          <button
+            class="bare danger"
+            aria-label={pluralize(errorCount, 'error')}
+            title="Go to the next error (e)"
+            onClick={() => state.selectNextError(1)}
+          >
+            ✕ {formatCount(errorCount)}
+          </button>
+        )}
+      </DetailRow>
+    </dl>
+  );
+}
+
+function SpanFilters({ state, hasErrors }: { readonly state: TraceState; readonly hasErrors: boolean }) {
+  const matchCount = useMemo(() => countFlags(state.matches.value), [state.matches.value]);
+  const skew = state.skew.value;
+  const renderFilterButton = (name: SpanFilter, label: string, title: string) => (
+    <button aria-pressed={state.filter.value === name} title={title} onClick={() => state.toggleFilter(name)}>
+      {label}
+    </button>
+  );
+  return (
+    <>
+      {renderFilterButton(
+        'path',
+        'Critical path',
+        'Show only the spans on the critical path, which are underlined (c)',
+      )}
+      {hasErrors ? renderFilterButton('errors', 'Errors only', 'Show only failed spans and their ancestors') : null}
+      {state.searchText.value === ''
+        ? null
+        : renderFilterButton('matches', `Matches only (${formatCount(matchCount)})`, 'Shortcut: m')}
+      <button aria-pressed={state.isGrouped.value} title="Shortcut: g" onClick={() => state.toggleGroups()}>
+        Group repeated calls
+      </button>
+      {skew === null || skew.callCount === 0 ? null : (
+        <button
+          aria-pressed={state.isSkewAdjusted.value}
+          title={`${pluralize(skew.callCount, 'span')} fell outside the parent span, by up to ${formatDuration(skew.maxNs)} (t)`}
+          onClick={() => state.toggleSkew()}
+        >
+          Adjust clock skew
+        </button>
+      )}
+      {state.isZoomed.value ? (
+        <button class="ghost" title="Shortcut: 0" onClick={() => state.showRange(state.fullRange)}>
+          Reset zoom
+        </button>
+      ) : null}
+    </>
   );
 }

@@ -38,26 +38,26 @@ export class TraceReader implements SpanDataSource {
 
   async getDetails(span: number): Promise<SpanDetails> {
     const response = await this.#send((requestId) => ({ kind: 'details', requestId, span }));
-    if (response.kind !== 'details') throw new Error('the worker gave another answer');
+    if (response.kind !== 'details') throw new Error('unexpected response from the worker');
     return response.details;
   }
 
   async find(text: string): Promise<Uint8Array> {
     const response = await this.#send((requestId) => ({ kind: 'find', requestId, text }));
-    if (response.kind !== 'found') throw new Error('the worker gave another answer');
+    if (response.kind !== 'found') throw new Error('unexpected response from the worker');
     return response.matches;
   }
 
   async getAgentRun(maxBytes: number): Promise<AgentRun | null> {
     const response = await this.#send((requestId) => ({ kind: 'agents', requestId, maxBytes }));
-    if (response.kind !== 'agents') throw new Error('the worker gave another answer');
+    if (response.kind !== 'agents') throw new Error('unexpected response from the worker');
     return response.run;
   }
 
   /** Returns all spans as one protobuf message. */
   async getBytes(): Promise<Blob> {
     const response = await this.#send((requestId) => ({ kind: 'bytes', requestId }));
-    if (response.kind !== 'bytes') throw new Error('the worker gave another answer');
+    if (response.kind !== 'bytes') throw new Error('unexpected response from the worker');
     return response.bytes;
   }
 

@@ -39,7 +39,7 @@ const minRangeNs = 100;
  */
 export const initialAgentRunLimitBytes = 16 * 1024 * 1024;
 
-const emptySearchMessage = 'Type something to find into the box first: /';
+export const emptySearchMessage = 'Press / and enter a search term first.';
 
 const getParameter = (name: string): string => currentLocation.value.parameters[name] ?? '';
 
@@ -283,7 +283,7 @@ export class TraceState {
   }
 
   toggleSkew(): void {
-    if (this.skew.peek()?.callCount === 0) showToast('The times fit together as they were sent.');
+    if (this.skew.peek()?.callCount === 0) showToast('No clock skew was detected in this trace.');
     // Reset the zoom, because the same range would show different spans on the other time axis.
     else replaceParameters({ times: this.isSkewAdjusted.peek() ? 'sent' : null, from: null, to: null });
   }
@@ -363,7 +363,7 @@ export class TraceState {
     matches: Uint8Array | null,
   ): ExpansionState {
     const path = this.loaded.peek()?.path;
-    if (path === undefined) throw new Error('there is no trace yet');
+    if (path === undefined) throw new Error('the trace has not been loaded');
     // Gaps are misleading when only some of the spans are shown.
     const gaps = filter === 'errors' || filter === 'matches' ? [] : findGaps(trace, path);
     if (filter === null) return { ...computeInitialExpansion(trace, path, isGrouped), gaps };

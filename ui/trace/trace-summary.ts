@@ -16,7 +16,7 @@ export interface BottleneckSummary {
 /** Describes the operation with the most self time on the critical path. */
 export function summarizeBottleneck(trace: Trace, { root, selfNs }: CriticalPath): BottleneckSummary {
   const totalNs = root === noIndex ? 0 : (trace.durationNs[root] as number);
-  if (totalNs === 0) return { text: 'This trace took no time that could be measured.', span: noIndex, callCount: 0 };
+  if (totalNs === 0) return { text: 'This trace has no measurable duration.', span: noIndex, callCount: 0 };
   const selfNsByOperation = new Float64Array(trace.operationCount);
   const callCounts = new Uint32Array(trace.operationCount);
   const firstSpans = new Int32Array(trace.operationCount).fill(noIndex);
@@ -34,15 +34,17 @@ export function summarizeBottleneck(trace: Trace, { root, selfNs }: CriticalPath
     callCounts[topOperation] as number,
     firstSpans[topOperation] as number,
   ];
-  const basis = isRootMissing(trace) ? 'the longest part' : 'the time';
-  const percentText = `${Math.max(1, Math.round((100 * ns) / totalNs))} % of ${basis}`;
+  const basis = isRootMissing(trace) ? 'the longest subtree' : 'the time';
+  // Rounding must not claim all of the time, or none of it.
+  const percent = Math.min(ns < totalNs ? 99 : 100, Math.round((100 * ns) / totalNs)) || '<1';
   const spanLabel = formatSpanLabel(trace, span);
-  const text =
+  const isLeaf = trace.firstChild[span] === noIndex;
+  const duration = `${formatDuration(ns / callCount)}${isLeaf ? '' : ' of self time'}`;
+  const text = `${percent}% of ${basis} was spent in ${
     callCount > 1
-      ? `${percentText} went into ${pluralize(callCount, 'call')} of ${spanLabel}, ${formatDuration(ns / callCount)} each.`
-      : trace.firstChild[span] === noIndex
-        ? `${percentText} went into ${spanLabel}: ${formatDuration(ns)}.`
-        : `${percentText} was spent in ${spanLabel} itself, outside the calls that it made: ${formatDuration(ns)}.`;
+      ? `${pluralize(callCount, 'call')} to ${spanLabel} (${duration} on average)`
+      : `${spanLabel}${isLeaf ? '' : ' itself'} (${duration})`
+  }.`;
   return { text, span, callCount };
 }
 
@@ -60,16 +62,16 @@ export const getTraceDurationNs = (trace: Trace): number =>
   isRootMissing(trace) ? trace.extentNs : (trace.durationNs[findMainRoot(trace)] as number);
 
 /** Returns the duration, followed by the extent of all spans if that is noticeably longer. */
-export function formatTraceDurations(trace: Trace): string[] {
+export function formatTraceDuration(trace: Trace): string {
   const ns = getTraceDurationNs(trace);
   const duration = formatDuration(ns);
   return trace.extentNs <= (1 + minOverhangFraction) * ns || isRootMissing(trace)
-    ? [duration]
-    : [duration, `${formatDuration(trace.extentNs)} from the first span to the last`];
+    ? duration
+    : `${duration} (${formatDuration(trace.extentNs)} end to end)`;
 }
 
 export const describeGap = ({ fromNs, untilNs }: UntracedGap): string =>
-  `(${formatDuration(untilNs - fromNs)} in which nothing was traced)`;
+  `(${formatDuration(untilNs - fromNs)} untraced)`;
 
 export interface CompletenessSummary {
   readonly severity: 'good' | 'warn';
@@ -83,8 +85,7 @@ export function summarizeCompleteness(
   isComplete: boolean,
   zone: TimeZone,
 ): CompletenessSummary {
-  if (!isComplete)
-    return { severity: 'warn', text: `${pluralize(trace.count, 'span')} so far. More are on their way.` };
+  if (!isComplete) return { severity: 'warn', text: `${pluralize(trace.count, 'span')} loaded so far.` };
   const {
     node,
     isLinearizable,
@@ -98,22 +99,16 @@ export function summarizeCompleteness(
   const isFullyComplete =
     isLinearizable && !hasExpired && !isArchiveUnavailable && undrainedMembers === '' && orphanCount === 0;
   const sentences: string[] = [];
-  if (!isLinearizable) sentences.push(`What ${node} had at ${time}. Other nodes may have more.`);
+  if (!isLinearizable) sentences.push(`Stale read from ${node} at ${time}. Other nodes may have more spans.`);
   else if (!hasExpired && !isArchiveUnavailable)
-    sentences.push(`${isFullyComplete ? 'Complete: all' : 'All'} spans that arrived before ${time} are here.`);
-  if (isArchiveUnavailable) sentences.push('Older parts are in the archive, which cannot be read now.');
-  else if (hasExpired) sentences.push('Older parts have expired.');
-  if (undrainedMembers !== '') sentences.push(`${undrainedMembers} may have spans that the others still lack.`);
+    sentences.push(isFullyComplete ? `Complete as of ${time}` : `Includes all spans received by ${time}.`);
+  if (isArchiveUnavailable) sentences.push('Older spans may be in the archive, which is unavailable.');
+  else if (hasExpired) sentences.push('Older spans may have expired.');
+  if (undrainedMembers !== '') sentences.push(`${undrainedMembers} may have spans that are not replicated yet.`);
   if (orphanCount > 0) {
-    const isSingular = orphanCount === 1;
-    const parentsLabel = pluralize(orphanCount, 'parent span');
-    const explanation = isSingular
-      ? 'it was lost, or its sender still has it'
-      : 'they were lost, or their senders still have them';
+    const missingText = `${pluralize(orphanCount, 'parent span is', 'parent spans are')} missing`;
     sentences.push(
-      isLinearizable && !hasExpired
-        ? `${parentsLabel} never arrived: ${explanation}.`
-        : `${parentsLabel} ${isSingular ? 'is' : 'are'} missing.`,
+      isLinearizable && !hasExpired ? `${missingText} (dropped, or not exported yet).` : `${missingText}.`,
     );
   }
   return { severity: isFullyComplete ? 'good' : 'warn', text: sentences.join(' ') };

@@ -8,19 +8,19 @@ import { ErrorMessage } from '../shared/error-message.tsx';
 import { lazy } from '../shared/lazy.tsx';
 import { TraceActions } from './trace-actions.tsx';
 import type { LiveFeatures } from './live-features.ts';
-import { buildLogLink } from './log-link.ts';
+import { MinimapView } from './minimap-view.tsx';
 import { TraceReader } from './trace-reader.ts';
-import { SpanLatencyRank } from './span-latency-rank.tsx';
 import { TraceState } from './trace-state.ts';
+import { buildStoryLink } from './agents/story-link.ts';
 import { TraceViewer } from './trace-page.tsx';
 
 const LiveConversation = lazy(async () => (await import('./agents/live-conversation.tsx')).LiveConversation);
+/** Always mounted, so it loads right after the first paint, before a span is selected. */
+const LiveDetailsPanel = lazy(async () => (await import('./live-details-panel.tsx')).LiveDetailsPanel);
 const liveFeatures: LiveFeatures = {
   Flame: lazy(async () => (await import('./flame/flame-graph.tsx')).FlameGraph),
-  buildLogLink,
-  Logs: lazy(async () => (await import('./logs/span-logs.tsx')).SpanLogs),
-  Links: lazy(async () => (await import('./links/span-links.tsx')).SpanLinks),
-  LatencyRank: SpanLatencyRank,
+  Minimap: MinimapView,
+  buildStoryLink,
 };
 
 export function TraceView({ path }: ViewProps) {
@@ -36,7 +36,7 @@ export function TraceView({ path }: ViewProps) {
   }, [traceId]);
   useEffect(() => () => state.close(), [state]);
   useSearchBox({
-    label: 'Find in this trace, or paste a trace id',
+    label: 'Find in this trace, or paste a trace ID',
     text: state.searchText.value,
     onType: (text) => replaceParameters({ find: text === '' ? null : text }),
     onEnter: () => triggerAction('nextMatch'),
@@ -44,7 +44,7 @@ export function TraceView({ path }: ViewProps) {
   const loaded = state.loaded.value;
   const error = state.error.value;
   const errorMessage = error === null ? null : <ErrorMessage error={error} retry={() => location.reload()} />;
-  if (loaded === null) return <div class="page">{errorMessage ?? <p class="quiet appears">Reading the trace</p>}</div>;
+  if (loaded === null) return <div class="page">{errorMessage ?? <p class="quiet appears">Loading trace…</p>}</div>;
   return (
     <>
       {errorMessage}
@@ -53,6 +53,7 @@ export function TraceView({ path }: ViewProps) {
         loaded={loaded}
         actions={<TraceActions id={traceId} loaded={loaded} reader={reader} />}
         conversation={LiveConversation}
+        details={LiveDetailsPanel}
         liveFeatures={liveFeatures}
         onLeave={() => navigate('/ui/')}
       />

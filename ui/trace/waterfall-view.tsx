@@ -1,25 +1,28 @@
 /** The waterfall view: one row per span, with names on the left and a timeline on the right. */
+import type { ComponentType } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
 import { defaultSettings, updateSettings, settings } from '../settings.ts';
 import { usePointer } from './use-pointer.ts';
 import { getRowElementId } from './row-elements.ts';
 import type { TraceState } from './trace-state.ts';
-import { TimelineHeader } from './timeline-header.tsx';
+import type { MinimapViewProps } from './minimap-view.tsx';
 import { noIndex } from './trace.ts';
 import { useTraceShortcuts } from './use-trace-shortcuts.ts';
 import { useScene } from './use-scene.ts';
 import { type WaterfallElements, WaterfallRenderer } from './waterfall.ts';
 import { ResizeHandle } from './resize-handle.tsx';
 
-export const noVisibleSpansMessage = 'No span is shown. Esc shows all again.';
+export const noVisibleSpansMessage = 'No spans match the filter. Press Esc to clear it.';
 
 export interface VisualizationProps {
   readonly state: TraceState;
   /** Navigates away from the trace. Called on Escape when nothing is open or selected. */
   readonly onLeave: () => void;
+  /** Absent in saved traces. */
+  readonly Minimap?: ComponentType<MinimapViewProps> | undefined;
 }
 
-export function WaterfallView({ state, onLeave }: VisualizationProps) {
+export function WaterfallView({ state, onLeave, Minimap }: VisualizationProps) {
   const scroller = useRef<HTMLDivElement>(null);
   const spacer = useRef<HTMLDivElement>(null);
   const names = useRef<HTMLDivElement>(null);
@@ -29,7 +32,7 @@ export function WaterfallView({ state, onLeave }: VisualizationProps) {
   const waterfall = useRef<WaterfallRenderer | null>(null);
 
   useEffect(() => {
-    const refs = { scroller, spacer, names, bars, ruler, minimap };
+    const refs = { scroller, spacer, names, bars, ruler };
     const elements = Object.fromEntries(Object.entries(refs).map(([name, { current }]) => [name, current]));
     const instance = new WaterfallRenderer(elements as unknown as WaterfallElements);
     waterfall.current = instance;
@@ -56,14 +59,18 @@ export function WaterfallView({ state, onLeave }: VisualizationProps) {
     <div class="waterfall" style={{ '--names': `min(${settings.value.namesWidth}px, 60%)` }}>
       <ResizeHandle
         class="splitter"
-        label="Width of the names"
+        label="Resize name column"
         width={settings.value.namesWidth}
         minWidth={120}
         maxWidth={900}
         computeWidth={(clientX, { parentElement }) => clientX - (parentElement?.getBoundingClientRect().left ?? 0)}
         onResize={(width) => updateSettings({ namesWidth: width ?? defaultSettings.namesWidth })}
       />
-      <TimelineHeader trace={scene?.trace} minimap={minimap} ruler={ruler} />
+      {Minimap === undefined ? null : <Minimap scene={scene} canvas={minimap} />}
+      <div class="ruler">
+        <span>Service and operation</span>
+        <canvas ref={ruler} aria-hidden="true" title="Drag to zoom" />
+      </div>
       <div
         ref={scroller}
         class="scroller"

@@ -8,7 +8,6 @@ import { chartFont, prepareCanvas, createFrameScheduler } from '../charts/canvas
 import { getRangeLength, computeTicks } from '../charts/range.ts';
 import type { Palette } from '../colors.ts';
 import { formatDuration, formatTick } from '../format.ts';
-import { Minimap } from './minimap.ts';
 import { RowElementPool } from './row-elements.ts';
 import type { TraceRows } from './rows.ts';
 import { rowHeightPx, type Scene } from './scene.ts';
@@ -21,7 +20,6 @@ export interface WaterfallElements {
   readonly names: HTMLElement;
   readonly bars: HTMLCanvasElement;
   readonly ruler: HTMLCanvasElement;
-  readonly minimap: HTMLCanvasElement | null;
 }
 
 /** Browsers cap the height of an element at about 17 million px. */
@@ -34,7 +32,6 @@ const dotSpacingPx = 6;
 export class WaterfallRenderer {
   readonly #dom: WaterfallElements;
   readonly #rowElements: RowElementPool;
-  readonly #minimap: Minimap | null;
   readonly #frameScheduler = createFrameScheduler(() => this.#draw());
   readonly #resizeObserver = new ResizeObserver(() => this.#resize());
   #scene: Scene | null = null;
@@ -44,7 +41,6 @@ export class WaterfallRenderer {
   constructor(dom: WaterfallElements) {
     this.#dom = dom;
     this.#rowElements = new RowElementPool(dom.names);
-    this.#minimap = dom.minimap === null ? null : new Minimap(dom.minimap);
     dom.scroller.addEventListener('scroll', this.#frameScheduler.request, { passive: true });
     this.#resizeObserver.observe(dom.scroller);
   }
@@ -132,7 +128,6 @@ export class WaterfallRenderer {
     const firstRow = Math.max(0, Math.floor(top / rowHeightPx));
     const endRow = Math.min(rows.count, Math.ceil((top + this.#dom.scroller.clientHeight) / rowHeightPx) + 1);
     this.#rowElements.show(scene, firstRow, endRow, top);
-    this.#minimap?.draw(scene.trace, scene.range, scene);
     drawRuler(ruler, scene);
     const { ctx, width, height } = prepareCanvas(bars);
     const scale = width / getRangeLength(scene.range);
@@ -237,7 +232,7 @@ function drawRow(ctx: CanvasRenderingContext2D, scene: Scene, row: number, { top
       );
     }
   }
-  const text = `${formatDuration(sumNs)}${groupSize > 1 ? ' in all' : ''}`;
+  const text = `${formatDuration(sumNs)}${groupSize > 1 ? ' total' : ''}`;
   drawLabel(ctx, text, { left: leftmostX, right: rightmostX, width, top, palette });
 }
 
@@ -259,7 +254,7 @@ function drawLabel(
     else if (left - 6 - textWidth > 0) ctx.fillText(text, left - 6 - textWidth, centerY);
     else {
       const x = Math.max(left, 0) + 4;
-      ctx.fillStyle = palette.ground;
+      ctx.fillStyle = palette.raised;
       // Leave a border of the bar around the label, so that the bar does not appear split in two.
       ctx.beginPath();
       ctx.roundRect(x, top + barTopPx + 1, textWidth + 8, barHeightPx - 2, 3);

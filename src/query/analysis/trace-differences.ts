@@ -159,8 +159,15 @@ export class DifferenceAnalyzer {
         name === null
           ? family
           : `${service}\0${address.length > maxListedValueBytes ? '' : getDistinguishingAddress(name, address)}\0${name}`;
-      const operationKey = spansByOperation.has(operation) || spansByOperation.size < maxOperationsPerTrace ? operation : family;
-      const operationSpans = spansByOperation.get(operationKey) ?? { side, traceNumber, operation: operationKey, family, count: 0 };
+      const operationKey =
+        spansByOperation.has(operation) || spansByOperation.size < maxOperationsPerTrace ? operation : family;
+      const operationSpans = spansByOperation.get(operationKey) ?? {
+        side,
+        traceNumber,
+        operation: operationKey,
+        family,
+        count: 0,
+      };
       spansByOperation.set(operationKey, operationSpans);
       operationSpans.count += 1;
       for (const key of keys) record(key, operationSpans);
@@ -178,7 +185,12 @@ export class DifferenceAnalyzer {
       callsByOperation.set(operation, (callsByOperation.get(operation) ?? 0) + 1);
       if (fields.isRoot(bytes)) continue;
       parents.add(readLatin1(parentSpanIdOffset, parentSpanIdLength));
-      calls.push({ id: readLatin1(spanIdOffset, spanIdBytes), operation, operationSpans, durationNs: fields.durationNs });
+      calls.push({
+        id: readLatin1(spanIdOffset, spanIdBytes),
+        operation,
+        operationSpans,
+        durationNs: fields.durationNs,
+      });
     }
     this.#operationSpans.push(...spansByOperation.values());
     for (const [index, { id, operation, operationSpans, durationNs }] of calls.entries()) {

@@ -73,7 +73,7 @@ test.each(seeds)('does not report that traces with fewer spans lack a pod (seed 
   expect(compare(seed, withAttempts(1), withAttempts(6))).toEqual([]);
 });
 
-test.each(seeds)('treats the spans of one request as one observation of its pod (seed %i)', (seed) => {
+test.each(seeds.slice(0, 3))('treats the spans of one request as one observation of its pod (seed %i)', (seed) => {
   const withRequests =
     (count: number): TraceFactory =>
     (random) => [

@@ -155,9 +155,9 @@ test('fits the time scale to the call, even if one trace lacks it', () => {
 });
 
 test('states which trace took longer', () => {
-  expect(describeDifference(slow, fast, null)).toBe('A took 70.0 ms longer than B.');
+  expect(describeDifference(slow, fast, null)).toBe('A was 70.0 ms slower than B.');
   expect(describeDifference(fast, slow, 1_190)).toBe(
-    'A took 70.0 ms less than B, the median of 1,190 that succeeded around that time.',
+    'A was 70.0 ms faster than B, the median of 1,190 successful traces.',
   );
   expect(describeDifference(slow, slow, null)).toBe('A took as long as B: 100 ms.');
 });

@@ -31,7 +31,7 @@ const requireRun = (columns: SpanColumnTable): AgentRun => {
 /** Omits reasoning and images, which only some SDKs send. */
 function formatContent(content: LineContent): string[] {
   if (content.kind === 'fold')
-    return content.title === 'thought' ? [] : [`[${content.title}]`, ...content.said.flatMap(formatContent)];
+    return content.title === 'Reasoning' ? [] : [`[${content.title}]`, ...content.said.flatMap(formatContent)];
   if (content.kind === 'tool') return [`${content.name}(${content.text})`];
   return content.text.startsWith('https://') ? [] : [content.text];
 }
@@ -48,20 +48,20 @@ const semconvRuns = createTurns('semconv').map(requireRun);
 test('shows failed and retried model and tool calls in order', () => {
   expect(formatTranscript(semconvRuns[2] as AgentRun).slice(2)).toMatchInlineSnapshot(`
     [
-      "user: Fine, do that.",
-      "opal-4: ✕ 429: too many requests",
-      "opal-4: asked for pay_credit",
-      "tool: pay_credit(amount: 10 · order: 4711) / ✕ card declined: the account is closed / support-agent POST /pay_credit failed in it",
-      "opal-4: asked for pay_credit",
-      "tool: pay_credit(amount: 10 · order: 4711 · to: voucher) / until: 2027-12-31 · voucher: KAFFEE-10",
-      "opal-4: The card did not work, so here is a voucher: \`KAFFEE-10\`.",
+      "User: Fine, do that.",
+      "Assistant: ✕ 429: too many requests",
+      "Assistant: Requested pay_credit",
+      "Tool: pay_credit(amount: 10 · order: 4711) / ✕ card declined: the account is closed / Failed in support-agent POST /pay_credit",
+      "Assistant: Requested pay_credit",
+      "Tool: pay_credit(amount: 10 · order: 4711 · to: voucher) / until: 2027-12-31 · voucher: KAFFEE-10",
+      "Assistant: The card did not work, so here is a voucher: \`KAFFEE-10\`.",
     ]
   `);
 });
 
 test('collapses earlier turns into one row', () => {
   expect(formatTranscript(semconvRuns[1] as AgentRun)[0]).toMatchInlineSnapshot(
-    `": [6 messages of earlier turns] / user(My order 4711 has not arrived. Where is it?) / find_order(order: 4711) / tool(id: 4711 · price: 129.5 · sku: grinder · parcel: ZX-88) / track_parcel(parcel: ZX-88) / tool(city: Lübeck · since: 2026-12-20 · state: at the depot) / assistant(Your grinder is at the depot in **Lübeck** since Sunday. It should reach you tomorrow.)"`,
+    `": [6 earlier messages] / User(My order 4711 has not arrived. Where is it?) / find_order(order: 4711) / Tool(id: 4711 · price: 129.5 · sku: grinder · parcel: ZX-88) / track_parcel(parcel: ZX-88) / Tool(city: Lübeck · since: 2026-12-20 · state: at the depot) / Assistant(Your grinder is at the depot in **Lübeck** since Sunday. It should reach you tomorrow.)"`,
   );
 });
 
@@ -69,16 +69,16 @@ test('nests a sub-agent under the tool call that invoked it', () => {
   const [, second] = semconvRuns;
   expect(formatTranscript(second as AgentRun).slice(3)).toMatchInlineSnapshot(`
     [
-      "opal-4: asked for refund_checker",
-      "tool: refund_checker(question: May order 4711 be refunded? It costs 129.50 EUR.) / No: the parcel moves. Offer 10 EUR.",
-      "  : [instructions] / You check refunds.",
-      "  user: May order 4711 be refunded? It costs 129.50 EUR.",
-      "  opal-4: asked for read_policy",
-      "  tool: read_policy(topic: refund) / | from | to | decides |
+      "Assistant: Requested refund_checker",
+      "Tool: refund_checker(question: May order 4711 be refunded? It costs 129.50 EUR.) / No: the parcel moves. Offer 10 EUR.",
+      "  System: [Instructions] / You check refunds.",
+      "  User: May order 4711 be refunded? It costs 129.50 EUR.",
+      "  Assistant: Requested read_policy",
+      "  Tool: read_policy(topic: refund) / | from | to | decides |
     |---|---|---|
     | 0 | 50 | agent |",
-      "  opal-4: No: the parcel moves. Offer 10 EUR.",
-      "opal-4: I cannot refund a parcel that is on its way. I can offer you 10 EUR for the delay: shall I?",
+      "  Assistant: No: the parcel moves. Offer 10 EUR.",
+      "Assistant: I cannot refund a parcel that is on its way. I can offer you 10 EUR for the delay: shall I?",
     ]
   `);
 });
@@ -97,20 +97,32 @@ test('names the new agent after a handoff', () => {
   const run = requireRun(
     createColumns([createChatSpan(1, 'triage'), createChatSpan(2, 'triage'), createChatSpan(3, 'refunds')]),
   );
-  expect(formatTranscript(run)).toEqual(['m: ', 'm: ', ': refunds goes on', 'm: ']);
+  expect(formatTranscript(run)).toEqual(['Assistant: ', 'Assistant: ', ': Handed off to refunds', 'Assistant: ']);
 });
 
 test('shows the steps and a setup hint when messages were not captured', () => {
   const [first] = createTurns('claude-code').map(requireRun);
-  expect(first?.notes).toEqual([expect.stringContaining('only if they are told to')]);
+  expect(first?.notes).toEqual([expect.stringContaining('CAPTURE_MESSAGE_CONTENT')]);
   expect(first?.steps.flatMap(({ lines }) => lines.map(({ who }) => who))).toEqual([
-    ...['user', 'opal-4', 'tool', 'opal-4', 'tool', 'opal-4'],
+    ...['User', 'Assistant', 'Tool', 'Assistant', 'Tool', 'Assistant'],
   ]);
+});
+
+test("does not count the user's prompt as a model call", () => {
+  expect(createTurns('claude-code').map(requireRun)[0]?.sentence).toContain('made 3 calls to opal-4 and used');
+});
+
+test('names the model of each response, and treats only chat messages as Markdown', () => {
+  const lines = semconvRuns[0]?.steps.flatMap((step) => step.lines) ?? [];
+  expect(lines.at(-1)).toMatchObject({ numbers: expect.stringMatching(/^opal-4 · /), said: [{ kind: 'markdown' }] });
+  expect(lines.filter(({ who }) => who === 'Tool').flatMap(({ said }) => said.map(({ kind }) => kind))).not.toContain(
+    'markdown',
+  );
 });
 
 test('counts tokens once in the summary', () => {
   expect(semconvRuns[2]?.sentence).toBe(
-    'support made 4 calls of opal-4 and used pay_credit. It read 1,589 tokens, 86 % of them from the cache, and wrote 107.',
+    'support made 4 calls to opal-4 and used pay_credit. Usage: 1,589 input tokens (86% cached) and 107 output tokens.',
   );
   const tool = (name: string) => ({ agents: [], model: null, tool: { name, id: null, args: null, result: null } });
   expect(summarizeRun(['a', 'b', 'c', 'd', 'a'].map(tool), { read: 0, cached: 0, written: 0 })).toBe(
@@ -136,7 +148,10 @@ test('returns null for a trace without agent spans', () => {
 
 test('stops reading a large trace at the limit, and reports how many spans remain', () => {
   const [columns] = createTurns('semconv') as [SpanColumnTable];
-  expect(buildAgentRun(columns, 1)).toMatchObject({ left: columns.count - 1 });
+  expect(buildAgentRun(columns, 1)).toMatchObject({
+    left: columns.count - 1,
+    sentence: expect.stringContaining('loaded so far'),
+  });
 });
 
 test('maps spans to their step, and a step to its enclosing tool call', () => {

@@ -1,7 +1,7 @@
 /** Tests the critical path of a trace. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { computeCriticalPath } from '../../../ui/trace/critical-path.ts';
+import { computeCriticalPath, computeSelfTimeNs } from '../../../ui/trace/critical-path.ts';
 import { createTrace } from './fixtures.ts';
 
 /** Returns each span's milliseconds on the critical path, in input order. */
@@ -43,4 +43,15 @@ test("sums to the root's duration for arbitrary spans", () => {
       expect(Math.min(...selfNs)).toBeGreaterThanOrEqual(0);
     }),
   );
+});
+
+test('computes self time from all children, including concurrent ones and those that outlive the span', () => {
+  const trace = createTrace(
+    { id: 1, from: 0, to: 100 },
+    { id: 2, parent: 1, from: 10, to: 40 },
+    { id: 3, parent: 1, from: 20, to: 50 },
+    { id: 4, parent: 1, from: 90, to: 130 },
+    { id: 5, parent: 1, from: 150, to: 160 },
+  );
+  expect([0, 1].map((span) => computeSelfTimeNs(trace, span) / 1e6)).toEqual([50, 30]);
 });

@@ -24,7 +24,7 @@ test('reports the deepest failed call, preferring its exception to its status me
   expect(summarize(root, { ...quote, failed: 'no', exception: 'no rate for XTS.\nat line 3' })).toBe(
     'Failed: no rate for XTS, in quotes Quote.',
   );
-  expect(summarize(root, { ...quote, failed: '' })).toBe('Failed: quotes Quote gives no reason.');
+  expect(summarize(root, { ...quote, failed: '' })).toBe('Failed: quotes Quote (no error message).');
   expect(summarize({ ...root, failed: false })).toBe(null);
 });
 
@@ -40,7 +40,7 @@ test('blames the last of several failed calls', () => {
 
 test('distinguishes a failed call within a successful trace from a failed trace', () => {
   expect(summarize({ ...root, failed: false }, { ...quote, failed: 'no rate' })).toBe(
-    'A call in it failed: no rate, in quotes Quote.',
+    'A call failed: no rate, in quotes Quote.',
   );
 });
 

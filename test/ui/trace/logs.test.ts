@@ -70,10 +70,10 @@ afterEach(() => vi.unstubAllGlobals());
 
 test.each([
   [() => new Response('[]'), 'https://node', { lines: [] }],
-  [() => new Response('<html>'), 'https://node', { reason: 'loki:3100 did not answer with logs in JSON.' }],
-  [() => new Response('', { status: 401 }), 'https://node', { reason: 'loki:3100 answered with the status 401.' }],
-  [null, 'http://node', { reason: expect.stringContaining('does not let pages of http://node read its answers') }],
-  [null, 'https://node', { reason: expect.stringContaining('over http from loki:3100') }],
+  [() => new Response('<html>'), 'https://node', { reason: 'loki:3100 did not return logs as JSON.' }],
+  [() => new Response('', { status: 401 }), 'https://node', { reason: 'loki:3100 returned HTTP 401.' }],
+  [null, 'http://node', { reason: expect.stringContaining('CORS policy does not allow http://node') }],
+  [null, 'https://node', { reason: expect.stringContaining('blocks HTTP requests to loki:3100') }],
 ])('returns either the log lines or the reason for the failure', async (response, origin, expected) => {
   vi.stubGlobal('fetch', async () => {
     if (response === null) throw new TypeError('Failed to fetch');

@@ -121,7 +121,7 @@ test('explains what is missing when an action is not yet possible', () => {
   open(order, bank, debit, mail);
   state.toggleFilter('matches');
   expect(getVisibleRows()).toHaveLength(4);
-  expect(toastMessage.value).toContain('Type something to find');
+  expect(toastMessage.value).toContain('enter a search term');
   state.zoomToSelection();
   expect(toastMessage.value).toBe('Select a span first.');
 });

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import type { TraceSource } from '../../../ui/trace/worker-protocol.ts';
 import { computeCriticalPath } from '../../../ui/trace/critical-path.ts';
-import { formatTraceDurations, summarizeBottleneck, summarizeCompleteness } from '../../../ui/trace/trace-summary.ts';
+import { formatTraceDuration, summarizeBottleneck, summarizeCompleteness } from '../../../ui/trace/trace-summary.ts';
 import { type SpanSpec, createTrace } from './fixtures.ts';
 
 const summarize = (...spans: readonly SpanSpec[]): string => {
@@ -13,13 +13,21 @@ const summarize = (...spans: readonly SpanSpec[]): string => {
 test('names the operation that took most of the time', () => {
   const root = { id: 1, from: 0, to: 100, service: 'shop', name: 'order' };
   const query = { parent: 1, service: 'db', name: 'SELECT' };
-  expect(summarize(root)).toBe('100 % of the time went into shop order: 100 ms.');
-  expect(summarize(root, { ...query, id: 2, from: 0, to: 60 })).toBe('60 % of the time went into db SELECT: 60.0 ms.');
+  expect(summarize(root)).toBe('100% of the time was spent in shop order (100 ms).');
+  expect(summarize(root, { ...query, id: 2, from: 0, to: 60 })).toBe(
+    '60% of the time was spent in db SELECT (60.0 ms).',
+  );
   expect(summarize(root, { ...query, id: 2, from: 0, to: 40 })).toBe(
-    '60 % of the time was spent in shop order itself, outside the calls that it made: 60.0 ms.',
+    '60% of the time was spent in shop order itself (60.0 ms of self time).',
   );
   expect(summarize(root, { ...query, id: 2, from: 0, to: 40 }, { ...query, id: 3, from: 50, to: 90 })).toBe(
-    '80 % of the time went into 2 calls of db SELECT, 40.0 ms each.',
+    '80% of the time was spent in 2 calls to db SELECT (40.0 ms on average).',
+  );
+});
+
+test('does not round a share up to 100%', () => {
+  expect(summarize({ id: 1, from: 0, to: 1_000 }, { id: 2, parent: 1, from: 1, to: 1_000, name: 'call' })).toMatch(
+    /^99% /,
   );
 });
 
@@ -31,17 +39,16 @@ test('does not sum calls to different servers', () => {
       { ...get, id: 2, from: 0, to: 5, attributes: { 'server.address': 'customers' } },
       { ...get, id: 3, from: 10, to: 90, attributes: { 'server.address': 'bureau.example' } },
     ),
-  ).toBe('80 % of the time went into loans GET → bureau.example: 80.0 ms.');
+  ).toBe('80% of the time was spent in loans GET → bureau.example (80.0 ms).');
 });
 
 test("reports the root span's duration, and the full extent if that is much longer", () => {
   const root = { id: 1, from: 10, to: 70 };
-  expect(formatTraceDurations(createTrace(root, { id: 2, parent: 1, from: 20, to: 72 }))).toEqual(['60.0 ms']);
-  expect(formatTraceDurations(createTrace(root, { id: 2, parent: 1, from: 60, to: 130 }))).toEqual([
-    '60.0 ms',
-    '120 ms from the first span to the last',
-  ]);
-  expect(formatTraceDurations(createTrace({ id: 1, from: 10, to: 10 }))).toEqual(['0 ns']);
+  expect(formatTraceDuration(createTrace(root, { id: 2, parent: 1, from: 20, to: 72 }))).toEqual('60.0 ms');
+  expect(formatTraceDuration(createTrace(root, { id: 2, parent: 1, from: 60, to: 130 }))).toEqual(
+    '60.0 ms (120 ms end to end)',
+  );
+  expect(formatTraceDuration(createTrace({ id: 1, from: 10, to: 10 }))).toEqual('0 ns');
 });
 
 test('reports the full extent of a trace without a root, and summarizes its longest subtree', () => {
@@ -49,8 +56,8 @@ test('reports the full extent of a trace without a root, and summarizes its long
     { id: 2, parent: 9, from: 0, to: 5 },
     { id: 3, parent: 8, from: 20, to: 26 },
   ];
-  expect(formatTraceDurations(createTrace(...orphans))).toEqual(['26.0 ms']);
-  expect(summarize(...orphans)).toBe('100 % of the longest part went into shop work: 6.00 ms.');
+  expect(formatTraceDuration(createTrace(...orphans))).toEqual('26.0 ms');
+  expect(summarize(...orphans)).toBe('100% of the longest subtree was spent in shop work (6.00 ms).');
 });
 
 test('states whether the trace is complete', () => {
@@ -65,15 +72,15 @@ test('states whether the trace is complete', () => {
   const complete = createTrace({ id: 1, from: 0, to: 1 });
   expect(summarizeCompleteness(complete, source, true, 'utc')).toEqual({
     severity: 'good',
-    text: 'Complete: all spans that arrived before 14:25:01 are here.',
+    text: 'Complete as of 14:25:01',
   });
   const orphan = createTrace({ id: 1, parent: 9, from: 0, to: 1 });
   expect(summarizeCompleteness(orphan, source, true, 'utc').text).toBe(
-    'All spans that arrived before 14:25:01 are here. 1 parent span never arrived: it was lost, or its sender still has it.',
+    'Includes all spans received by 14:25:01. 1 parent span is missing (dropped, or not exported yet).',
   );
   expect(summarizeCompleteness(complete, { ...source, isLinearizable: false }, true, 'utc')).toEqual({
     severity: 'warn',
-    text: 'What n3 had at 14:25:01. Other nodes may have more.',
+    text: 'Stale read from n3 at 14:25:01. Other nodes may have more spans.',
   });
-  expect(summarizeCompleteness(complete, source, false, 'utc').text).toBe('1 span so far. More are on their way.');
+  expect(summarizeCompleteness(complete, source, false, 'utc').text).toBe('1 span loaded so far.');
 });

@@ -23,17 +23,19 @@ export interface RunStep {
 }
 
 export interface TranscriptLine {
-  /** The speaker, or empty for an annotation. */
+  /** The speaker, such as `User`, `Assistant` or `Tool`, or empty for an annotation. */
   readonly who: string;
   /** The content of the line. */
   readonly said: readonly LineContent[];
-  /** Formatted duration and token counts. */
+  /** The model, duration and token counts, formatted. */
   readonly numbers: string;
 }
 
-/** One piece of a line's content. Text is always rendered as plain text. */
+/** One piece of a line's content. Text is never interpreted as HTML. */
 export type LineContent =
   | { readonly kind: 'text' | 'quiet' | 'warn' | 'error'; readonly text: string }
+  /** A chat message. Saved traces show it as plain text. */
+  | { readonly kind: 'markdown'; readonly text: string }
   /** A large JSON value, rendered as a tree. */
   | { readonly kind: 'value'; readonly text: string }
   /** A bold name followed by text: a tool and its arguments, or a role and its message. */

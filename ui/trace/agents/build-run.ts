@@ -32,7 +32,7 @@ export function buildAgentRun(columns: SpanColumnTable, maxBytes: number): Agent
   };
   const executedCallIds = new Set(steps.flatMap(({ tool }) => tool?.id ?? []));
   return {
-    sentence: summarizeRun(steps, tokens),
+    sentence: `${unreadCount > 0 ? 'In the part loaded so far: ' : ''}${summarizeRun(steps.filter(isCall), tokens)}`,
     conversation,
     notes: getWarnings(traceSteps),
     left: unreadCount,
@@ -55,6 +55,10 @@ export function buildAgentRun(columns: SpanColumnTable, maxBytes: number): Agent
   };
 }
 
+/** Some agents report the user's prompt on their own span, which is a step but not a call. */
+const isCall = ({ model, tool, said }: ConversationStep): boolean =>
+  model !== null || tool !== null || said.length === 0 || said.some(({ role }) => role === 'assistant');
+
 function runToCompletion<Result>(generator: Generator<void, Result, void>): Result {
   for (;;) {
     const { done, value } = generator.next();
@@ -68,10 +72,10 @@ function getWarnings({ steps, isPartial }: TraceSteps): string[] {
   return [
     ...(hasNoMessages
       ? [
-          'The calls of models came without messages. Many SDKs send them only if they are told to: those of OpenTelemetry by OTEL_INSTRUMENTATION_GENAI_CAPTURE_MESSAGE_CONTENT=SPAN_ONLY.',
+          'These model calls have no message content. Many SDKs capture it only on request: for OpenTelemetry, set OTEL_INSTRUMENTATION_GENAI_CAPTURE_MESSAGE_CONTENT=SPAN_ONLY.',
         ]
       : []),
-    ...(isPartial ? ['The SDK has left out attributes, so messages may be missing.'] : []),
+    ...(isPartial ? ['The SDK dropped attributes, so messages may be missing.'] : []),
   ];
 }
 

@@ -1,27 +1,40 @@
 /** Renders one piece of a transcript line. */
+import type { ComponentType } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
-import { quoteQueryString } from '../../search-box/query-syntax.ts';
 import { JsonIndex } from '../values/json-index.ts';
-import { TextValue } from '../values/text-value.tsx';
-import { JsonTree } from '../values/json-tree.tsx';
+import { TextValue, type TextValueProps } from '../values/text-value.tsx';
+import { JsonTree, type JsonTreeProps } from '../values/json-tree.tsx';
 import type { LineContent } from './agent-run.ts';
+
+/** Saved traces omit these features to stay small. */
+export interface MessageFeatures extends Pick<JsonTreeProps, 'buildLink'> {
+  readonly Markdown: ComponentType<TextValueProps>;
+}
 
 interface ContentViewProps {
   readonly content: LineContent;
   /** The search term to highlight. */
   readonly pattern: RegExp | null;
   readonly select: (spanId: string) => void;
+  readonly features: MessageFeatures | undefined;
 }
 
 export function ContentView(props: ContentViewProps) {
-  const { content, pattern, select } = props;
+  const { content, pattern, select, features } = props;
+  const { Markdown = TextValue, buildLink } = features ?? {};
   const { text } = content;
   // Null until the user expands or collapses the content.
   const [isOpenOverride, setIsOpenOverride] = useState<boolean | null>(null);
   const isOpen = isOpenOverride ?? (content.kind === 'fold' && pattern?.test(JSON.stringify(content)) === true);
   switch (content.kind) {
+    case 'markdown':
+      return (
+        <div>
+          <Markdown name="" text={text} pattern={pattern} />
+        </div>
+      );
     case 'value':
-      return <JsonValue text={text} pattern={pattern} />;
+      return <JsonValue text={text} pattern={pattern} buildLink={buildLink} />;
     case 'tool':
       return (
         <div>
@@ -61,18 +74,7 @@ export function ContentView(props: ContentViewProps) {
   }
 }
 
-const maxQueryChars = 200;
-
-function JsonValue({ text, pattern }: { readonly text: string; readonly pattern: RegExp | null }) {
+function JsonValue({ text, ...props }: { readonly text: string } & Pick<JsonTreeProps, 'pattern' | 'buildLink'>) {
   const json = useMemo(() => JsonIndex.parse(text), [text]);
-  return json === null ? null : (
-    <JsonTree
-      key={pattern?.source}
-      json={json}
-      pattern={pattern}
-      buildQuery={(source, value) =>
-        `text:${quoteQueryString(source.getText(source.getLeaves(value, 1)[0] ?? value, maxQueryChars))}`
-      }
-    />
-  );
+  return json === null ? null : <JsonTree key={props.pattern?.source} json={json} {...props} />;
 }

@@ -1,5 +1,6 @@
 /** The conversation view: the messages and tool calls of the agents in a trace, step by step. */
 import './conversation.css';
+import './speaker.css';
 import type { ComponentChildren } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { pluralize, formatDuration } from '../../format.ts';
@@ -7,14 +8,16 @@ import { useShortcuts } from '../../shortcuts.ts';
 import { showToast } from '../../shell/clipboard.ts';
 import type { VisualizationProps } from '../waterfall-view.tsx';
 import { noIndex, findSpanById, type Trace } from '../trace.ts';
+import { emptySearchMessage } from '../trace-state.ts';
 import { compileFilter } from '../values/filter.ts';
 import type { AgentRun } from './agent-run.ts';
 import { findStepForSpan, getEnclosingTools } from './step-lookup.ts';
-import { ContentView } from './content-view.tsx';
+import { ContentView, type MessageFeatures } from './content-view.tsx';
 
 export interface ConversationPanelProps extends VisualizationProps {
   /** Extra content that is fetched from the server, and so is absent from saved traces. */
   readonly header?: ComponentChildren;
+  readonly features?: MessageFeatures;
 }
 
 export function ConversationPanel(props: ConversationPanelProps) {
@@ -28,7 +31,7 @@ interface StepListProps extends ConversationPanelProps {
   readonly trace: Trace;
 }
 
-function StepList({ state, onLeave, header, run, trace }: StepListProps) {
+function StepList({ state, onLeave, header, features, run, trace }: StepListProps) {
   const { steps } = run;
   const containerRef = useRef<HTMLDivElement>(null);
   /** The tool steps whose nested steps are visible. */
@@ -80,7 +83,7 @@ function StepList({ state, onLeave, header, run, trace }: StepListProps) {
   const selectNextMatch = (delta: 1 | -1): void => {
     const matchingSteps = [...steps.keys()].filter((stepIndex) => pattern?.test(JSON.stringify(steps[stepIndex])));
     if (matchingSteps.length === 0)
-      showToast(searchText === '' ? 'Type something to find into the box first: /' : `Nobody said “${searchText}”.`);
+      showToast(searchText === '' ? emptySearchMessage : `No message contains “${searchText}”.`);
     // Wrap around at either end.
     else if (delta === 1) selectStep(matchingSteps.find((stepIndex) => stepIndex > currentStep) ?? matchingSteps[0]);
     else selectStep(matchingSteps.findLast((stepIndex) => stepIndex < currentStep) ?? matchingSteps.at(-1));
@@ -111,17 +114,21 @@ function StepList({ state, onLeave, header, run, trace }: StepListProps) {
             data-span={spanId}
             {...(stepIndex === currentStep ? { 'aria-current': 'true' } : {})}
           >
-            <button class="bare when" title="Show the span" onClick={() => selectSpanId(spanId)}>
-              {startNs === 0 ? '0 s' : formatDuration(startNs)}
+            <button class="bare when" title="Show span details" onClick={() => selectSpanId(spanId)}>
+              +{startNs === 0 ? '0 s' : formatDuration(startNs)}
             </button>
             {lines.map(({ who, said, numbers }, index) => (
-              <div key={index} class="line">
-                <b class="who">
-                  <bdi>{who}</bdi>
-                </b>
-                <div class={said[0]?.kind === 'tool' ? 'what tool' : 'what'}>
+              <div key={index} class="line" data-speaker={who}>
+                {who === '' ? null : <bdi class="speaker">{who}</bdi>}
+                <div class="what">
                   {said.map((content, contentIndex) => (
-                    <ContentView key={contentIndex} content={content} pattern={pattern} select={selectSpanId} />
+                    <ContentView
+                      key={contentIndex}
+                      content={content}
+                      pattern={pattern}
+                      select={selectSpanId}
+                      features={features}
+                    />
                   ))}
                 </div>
                 <span class="numbers">{numbers}</span>
@@ -134,7 +141,7 @@ function StepList({ state, onLeave, header, run, trace }: StepListProps) {
                   aria-expanded={expandedSteps.has(stepIndex)}
                   onClick={() => toggleStep(stepIndex)}
                 >
-                  {pluralize(childCount, 'step')} of another agent
+                  {pluralize(childCount, 'subagent step')}
                 </button>
                 {expandedSteps.has(stepIndex) ? renderSteps(stepIndex) : null}
               </>

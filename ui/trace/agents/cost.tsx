@@ -47,20 +47,20 @@ export async function fetchTracesUsage(
 
 export function CostSummary(props: TraceSelection) {
   const { value } = useRequest(props.traceIds.join(' '), (signal) => fetchTracesUsage(props, signal));
-  return <>{value === null ? null : describeCost(value.usage, value.isPartial)}</>;
+  return <>{value === null ? null : describeCost(value.usage, value.isPartial) || null}</>;
 }
 
 const hasNoTokens = ({ read, written }: PricedUsage['unpriced']): boolean => read === 0 && written === 0;
 
 /**
- * Returns a sentence such as `The tokens cost about $0.0071.` With `isPartial`, the cost is stated as a lower bound.
+ * Returns a sentence such as `Estimated cost: $0.0071.` With `isPartial`, the cost is stated as a lower bound.
  */
 export function describeCost(usage: readonly PricedUsage[], isPartial = false): string {
   const costs = usage.flatMap(({ cost }) => cost ?? []);
   const unpricedModels = [
     ...new Set(
       usage.flatMap(({ model, unpriced: unpricedUsage }) =>
-        unpricedUsage.calls > 0 && !hasNoTokens(unpricedUsage) ? (model ?? 'a model') : [],
+        unpricedUsage.calls > 0 && !hasNoTokens(unpricedUsage) ? (model ?? 'an unnamed model') : [],
       ),
     ),
   ];
@@ -72,11 +72,11 @@ export function describeCost(usage: readonly PricedUsage[], isPartial = false): 
     ...(costs.length === 0
       ? []
       : [
-          `The tokens cost ${unpricedModels.length === 0 && !isPartial && !hasCallsWithoutTokens ? 'about' : 'more than'} ${formatDollars(cost)}.`,
+          `Estimated cost: ${unpricedModels.length === 0 && !isPartial && !hasCallsWithoutTokens ? '' : 'at least '}${formatDollars(cost)}.`,
         ]),
     ...(unpricedModels.length === 0
       ? []
-      : [`No price is known for ${unpricedModels.join(', ')}: the file of --prices can have it.`]),
+      : [`No price is known for ${unpricedModels.join(', ')}. Add prices with --prices.`]),
     ...(hasCallsWithoutTokens ? ['Some calls reported no token counts.'] : []),
   ].join(' ');
 }

@@ -1,11 +1,22 @@
 /**
- * The conversation view, extended with the features that saved traces lack: the cost, and loading the rest of a large
+ * The conversation view, extended with the features that saved traces lack: Markdown, the cost, and loading the rest of a large
  * trace.
  */
 import { pluralize } from '../../format.ts';
+import { quoteQueryString } from '../../search-box/query-syntax.ts';
+import { buildSearchLink } from '../values/attribute-links.ts';
 import type { VisualizationProps } from '../waterfall-view.tsx';
+import type { MessageFeatures } from './content-view.tsx';
 import { ConversationPanel } from './conversation.tsx';
 import { CostSummary } from './cost.tsx';
+import { Markdown } from './markdown.tsx';
+
+const maxQueryChars = 200;
+const features: MessageFeatures = {
+  Markdown,
+  buildLink: (json, node) =>
+    buildSearchLink(`text:${quoteQueryString(json.getText(json.getLeaves(node, 1)[0] ?? node, maxQueryChars))}`),
+};
 
 export function LiveConversation(props: VisualizationProps) {
   const { state } = props;
@@ -14,7 +25,7 @@ export function LiveConversation(props: VisualizationProps) {
   if (trace === undefined || state.run.value == null)
     return (
       <p class="conversation page quiet">
-        {state.run.value === null ? 'No agent called a model or a tool in this trace.' : 'Reading the conversation'}
+        {state.run.value === null ? 'This trace has no model or tool calls.' : 'Loading conversation…'}
       </p>
     );
   const { originNs, extentNs } = trace;
@@ -22,6 +33,7 @@ export function LiveConversation(props: VisualizationProps) {
   return (
     <ConversationPanel
       {...props}
+      features={features}
       header={
         <>
           <p class="quiet">
@@ -29,8 +41,8 @@ export function LiveConversation(props: VisualizationProps) {
           </p>
           {unreadCount === 0 ? null : (
             <p class="warn">
-              This trace is large: {pluralize(unreadCount, 'later span')} {unreadCount === 1 ? 'is' : 'are'} not read
-              yet. <button onClick={() => void state.loadAgentRun(Infinity)}>read all</button>
+              This trace is large: {pluralize(unreadCount, 'later span has', 'later spans have')} not been loaded.{' '}
+              <button onClick={() => void state.loadAgentRun(Infinity)}>Load all</button>
             </p>
           )}
         </>

@@ -8,7 +8,7 @@ const maxNameLength = 40;
 
 /**
  * Returns
- * `support made 4 calls of opal-4 and used pay_credit. It read 1,323 tokens, 87 % of them from the cache, and wrote 86.`
+ * `support made 4 calls to opal-4 and used pay_credit. Usage: 1,323 input tokens (87% cached) and 86 output tokens.`
  */
 export function summarizeRun(
   steps: readonly Pick<ConversationStep, 'agents' | 'model' | 'tool'>[],
@@ -19,19 +19,15 @@ export function summarizeRun(
     ...(modelCalls.length === 0
       ? []
       : [
-          `made ${pluralize(modelCalls.length, 'call')} of ${formatNames(modelCalls.map(({ model }) => model ?? 'a model'))}`,
+          `made ${pluralize(modelCalls.length, 'call')} to ${formatNames(modelCalls.map(({ model }) => model ?? 'a model'))}`,
         ]),
     ...(modelCalls.length === steps.length
       ? []
       : [`used ${formatNames(steps.flatMap(({ tool }) => tool?.name ?? []))}`]),
   ];
   const agent = steps[0]?.agents[0];
-  return `${agent === undefined ? 'An agent' : truncateMiddle(agent, maxNameLength)} ${activities.join(' and ')}. ${summarizeTokens(tokens)}`.trim();
+  return `${agent === undefined ? 'An agent' : truncateMiddle(agent, maxNameLength)} ${activities.join(' and ') || 'received a prompt'}. ${summarizeTokens(tokens)}`.trim();
 }
-
-/** Returns `once`, `twice` or `4 times`. */
-export const formatRepeatCount = (count: number): string =>
-  count === 1 ? 'once' : count === 2 ? 'twice' : pluralize(count, 'time');
 
 function formatNames(allNames: readonly string[]): string {
   const names = [...new Set(allNames)];
@@ -41,41 +37,35 @@ function formatNames(allNames: readonly string[]): string {
   return listedNames.length === 0 ? `${lastLabel}` : `${listedNames.join(', ')} and ${lastLabel}`;
 }
 
-/** Describes how much of the message history survived a rewrite: `only the first 3 of 17 messages came again`. */
+/** Describes how much of the message history survived a rewrite: `only the first 3 of 17 messages were resent`. */
 export function describeRewrite({
   kept: keptCount,
   of: totalCount,
 }: NonNullable<ConversationStep['rewritten']>): string {
   const keptLabel =
     keptCount === 0 ? 'none' : keptCount === 1 ? 'only the first' : `only the first ${formatCount(keptCount)}`;
-  return `${keptLabel} of ${pluralize(totalCount, 'message')} came again`;
+  return `${keptLabel} of ${pluralize(totalCount, 'message')} ${keptCount === 1 ? 'was' : 'were'} resent`;
 }
 
 /** Returns an empty string if no tokens were reported. */
 function summarizeTokens(tokens: TokenCounts): string {
-  return tokens.read + tokens.written === 0 ? '' : `It ${describeTokens(tokens)}.`;
+  return tokens.read + tokens.written === 0 ? '' : `Usage: ${describeTokens(tokens)}.`;
 }
 
-/** Returns `read 1,323 tokens, 87 % of them from the cache, and wrote 86`. */
-export function describeTokens(tokens: TokenCounts): string {
-  const cachedPercent = formatCachedPercent(tokens);
-  const cacheClause = cachedPercent === '' ? '' : `, ${cachedPercent} of them from the cache,`;
-  return `read ${pluralize(tokens.read, 'token')}${cacheClause} and wrote ${formatCount(tokens.written)}`;
-}
+/** Returns `1,323 input tokens (87% cached) and 86 output tokens`. */
+export const describeTokens = (tokens: TokenCounts): string =>
+  `${pluralize(tokens.read, 'input token')}${formatCacheNote(tokens)} and ${pluralize(tokens.written, 'output token')}`;
 
-/** Returns `read 382 tokens, 85 % cached` and `wrote 32`, or an empty list if no tokens were reported. */
+/** Returns `382 input (85% cached), 32 output tokens`, or an empty list if no tokens were reported. */
 export function formatTokenStats(tokens: TokenCounts): string[] {
   const { read, written } = tokens;
-  if (read + written === 0) return [];
-  const cachedPercent = formatCachedPercent(tokens);
-  return [
-    `read ${pluralize(read, 'token')}${cachedPercent === '' ? '' : `, ${cachedPercent} cached`}`,
-    `wrote ${formatCount(written)}`,
-  ];
+  return read + written === 0
+    ? []
+    : [`${formatCount(read)} input${formatCacheNote(tokens)}, ${pluralize(written, 'output token')}`];
 }
 
-/** Returns `87 %`, or an empty string if nothing was cached. Never rounds up to 100%. */
-function formatCachedPercent({ read, cached }: TokenCounts): string {
+/** Returns ` (87% cached)`, or an empty string if nothing was cached. Never rounds to 0% or up to 100%. */
+function formatCacheNote({ read, cached }: TokenCounts): string {
   if (cached === 0 || read === 0) return '';
-  return `${cached >= read ? 100 : Math.min(99, Math.round((100 * cached) / read))} %`;
+  return ` (${cached >= read ? 100 : Math.min(99, Math.round((100 * cached) / read)) || '<1'}% cached)`;
 }

@@ -40,19 +40,19 @@ function buildModelLines(step: TurnStep, { history, handoffTo, executedCallIds }
     .slice(0, responseStartIndex)
     .map(({ role, parts }): TranscriptLine =>
       role === 'system'
-        ? createLine('', [createFold('instructions', parts.flatMap(toContent))])
-        : createLine(role === 'assistant' ? model : role, parts.flatMap(toContent)),
+        ? createLine('System', [createFold('Instructions', parts.flatMap(toContent))])
+        : createLine(formatRole(role), parts.flatMap(role === 'tool' ? toContent : toMessageContent)),
     );
   const output: LineContent[] = [
     ...(error === null ? [] : [{ kind: 'error' as const, text: `✕ ${error}` }]),
-    ...remainingParts.flatMap(toContent),
-    ...(isOnlyToolCalls ? [createNote(`asked for ${requestedTools.join(', ')}`)] : []),
+    ...remainingParts.flatMap(toMessageContent),
+    ...(isOnlyToolCalls ? [createNote(`Requested ${requestedTools.join(', ')}`)] : []),
     ...evaluations.map((evaluation) => createNote(formatEvaluation(evaluation))),
   ];
   // Some agents report user input that is not part of any model call.
   const isInputOnly = model === '' && responseParts.length === 0 && error === null;
   return [
-    ...(handoffTo === null ? [] : [createLine('', [createNote(`${handoffTo} goes on`)])]),
+    ...(handoffTo === null ? [] : [createLine('', [createNote(`Handed off to ${handoffTo}`)])]),
     ...(history.length === 0 ? [] : [createLine('', [createHistoryFold(history)])]),
     ...(historyRewrite === null
       ? []
@@ -60,12 +60,12 @@ function buildModelLines(step: TurnStep, { history, handoffTo, executedCallIds }
           createLine('', [
             {
               kind: 'warn' as const,
-              text: `! The history was rewritten: ${describeRewrite(historyRewrite)}. The provider’s cache ended there.`,
+              text: `⚠ The history was rewritten: ${describeRewrite(historyRewrite)}. This invalidates the prompt cache from that point.`,
             },
           ]),
         ]),
     ...inputLines,
-    ...(isInputOnly ? [] : [createLine(model || 'model', output, formatStepStats(step))]),
+    ...(isInputOnly ? [] : [createLine('Assistant', output, formatStepStats(step))]),
   ];
 }
 
@@ -74,7 +74,7 @@ function buildToolLine(step: TurnStep, { name, args, result }: NonNullable<TurnS
   const call = toCallContent(name, args);
   const output = result === error ? [] : toValueContent(result);
   return createLine(
-    'tool',
+    'Tool',
     [
       ...call,
       ...(error === null ? [] : [{ kind: 'error' as const, text: `✕ ${error}` }]),
@@ -84,11 +84,11 @@ function buildToolLine(step: TurnStep, { name, args, result }: NonNullable<TurnS
             {
               kind: 'span' as const,
               spanId: failedChild.spanId,
-              text: `${failedChild.service} ${failedChild.name} failed in it${failedChild.error === error ? '' : `: ${failedChild.error}`}`,
+              text: `Failed in ${failedChild.service} ${failedChild.name}${failedChild.error === error ? '' : `: ${failedChild.error}`}`,
             },
           ]),
       // Separate the result from multi-line arguments.
-      ...(call.length > 1 && output.length > 0 ? [createNote('answered')] : []),
+      ...(call.length > 1 && output.length > 0 ? [createNote('Result')] : []),
       ...output,
     ],
     formatDuration(Number(step.durationNs)),
@@ -109,12 +109,17 @@ const createLine = (speaker: string, content: readonly LineContent[], stats = ''
 });
 const createNote = (text: string): LineContent => ({ kind: 'quiet', text });
 
+const formatRole = (role: string): string => role.charAt(0).toUpperCase() + role.slice(1);
+
+const toMessageContent = (part: MessagePart): LineContent[] =>
+  part.kind === 'text' ? [{ kind: 'markdown', text: part.text }] : toContent(part);
+
 function toContent(part: MessagePart): LineContent[] {
   switch (part.kind) {
     case 'text':
       return [{ kind: 'text', text: part.text }];
     case 'thinking':
-      return [createFold('thought', [{ kind: 'text', text: part.text }])];
+      return [createFold('Reasoning', [{ kind: 'text', text: part.text }])];
     case 'call':
       return toCallContent(part.name, part.args);
     case 'file':
@@ -142,14 +147,14 @@ function toHistoryContent({ role, parts }: StepMessage): LineContent[] {
   const content = parts.flatMap(toContent);
   if (content.some(({ kind }) => kind === 'tool')) return content;
   const firstText = content.find(({ kind }) => kind === 'text');
-  if (firstText === undefined) return [createNote(role), ...content];
-  return content.map((item) => (item === firstText ? { kind: 'tool', name: role, text: item.text } : item));
+  if (firstText === undefined) return [createNote(formatRole(role)), ...content];
+  return content.map((item) => (item === firstText ? { kind: 'tool', name: formatRole(role), text: item.text } : item));
 }
 
 /** While collapsed, the section previews the user's earlier messages. */
 const createHistoryFold = (history: readonly StepMessage[]): LineContent =>
   createFold(
-    `${pluralize(history.length, 'message')} of earlier turns`,
+    pluralize(history.length, 'earlier message'),
     history.flatMap(toHistoryContent),
     history.flatMap(({ role, parts }) =>
       role === 'user' ? parts.flatMap(toContent).filter(({ kind }) => kind === 'text') : [],
@@ -176,19 +181,19 @@ const maxUrlLength = 2_000;
 
 /** Never loads external resources: a URL is shown as text. */
 function toFileContent(mediaType: string, source: string | null): LineContent {
-  if (source === null) return createNote(`${mediaType}, not sent`);
+  if (source === null) return createNote(`${mediaType} (not captured)`);
   const imageUrl = toImageDataUrl(source);
   const sizeLabel = formatBytes(Math.round((source.length * 3) / 4));
-  if (imageUrl !== null) return { kind: 'image', text: `show the image (${sizeLabel})`, source: imageUrl };
+  if (imageUrl !== null) return { kind: 'image', text: `Show image (${sizeLabel})`, source: imageUrl };
   return source.length > maxUrlLength ? createNote(`${mediaType}, ${sizeLabel}`) : { kind: 'text', text: source };
 }
 
 const formatEvaluation = ({ name, score, label, explanation }: Evaluation): string =>
-  `${name} ${[score, label, explanation].filter((field) => field !== null).join(', ')}`;
+  `Evaluation ${name}: ${[score, label, explanation].filter((field) => field !== null).join(', ')}`;
 
-/** Returns `1.08 s · read 382 tokens, 85 % cached · wrote 32`. */
-const formatStepStats = ({ durationNs, tokens }: TurnStep): string =>
-  [formatDuration(Number(durationNs)), ...formatTokenStats(tokens)].join(' · ');
+/** Returns `opal-4 · 1.08 s · 382 input (85% cached), 32 output tokens`. */
+const formatStepStats = ({ model, durationNs, tokens }: TurnStep): string =>
+  [...(model === null ? [] : [model]), formatDuration(Number(durationNs)), ...formatTokenStats(tokens)].join(' · ');
 
 // Images embedded in messages. Only raster formats are shown, because they cannot contain scripts.
 

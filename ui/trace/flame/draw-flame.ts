@@ -43,7 +43,7 @@ export function drawFlame(ctx: CanvasRenderingContext2D, scene: FlameScene, { wi
       const color = colors[trace.service[span] as number] ?? palette.quiet;
       const box = [left, y, Math.max(1, right - left - 1), boxHeightPx - 1] as const;
       // An opaque background hides the connector lines behind the box.
-      ctx.fillStyle = palette.ground;
+      ctx.fillStyle = palette.raised;
       ctx.fillRect(...box);
       // A light tint keeps the label readable on every color.
       ctx.globalAlpha = 0.35;

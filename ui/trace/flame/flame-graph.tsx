@@ -3,12 +3,11 @@ import { useEffect, useMemo, useRef } from 'preact/hooks';
 import { prepareCanvas, createFrameScheduler } from '../../charts/canvas.ts';
 import { getRangeLength } from '../../charts/range.ts';
 import { formatDuration } from '../../format.ts';
-import { Minimap } from '../minimap.ts';
+import { MinimapView } from '../minimap-view.tsx';
 import { usePointer } from '../use-pointer.ts';
 import { getRowElementId } from '../row-elements.ts';
 import { type VisualizationProps, noVisibleSpansMessage } from '../waterfall-view.tsx';
 import { type Scene, describeRow } from '../scene.ts';
-import { TimelineHeader } from '../timeline-header.tsx';
 import { noIndex, formatSpanLabel } from '../trace.ts';
 import { useTraceShortcuts } from '../use-trace-shortcuts.ts';
 import { useScene } from '../use-scene.ts';
@@ -33,18 +32,17 @@ export function FlameGraph({ state, onLeave }: VisualizationProps) {
   const scene = useRef<FlameScene | null>(null);
   scene.current = baseScene === null || layout === null ? null : { ...baseScene, layout };
 
-  const frameScheduler = useMemo(() => {
-    let minimapRenderer: Minimap | null = null;
-    return createFrameScheduler(() => {
-      const [canvas, rulerCanvas, minimapCanvas] = [bars.current, ruler.current, minimap.current];
-      if (scene.current === null || canvas === null || rulerCanvas === null || minimapCanvas === null) return;
-      minimapRenderer ??= new Minimap(minimapCanvas);
-      minimapRenderer.draw(scene.current.trace, scene.current.range, scene.current);
-      drawRuler(rulerCanvas, scene.current);
-      const { ctx, width, height } = prepareCanvas(canvas);
-      drawFlame(ctx, scene.current, { width, height, top: scroller.current?.scrollTop ?? 0 });
-    });
-  }, []);
+  const frameScheduler = useMemo(
+    () =>
+      createFrameScheduler(() => {
+        const [canvas, rulerCanvas] = [bars.current, ruler.current];
+        if (scene.current === null || canvas === null || rulerCanvas === null) return;
+        drawRuler(rulerCanvas, scene.current);
+        const { ctx, width, height } = prepareCanvas(canvas);
+        drawFlame(ctx, scene.current, { width, height, top: scroller.current?.scrollTop ?? 0 });
+      }),
+    [],
+  );
   useEffect(() => frameScheduler.request());
   useEffect(() => {
     const observer = new ResizeObserver(() => frameScheduler.request());
@@ -89,12 +87,15 @@ export function FlameGraph({ state, onLeave }: VisualizationProps) {
   };
   return (
     <div class="waterfall" style={{ '--names': '0px' }}>
-      <TimelineHeader trace={trace} minimap={minimap} ruler={ruler} />
+      <MinimapView scene={baseScene} canvas={minimap} />
+      <div class="ruler">
+        <canvas ref={ruler} aria-hidden="true" title="Drag to zoom" />
+      </div>
       <div
         ref={scroller}
         class="scroller"
         role="tree"
-        aria-label="Spans, as a flame graph"
+        aria-label="Flame graph"
         tabIndex={0}
         {...(cursor === noIndex ? {} : { 'aria-activedescendant': getRowElementId(cursor) })}
         onScroll={frameScheduler.request}

@@ -48,36 +48,38 @@ export function SpanLinks({ traceId, spanId, startMs, kind, details }: SpanLinks
   return (
     <>
       {outgoingRequest.value === null || outgoingRequest.value.length === 0 ? null : (
-        <>
+        <div>
           <dt>Links to</dt>
           <dd>
             <LinkedSpanList spans={outgoingRequest.value} />
           </dd>
-        </>
+        </div>
       )}
-      <dt>Linked by</dt>
-      <dd>
-        {!shouldSearch ? (
-          <button class="bare" onClick={() => setShouldSearch(true)}>
-            Find such spans
-          </button>
-        ) : incomingRequest.error !== null ? (
-          <ErrorMessage error={incomingRequest.error} retry={incomingRequest.retry} />
-        ) : incomingRequest.value === null || incomingRequest.isLoading ? (
-          <span class="quiet">looking for spans that link to it</span>
-        ) : incomingRequest.value.length > 0 ? (
-          <LinkedSpanList spans={incomingRequest.value} />
-        ) : (
-          <>
-            no span {searchRangeMs === shortSearchMs ? 'in the ten minutes' : 'in the day'} after it{' '}
-            {searchRangeMs === shortSearchMs ? (
-              <button class="bare" onClick={() => setSearchRangeMs(longSearchMs)}>
-                Search a day
-              </button>
-            ) : null}
-          </>
-        )}
-      </dd>
+      <div>
+        <dt>Linked from</dt>
+        <dd>
+          {!shouldSearch ? (
+            <button class="bare" onClick={() => setShouldSearch(true)}>
+              Find linking spans
+            </button>
+          ) : incomingRequest.error !== null ? (
+            <ErrorMessage error={incomingRequest.error} retry={incomingRequest.retry} />
+          ) : incomingRequest.value === null || incomingRequest.isLoading ? (
+            <span class="quiet">Searching…</span>
+          ) : incomingRequest.value.length > 0 ? (
+            <LinkedSpanList spans={incomingRequest.value} />
+          ) : (
+            <>
+              No spans within {searchRangeMs === shortSearchMs ? '10 minutes' : '24 hours'}.{' '}
+              {searchRangeMs === shortSearchMs ? (
+                <button class="bare" onClick={() => setSearchRangeMs(longSearchMs)}>
+                  Search 24 hours
+                </button>
+              ) : null}
+            </>
+          )}
+        </dd>
+      </div>
     </>
   );
 }
@@ -92,7 +94,7 @@ const LinkedSpanList = ({ spans }: { readonly spans: readonly LinkedSpan[] }) =>
     {spans.map(({ traceId, spanId, name, startMs }) => (
       <div key={traceId + spanId}>
         <a class="plain" href={formatUrl({ path: `/ui/trace/${traceId}`, parameters: { span: spanId } })}>
-          <bdi>{name || `trace ${traceId.slice(0, 8)}…`}</bdi>
+          <bdi>{name || `Trace ${traceId.slice(0, 8)}…`}</bdi>
         </a>
         {startMs === null ? null : <span class="quiet"> {formatTime(startMs, settings.value.zone)}</span>}
       </div>

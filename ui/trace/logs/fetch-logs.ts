@@ -16,14 +16,14 @@ export async function fetchLogs(url: string, pageOrigin: string): Promise<LogRes
       headers: { accept: 'application/json' },
       signal: AbortSignal.timeout(timeoutMs),
     });
-    if (!response.ok) return { reason: `${host} answered with the status ${response.status}.` };
+    if (!response.ok) return { reason: `${host} returned HTTP ${response.status}.` };
     body = await response.text();
   } catch {
     // Browsers do not distinguish network, CORS and mixed-content errors.
     if (protocol === 'http:' && pageOrigin.startsWith('https:'))
-      return { reason: `This page came over https, so browsers read no logs over http from ${host}.` };
-    return { reason: `${host} does not answer, or does not let pages of ${pageOrigin} read its answers (CORS).` };
+      return { reason: `The browser blocks HTTP requests to ${host} from an HTTPS page.` };
+    return { reason: `${host} is unreachable, or its CORS policy does not allow ${pageOrigin}.` };
   }
   const lines = parseLogLines(body);
-  return lines === null ? { reason: `${host} did not answer with logs in JSON.` } : { lines };
+  return lines === null ? { reason: `${host} did not return logs as JSON.` } : { lines };
 }

@@ -26,13 +26,13 @@ export function SpanLogs({ url }: SpanLogsProps) {
     return fetchLogsInWorker(url, signal);
   });
   const [visibleCount, setVisibleCount] = useState(itemsPerPage);
-  if (error !== null) return <p class="quiet">The logs could not be read: reload the page.</p>;
-  if (value === null) return <p class="quiet appears">Reading the logs</p>;
-  if ('reason' in value) return <p class="quiet">No logs here: {value.reason}</p>;
+  if (error !== null) return <p class="quiet">Could not load the logs. Reload the page to try again.</p>;
+  if (value === null) return <p class="quiet appears">Loading logs…</p>;
+  if ('reason' in value) return <p class="quiet">Could not load the logs. {value.reason}</p>;
   const { lines } = value;
   return (
     <section>
-      <h3>{lines.length === 0 ? 'No logs' : pluralize(lines.length, 'line of logs', 'lines of logs')}</h3>
+      <h3>{lines.length === 0 ? 'No logs' : pluralize(lines.length, 'log line')}</h3>
       <ul class="attributes">
         {lines.slice(0, visibleCount).map(({ timeNs, text }, index) => (
           <li key={index}>
@@ -61,7 +61,7 @@ function fetchLogsInWorker(url: string, signal: AbortSignal): Promise<LogResult>
   const result = new Promise<LogResult>((resolve, reject) => {
     worker.addEventListener('message', ({ data }: MessageEvent<LogResult>) => resolve(data));
     worker.addEventListener('error', ({ message }) => reject(new Error(message)));
-    signal.addEventListener('abort', () => reject(new Error('nobody waits for it')));
+    signal.addEventListener('abort', () => reject(new Error('the request was aborted')));
   });
   worker.postMessage(url);
   return result.finally(() => worker.terminate());

@@ -1,7 +1,7 @@
 /** Lists the attributes of a span, event, link or resource, one per line where they fit. */
 import './values.css';
 import { useMemo, useState } from 'preact/hooks';
-import { replaceParameters, formatUrl } from '../../router.ts';
+import { replaceParameters } from '../../router.ts';
 import { copyToClipboard } from '../../shell/clipboard.ts';
 import type { DisplayAttribute } from '../span-details.ts';
 import { JsonIndex, rootNode } from './json-index.ts';
@@ -9,26 +9,19 @@ import { TextValue } from './text-value.tsx';
 import { ShowMore } from './show-more.tsx';
 import { formatJsonPreview } from './preview.ts';
 import { JsonTree } from './json-tree.tsx';
-import { buildJsonNodeQuery, buildValueQuery } from './value-query.ts';
+import type { AttributeLinks } from './attribute-links.ts';
 
 interface AttributeListProps {
   readonly title: string;
   readonly attributes: readonly DisplayAttribute[];
   /** The search filter. Attributes that do not match are hidden. */
   readonly pattern: RegExp | null;
-  /** Returns a link to similar spans, grouped by the given attribute. */
-  readonly buildGroupLink: (key: string) => string;
+  readonly links: AttributeLinks | undefined;
   /** Whether to show the title even if there are no attributes. */
   readonly isShownWhenEmpty?: boolean;
 }
 
-export function AttributeList({
-  title,
-  attributes,
-  pattern,
-  buildGroupLink,
-  isShownWhenEmpty = false,
-}: AttributeListProps) {
+export function AttributeList({ title, attributes, pattern, links, isShownWhenEmpty = false }: AttributeListProps) {
   const matchingAttributes = useMemo(() => filterAndSort(attributes, pattern), [attributes, pattern]);
   const [visibleCount, setVisibleCount] = useState(initialAttributeCount);
   if (matchingAttributes.length === 0 && !isShownWhenEmpty) return null;
@@ -37,12 +30,7 @@ export function AttributeList({
       {title === '' ? null : <h3>{title}</h3>}
       <ul class="attributes">
         {matchingAttributes.slice(0, visibleCount).map((attribute) => (
-          <AttributeRow
-            key={attribute.key}
-            attribute={attribute}
-            pattern={pattern}
-            groupHref={buildGroupLink(attribute.key)}
-          />
+          <AttributeRow key={attribute.key} attribute={attribute} pattern={pattern} links={links} />
         ))}
         <ShowMore visibleCount={visibleCount} totalCount={matchingAttributes.length} onChange={setVisibleCount} />
       </ul>
@@ -64,17 +52,15 @@ function filterAndSort(attributes: readonly DisplayAttribute[], pattern: RegExp 
 interface AttributeRowProps {
   readonly attribute: DisplayAttribute;
   readonly pattern: RegExp | null;
-  readonly groupHref: string;
+  readonly links: AttributeLinks | undefined;
 }
 
-function AttributeRow({ attribute, pattern, groupHref }: AttributeRowProps) {
-  const { key, value, isString } = attribute;
+function AttributeRow({ attribute, pattern, links }: AttributeRowProps) {
+  const { key, value } = attribute;
   const json = useMemo(() => JsonIndex.parse(value), [value]);
   const [isCollapsed, setIsCollapsed] = useState(json !== null && isShortArray(json));
   const [isRaw, setIsRaw] = useState(false);
   const isTree = json?.hasChildren(rootNode) === true;
-  const query =
-    isTree && !isString ? buildJsonNodeQuery(attribute, json, rootNode, 0) : buildValueQuery(key, value, isString);
   return (
     <li>
       {isTree ? (
@@ -84,7 +70,7 @@ function AttributeRow({ attribute, pattern, groupHref }: AttributeRowProps) {
           </button>
           {isCollapsed ? null : (
             <button class="bare" aria-pressed={isRaw} onClick={() => setIsRaw(!isRaw)}>
-              as text
+              Raw
             </button>
           )}
         </div>
@@ -102,7 +88,7 @@ function AttributeRow({ attribute, pattern, groupHref }: AttributeRowProps) {
               key={pattern?.source}
               json={json}
               pattern={pattern}
-              buildQuery={(source, node, depth) => buildJsonNodeQuery(attribute, source, node, depth)}
+              buildLink={links && ((...target) => links.toNode(attribute, ...target))}
             />
           ) : (
             <TextValue name={key} text={value} pattern={pattern} />
@@ -111,13 +97,17 @@ function AttributeRow({ attribute, pattern, groupHref }: AttributeRowProps) {
       )}
       <span class="uses">
         {value.length > maxFindLength ? null : (
-          <button onClick={() => replaceParameters({ find: `${key}=${value}` })}>find here</button>
+          <button onClick={() => replaceParameters({ find: `${key}=${value}` })}>Find in trace</button>
         )}
-        <a href={formatUrl({ path: '/ui/', parameters: { q: query } })}>search everywhere</a>
-        <a href={groupHref} title={`Which values of ${key} are slow or fail, among spans that do the same`}>
-          group by
-        </a>
-        <button onClick={() => void copyToClipboard(value, key)}>copy</button>
+        {links === undefined ? null : (
+          <>
+            <a href={links.toValue(attribute, isTree ? json : null)}>Search traces</a>
+            <a href={links.toGroups(key)} title={`Compare latency and errors of this operation by ${key}`}>
+              Group by
+            </a>
+          </>
+        )}
+        <button onClick={() => void copyToClipboard(value, key)}>Copy</button>
       </span>
     </li>
   );

@@ -1,6 +1,5 @@
 /** Renders JSON as a collapsible tree. Each node can be copied, or used to search all traces. */
 import { useMemo, useState } from 'preact/hooks';
-import { formatUrl } from '../../router.ts';
 import { copyToClipboard } from '../../shell/clipboard.ts';
 import { findJsonMatches } from './filter.ts';
 import { JsonIndex, jsonLiteralPattern, rootNode } from './json-index.ts';
@@ -9,7 +8,7 @@ import { ShowMore } from './show-more.tsx';
 import { formatJsonPreview } from './preview.ts';
 import { needsMultipleRows, getAutoExpandedNodes, itemsPerPage } from './auto-expand.ts';
 
-interface JsonTreeProps {
+export interface JsonTreeProps {
   readonly json: JsonIndex;
   /**
    * The search filter, which expands matching nodes and hides the rest. Callers must change the element's `key` when
@@ -17,9 +16,9 @@ interface JsonTreeProps {
    */
   readonly pattern: RegExp | null;
   /**
-   * Returns a query for spans with the same value. `depth` is the number of JSON strings that this JSON is nested in.
+   * Returns a link to spans with the same value. `depth` is the number of JSON strings that this JSON is nested in.
    */
-  readonly buildQuery: (json: JsonIndex, node: number, depth: number) => string;
+  readonly buildLink: ((json: JsonIndex, node: number, depth: number) => string) | undefined;
   readonly depth?: number;
 }
 
@@ -30,7 +29,7 @@ interface TreeContext extends Required<JsonTreeProps> {
   readonly toggle: (node: number) => void;
 }
 
-export function JsonTree({ json, pattern, buildQuery, depth = 0 }: JsonTreeProps) {
+export function JsonTree({ json, pattern, buildLink, depth = 0 }: JsonTreeProps) {
   const matches = useMemo(() => (pattern === null ? null : findJsonMatches(json, pattern)), [json, pattern]);
   const [open, setOpen] = useState<ReadonlySet<number>>(
     () => matches?.open ?? new Set(getAutoExpandedNodes(json, rootNode)),
@@ -44,10 +43,10 @@ export function JsonTree({ json, pattern, buildQuery, depth = 0 }: JsonTreeProps
   return (
     <>
       <ChildList
-        tree={{ json, pattern, buildQuery, depth, visible: matches?.visible ?? null, open, toggle }}
+        tree={{ json, pattern, buildLink, depth, visible: matches?.visible ?? null, open, toggle }}
         node={rootNode}
       />
-      {json.isTruncated ? <p class="quiet">The sender cut off the rest.</p> : null}
+      {json.isTruncated ? <p class="quiet">The SDK truncated this value.</p> : null}
     </>
   );
 }
@@ -76,7 +75,7 @@ function ChildList({ tree: { json, visible }, tree, node }: NodeProps) {
 }
 
 function TreeNode({ tree, node, name }: NodeProps & { readonly name: string }) {
-  const { json, pattern, buildQuery, depth } = tree;
+  const { json, pattern, buildLink, depth } = tree;
   const hasChildren = json.hasChildren(node);
   const isOpen = tree.open.has(node);
   const preview = hasChildren ? formatJsonPreview(json, node) : json.getText(node, maxPreviewChars);
@@ -99,8 +98,8 @@ function TreeNode({ tree, node, name }: NodeProps & { readonly name: string }) {
           </>
         )}
         <span class="uses">
-          <button onClick={() => void copyToClipboard(json.getText(node), name)}>copy</button>
-          <a href={formatUrl({ path: '/ui/', parameters: { q: buildQuery(json, node, depth) } })}>search everywhere</a>
+          <button onClick={() => void copyToClipboard(json.getText(node), name)}>Copy</button>
+          {buildLink === undefined ? null : <a href={buildLink(json, node, depth)}>Search traces</a>}
         </span>
       </div>
       {isOpen ? (
@@ -119,7 +118,7 @@ const maxPreviewChars = 200;
 
 /** A long string, which may itself contain JSON. */
 function ExpandedString({
-  tree: { json, pattern, buildQuery, depth },
+  tree: { json, pattern, buildLink, depth },
   node,
   name,
 }: NodeProps & { readonly name: string }) {
@@ -128,6 +127,6 @@ function ExpandedString({
   return nestedJson === null ? (
     <TextValue name={name} text={text} pattern={pattern} />
   ) : (
-    <JsonTree json={nestedJson} pattern={pattern} buildQuery={buildQuery} depth={depth + 1} />
+    <JsonTree json={nestedJson} pattern={pattern} buildLink={buildLink} depth={depth + 1} />
   );
 }

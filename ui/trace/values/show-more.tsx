@@ -13,7 +13,7 @@ export function ShowMore({ visibleCount, totalCount, onChange }: ShowMoreProps) 
   return (
     <li>
       <button class="bare" onClick={() => onChange(visibleCount + itemsPerPage)}>
-        {formatCount(Math.min(itemsPerPage, totalCount - visibleCount))} more of {formatCount(totalCount)}
+        Show {formatCount(Math.min(itemsPerPage, totalCount - visibleCount))} more of {formatCount(totalCount)}
       </button>
     </li>
   );

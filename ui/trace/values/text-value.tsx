@@ -1,4 +1,5 @@
 /** Renders a string value. Long text is collapsed to twelve lines, and expands on click. */
+import './values.css';
 import type { ComponentChildren } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { formatBytes } from '../../format.ts';
@@ -12,7 +13,7 @@ const maxUrlLength = 2_000;
 /** A match beyond this offset may fall outside the first twelve lines. */
 const maxVisibleOffset = 300;
 
-interface TextValueProps {
+export interface TextValueProps {
   /** The attribute or JSON key, which helps to choose the layout. */
   readonly name: string;
   readonly text: string;
@@ -59,7 +60,7 @@ function LongText({ name, text, pattern }: TextValueProps) {
       </div>
       {isExpanded || isOverflowing || excerpt.length < fullText.length ? (
         <button class="bare" aria-expanded={isExpanded} onClick={() => setIsExpanded(!isExpanded)}>
-          {isExpanded ? `only ${maxCollapsedLines} lines` : `all ${formatBytes(new Blob([text]).size)}`}
+          {isExpanded ? 'Show less' : `Show all (${formatBytes(new Blob([text]).size)})`}
         </button>
       ) : null}
     </>
@@ -79,7 +80,7 @@ export function getExcerpt(text: string, pattern: RegExp | null): string {
   return `…${sliceLines(Math.max(lineStart, matchOffset - maxInlineChars))}`;
 }
 
-function highlightMatches(text: string, pattern: RegExp | null): ComponentChildren {
+export function highlightMatches(text: string, pattern: RegExp | null): ComponentChildren {
   if (pattern === null || text.length > maxExcerptChars) return text;
   return text
     .split(new RegExp(`(${pattern.source})`, 'i'))

@@ -20,7 +20,7 @@ export function CallContextPanel({ ids, a, b, line }: CallContextPanelProps) {
   const contexts = useMemo(() => [buildCallContext(a, line.a), buildCallContext(b, line.b)] as const, [a, b, line]);
   const extentNs = computeCommonExtentNs(contexts);
   return (
-    <section class="places" aria-label="Both places, on one time scale">
+    <section class="places" aria-label="This call in both traces">
       <ContextWaterfall letter="A" id={ids[0]} span={line.a.span} context={contexts[0]} extentNs={extentNs} />
       <ContextWaterfall letter="B" id={ids[1]} span={line.b.span} context={contexts[1]} extentNs={extentNs} />
     </section>
@@ -62,7 +62,6 @@ function ContextWaterfall({ letter, id, span, context, extentNs }: ContextWaterf
       names: namesElement,
       bars: barsElement,
       ruler: rulerElement,
-      minimap: null,
     });
     waterfall.current = instance;
     return () => instance.close();
@@ -98,8 +97,9 @@ function ContextWaterfall({ letter, id, span, context, extentNs }: ContextWaterf
   return (
     <div class="waterfall">
       <p>
-        <b>{letter}</b> {cursor === noIndex ? <span class="warn">There is no such call here. </span> : null}
-        <a href={buildSpanLink(span)}>open it in its trace</a>
+        <span class="badge accent">{letter}</span>{' '}
+        {cursor === noIndex ? <span class="warn">This trace does not have the call. </span> : null}
+        <a href={buildSpanLink(span)}>Open in trace</a>
       </p>
       <div class="ruler">
         <canvas ref={ruler} aria-hidden="true" />
@@ -108,7 +108,7 @@ function ContextWaterfall({ letter, id, span, context, extentNs }: ContextWaterf
         ref={scroller}
         class="scroller"
         role="tree"
-        aria-label={`The place in ${letter}`}
+        aria-label={`Call in trace ${letter}`}
         tabIndex={0}
         style={{ height: `${Math.min(maxVisibleRows, rows.count) * rowHeightPx + 12}px` }}
       >

@@ -4,9 +4,11 @@ import { type ComponentChildren, Fragment } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { replaceParameters, navigate, currentLocation, formatUrl, type ViewProps } from '../../router.ts';
 import { getServiceColor } from '../../colors.ts';
-import { formatCount, formatDuration, formatTime } from '../../format.ts';
+import { formatCount, formatDuration, formatTime, pluralize } from '../../format.ts';
 import { useRowShortcuts } from '../../shortcuts.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
+import { CopyButton } from '../../shared/copy-button.tsx';
+import { Card, PageHeader } from '../../shared/layout.tsx';
 import { settings } from '../../settings.ts';
 import type { AnalyzedTrace } from '../../trace/worker-protocol.ts';
 import { getSpanName, getServiceName } from '../../trace/trace.ts';
@@ -31,7 +33,7 @@ export function CompareView({ path }: ViewProps) {
   if (a.loaded === null || b.loaded === null || a.reader === null || b.reader === null)
     return (
       <div class="page">
-        <p class="quiet appears">Reading both traces</p>
+        <p class="quiet appears">Loading traces…</p>
       </div>
     );
   return (
@@ -97,91 +99,99 @@ function Comparison({ ids, a, b, children }: ComparisonProps) {
   const hiddenDeltaNs = hiddenLines.reduce((sum, { deltaNs }) => sum + deltaNs, 0);
   return (
     <div class="page compare">
-      <h1 class="sentence">
-        {describeFailures(a, b)}
-        {describeDifference(a, b, medianSampleSize === null ? null : Number(medianSampleSize))}
-      </h1>
-      <ul>
-        <TraceHeading letter="A" id={ids[0]} side={a} />
-        <TraceHeading letter="B" id={ids[1]} side={b} />
-      </ul>
+      <PageHeader
+        breadcrumb={
+          <>
+            <a href={`/ui/trace/${ids[0]}`}>Trace</a> / Comparison
+          </>
+        }
+        title={
+          describeFailures(a, b) + describeDifference(a, b, medianSampleSize === null ? null : Number(medianSampleSize))
+        }
+      />
+      <div class="card-grid">
+        <TraceCard letter="A" id={ids[0]} side={a} />
+        <TraceCard letter="B" id={ids[1]} side={b} />
+      </div>
       {children}
-      <table>
-        <thead>
-          <tr>
-            <th class="number">A − B</th>
-            <th>The calls themselves, without the calls below them</th>
-            <th class="number">A</th>
-            <th class="number">B</th>
-            <th class="number calls">Calls</th>
-            <th class="difference">◂ shorter in A · longer in A ▸</th>
-          </tr>
-        </thead>
-        <tbody ref={tableBodyRef}>
-          {lines.slice(0, lineCount).map((line, index) => (
-            <Fragment key={index}>
-              <BreakdownRow
-                line={line}
-                maxDeltaNs={maxDeltaNs}
-                isOpen={line === expandedLine}
-                rowProps={getRowProps(index)}
-              />
-              {line === expandedLine ? (
-                <tr class="inside">
-                  <td colSpan={6}>
-                    <CallContextPanel ids={ids} a={a} b={b} line={line} />
-                  </td>
-                </tr>
-              ) : null}
-            </Fragment>
-          ))}
-          {hiddenLines.length === 0 ? null : (
-            <tr {...getRowProps(lineCount)}>
-              <td class="number">{formatDelta(hiddenDeltaNs)}</td>
-              <th scope="row">
-                <button class="bare">{formatCount(hiddenLines.length)} others</button>
-              </th>
-              <td colSpan={3}>&nbsp;</td>
-              <DeltaBar deltaNs={hiddenDeltaNs} maxDeltaNs={maxDeltaNs} color="var(--bar)" />
+      <Card title="Self time on the critical path" description="Select a row to see the call in both traces." isFlush>
+        <table class="table breakdown">
+          <thead>
+            <tr>
+              <th class="number">A − B</th>
+              <th>Operation</th>
+              <th class="number">Time in A</th>
+              <th class="number">Time in B</th>
+              <th class="number">Calls in A</th>
+              <th class="number">Calls in B</th>
+              <th class="difference">◂ Faster in A · Slower in A ▸</th>
             </tr>
-          )}
-        </tbody>
-      </table>
-      {expandedLine === null ? (
-        <p class="quiet">
-          Choose a line to see both places on one time scale. <kbd>Enter</kbd>
-        </p>
-      ) : null}
+          </thead>
+          <tbody ref={tableBodyRef}>
+            {lines.slice(0, lineCount).map((line, index) => (
+              <Fragment key={index}>
+                <BreakdownRow
+                  line={line}
+                  maxDeltaNs={maxDeltaNs}
+                  isOpen={line === expandedLine}
+                  rowProps={getRowProps(index)}
+                />
+                {line === expandedLine ? (
+                  <tr class="inside">
+                    <td colSpan={7}>
+                      <CallContextPanel ids={ids} a={a} b={b} line={line} />
+                    </td>
+                  </tr>
+                ) : null}
+              </Fragment>
+            ))}
+            {hiddenLines.length === 0 ? null : (
+              <tr {...getRowProps(lineCount)}>
+                <td class="number">{formatDelta(hiddenDeltaNs)}</td>
+                <th scope="row">
+                  <button class="bare">Show {pluralize(hiddenLines.length, 'more operation')}</button>
+                </th>
+                <td colSpan={4}>&nbsp;</td>
+                <DeltaBar deltaNs={hiddenDeltaNs} maxDeltaNs={maxDeltaNs} color="var(--bar)" />
+              </tr>
+            )}
+          </tbody>
+        </table>
+      </Card>
     </div>
   );
 }
 
-interface TraceHeadingProps {
+interface TraceCardProps {
   readonly letter: string;
   readonly id: string;
   readonly side: AnalyzedTrace;
 }
 
-function TraceHeading({ letter, id, side: { trace, path, source, isComplete } }: TraceHeadingProps) {
+function TraceCard({ letter, id, side: { trace, path, source, isComplete } }: TraceCardProps) {
   const { zone } = settings.value;
   const completeness = summarizeCompleteness(trace, source, isComplete, zone);
   return (
-    <li>
-      <b>{letter}</b>
-      <span class="number">{formatDuration(getTraceDurationNs(trace))}</span>
-      <a class="plain" href={formatUrl({ path: `/ui/trace/${id}`, parameters: {} })}>
+    <section class="card compared-trace" aria-label={`Trace ${letter}`}>
+      <span class="badge accent">{letter}</span>
+      <a class="plain truncate" href={formatUrl({ path: `/ui/trace/${id}`, parameters: {} })}>
         <bdi>
           {getServiceName(trace, path.root)} {getSpanName(trace, path.root)}
         </bdi>
       </a>
-      <span class="quiet">{formatTime(Number(trace.originNs / nsPerMs), zone, { date: true })}</span>
+      <b>{formatDuration(getTraceDurationNs(trace))}</b>
+      <p class="quiet">
+        {formatTime(Number(trace.originNs / nsPerMs), zone, { date: true })} · <code title={id}>{id.slice(0, 8)}…</code>
+        <CopyButton text={id} label={`ID of trace ${letter}`} />
+      </p>
       {isRootMissing(trace) ? (
-        <span class="warn">
-          ! Its root is missing: only the longest part, {formatDuration(trace.durationNs[path.root] ?? 0)}, is compared.
-        </span>
+        <p class="warn">
+          ⚠ The root span is missing, so the table covers only the longest subtree (
+          {formatDuration(trace.durationNs[path.root] ?? 0)}).
+        </p>
       ) : null}
-      {completeness.severity === 'good' ? null : <span class="warn">! {completeness.text}</span>}
-    </li>
+      {completeness.severity === 'good' ? null : <p class="warn">⚠ {completeness.text}</p>}
+    </section>
   );
 }
 
@@ -198,11 +208,13 @@ function BreakdownRow({
   isOpen,
   rowProps,
 }: BreakdownRowProps) {
+  const callsClass = a.callCount === b.callCount ? 'number quiet' : 'number';
   return (
     <tr {...rowProps}>
       <td class="number">{formatDelta(deltaNs)}</td>
       <th scope="row">
         <button class="bare" aria-expanded={isOpen}>
+          <i class="swatch" style={{ background: getServiceColor(service) }} />
           <span class="quiet">
             <bdi>{service}</bdi>
           </span>{' '}
@@ -215,13 +227,10 @@ function BreakdownRow({
           </span>
         )}
       </th>
-      <td class="number">{a.callCount === 0 ? '' : formatDuration(a.selfNs)}</td>
-      <td class="number">{b.callCount === 0 ? '' : formatDuration(b.selfNs)}</td>
-      <td class="number">
-        {a.callCount === b.callCount
-          ? formatCount(a.callCount)
-          : `${a.callCount === 0 ? 'none' : formatCount(a.callCount)} instead of ${b.callCount === 0 ? 'none' : formatCount(b.callCount)}`}
-      </td>
+      <td class="number">{a.callCount === 0 ? '–' : formatDuration(a.selfNs)}</td>
+      <td class="number">{b.callCount === 0 ? '–' : formatDuration(b.selfNs)}</td>
+      <td class={callsClass}>{formatCount(a.callCount)}</td>
+      <td class={callsClass}>{formatCount(b.callCount)}</td>
       <DeltaBar deltaNs={deltaNs} maxDeltaNs={maxDeltaNs} color={getServiceColor(service)} />
     </tr>
   );

@@ -15,10 +15,12 @@ export function describeDifference(a: ComparedTrace, b: ComparedTrace, medianSam
   const labelB =
     medianSampleSize === null
       ? 'B'
-      : `B, the median of ${formatCount(medianSampleSize)} that succeeded around that time`;
+      : medianSampleSize === 1
+        ? 'B, the only successful trace to compare with'
+        : `B, the median of ${formatCount(medianSampleSize)} successful traces`;
   if (aNs === bNs) return `A took as long as ${labelB}: ${formatDuration(aNs)}.`;
-  const comparative = aNs > bNs ? 'longer' : 'less';
-  return `A took ${formatDuration(Math.abs(aNs - bNs))} ${comparative} than ${labelB}.`;
+  const comparative = aNs > bNs ? 'slower' : 'faster';
+  return `A was ${formatDuration(Math.abs(aNs - bNs))} ${comparative} than ${labelB}.`;
 }
 
 type TraceOutcome = Pick<AnalyzedTrace, 'trace' | 'failure'>;

@@ -51,7 +51,7 @@ export function DifferenceExplanation({ ids, a, b }: DifferenceExplanationProps)
           reason={reason}
           names={isOutlierA ? ['A', 'B'] : ['B', 'A']}
           totals={reasonSet}
-          category={isFailureComparison ? 'failed' : 'slowest'}
+          category={isFailureComparison ? 'failed' : 'slow'}
         />
       ))}
       {attributeDiffs === null || attributeDiffs.length === 0 ? null : <AttributeDiffTable diffs={attributeDiffs} />}
@@ -98,7 +98,7 @@ interface ReasonLineProps {
   readonly names: readonly [outlier: string, other: string];
   readonly totals: ReasonSet;
   /** The group of traces that the outlier belongs to. */
-  readonly category: 'failed' | 'slowest';
+  readonly category: 'failed' | 'slow';
 }
 
 function ReasonLine({
@@ -110,7 +110,7 @@ function ReasonLine({
   return (
     <p class="sentence">
       {names[0]} has{' '}
-      <a href={formatUrl({ path: '/ui/', parameters: { q: query } })} title="Search for such traces">
+      <a href={formatUrl({ path: '/ui/', parameters: { q: query } })} title="Search for traces with this attribute">
         <code>{condition}</code>
       </a>
       {service === null ? null : (
@@ -119,25 +119,25 @@ function ReasonLine({
           in <bdi>{service}</bdi>
         </>
       )}
-      , {names[1]} has not. Of the {category} traces of this operation, {groupCount} of {totals.groupTotal} have it; of
-      others, {baselineCount} of {totals.baselineTotal}.
+      , but {names[1]} does not. It appears in {groupCount} of {totals.groupTotal} {category} traces of this operation,
+      compared with {baselineCount} of {totals.baselineTotal} others.
     </p>
   );
 }
 
 function AttributeDiffTable({ diffs }: { readonly diffs: readonly AttributeDiff[] }) {
-  const renderCell = (text: string | null) => <td>{text === null ? <i class="quiet">none</i> : <bdi>{text}</bdi>}</td>;
+  const renderCell = (text: string | null) => (
+    <td>{text === null ? <i class="quiet">not set</i> : <bdi>{text}</bdi>}</td>
+  );
   return (
-    <details class="differing">
-      <summary>
-        {pluralize(diffs.length, 'attribute')} of the first span differ{diffs.length === 1 ? 's' : ''}
-      </summary>
-      <table>
+    <details class="card flush differing">
+      <summary>{pluralize(diffs.length, 'root span attribute differs', 'root span attributes differ')}</summary>
+      <table class="table">
         <thead>
           <tr>
             <th>Attribute</th>
-            <th>A</th>
-            <th>B</th>
+            <th>Trace A</th>
+            <th>Trace B</th>
           </tr>
         </thead>
         <tbody>

@@ -3,6 +3,7 @@
  * also more common among slow or failed traces in general. Uniqueness alone proves little, because every trace has its
  * own IDs.
  */
+import { unquoteQueryString } from '../../search-box/query-syntax.ts';
 import type { SpanDetails } from '../../trace/span-details.ts';
 import type { Differences } from '../traces/differences.ts';
 
@@ -61,17 +62,10 @@ export async function findReasons(
   return reasons;
 }
 
-const quotedPattern = /^"(.*)"$/s;
-const escapes: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t' };
-const unquote = (text: string): string => {
-  const content = quotedPattern.exec(text)?.[1];
-  return content?.replaceAll(/\\(.)/gs, (_, letter: string) => escapes[letter] ?? letter) ?? text;
-};
-
 /** Returns the condition as unquoted `key=value`, or null if it is not an attribute equality. */
 export function parseAttributeCondition(condition: string): string | null {
   const [, key, value] = /^("(?:[^"\\]|\\.)+"|[^\s"=!<>:]+)=("(?:[^"\\]|\\.)*"|[^\s"]+)$/s.exec(condition) ?? [];
-  return key === undefined || value === undefined ? null : `${unquote(key)}=${unquote(value)}`;
+  return key === undefined || value === undefined ? null : `${unquoteQueryString(key)}=${unquoteQueryString(value)}`;
 }
 
 export interface AttributeDiff {

@@ -5,39 +5,43 @@ import type { TurnsResponse } from '../../../src/otlp/agents/turn.ts';
 import { navigate, currentLocation, formatUrl } from '../../router.ts';
 import { getJson } from '../../api.ts';
 import { useSearchBox } from '../../search-box/search-box.tsx';
-import { pluralize } from '../../format.ts';
 import { useRowShortcuts } from '../../shortcuts.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
+import { EmptyState, PageHeader } from '../../shared/layout.tsx';
 import { useRequest } from '../../shared/use-request.ts';
 import { fetchTracesUsage, describeCost } from '../../trace/agents/cost.tsx';
-import { describeRewrite, describeTokens } from '../../trace/agents/run-summary.ts';
-import { summarizeStory, getTimeRange, sumStoryTokens, summarizeTurn, type StoryTrace } from './turn-summary.ts';
+import { describeTokens } from '../../trace/agents/run-summary.ts';
+import { summarizeStory, getTimeRange, isTurn, sumStoryTokens, type StoryTrace } from './turn-summary.ts';
 import { buildTraceLink, TurnRow } from './turn-row.tsx';
 import { useRowSelection } from '../../shared/use-row-selection.ts';
 
 export function StoryView() {
   const { q = '', from, to } = currentLocation.value.parameters;
   useSearchBox({
-    label: 'Tell the story of a search, or paste a trace id',
+    label: 'Search for a conversation or an order, or paste a trace ID',
     text: q,
     isQuery: true,
     onEnter: (text) => navigate(formatUrl({ path: '/ui/story', parameters: text === '' ? {} : { q: text } })),
   });
   return q === '' ? (
     <div class="page">
-      <h1 class="sentence">A story has all traces of a search, the oldest first.</h1>
-      <p>
-        Search for a conversation, an order or a customer in the box at the top: <code>conversation:c-17</code> or{' '}
-        <code>order.id=4711</code>.
-      </p>
+      <PageHeader title="A story shows the traces of a search in chronological order." />
+      <EmptyState title="Search for a conversation, an order or a customer">
+        <p>
+          For example, enter <code>conversation:c-17</code> or <code>order.id=4711</code> in the search box.
+        </p>
+      </EmptyState>
     </div>
   ) : (
-    <Story key={`${q} ${from} ${to}`} parameters={{ q, from, to }} />
+    <Story
+      key={`${q} ${from} ${to}`}
+      parameters={{ q, ...(from === undefined ? {} : { from }), ...(to === undefined ? {} : { to }) }}
+    />
   );
 }
 
 interface StoryProps {
-  readonly parameters: { readonly q: string; readonly from: string | undefined; readonly to: string | undefined };
+  readonly parameters: Readonly<Record<string, string>>;
 }
 
 function Story({ parameters }: StoryProps) {
@@ -53,7 +57,7 @@ function Story({ parameters }: StoryProps) {
   const traces = value?.turns ?? [];
   const listRef = useRef<HTMLOListElement>(null);
   const [selectedRow, select] = useRowSelection(listRef, traces.length);
-  const listHref = formatUrl({ path: '/ui/', parameters: { q: parameters.q } });
+  const listHref = formatUrl({ path: '/ui/', parameters });
   useRowShortcuts(selectedRow, select, {
     open: () => {
       const trace = traces[selectedRow];
@@ -71,60 +75,58 @@ function Story({ parameters }: StoryProps) {
   const costByTraceId = new Map<string | null, number>();
   for (const entry of usageResult?.usage ?? [])
     if (entry.cost !== null) costByTraceId.set(entry.value, (costByTraceId.get(entry.value) ?? 0) + entry.cost);
+  const describeResult = (): string => {
+    if (value === null) return error === null ? 'Loading traces…' : 'Could not load the traces.';
+    if (traces.length > 0) return summarizeStory(traces, nextCursor !== null);
+    return value.truncated ? 'No traces were found before the search timed out.' : 'No traces match this search.';
+  };
+  const turns = traces.filter(isTurn);
   return (
     <div class="page story">
-      <h1 class="sentence">
-        {value === null
-          ? error === null
-            ? 'Reading the traces'
-            : 'There is no story yet.'
-          : traces.length === 0
-            ? 'No trace was found.'
-            : summarizeStory(traces)}
-      </h1>
-      {error === null ? null : <ErrorMessage error={error} retry={retry} />}
-      {tokens.read + tokens.written === 0 ? null : (
-        <p>
-          It {describeTokens(tokens)}.{' '}
-          {usageResult === null ? null : describeCost(usageResult.usage, usageResult.isPartial)}
-        </p>
-      )}
-      {traces.map((trace, index) => {
-        const { rewritten: historyRewrite } = summarizeTurn(trace);
-        return historyRewrite === null ? null : (
-          <p key={trace.traceId} class="warn">
-            ! Before turn {index + 1} the history was rewritten: {describeRewrite(historyRewrite)}. The provider’s cache
-            ended there, and helped with {pluralize(trace.tokens.cached, 'token')} only.
+      <PageHeader
+        title={describeResult()}
+        actions={
+          <a class="button" href={listHref}>
+            View as trace list
+          </a>
+        }
+      >
+        {tokens.read + tokens.written === 0 ? null : (
+          <p class="quiet">
+            Usage: {describeTokens(tokens)}.{' '}
+            {usageResult === null ? null : describeCost(usageResult.usage, usageResult.isPartial)}
           </p>
-        );
-      })}
-      {traces.some(({ isPartial }) => isPartial) ? (
-        <p class="warn">
-          Messages may be missing: an SDK has left out attributes, or a trace is very large, or has partly expired.
+        )}
+      </PageHeader>
+      {error === null ? null : <ErrorMessage error={error} retry={retry} />}
+      {value?.truncated === true ? (
+        <p class="notice warn">
+          The search timed out, so the oldest traces may be missing. Narrow it with <code>last:</code> or a service.
         </p>
       ) : null}
-      <ol ref={listRef}>
+      {traces.some(({ isPartial }) => isPartial) ? (
+        <p class="notice warn">
+          Messages may be missing, because an SDK dropped attributes or a trace is very large or partly expired.
+        </p>
+      ) : null}
+      <ol ref={listRef} class="turns">
         {traces.map((trace, index) => (
           <TurnRow
             key={trace.traceId}
             trace={trace}
-            turn={index + 1}
+            turn={turns.indexOf(trace) + 1}
             cost={costByTraceId.get(trace.traceId) ?? null}
             isCurrent={index === selectedRow}
           />
         ))}
       </ol>
       {nextCursor === null ? null : (
-        <button disabled={isLoading} onClick={() => setPage({ cursor: nextCursor, earlierTraces: traces })}>
-          {isLoading ? 'Reading' : 'show'} what came later
-        </button>
+        <p>
+          <button disabled={isLoading} onClick={() => setPage({ cursor: nextCursor, earlierTraces: traces })}>
+            {isLoading ? 'Loading…' : 'Load later traces'}
+          </button>
+        </p>
       )}
-      {value?.truncated === true ? (
-        <p class="warn">The time was not enough to find the oldest traces for sure: add last: or a service.</p>
-      ) : null}
-      <p>
-        <a href={listHref}>The same traces as a list</a>
-      </p>
     </div>
   );
 }

@@ -1,12 +1,13 @@
 /** One trace in a story: an agent's question, tool calls and answer, or a single line for any other trace. */
-import { useState } from 'preact/hooks';
+import '../../trace/agents/speaker.css';
+import type { ComponentChildren } from 'preact';
 import { formatUrl } from '../../router.ts';
 import { pluralize, formatCount, formatDollars, formatDuration } from '../../format.ts';
-import { formatTokenStats } from '../../trace/agents/run-summary.ts';
-import { TextValue } from '../../trace/values/text-value.tsx';
+import { Markdown } from '../../trace/agents/markdown.tsx';
+import { describeRewrite, formatTokenStats } from '../../trace/agents/run-summary.ts';
 import { getRootDurationNs } from '../traces/trace-duration.ts';
 import { TurnTime } from '../usage/turn-time.tsx';
-import { summarizeTurn, type StoryTrace } from './turn-summary.ts';
+import { isTurn, summarizeTurn, type StoryTrace } from './turn-summary.ts';
 
 /** Returns a link to the trace, optionally with a span selected. An agent's trace opens in the conversation view. */
 export const buildTraceLink = ({ traceId, steps }: StoryTrace, spanId?: string): string =>
@@ -20,7 +21,7 @@ export const buildTraceLink = ({ traceId, steps }: StoryTrace, spanId?: string):
 
 interface TurnRowProps {
   readonly trace: StoryTrace;
-  /** Numbered from 1. */
+  /** Numbered from 1. Ignored unless the trace is an agent's turn. */
   readonly turn: number;
   /** In US dollars, or null if no price is known. */
   readonly cost: number | null;
@@ -28,77 +29,83 @@ interface TurnRowProps {
 }
 
 export function TurnRow({ trace, turn, cost, isCurrent }: TurnRowProps) {
-  const { startNs, root, errors: errorCount, spans: spanCount, steps, tokens } = trace;
-  const { question, tools, answer, modelError, evaluations } = summarizeTurn(trace);
-  const isTurn = steps.length > 0;
+  const { startNs, root, errors: errorCount, spans: spanCount, tokens } = trace;
   const stats = [
     formatDuration(getRootDurationNs(trace)),
     ...(tokens.read + tokens.written === 0 ? [pluralize(spanCount, 'span')] : formatTokenStats(tokens)),
     ...(cost === null ? [] : [formatDollars(cost)]),
   ];
   return (
-    <li {...(isCurrent ? { 'aria-current': 'true' as const } : {})}>
-      <TurnTime startNs={startNs} />
-      <b>
-        <a class="plain" href={buildTraceLink(trace)}>
-          <bdi>{isTurn ? `turn ${turn}` : (root?.service ?? 'trace')}</bdi>
-        </a>
-      </b>
-      <div class="told">
-        {isTurn ? null : (
-          <>
-            <bdi>{root?.name ?? 'the root is missing'}</bdi>{' '}
-            {errorCount === 0 ? null : <span class="error">✕ {pluralize(errorCount, 'error')}</span>}
-          </>
-        )}
-        {question === '' ? null : <Excerpt text={question} />}
-        {tools.length === 0 ? null : (
-          <p class="quiet">
-            {tools.map(({ spanId, name, error, count }, index) => (
-              <span key={index}>
-                {index === 0 ? '' : ', '}
-                {error === null ? (
-                  <bdi>{name}</bdi>
-                ) : (
-                  <a class="error" href={buildTraceLink(trace, spanId)}>
-                    ✕ <bdi>{name}</bdi>: {error}
-                  </a>
-                )}
-                {count === 1 ? '' : ` ×${formatCount(count)}`}
-              </span>
-            ))}
-          </p>
-        )}
-        {answer === '' ? null : <Excerpt text={answer} />}
-        {modelError === null ? null : <p class="error">✕ {modelError}</p>}
-        {evaluations.map(({ name, score, label }, index) => (
-          <p key={index} class="quiet">
-            {name} {[score, label].filter((field) => field !== null).join(', ')}
-          </p>
-        ))}
-      </div>
-      <span class="quiet">{stats.join(' · ')}</span>
+    <li class="card turn" {...(isCurrent ? { 'aria-current': 'true' as const } : {})}>
+      <header>
+        <h2>
+          <a class="plain" href={buildTraceLink(trace)}>
+            <bdi>
+              {isTurn(trace)
+                ? `Turn ${turn}`
+                : root === null
+                  ? 'Trace without a root span'
+                  : `${root.service} ${root.name}`}
+            </bdi>
+          </a>
+        </h2>
+        <TurnTime startNs={startNs} />
+        {isTurn(trace) || errorCount === 0 ? null : <span class="badge error">✕ {pluralize(errorCount, 'error')}</span>}
+        <span class="quiet stats">{stats.join(' · ')}</span>
+      </header>
+      {isTurn(trace) ? <TurnMessages trace={trace} /> : null}
     </li>
   );
 }
 
-/** Keeps each turn to a few lines, however long its messages are. */
-const maxExcerptChars = 400;
-
-function Excerpt({ text }: { readonly text: string }) {
-  const [isOpen, setIsOpen] = useState(text.length <= 2 * maxExcerptChars);
+function TurnMessages({ trace }: { readonly trace: StoryTrace }) {
+  const { question, tools, answer, modelError, evaluations, rewritten: historyRewrite } = summarizeTurn(trace);
   return (
-    <div>
-      {isOpen ? (
-        <TextValue name="" text={text} pattern={null} />
-      ) : (
-        <>
-          <bdi>{text.slice(0, maxExcerptChars).toWellFormed()}</bdi>…{' '}
-          <button class="bare" onClick={() => setIsOpen(true)}>
-            show more
-          </button>
-        </>
+    <>
+      {historyRewrite === null ? null : (
+        <p class="notice warn">
+          ⚠ The history was rewritten before this turn: {describeRewrite(historyRewrite)}. This invalidates the prompt
+          cache from that point.
+        </p>
       )}
+      {question === '' ? null : (
+        <Message speaker="User">
+          <Markdown name="" text={question} pattern={null} />
+        </Message>
+      )}
+      {tools.length === 0 ? null : (
+        <Message speaker="Tools">
+          <div class="tool-calls">
+            {tools.map(({ spanId, name, error, count }) => (
+              <a key={spanId} class={error === null ? undefined : 'error'} href={buildTraceLink(trace, spanId)}>
+                {error === null ? '' : '✕ '}
+                <bdi>{error === null ? name : `${name}: ${error}`}</bdi>
+                {count === 1 ? '' : ` ×${formatCount(count)}`}
+              </a>
+            ))}
+          </div>
+        </Message>
+      )}
+      {answer === '' && modelError === null ? null : (
+        <Message speaker="Assistant">
+          {answer === '' ? null : <Markdown name="" text={answer} pattern={null} />}
+          {modelError === null ? null : <p class="error">✕ {modelError}</p>}
+        </Message>
+      )}
+      {evaluations.map(({ name, score, label }, index) => (
+        <Message key={index} speaker="Evaluation">
+          {name}: {[score, label].filter((field) => field !== null).join(', ')}
+        </Message>
+      ))}
+    </>
+  );
+}
+
+function Message({ speaker, children }: { readonly speaker: string; readonly children: ComponentChildren }) {
+  return (
+    <div class="message" data-speaker={speaker}>
+      <span class="speaker">{speaker}</span>
+      <div>{children}</div>
     </div>
   );
 }

@@ -4,7 +4,6 @@ import type { TokenCounts } from '../../../src/otlp/agents/call.ts';
 import type { Evaluation } from '../../../src/otlp/agents/evaluations.ts';
 import type { TurnStep } from '../../../src/otlp/agents/turn.ts';
 import { pluralize, formatDuration, truncateMiddle } from '../../format.ts';
-import { formatRepeatCount } from '../../trace/agents/run-summary.ts';
 
 export type StoryTrace = TurnsResponse['turns'][number];
 
@@ -68,25 +67,33 @@ export function getTimeRange(traces: readonly StoryTrace[]): { readonly from: st
   return { from: `${from}`, to: `${to + 1n}` };
 }
 
-/** Returns `support answered 4 times in 1 min 34 s, and a tool failed once.` */
-export function summarizeStory(traces: readonly StoryTrace[]): string {
-  const turns = traces.filter(({ steps }) => steps.length > 0);
+/**
+ * Returns `4 turns with support over 1 min 34 s. 1 tool call failed.` If `hasMore` is set, later traces have not
+ * been loaded.
+ */
+export function summarizeStory(traces: readonly StoryTrace[], hasMore = false): string {
+  const turns = traces.filter(isTurn);
   const { from, to } = getTimeRange(traces);
-  const durationNs = Number(BigInt(to) - BigInt(from));
-  if (turns.length === 0)
-    return `${pluralize(traces.length, 'trace')} in ${formatDuration(durationNs)}, the oldest first.`;
+  const prefix = hasMore ? 'The first ' : '';
+  const duration = formatDuration(Number(BigInt(to) - BigInt(from)));
+  if (turns.length === 0) return `${prefix}${pluralize(traces.length, 'trace')} over ${duration}, oldest first.`;
   const toolErrorCount = turns
     .flatMap(({ steps }) => steps)
     .filter(({ tool, error }) => tool !== null && error !== null).length;
-  const answerCount = turns.filter((turn) => summarizeTurn(turn).modelError === null).length;
-  const answerClause =
-    answerCount === 0
-      ? 'gave no answer'
-      : `answered ${answerCount === turns.length ? formatRepeatCount(answerCount) : `${answerCount} of ${formatRepeatCount(turns.length)}`}`;
-  const agent = turns.flatMap(({ steps }) => steps[0]?.agents[0] ?? [])[0];
-  const failureClause = toolErrorCount === 0 ? '' : `, and a tool failed ${formatRepeatCount(toolErrorCount)}`;
-  return `${agent === undefined ? 'An agent' : truncateMiddle(agent, 40)} ${answerClause} in ${formatDuration(durationNs)}${failureClause}.`;
+  const unansweredCount = turns.filter((turn) => summarizeTurn(turn).modelError !== null).length;
+  const failures = [
+    ...(unansweredCount === 0 ? [] : [`${pluralize(unansweredCount, 'turn')} ended in a model error`]),
+    ...(toolErrorCount === 0 ? [] : [`${pluralize(toolErrorCount, 'tool call')} failed`]),
+  ];
+  const agents = [...new Set(turns.flatMap(({ steps }) => steps[0]?.agents[0] ?? []))];
+  const agentLabel =
+    agents.length > 1 ? pluralize(agents.length, 'agent') : truncateMiddle(agents[0] ?? 'an agent', 40);
+  const failureSentence = failures.length === 0 ? '' : ` ${failures.join(', and ')}.`;
+  return `${prefix}${pluralize(turns.length, 'turn')} with ${agentLabel} over ${duration}.${failureSentence}`;
 }
+
+/** Whether an agent called a model or a tool in the trace. */
+export const isTurn = ({ steps }: Pick<StoryTrace, 'steps'>): boolean => steps.length > 0;
 
 export const sumStoryTokens = (traces: readonly StoryTrace[]): TokenCounts => ({
   read: traces.reduce((sum, { tokens }) => sum + tokens.read, 0),

@@ -1,14 +1,17 @@
 /** A table of everything that distinguishes a group of traces from the rest, overall and within each operation. */
+import './explanation.css';
 import { replaceParameters, navigate } from '../../router.ts';
 import { getJson } from '../../api.ts';
 import { pluralize } from '../../format.ts';
+import { Card } from '../../shared/layout.tsx';
+import { SegmentedControl } from '../../shared/segmented-control.tsx';
 import { useRequest } from '../../shared/use-request.ts';
 import { buildGroupsLink, parseConditionKey } from '../groups/group-link.ts';
 import { isSampleTooSmall, type Difference, type Differences, hasEnoughToCompare } from './differences.ts';
 import { type PerOperationResult, compareByOperation } from './per-operation-differences.ts';
 import { parseLastCondition, setLastCondition } from './search-period.ts';
 import type { SearchCriteria } from './search.ts';
-import { RepeatedCallsText, type Explanation, noBaselineMessage } from './explanation.tsx';
+import { capitalize, DifferenceText, type Explanation, noBaselineMessage } from './explanation.tsx';
 
 const maxRows = 8;
 
@@ -22,7 +25,7 @@ export function ExplanationTable({
 }: Explanation & { readonly criteria: SearchCriteria }) {
   const { from, to } = criteria;
   const { over = null, upTo = null } = group.parameters;
-  const { value, isLoading } = useRequest<PerOperationResult>('closer', (signal, onPartial) =>
+  const { value, error, isLoading } = useRequest<PerOperationResult>('closer', (signal, onPartial) =>
     compareByOperation(
       comparison,
       group.id,
@@ -40,36 +43,46 @@ export function ExplanationTable({
     ),
   );
   const { findings, comparedCount } = value ?? { findings: [], comparedCount: 0 };
+  const hasRows = comparison.differences.length + findings.length > 0;
+  const describeStatus = (): string => {
+    if (isLoading) return 'Comparing traces within each operation…';
+    if (error !== null) return 'Could not compare traces within each operation.';
+    if (hasRows)
+      return `Counts are traces${comparison.sampled ? ' in a sample' : ''}. Attributes that differ only because some traces have more spans are omitted.`;
+    if (comparedCount > 0) return `No differences were found within ${pluralize(comparedCount, 'operation')}.`;
+    return hasEnoughToCompare(comparison) ? 'No differences were found.' : '';
+  };
   return (
-    <section class="why" aria-label={`Why ${group.name} differ`}>
-      {groups.length < 2 ? null : (
-        <div role="group" aria-label="What is compared with the others">
-          {groups.map((option) => (
-            <button
-              key={option.id}
-              aria-pressed={option.id === group.id}
-              onClick={() => replaceParameters({ why: option.id })}
-            >
-              {option.name}
-            </button>
-          ))}
-        </div>
-      )}
+    <Card
+      class="explanation"
+      title={`What distinguishes ${group.name}`}
+      isFlush
+      actions={
+        groups.length < 2 ? undefined : (
+          <SegmentedControl
+            label="Traces to compare"
+            options={groups.map(({ id, name }) => ({ value: id, label: capitalize(name) }))}
+            value={group.id}
+            onChange={(why) => replaceParameters({ why })}
+          />
+        )
+      }
+    >
       {hasEnoughToCompare(comparison) || isLoading || findings.length > 0 ? null : (
         <p>
           {isSampleTooSmall(comparison)
-            ? 'Too few traces were found in time to compare them. The page asks again.'
+            ? 'Too few traces were found in time to compare them. Retrying…'
             : noBaselineMessage}
         </p>
       )}
-      <table hidden={comparison.differences.length + findings.length === 0}>
+      <table class="table" hidden={!hasRows}>
         <thead>
           <tr>
-            <th>traces that have</th>
-            <th>{group.name}</th>
-            <th>others</th>
+            <th>Attribute</th>
+            <th>{capitalize(group.name)}</th>
+            <th>Other traces</th>
             <th>
-              <span class="spoken">search for</span>
+              <span class="spoken">Actions</span>
             </th>
           </tr>
         </thead>
@@ -79,8 +92,8 @@ export function ExplanationTable({
         {findings.map((finding) => (
           <tbody key={finding.operation}>
             <tr>
-              <th scope="rowgroup" colSpan={4} class="quiet">
-                only within <bdi>{finding.operation || 'operations without a name'}</bdi>
+              <th scope="rowgroup" colSpan={4}>
+                Within <bdi>{finding.operation || 'unnamed operations'}</bdi>
               </th>
             </tr>
             <DifferenceRows
@@ -91,13 +104,9 @@ export function ExplanationTable({
         ))}
       </table>
       <p class="quiet" role="status">
-        {isLoading
-          ? 'Comparing the traces of each operation'
-          : comparedCount > 0 && findings.length === 0
-            ? `${pluralize(comparedCount, 'operation was', 'operations were')} also compared alone, and nothing more was found.`
-            : null}
+        {describeStatus()}
       </p>
-    </section>
+    </Card>
   );
 }
 
@@ -127,16 +136,14 @@ function DifferenceRows({ comparison, criteria }: DifferenceRowsProps) {
             only: matchingQuery,
             without: excludingQuery,
           }) => (
-            <tr key={matchingQuery ?? calls?.operation}>
+            <tr key={matchingQuery ?? JSON.stringify(calls)}>
               <th scope="row">
-                {condition === null ? null : <code>{condition}</code>}
-                {calls === undefined || condition === null ? null : ' and '}
-                {calls === undefined ? null : <RepeatedCallsText {...calls} />}
+                <DifferenceText condition={condition} {...(calls === undefined ? {} : { calls })} />
                 {equivalentConditions.length === 0 ? null : (
                   <span class="quiet" title={equivalentConditions.join('\n')}>
                     {' '}
-                    and {equivalentConditions.slice(0, 2).join(', ')}
-                    {equivalentConditions.length > 2 ? ' ...' : ''}
+                    also {equivalentConditions.slice(0, 2).join(', ')}
+                    {equivalentConditions.length > 2 ? ', …' : ''}
                   </span>
                 )}
               </th>
@@ -145,8 +152,12 @@ function DifferenceRows({ comparison, criteria }: DifferenceRowsProps) {
               <td>
                 {matchingQuery === null || excludingQuery === null ? null : (
                   <>
-                    <button onClick={() => runSearch(matchingQuery)}>only these</button>{' '}
-                    <button onClick={() => runSearch(excludingQuery)}>without these</button>
+                    <button onClick={() => runSearch(matchingQuery)} class="ghost">
+                      Include
+                    </button>{' '}
+                    <button onClick={() => runSearch(excludingQuery)} class="ghost">
+                      Exclude
+                    </button>
                   </>
                 )}{' '}
                 <GroupByButton condition={condition} criteria={criteria} />
@@ -168,8 +179,12 @@ function GroupByButton({
 }) {
   const key = condition === null ? null : parseConditionKey(condition);
   return key === null ? null : (
-    <button title={`Count by ${key}`} onClick={() => navigate(buildGroupsLink(key, criteria))}>
-      group by
+    <button
+      class="ghost"
+      title={`Compare all values of ${key}`}
+      onClick={() => navigate(buildGroupsLink(key, criteria))}
+    >
+      Group by
     </button>
   );
 }

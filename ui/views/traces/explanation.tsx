@@ -5,12 +5,13 @@
 import { replaceParameters, currentLocation } from '../../router.ts';
 import { getJson, type QueryParameters } from '../../api.ts';
 import type { DurationRange } from '../../charts/heatmap-grid.ts';
-import { pluralize, formatCount } from '../../format.ts';
+import { formatCount } from '../../format.ts';
 import { useShortcuts } from '../../shortcuts.ts';
 import { useRequest } from '../../shared/use-request.ts';
 import {
   isSampleTooSmall,
   minComparedTraces,
+  type Difference,
   type Differences,
   fetchUntilConclusive,
   hasEnoughToCompare,
@@ -80,8 +81,20 @@ export function useExplanation(
 const toggleExplanation = ({ id }: TraceGroup): void =>
   replaceParameters({ why: getOpenGroupId() === undefined ? id : null });
 
-/** Renders `55 calls of fleet GET → seats.example instead of 2`. */
-export function RepeatedCallsText({
+export const capitalize = (text: string): string => text.charAt(0).toUpperCase() + text.slice(1);
+
+export function DifferenceText({ condition, calls }: Pick<Difference, 'condition' | 'calls'>) {
+  return (
+    <>
+      {condition === null ? null : <code>{condition}</code>}
+      {calls === undefined || condition === null ? null : ' and '}
+      {calls === undefined ? null : <RepeatedCallsText {...calls} />}
+    </>
+  );
+}
+
+/** Renders `extra calls to fleet GET → seats.example (median 55 instead of 2)`. */
+function RepeatedCallsText({
   service,
   operation,
   to: address,
@@ -90,43 +103,48 @@ export function RepeatedCallsText({
 }: RepeatedCallCounts) {
   return (
     <>
-      {pluralize(groupCallCount, 'call')} of{' '}
+      extra calls to{' '}
       <bdi>
         {service} {operation}
         {address === undefined ? '' : ` → ${address}`}
       </bdi>{' '}
-      instead of {baselineCallCount === 0 ? 'none' : formatCount(baselineCallCount)}
+      (median {formatCount(groupCallCount)} instead of {formatCount(baselineCallCount)})
     </>
   );
 }
 
 /** Shown if the baseline is too small, for example because every call of one customer is slow. */
-export const noBaselineMessage = 'Nearly all such calls are like these: there are no others to compare them with.';
+export const noBaselineMessage = 'There are too few other traces to compare these with.';
 
 export function ExplanationSummary({ comparison, group }: Explanation) {
   const bestDifference = pickBestDifference(comparison);
-  const text = group.name.charAt(0).toUpperCase() + group.name.slice(1);
-  const name =
-    group.id !== 'slow' ? (
-      text
-    ) : (
+  const renderName = (text: string) =>
+    group.id === 'slow' ? (
       <button
         class="bare"
-        title="Show the slowest 5 % of each operation"
+        title="Show the slowest 5% of each operation"
         onClick={() => replaceParameters({ q: comparison.query, order: 'longest' })}
       >
         {text}
       </button>
+    ) : (
+      text
     );
+  const name = renderName(capitalize(group.name));
   const renderToggle = (label: string) => (
-    <button aria-expanded={isExplanationOpen()} onClick={() => toggleExplanation(group)}>
-      {label} <kbd aria-hidden="true">w</kbd>
+    <button
+      class="bare"
+      title="Shortcut: w"
+      aria-expanded={isExplanationOpen()}
+      onClick={() => toggleExplanation(group)}
+    >
+      {isExplanationOpen() ? 'Hide comparison' : label}
     </button>
   );
   if (isSampleTooSmall(comparison))
     return (
       <p class="sentence quiet">
-        {name} could not be compared yet. {renderToggle('look at each operation')}
+        {name} could not be compared yet. {renderToggle('Compare by operation')}
       </p>
     );
   // The group or the baseline has too few traces for a comparison.
@@ -135,16 +153,15 @@ export function ExplanationSummary({ comparison, group }: Explanation) {
   if (bestDifference === undefined)
     return (
       <p class="sentence quiet">
-        {name} have nothing in common that others lack. {renderToggle('look at each operation')}
+        No attribute distinguishes {renderName(group.name)}
+        {comparison.sampled ? ' in this sample' : ''}. {renderToggle('Compare by operation')}
       </p>
     );
   return (
     <p class="sentence">
       {name} {isMoreCommonInGroup(bestDifference, comparison) ? 'more' : 'less'} often have{' '}
-      {bestDifference.calls === undefined ? null : <RepeatedCallsText {...bestDifference.calls} />}
-      {bestDifference.calls === undefined || bestDifference.condition === null ? null : ', and '}
-      {bestDifference.condition === null ? null : <code>{bestDifference.condition}</code>}: {bestDifference.inside} of{' '}
-      {comparison.inside}, and {bestDifference.outside} of {comparison.outside} others. {renderToggle('why')}
+      <DifferenceText {...bestDifference} />: {bestDifference.inside} of {comparison.inside}, compared with{' '}
+      {bestDifference.outside} of {comparison.outside} others. {renderToggle('Show comparison')}
     </p>
   );
 }

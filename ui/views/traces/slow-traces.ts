@@ -15,7 +15,7 @@ const maxBaselineRequests = 12;
 /** Keeps the query within the length limit. */
 const maxOperations = 20;
 
-/** Maps trace IDs to descriptions such as `slower than 98 % of 4,987 such calls in that hour`. */
+/** Maps trace IDs to descriptions such as `slower than 98% of 4,987 such calls in that hour`. */
 export function useSlowTraces(search: SearchState | null): ReadonlyMap<string, string> {
   // Wait for each page of the list to complete, and then request the baselines once.
   const { traces = [], trailer = null, requestedAtMs = 0 } = search ?? {};

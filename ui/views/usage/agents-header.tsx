@@ -1,8 +1,9 @@
 /** The header shared by the conversation list and the usage tables: headline, period and grouping. */
-import type { ComponentChildren } from 'preact';
 import { pushParameters, currentLocation } from '../../router.ts';
 import { useSearchBox } from '../../search-box/search-box.tsx';
+import { PageHeader } from '../../shared/layout.tsx';
 import { PeriodButtons } from '../../shared/period-buttons.tsx';
+import { SegmentedControl } from '../../shared/segmented-control.tsx';
 import { parseLastCondition, setLastCondition } from '../traces/search-period.ts';
 import { interpretSearchText } from './conversation-rows.ts';
 import { type UsageGrouping, groupingLabels } from './usage-rows.ts';
@@ -10,28 +11,19 @@ import { type UsageGrouping, groupingLabels } from './usage-rows.ts';
 interface AgentsHeaderProps {
   readonly kind: UsageGrouping;
   readonly headline: string;
-  /** Additional buttons. */
-  readonly children?: ComponentChildren;
 }
 
-export function AgentsHeader({ kind, headline, children }: AgentsHeaderProps) {
+export function AgentsHeader({ kind, headline }: AgentsHeaderProps) {
   return (
     <>
-      <header class="head">
-        <h1 class="sentence">{headline}</h1>
-        <PeriodButtons />
-      </header>
-      <div class="choices" role="group" aria-label="What is listed">
-        {Object.entries(groupingLabels).map(([option, label]) => (
-          <button
-            key={option}
-            aria-pressed={option === kind}
-            onClick={() => pushParameters({ by: option === 'conversation' ? null : option, sort: null })}
-          >
-            {label}
-          </button>
-        ))}
-        {children}
+      <PageHeader title={headline} actions={<PeriodButtons />} />
+      <div class="groupings">
+        <SegmentedControl
+          label="Group by"
+          options={Object.entries(groupingLabels).map(([value, label]) => ({ value, label }))}
+          value={kind}
+          onChange={(option) => pushParameters({ by: option === 'conversation' ? null : option, sort: null })}
+        />
       </div>
     </>
   );

@@ -1,6 +1,4 @@
 /** The AI agents view: conversations, and usage by model, agent, tool and user. */
-import '../services/rates.css';
-import '../services/services.css';
 import './usage.css';
 import { useEffect } from 'preact/hooks';
 import { withParameters, currentLocation, replaceLocation } from '../../router.ts';

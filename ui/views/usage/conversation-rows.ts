@@ -1,8 +1,8 @@
 /** Groups agent traces into a list of conversations, newest first. */
 import type { TurnOverview, RankedTrace } from '../../../src/common/api-types.ts';
-import { formatUrl } from '../../router.ts';
-import { quoteQueryString, formatQueryValue } from '../../search-box/query-syntax.ts';
+import { quoteQueryString } from '../../search-box/query-syntax.ts';
 import { pluralize, formatCount } from '../../format.ts';
+import { buildStoryLink, formatConversationCondition } from '../../trace/agents/story-link.ts';
 import type { UsageRow } from './usage-rows.ts';
 
 export interface ConversationRow {
@@ -17,6 +17,8 @@ export interface ConversationRow {
   readonly failure: TurnOverview['failed'];
   /** Null if some turns have not been loaded. */
   readonly turnCount: number | null;
+  /** The loaded traces, newest first. */
+  readonly traceIds: readonly string[];
   readonly tokens: number;
   /** In US dollars, or null if no price is known. */
   readonly cost: number | null;
@@ -27,12 +29,14 @@ export interface ConversationRow {
 type TurnTrace = Pick<RankedTrace, 'traceId' | 'startNs' | 'turn'>;
 
 /**
- * `traces` must be newest first, and may lack the older traces of a conversation. `usageRows` holds each conversation's
- * totals for the whole period.
+ * `traces` may lack the older traces of a conversation. `usageRows` holds each conversation's totals for the whole
+ * period.
  */
 export function groupConversations(traces: readonly TurnTrace[], usageRows: readonly UsageRow[]): ConversationRow[] {
   const usageByConversation = new Map(usageRows.map((row) => [row.value, row]));
-  const turns = traces.flatMap(({ turn, ...trace }) => (turn === undefined ? [] : [{ ...trace, ...turn }]));
+  const turns = traces
+    .flatMap(({ turn, ...trace }) => (turn === undefined ? [] : [{ ...trace, ...turn }]))
+    .toSorted((a, b) => Number(BigInt(b.startNs) - BigInt(a.startNs)));
   return Array.from(
     // A trace without a conversation ID counts as its own conversation.
     Map.groupBy(turns, ({ conversation, traceId }) => conversation ?? ` ${traceId}`),
@@ -46,8 +50,9 @@ export function groupConversations(traces: readonly TurnTrace[], usageRows: read
       return {
         key,
         startNs,
+        traceIds: conversationTurns.map((turn) => turn.traceId),
         turnCount: hasTotals && totals.read + totals.written > tokens ? null : conversationTurns.length,
-        href: conversation === null ? `/ui/trace/${traceId}?view=conversation` : buildConversationLink(conversation),
+        href: conversation === null ? `/ui/trace/${traceId}?view=conversation` : buildStoryLink(conversation),
         agent: conversationTurns.find(({ agent }) => agent !== null)?.agent ?? null,
         firstMessage: conversationTurns.findLast(({ first }) => first !== null)?.first ?? null,
         failure: conversationTurns.find(({ failed }) => failed !== null)?.failed ?? null,
@@ -62,13 +67,13 @@ export function groupConversations(traces: readonly TurnTrace[], usageRows: read
   );
 }
 
-const buildConversationLink = (conversation: string): string =>
-  formatUrl({ path: '/ui/story', parameters: { q: `conversation:${formatQueryValue(conversation)}` } });
-
-/** Restricts a query to agent traces. */
+/**
+ * Restricts a query to agent traces. With a search, `isFailedOnly` is left to the caller, because the failure and the
+ * match can be in different turns.
+ */
 export function buildAgentsQuery(q: string, isFailedOnly: boolean): string {
-  const callCondition = isFailedOnly ? '{(model:* or tool:*) error}' : '{model:*}';
-  return `${callCondition} ${q === '' || /[{}]/.test(q) ? q : `{${q}}`}`.trim();
+  if (q === '') return isFailedOnly ? '{(model:* or tool:*) error} {model:*}' : '{model:*}';
+  return `{model:*} ${/[{}]/.test(q) ? q : `{${q}}`}`;
 }
 
 /** Treats plain words as a full-text search. */
@@ -77,7 +82,7 @@ export function interpretSearchText(input: string): string {
   return `text:${quoteQueryString(input.replace(/^"(.*)"$/, '$1'))}`;
 }
 
-const maxCostliestConversations = 20;
+export const maxCostliestConversations = 20;
 
 /** Returns a query for the most expensive conversations that have an ID, or an empty string if there are none. */
 export function buildCostliestQuery(usageRows: readonly UsageRow[]): string {
@@ -85,30 +90,30 @@ export function buildCostliestQuery(usageRows: readonly UsageRow[]): string {
     .filter((row): row is UsageRow & { readonly value: string } => row.value !== null)
     .toSorted((a, b) => (b.cost ?? 0) - (a.cost ?? 0) || b.read - a.read)
     .slice(0, maxCostliestConversations)
-    .map(({ value }) => `conversation:${formatQueryValue(value)}`);
+    .map(({ value }) => formatConversationCondition(value));
   return conditions.length === 0 ? '' : `{${conditions.join(' or ')}}`;
 }
 
 interface ListDescription {
   /** Which conversations are listed. Empty if all of them are. */
-  readonly selection: '' | 'newest' | 'most expensive' | 'longest';
+  readonly selection: '' | 'most recent' | 'most expensive' | 'longest';
   readonly periodLabel: string;
+  /** Whether a search or the failure filter is active. */
+  readonly isFiltered?: boolean;
 }
 
 export function summarizeConversations(
   rows: readonly ConversationRow[],
-  { selection, periodLabel }: ListDescription,
+  { selection, periodLabel, isFiltered = false }: ListDescription,
 ): string {
-  if (rows.length === 0) return `No conversations of AI agents ${periodLabel}.`;
-  const subject = `${pluralize(rows.length, 'conversation')} of AI agents ${periodLabel}`;
+  const noun = `${isFiltered ? 'matching ' : ''}conversation`;
+  if (rows.length === 0)
+    return selection === 'most recent' ? `No ${noun}s were found so far.` : `No ${noun}s ${periodLabel}.`;
   const failedCount = rows.filter((row) => row.failure !== null).length;
-  const failedSubject =
-    failedCount === 0
-      ? 'None'
-      : failedCount < rows.length
-        ? formatCount(failedCount)
-        : failedCount === 1
-          ? 'It'
-          : 'All';
-  return `${selection === '' ? subject : `The ${selection} ${subject}`}. ${failedSubject} had a failure.`;
+  if (rows.length === 1)
+    return `${selection === '' ? '1' : `The ${selection}`} ${noun} ${periodLabel}, with ${failedCount === 0 ? 'no ' : ''}failures.`;
+  const subject =
+    selection === '' ? pluralize(rows.length, noun) : `The ${pluralize(rows.length, `${selection} ${noun}`)}`;
+  const failedLabel = failedCount === 0 ? 'none' : failedCount < rows.length ? formatCount(failedCount) : 'all';
+  return `${subject} ${periodLabel}, ${failedLabel} with failures.`;
 }

@@ -2,24 +2,28 @@
 import './conversations.css';
 import { useSignal } from '@preact/signals';
 import { useRef, useState } from 'preact/hooks';
-import type { RankedTrace, UsageResponse } from '../../../src/common/api-types.ts';
+import type { UsageResponse } from '../../../src/common/api-types.ts';
 import { replaceParameters, navigate, currentLocation } from '../../router.ts';
-import { getJson, streamJsonLines, type QueryParameters } from '../../api.ts';
+import { getJson } from '../../api.ts';
 import type { ChartCursor } from '../../charts/time-chart.tsx';
-import { formatCompact, formatClock, pluralize, formatDollars, toMs } from '../../format.ts';
+import { formatCompact, formatClock, formatCount, formatDollars, toMs } from '../../format.ts';
 import { useRowShortcuts } from '../../shortcuts.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
+import { Card, EmptyState } from '../../shared/layout.tsx';
 import { getPeriod } from '../../shared/period.ts';
+import { SegmentedControl } from '../../shared/segmented-control.tsx';
 import { useRequest } from '../../shared/use-request.ts';
 import { settings } from '../../settings.ts';
-import { isTraceLine } from '../traces/search.ts';
 import {
   buildAgentsQuery,
   type ConversationRow,
   groupConversations,
+  maxCostliestConversations,
   summarizeConversations,
   buildCostliestQuery,
 } from './conversation-rows.ts';
+import { createTraceSearch, fetchConversations, type LoadedConversations } from './fetch-conversations.ts';
+import { type ExcerptsByTrace, fetchExcerpts, type MatchExcerpt, parseSearchTerms } from './match-excerpts.ts';
 import { TurnTime } from './turn-time.tsx';
 import { AgentsHeader, useAgentsSearchBox } from './agents-header.tsx';
 import { buildUsageRows } from './usage-rows.ts';
@@ -29,7 +33,7 @@ import { useRowSelection } from '../../shared/use-row-selection.ts';
 
 export function ConversationsView() {
   const { q = '', failed, sort } = currentLocation.value.parameters;
-  useAgentsSearchBox('Find what was said, or agent:support');
+  useAgentsSearchBox('Search messages, or filter with agent:support');
   const options = { q, isFailed: failed !== undefined, isSortedByCost: sort === 'cost' };
   // The key resets pagination whenever the options change.
   return <ConversationList key={JSON.stringify([options, getPeriod(currentLocation.value).key])} {...options} />;
@@ -44,19 +48,28 @@ interface ConversationListProps {
 
 function ConversationList({ q, isFailed, isSortedByCost }: ConversationListProps) {
   const period = getPeriod(currentLocation.value);
+  const isFiltered = q !== '' || isFailed;
   const usageRequest = useRequest('', (signal) =>
     getJson<UsageResponse>('/api/v1/usage', { by: 'conversation', ...period.getParameters() }, signal),
   );
   const usageRows = buildUsageRows(usageRequest.value?.usage ?? []);
-  const [previousPage, setPreviousPage] = useState<LoadedTraces | null>(null);
-  const costliestQuery = isSortedByCost ? buildCostliestQuery(usageRows) : '';
-  const { value, error, isLoading, retry } = useRequest<LoadedTraces>(
-    `${costliestQuery} ${previousPage?.next}`,
+  const [previousPage, setPreviousPage] = useState<LoadedConversations | null>(null);
+  // The usage totals rank all conversations, but do not reveal which of them match a filter.
+  const canRank = isSortedByCost && !isFiltered;
+  const isRanked = canRank && usageRows.length > maxCostliestConversations;
+  const query =
+    canRank && usageRequest.isLoading
+      ? null
+      : buildAgentsQuery(isRanked ? buildCostliestQuery(usageRows) : q, isFailed);
+  const { value, error, isLoading, retry } = useRequest<LoadedConversations | null>(
+    `${query} ${previousPage?.next}`,
     async (signal, onPartial) => {
-      // The most expensive conversations are not known yet.
-      if (isSortedByCost && costliestQuery === '') return { traces: [], next: null, searchedTo: null };
-      const query = { q: `${costliestQuery} ${buildAgentsQuery(q, isFailed)}`.trim(), ...period.getParameters() };
-      return fetchConversationTraces(query, previousPage, { signal, onPartial });
+      if (query === null) return null;
+      const search = createTraceSearch(period.getParameters(), signal);
+      let loaded = await fetchConversations(query, previousPage, search, onPartial);
+      // A ranking is complete only when each of its conversations has been found.
+      if (isRanked) while (loaded.next !== null) loaded = await fetchConversations(query, loaded, search, onPartial);
+      return loaded;
     },
   );
   const conversations = groupConversations(value?.traces ?? [], usageRows).filter(
@@ -65,9 +78,10 @@ function ConversationList({ q, isFailed, isSortedByCost }: ConversationListProps
   const rows = isSortedByCost
     ? conversations.toSorted((a, b) => (b.cost ?? 0) - (a.cost ?? 0) || b.tokens - a.tokens)
     : conversations;
+  const getExcerpt = useExcerpts(q, rows, value?.matchingIds);
   const cursor = useSignal<ChartCursor | null>(null);
-  const listRef = useRef<HTMLOListElement>(null);
-  const [selectedRow, select] = useRowSelection(listRef, rows.length);
+  const tableBodyRef = useRef<HTMLTableSectionElement>(null);
+  const [selectedRow, select] = useRowSelection(tableBodyRef, rows.length);
   useRowShortcuts(selectedRow, select, {
     open: () => {
       const row = rows[selectedRow];
@@ -77,50 +91,76 @@ function ConversationList({ q, isFailed, isSortedByCost }: ConversationListProps
   });
   const nextCursor = value?.next ?? null;
   // Without prices, conversations are ranked by tokens.
-  const rankingLabel = usageRows.some(({ cost }) => cost !== null) ? 'most expensive' : 'longest';
-  const isBusy = isLoading || (isSortedByCost && usageRequest.isLoading);
+  const hasPrices = usageRows.some(({ cost }) => cost !== null);
+  const describeResult = (): string => {
+    if (error !== null && rows.length === 0) return 'Could not load the conversations.';
+    if (value === null || (isLoading && previousPage === null)) return 'Loading conversations…';
+    const ranking = hasPrices ? 'most expensive' : 'longest';
+    const selection = isRanked ? ranking : nextCursor === null ? '' : 'most recent';
+    // Traces without a conversation ID are not ranked.
+    const idNote = isRanked && usageRows.some((row) => row.value === null) ? 'with an ID ' : '';
+    return summarizeConversations(rows, { selection, periodLabel: idNote + period.label, isFiltered });
+  };
   return (
     <div class="page">
-      <AgentsHeader
-        kind="conversation"
-        headline={
-          error !== null && rows.length === 0
-            ? 'The conversations could not be read.'
-            : isBusy && rows.length === 0
-              ? 'Reading the conversations'
-              : summarizeConversations(rows, {
-                  selection: isSortedByCost ? rankingLabel : nextCursor === null ? '' : 'newest',
-                  periodLabel: period.label,
-                })
-        }
-      >
-        <button
-          class="filter"
-          aria-pressed={isFailed}
-          onClick={() => replaceParameters({ failed: isFailed ? null : '1' })}
-        >
-          only with failures
-        </button>
-        <button
-          aria-pressed={isSortedByCost}
-          onClick={() => replaceParameters({ sort: isSortedByCost ? null : 'cost' })}
-        >
-          {rankingLabel} first
-        </button>
-      </AgentsHeader>
+      <AgentsHeader kind="conversation" headline={describeResult()} />
       {error === null ? null : <ErrorMessage error={error} retry={retry} />}
-      {usageRequest.value === null || q !== '' || rows.length === 0 ? null : (
+      {value?.isIncomplete === true ? (
+        <p class="notice warn">Older turns of some conversations were not loaded, so their failures may be missing.</p>
+      ) : null}
+      {usageRequest.value === null || isFiltered || rows.length === 0 ? null : (
         <UsageCharts response={usageRequest.value} cursor={cursor} metrics={['cost', 'tokens']} />
       )}
-      <ol ref={listRef} class="conversations">
-        {rows.map((row, index) => (
-          <ConversationItem key={row.key} row={row} isCurrent={index === selectedRow} />
-        ))}
-      </ol>
+      <Card
+        title="Conversations"
+        isFlush
+        actions={
+          <>
+            <button aria-pressed={isFailed} onClick={() => replaceParameters({ failed: isFailed ? null : '1' })}>
+              Failures only
+            </button>
+            <SegmentedControl
+              label="Sort order"
+              options={[
+                { value: 'time', label: 'Newest' },
+                { value: 'cost', label: hasPrices ? 'Highest cost' : 'Most tokens' },
+              ]}
+              value={isSortedByCost ? 'cost' : 'time'}
+              onChange={(sort) => replaceParameters({ sort: sort === 'cost' ? sort : null })}
+            />
+          </>
+        }
+      >
+        <table class="table usage conversations" hidden={rows.length === 0}>
+          <thead>
+            <tr>
+              <th class="active">Last active</th>
+              <th class="agent">Agent</th>
+              <th>First message</th>
+              <th class="number turn-count">Turns</th>
+              <th class="number tokens">Tokens</th>
+              <th class="number">Cost</th>
+            </tr>
+          </thead>
+          <tbody ref={tableBodyRef}>
+            {rows.map((row, index) => (
+              <ConversationItem key={row.key} row={row} excerpt={getExcerpt(row)} isCurrent={index === selectedRow} />
+            ))}
+          </tbody>
+        </table>
+        {rows.length > 0 || value === null || isLoading ? null : (
+          <EmptyState title="No conversations to show">
+            <p>
+              {q === '' ? '' : 'Text search is case-sensitive. '}Try a longer time range
+              {isFiltered ? ' or fewer filters' : ''}.
+            </p>
+          </EmptyState>
+        )}
+      </Card>
       {nextCursor === null ? null : (
         <button disabled={isLoading} onClick={() => setPreviousPage(value)}>
-          {isLoading ? 'Reading' : 'show'} older ones
-          {value?.searchedTo == null ? '' : `, before ${formatClock(toMs(value.searchedTo), settings.value.zone)}`}
+          {isLoading ? 'Loading…' : 'Load older conversations'}
+          {value?.searchedTo == null ? '' : ` (before ${formatClock(toMs(value.searchedTo), settings.value.zone)})`}
         </button>
       )}
       {usageRequest.value === null || rows.length === 0 ? null : (
@@ -130,60 +170,75 @@ function ConversationList({ q, isFailed, isSortedByCost }: ConversationListProps
   );
 }
 
-// The agent traces loaded so far.
-
-interface LoadedTraces {
-  /** Includes the traces of earlier pages. */
-  readonly traces: readonly RankedTrace[];
-  /** The cursor of the next page, or null on the last page. */
-  readonly next: string | null;
-  /** Older traces have not been searched. Null if the search is complete. */
-  readonly searchedTo: string | null;
-}
-
-const pageSize = 200;
-
-/** Streams the page after `previousPage`, or the first page if that is null. `onPartial` receives the traces so far. */
-async function fetchConversationTraces(
-  query: QueryParameters,
-  previousPage: LoadedTraces | null,
-  { signal, onPartial }: { readonly signal: AbortSignal; readonly onPartial: (partialResult: LoadedTraces) => void },
-): Promise<LoadedTraces> {
-  const parameters = { ...query, turns: 'true', limit: pageSize, after: previousPage?.next };
-  let traces = previousPage?.traces ?? [];
-  for await (const line of streamJsonLines('/api/v1/traces', parameters, signal)) {
-    if (!isTraceLine(line)) return { ...(line as Omit<LoadedTraces, 'traces'>), traces };
-    traces = [...traces, line];
-    onPartial({ traces, next: null, searchedTo: null });
-  }
-  throw new Error('The node did not finish the search: try again.');
+/**
+ * Returns a function that looks up the matching text of a row. It returns undefined while that is unknown, or if the
+ * query searches for no text.
+ */
+function useExcerpts(
+  q: string,
+  rows: readonly ConversationRow[],
+  matchingIds: ReadonlySet<string> = new Set(),
+): (row: ConversationRow) => MatchExcerpt | null | undefined {
+  const terms = parseSearchTerms(q);
+  // Later turns repeat the history, so the text first appears in the oldest matching turn.
+  const findFirstMatch = (row: ConversationRow): string | undefined =>
+    row.traceIds.findLast((id) => matchingIds.has(id));
+  const traceIds = terms.length === 0 ? [] : rows.flatMap((row) => findFirstMatch(row) ?? []);
+  const known = useRef<ExcerptsByTrace>(new Map());
+  const { value } = useRequest<ExcerptsByTrace>(traceIds.join(' '), (signal, onPartial) => {
+    const period = getPeriod(currentLocation.peek()).getParameters();
+    return fetchExcerpts({ traceIds, terms, period, known: known.current }, signal, onPartial);
+  });
+  known.current = value ?? known.current;
+  return (row) => value?.get(findFirstMatch(row) ?? '');
 }
 
 interface ConversationItemProps {
   readonly row: ConversationRow;
+  readonly excerpt: MatchExcerpt | null | undefined;
   readonly isCurrent: boolean;
 }
 
 /** One conversation: its last activity, opening message, failure and cost. */
-function ConversationItem({ row, isCurrent }: ConversationItemProps) {
+function ConversationItem({ row, excerpt, isCurrent }: ConversationItemProps) {
   const { href, startNs, agent, firstMessage, failure, turnCount, tokens, cost, isCostPartial } = row;
   return (
-    <li {...(isCurrent ? { 'aria-current': 'true' as const } : {})}>
-      <a href={href}>
+    <tr {...(isCurrent ? { 'aria-current': 'true' as const } : {})}>
+      <td>
         <TurnTime startNs={startNs} />
-        <bdi class="quiet">{agent}</bdi>
-        <span class="what">
-          {firstMessage === null ? <span class="quiet">Its SDK sent no texts.</span> : <bdi>{firstMessage}</bdi>}
-          {failure === null ? null : (
-            <span class="error">
-              ✕ <bdi>{failure.name === null ? failure.error : `${failure.name}: ${failure.error}`}</bdi>
-            </span>
-          )}
-        </span>
-        <span class="number quiet">{turnCount === null ? '' : pluralize(turnCount, 'turn')}</span>
-        <span class="number quiet tokens">{tokens === 0 ? '' : `${formatCompact(tokens)} tokens`}</span>
-        <span class="number">{cost === null ? '' : `${isCostPartial ? '>' : ''}${formatDollars(cost)}`}</span>
-      </a>
-    </li>
+      </td>
+      <td class="agent truncate">
+        <bdi>{agent ?? '–'}</bdi>
+      </td>
+      <th scope="row">
+        <a class="row-link truncate" href={href}>
+          {firstMessage === null ? <span class="quiet">No message content captured</span> : <bdi>{firstMessage}</bdi>}
+        </a>
+        {excerpt === undefined ? null : (
+          <div class="match quiet truncate">
+            {excerpt === null ? (
+              'Matches an earlier message or a span attribute'
+            ) : (
+              <>
+                <bdi>{excerpt.source}</bdi>:{' '}
+                <bdi>
+                  {excerpt.before}
+                  <mark>{excerpt.match}</mark>
+                  {excerpt.after}
+                </bdi>
+              </>
+            )}
+          </div>
+        )}
+        {failure === null ? null : (
+          <div class="error truncate">
+            ✕ <bdi>{failure.name === null ? failure.error : `${failure.name}: ${failure.error}`}</bdi>
+          </div>
+        )}
+      </th>
+      <td class="number turn-count">{turnCount === null ? '–' : formatCount(turnCount)}</td>
+      <td class="number tokens">{tokens === 0 ? '–' : formatCompact(tokens)}</td>
+      <td class="number">{cost === null ? '–' : `${isCostPartial ? '≥ ' : ''}${formatDollars(cost)}`}</td>
+    </tr>
   );
 }

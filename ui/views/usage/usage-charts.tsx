@@ -4,6 +4,7 @@ import type { UsageResponse, UsageSeries } from '../../../src/common/api-types.t
 import { pushParameters } from '../../router.ts';
 import { drawBars } from '../../charts/draw-series.ts';
 import { type ChartCursor, TimeChart } from '../../charts/time-chart.tsx';
+import { buildValueAxis } from '../../charts/value-axis.ts';
 import { formatCompact, formatClock, formatCount, formatDollars, toNs } from '../../format.ts';
 import { settings } from '../../settings.ts';
 
@@ -23,6 +24,9 @@ const charts: readonly ChartSpec[] = [
 /** The error axis extends to at least this fraction of the peak call count. */
 const minErrorAxisFraction = 0.1;
 
+const formatAxisDollars = (dollars: number): string =>
+  `$${dollars > 0.01 && dollars < 1 ? dollars.toFixed(2) : dollars}`;
+
 export interface UsageChartsProps {
   readonly response: Pick<UsageResponse, 'fromMs' | 'stepMs' | 'overTime'>;
   readonly cursor: Signal<ChartCursor | null>;
@@ -35,27 +39,31 @@ export function UsageCharts({ response: { fromMs, stepMs, overTime }, cursor, me
   const getStepStartMs = (step: number): number => fromMs + step * stepMs;
   const visibleCharts = metrics?.flatMap((name) => charts.filter(({ metric }) => metric === name)) ?? charts;
   return (
-    <div class="charts used">
+    <div class="card-grid usage-charts">
       {visibleCharts.map(({ metric, title, format }) => {
         const values = overTime[metric];
         const maxValue = Math.max(...values);
         if (maxValue === 0) return null;
-        const axisMax =
-          metric === 'errors' ? Math.max(maxValue, minErrorAxisFraction * Math.max(...overTime.calls)) : maxValue;
+        const axis = buildValueAxis(
+          metric === 'errors' ? Math.max(maxValue, minErrorAxisFraction * Math.max(...overTime.calls)) : maxValue,
+          metric === 'cost' ? formatAxisDollars : format,
+          metric === 'cost' ? 0.0001 : 1,
+        );
         const formatSum = (from?: number, to?: number): string =>
           format(values.slice(from, to).reduce((total, value) => total + value, 0));
         return (
           <TimeChart
             key={metric}
             title={title}
+            axis={axis.labels}
             label={`${title} over time`}
             {...{ fromMs, stepMs, steps: values.length, cursor }}
             describe={(steps) =>
               steps === null
-                ? formatSum()
+                ? `${formatSum()} total`
                 : `${formatClock(getStepStartMs(steps.from), zone)} to ${formatClock(getStepStartMs(steps.to), zone)}: ${formatSum(steps.from, steps.to)}`
             }
-            draw={(area) => drawBars(area, values, axisMax, metric === 'errors' ? area.colors.error : area.colors.bar)}
+            draw={(area) => drawBars(area, values, axis.max, metric === 'errors' ? area.colors.error : area.colors.bar)}
             onSelect={({ from, to }) =>
               pushParameters({ last: null, from: toNs(getStepStartMs(from)), to: toNs(getStepStartMs(to)) })
             }

@@ -5,11 +5,11 @@ import { formatAttributeCondition, formatQueryKey, formatQueryValue } from '../.
 
 /** The dimensions that calls can be grouped by, with their button labels. */
 export const groupingLabels = {
-  conversation: 'conversations',
-  model: 'models',
-  agent: 'agents',
-  tool: 'tools',
-  user: 'users',
+  conversation: 'Conversations',
+  model: 'Models',
+  agent: 'Agents',
+  tool: 'Tools',
+  user: 'Users',
 } as const;
 export type UsageGrouping = keyof typeof groupingLabels;
 

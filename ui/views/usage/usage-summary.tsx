@@ -3,20 +3,25 @@ import type { UsageResponse } from '../../../src/common/api-types.ts';
 import { formatCompact, pluralize, formatCount, formatDollars } from '../../format.ts';
 import { type UsageGrouping, type UsageSummary, getUnpricedModels } from './usage-rows.ts';
 
+interface UsageScope {
+  readonly periodLabel: string;
+  readonly isFiltered?: boolean;
+  /** Whether some calls were not counted. */
+  readonly isPartial?: boolean;
+}
+
 export function summarizeUsage(
   kind: UsageGrouping,
   { calls: callCount, errors: errorCount, read: inputTokens, written: outputTokens, cost, unpricedCalls }: UsageSummary,
-  periodLabel: string,
+  { periodLabel, isFiltered = false, isPartial = false }: UsageScope,
 ): string {
-  const subject = kind === 'tool' ? 'tools' : 'models';
-  if (callCount === 0) return `No calls of ${subject} ${periodLabel}.`;
+  const noun = `${isFiltered ? 'matching ' : ''}${kind === 'tool' ? 'tool' : 'model'} call`;
+  if (callCount === 0) return `No ${noun}s ${periodLabel}.`;
+  const calls = `${isPartial ? 'At least ' : ''}${pluralize(callCount, noun)} ${periodLabel}`;
   const failureSentence = errorCount === 0 ? '' : ` ${formatCount(errorCount)} failed.`;
-  const costClause = cost === null ? '' : `, for ${unpricedCalls === 0 ? '' : 'over '}${formatDollars(cost)}`;
-  const tokenSentence =
-    kind === 'tool'
-      ? ''
-      : ` They read ${formatCompact(inputTokens)} tokens and wrote ${formatCompact(outputTokens)}${costClause}.`;
-  return `${pluralize(callCount, 'call')} of ${subject} ${periodLabel}.${failureSentence}${tokenSentence}`;
+  if (kind === 'tool' || inputTokens + outputTokens === 0) return `${calls}.${failureSentence}`;
+  const costClause = cost === null ? '' : ` (${unpricedCalls === 0 ? '' : 'at least '}${formatDollars(cost)})`;
+  return `${calls} used ${formatCompact(inputTokens)} input and ${formatCompact(outputTokens)} output tokens${costClause}.${failureSentence}`;
 }
 
 /** Maximum number of unpriced models to list by name. */
@@ -27,9 +32,8 @@ export function UsageNotes({ kind, response }: { readonly kind: UsageGrouping; r
   const unpricedModels = kind === 'tool' ? [] : getUnpricedModels(usage);
   const hasCost = kind !== 'tool' && usage.some(({ cost }) => cost !== null);
   return (
-    <p class="quiet">
-      {kind === 'conversation' ? null : 'Each row leads to its traces.'}
-      {hasCost ? ' Costs are at the prices of today, unless spans say what they cost.' : null}
+    <p class="quiet usage-notes">
+      {hasCost ? 'Costs are estimated at current prices, unless a span reports its own cost.' : null}
       {unpricedModels.length === 0 ? null : (
         <>
           {' '}
@@ -37,11 +41,11 @@ export function UsageNotes({ kind, response }: { readonly kind: UsageGrouping; r
           {unpricedModels.length > maxListedModels
             ? ` and ${pluralize(unpricedModels.length - maxListedModels, 'other model')}`
             : null}
-          : the file of <code>--prices</code> can have it.
+          . Add prices with <code>--prices</code>.
         </>
       )}
-      {searchedTo === null ? null : ' Older calls are not counted: choose a shorter time.'}
-      {isTruncated === true ? ' There are so many rows that those with the fewest tokens are missing.' : null}
+      {searchedTo === null ? null : ' The query timed out before older calls were counted. Narrow the time range.'}
+      {isTruncated === true ? ' The result is truncated: rows with the fewest tokens are omitted.' : null}
     </p>
   );
 }

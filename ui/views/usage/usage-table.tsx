@@ -6,7 +6,7 @@ import { formatCompact, pluralize, formatCount, formatDollars, formatDuration } 
 import { buildTracesLink } from '../../shared/period.ts';
 import { ErrorRateLink } from '../services/error-rate-link.tsx';
 import { formatPercent } from '../services/rates.ts';
-import { type UsageGrouping, buildUsageQuery, type UsageRow } from './usage-rows.ts';
+import { type UsageGrouping, buildUsageQuery, groupingLabels, type UsageRow } from './usage-rows.ts';
 
 interface UsageColumn {
   readonly label: string;
@@ -21,39 +21,41 @@ type ColumnId = 'calls' | 'errors' | 'read' | 'cached' | 'written' | 'cost' | 'm
 const columns: Readonly<Record<ColumnId, UsageColumn>> = {
   calls: { label: 'Calls', getSortValue: ({ calls }) => calls, renderCell: ({ calls }) => formatCount(calls) },
   errors: {
-    label: 'Errors',
+    label: 'Error rate',
     getSortValue: ({ errors, calls }) => errors / calls,
     renderCell: ({ errors, calls }, failedQuery) =>
-      failedQuery === null ? null : <ErrorRateLink failed={errors} total={calls} href={buildTracesLink(failedQuery)} />,
+      errors === 0 ? (
+        <span class="quiet">0%</span>
+      ) : failedQuery === null ? (
+        formatPercent(errors, calls)
+      ) : (
+        <ErrorRateLink failed={errors} total={calls} href={buildTracesLink(failedQuery)} />
+      ),
   },
   read: {
-    label: 'Read',
-    title: 'Tokens that the models were sent',
+    label: 'Input tokens',
     getSortValue: ({ read }) => read,
     renderCell: ({ read }) => <CompactCount count={read} />,
   },
   cached: {
     label: 'Cached',
-    title: 'The part of these that the provider had in its cache',
+    title: 'Share of input tokens read from the prompt cache',
     getSortValue: ({ cached, read }) => cached / Math.max(1, read),
     renderCell: ({ cached, read }) => (cached === 0 ? null : formatPercent(cached, read)),
   },
   written: {
-    label: 'Written',
-    title: 'Tokens that the models answered',
+    label: 'Output tokens',
     getSortValue: ({ written }) => written,
     renderCell: ({ written }) => <CompactCount count={written} />,
   },
   cost: { label: 'Cost', getSortValue: ({ cost }) => cost ?? -1, renderCell: (row) => <CostCell row={row} /> },
   mean: {
-    label: 'On average',
-    title: 'How long a call took',
+    label: 'Mean duration',
     getSortValue: ({ tookNs, calls }) => tookNs / calls,
     renderCell: ({ tookNs, calls }) => formatDuration(tookNs / calls),
   },
   took: {
-    label: 'Together',
-    title: 'How long all calls took',
+    label: 'Total duration',
     getSortValue: ({ tookNs }) => tookNs,
     renderCell: ({ tookNs }) => formatDuration(tookNs),
   },
@@ -94,13 +96,13 @@ export function UsageTable({ kind, rows, sort, q, selectedRow, body }: UsageTabl
   const visibleColumns =
     kind === 'tool' ? toolColumns : modelColumns.filter((columnId) => columnId !== 'cost' || hasCost);
   return (
-    <table class="rates usage">
+    <table class="table usage">
       <thead>
         <tr>
-          <th class="name">{kind}</th>
-          <th class="line">{kind === 'tool' ? 'Calls' : 'Tokens'} over time</th>
+          <th>{groupingLabels[kind].slice(0, -1)}</th>
+          <th class="trend">{kind === 'tool' ? 'Calls' : 'Tokens'} over time</th>
           {visibleColumns.map((columnId) => (
-            <th key={columnId} class={columnId} aria-sort={columnId === order ? 'descending' : 'none'}>
+            <th key={columnId} class={`number ${columnId}`} aria-sort={columnId === order ? 'descending' : 'none'}>
               <button
                 class="bare"
                 title={columns[columnId].title}
@@ -118,18 +120,24 @@ export function UsageTable({ kind, rows, sort, q, selectedRow, body }: UsageTabl
           const failedQuery = buildUsageQuery({ kind, value: row.value, q, isFailed: true });
           const name =
             row.value === null ? (
-              <span class="quiet" title="The spans of these calls do not say it">
-                not named
+              <span class="quiet" title="These spans do not have the attribute">
+                (not set)
               </span>
             ) : (
-              <bdi title={row.value}>{row.value || 'empty'}</bdi>
+              <bdi title={row.value}>{row.value || '(empty)'}</bdi>
             );
           return (
             <tr key={row.value} {...(index === selectedRow ? { 'aria-current': 'true' as const } : {})}>
-              <th scope="row" class="name">
-                {query === null ? name : <a href={buildTracesLink(query)}>{name}</a>}
+              <th scope="row" class="truncate">
+                {query === null ? (
+                  name
+                ) : (
+                  <a class="row-link" href={buildTracesLink(query)}>
+                    {name}
+                  </a>
+                )}
               </th>
-              <td class="line">
+              <td class="trend">
                 {row.overTime === null ? null : kind === 'tool' ? (
                   <Sparkline values={row.overTime.calls} errors={row.overTime.errors} />
                 ) : (
@@ -154,7 +162,7 @@ const CompactCount = ({ count }: { readonly count: number }) => (
 );
 
 function CostCell({ row: { cost, unpricedCalls } }: { readonly row: UsageRow }) {
-  if (cost === null) return unpricedCalls === 0 ? null : <span class="quiet">no price</span>;
+  if (cost === null) return unpricedCalls === 0 ? null : <span class="quiet">No price</span>;
   if (unpricedCalls === 0) return <>{formatDollars(cost)}</>;
-  return <span title={`${pluralize(unpricedCalls, 'call')} without a price`}>&gt;{formatDollars(cost)}</span>;
+  return <span title={`${pluralize(unpricedCalls, 'call')} without a price`}>≥ {formatDollars(cost)}</span>;
 }

@@ -8,6 +8,7 @@ import type { ChartCursor } from '../../charts/time-chart.tsx';
 import { formatClock, toMs } from '../../format.ts';
 import { useRowShortcuts } from '../../shortcuts.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
+import { Card } from '../../shared/layout.tsx';
 import { copyPeriodLink, getPeriod, buildTracesLink } from '../../shared/period.ts';
 import { useRequest } from '../../shared/use-request.ts';
 import { settings } from '../../settings.ts';
@@ -33,7 +34,7 @@ export function UsageView({ kind }: { readonly kind: UsageGrouping }) {
   const cursor = useSignal<ChartCursor | null>(null);
   const tableBodyRef = useRef<HTMLTableSectionElement>(null);
   const [selectedRow, select] = useRowSelection(tableBodyRef, rows.length);
-  useAgentsSearchBox('Which calls count, for example agent:support service:shop');
+  useAgentsSearchBox('Filter calls, for example agent:support service:shop');
   useRowShortcuts(selectedRow, select, {
     open: () => {
       const row = rows[selectedRow];
@@ -55,24 +56,30 @@ export function UsageView({ kind }: { readonly kind: UsageGrouping }) {
         kind={kind}
         headline={
           value !== null
-            ? summarizeUsage(value.kind, sumUsage(value.response.usage), periodLabel)
+            ? summarizeUsage(value.kind, sumUsage(value.response.usage), {
+                periodLabel,
+                isFiltered: value.q !== '',
+                isPartial: value.response.more === true,
+              })
             : error === null
-              ? 'Counting tokens'
-              : 'The tokens could not be counted.'
+              ? 'Loading usage…'
+              : 'Could not load usage.'
         }
       />
       {error === null ? null : <ErrorMessage error={error} retry={retry} />}
       {value === null || rows.length === 0 ? null : (
         <>
           <UsageCharts response={value.response} cursor={cursor} />
-          <UsageTable
-            kind={value.kind}
-            rows={rows}
-            sort={sort}
-            q={value.q}
-            selectedRow={selectedRow}
-            body={tableBodyRef}
-          />
+          <Card isFlush>
+            <UsageTable
+              kind={value.kind}
+              rows={rows}
+              sort={sort}
+              q={value.q}
+              selectedRow={selectedRow}
+              body={tableBodyRef}
+            />
+          </Card>
           <UsageNotes kind={value.kind} response={value.response} />
         </>
       )}

@@ -1,4 +1,4 @@
-/** The query behind "search everywhere" must match the span that it was generated from. */
+/** The query behind "Search traces" must match the span that it was generated from. */
 import { expect, test } from 'vitest';
 import { parseQuery } from '../../../../src/query/language/parse-query.ts';
 import { JsonIndex, rootNode } from '../../../../ui/trace/values/json-index.ts';

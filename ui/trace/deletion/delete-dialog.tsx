@@ -1,38 +1,20 @@
-/**
- * A button that permanently deletes the trace, shown only to authorized users. The user confirms by typing the span
- * count.
- */
+/** A dialog that permanently deletes the trace. The user confirms by typing the span count. */
 import './deletion.css';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { DeletionResult } from '../../../src/common/api-types.ts';
 import { navigate } from '../../router.ts';
-import { getJson, sendRequest } from '../../api.ts';
+import { sendRequest } from '../../api.ts';
 import { pluralize } from '../../format.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
 import { showToast } from '../../shell/clipboard.ts';
-import { tokenVersion } from '../../token.ts';
 
-interface DeleteProps {
+interface DeleteDialogProps {
   readonly traceId: string;
   readonly spanCount: number;
+  readonly close: () => void;
 }
 
-export function DeleteButton(props: DeleteProps) {
-  const [isAllowed, setIsAllowed] = useState(false);
-  const [isOpen, setIsOpen] = useState(false);
-  useEffect(() => void canDelete().then(setIsAllowed), []);
-  if (!isAllowed) return null;
-  return (
-    <>
-      <button class="bare" title="For ever, on every node" onClick={() => setIsOpen(true)}>
-        delete
-      </button>
-      {isOpen ? <DeleteDialog {...props} close={() => setIsOpen(false)} /> : null}
-    </>
-  );
-}
-
-function DeleteDialog({ traceId, spanCount, close }: DeleteProps & { readonly close: () => void }) {
+export function DeleteDialog({ traceId, spanCount, close }: DeleteDialogProps) {
   const dialog = useRef<HTMLDialogElement>(null);
   const [ticket, setTicket] = useState('');
   const [confirmation, setConfirmation] = useState('');
@@ -60,15 +42,17 @@ function DeleteDialog({ traceId, spanCount, close }: DeleteProps & { readonly cl
     showToast('The trace was deleted.');
   };
   return (
-    <dialog ref={dialog} class="deletion" aria-label="Delete this trace" onClose={close}>
+    <dialog ref={dialog} class="deletion" aria-label="Delete trace" onClose={close}>
       <form onSubmit={(event) => void submit(event)}>
+        <h2>Delete trace?</h2>
         <p>
-          {spanCount === 1 ? 'The span' : `All ${pluralize(spanCount, 'span')}`} of this trace will be deleted on every
-          node, and in the archive. Nothing brings {spanCount === 1 ? 'it' : 'them'} back.
+          This deletes {spanCount === 1 ? 'the only span' : `all ${pluralize(spanCount, 'span')}`} of this trace from
+          every node and from the archive. It cannot be undone.
         </p>
+        <code class="quiet">{traceId}</code>
         <label>
           <span>
-            Ticket <span class="quiet">(kept for ever, so name no person)</span>
+            Ticket <span class="quiet">(optional; stored permanently, so omit personal data)</span>
           </span>
           <input
             value={ticket}
@@ -79,7 +63,7 @@ function DeleteDialog({ traceId, spanCount, close }: DeleteProps & { readonly cl
           />
         </label>
         <label>
-          Type {spanCount} to go on
+          Type {spanCount} to confirm
           <input
             value={confirmation}
             inputMode="numeric"
@@ -88,32 +72,19 @@ function DeleteDialog({ traceId, spanCount, close }: DeleteProps & { readonly cl
           />
         </label>
         {error === null ? null : <ErrorMessage error={error} />}
-        <div>
-          <button type="submit" disabled={isSubmitting || confirmation.trim() !== String(spanCount)}>
-            {isSubmitting ? 'Deleting' : 'Delete'}
-          </button>{' '}
+        <div class="toolbar">
           <button type="button" onClick={close}>
             Cancel
+          </button>
+          <button
+            type="submit"
+            class="primary danger"
+            disabled={isSubmitting || confirmation.trim() !== String(spanCount)}
+          >
+            {isSubmitting ? 'Deleting…' : 'Delete trace'}
           </button>
         </div>
       </form>
     </dialog>
   );
-}
-
-let cachedPermission: { readonly version: number; readonly result: Promise<boolean> } | null = null;
-
-/** Whether the user may delete traces. The result is cached per token. */
-function canDelete(): Promise<boolean> {
-  const version = tokenVersion.peek();
-  if (cachedPermission?.version !== version)
-    cachedPermission = {
-      version,
-      // Older nodes do not have this route.
-      result: getJson<{ allowed: boolean }>('/api/v1/deletions/allowed').then(
-        ({ allowed }) => allowed,
-        () => false,
-      ),
-    };
-  return cachedPermission.result;
 }

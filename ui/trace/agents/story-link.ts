@@ -1,0 +1,9 @@
+/** Selects all turns of a conversation. */
+import { formatUrl } from '../../router.ts';
+import { formatQueryValue } from '../../search-box/query-syntax.ts';
+
+export const formatConversationCondition = (conversation: string): string =>
+  `conversation:${formatQueryValue(conversation)}`;
+
+export const buildStoryLink = (conversation: string): string =>
+  formatUrl({ path: '/ui/story', parameters: { q: formatConversationCondition(conversation) } });

@@ -1,0 +1,26 @@
+/** Determines whether the user may delete traces. */
+import { ApiError, getJson } from '../../api.ts';
+import { useRequest } from '../../shared/use-request.ts';
+import { tokenVersion } from '../../token.ts';
+
+type Permission = 'allowed' | 'denied' | 'unknown';
+
+/** Older nodes do not have the route. Any other error may be temporary. */
+const denialCodes = ['not-found', 'forbidden', 'unauthenticated'];
+
+/** Returns false until the node has responded. Retries after a temporary error. */
+export function useCanDelete(): boolean {
+  const { value } = useRequest(`${tokenVersion.value}`, fetchPermission, {
+    isIncomplete: (permission) => permission === 'unknown',
+  });
+  return value === 'allowed';
+}
+
+async function fetchPermission(signal: AbortSignal): Promise<Permission> {
+  try {
+    const { allowed } = await getJson<{ allowed: boolean }>('/api/v1/deletions/allowed', {}, signal);
+    return allowed ? 'allowed' : 'denied';
+  } catch (error) {
+    return error instanceof ApiError && denialCodes.includes(error.code) ? 'denied' : 'unknown';
+  }
+}

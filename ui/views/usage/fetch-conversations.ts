@@ -1,0 +1,107 @@
+/**
+ * Loads the traces behind the conversation list. A search or a page boundary selects only some turns of a conversation,
+ * so the other turns are fetched afterwards. Otherwise a row's failure, first message and totals would depend on how the
+ * conversation was found.
+ */
+import type { RankedTrace } from '../../../src/common/api-types.ts';
+import { streamJsonLines, type QueryParameters } from '../../api.ts';
+import { formatConversationCondition } from '../../trace/agents/story-link.ts';
+import { isTraceLine } from '../traces/search.ts';
+import { buildAgentsQuery } from './conversation-rows.ts';
+
+export interface TracePage {
+  readonly traces: readonly RankedTrace[];
+  /** The cursor of the next page, or null on the last page. */
+  readonly next: string | null;
+  /** Older traces have not been searched. Null if the search is complete. */
+  readonly searchedTo: string | null;
+}
+
+/** `traces` has all turns in the period of every conversation found so far, including those on earlier pages. */
+export interface LoadedConversations extends TracePage {
+  /** The IDs of the traces that match the query. */
+  readonly matchingIds: ReadonlySet<string>;
+  /** Whether a conversation may lack turns, because a search for them did not finish. */
+  readonly isIncomplete: boolean;
+}
+
+/** Returns one page of traces. `onPartial` receives the traces so far. Tests supply a fake. */
+export type TraceSearch = (
+  q: string,
+  cursor: string | null,
+  onPartial?: (traces: readonly RankedTrace[]) => void,
+) => Promise<TracePage>;
+
+const pageSize = 200;
+/** Keeps each query within the node's length limit. */
+const maxConversationsPerQuery = 40;
+const maxPagesPerQuery = 10;
+
+export const createTraceSearch =
+  (period: QueryParameters, signal: AbortSignal): TraceSearch =>
+  async (q, cursor, onPartial) => {
+    const parameters = { q, ...period, turns: 'true', limit: pageSize, after: cursor };
+    const traces: RankedTrace[] = [];
+    for await (const line of streamJsonLines('/api/v1/traces', parameters, signal)) {
+      if (!isTraceLine(line)) return { ...(line as Omit<TracePage, 'traces'>), traces };
+      traces.push(line);
+      onPartial?.([...traces]);
+    }
+    throw new Error('The search ended unexpectedly. Try again.');
+  };
+
+/** Loads the page after `previous`, or the first page if that is null. */
+export async function fetchConversations(
+  q: string,
+  previous: LoadedConversations | null,
+  search: TraceSearch,
+  onPartial: (partialResult: LoadedConversations) => void,
+): Promise<LoadedConversations> {
+  const earlierTraces = previous?.traces ?? [];
+  const isUnfiltered = q === buildAgentsQuery('', false);
+  // Show results as they arrive only if the missing turns are about to arrive, too.
+  const page = await search(q, previous?.next ?? null, (traces) => {
+    if (isUnfiltered && previous === null)
+      onPartial({ traces, next: null, searchedTo: null, matchingIds: new Set(), isIncomplete: false });
+  });
+  const knownConversations = getConversationIds(earlierTraces);
+  const newConversations =
+    isUnfiltered && page.next === null
+      ? []
+      : [...getConversationIds(page.traces)].filter((id) => !knownConversations.has(id));
+  const traces = [...earlierTraces, ...page.traces];
+  let isIncomplete = previous?.isIncomplete ?? false;
+  for (let offset = 0; offset < newConversations.length; offset += maxConversationsPerQuery) {
+    const turns = await fetchAllTurns(newConversations.slice(offset, offset + maxConversationsPerQuery), search);
+    traces.push(...turns.traces);
+    isIncomplete ||= turns.next !== null;
+  }
+  return {
+    ...page,
+    traces: [...new Map(traces.map((trace) => [trace.traceId, trace])).values()],
+    matchingIds: new Set([...(previous?.matchingIds ?? []), ...page.traces.map(({ traceId }) => traceId)]),
+    isIncomplete,
+  };
+}
+
+const getConversationIds = (traces: readonly RankedTrace[]): Set<string> =>
+  new Set(traces.flatMap(({ turn }) => turn?.conversation ?? []));
+
+async function fetchAllTurns(
+  conversations: readonly string[],
+  search: TraceSearch,
+): Promise<Pick<TracePage, 'traces' | 'next'>> {
+  const q = buildAgentsQuery(conversations.map(formatConversationCondition).join(' or '), false);
+  const traces: RankedTrace[] = [];
+  let next: string | null = null;
+  for (let pageCount = 0; pageCount < maxPagesPerQuery; pageCount += 1) {
+    const page: TracePage = await search(q, next);
+    // A trace can also mention a conversation other than the one under which it is listed.
+    traces.push(
+      ...page.traces.filter(({ turn }) => turn?.conversation != null && conversations.includes(turn.conversation)),
+    );
+    ({ next } = page);
+    if (next === null) break;
+  }
+  return { traces, next };
+}
