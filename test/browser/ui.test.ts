@@ -55,7 +55,7 @@ test('searches, opens a trace, selects the failed span, finds text and goes back
   await page.getByRole('listitem').filter({ hasText: 'till Pay' }).waitFor();
   await page.keyboard.press('Enter');
   await page.getByRole('treeitem', { name: /^bank Debit/ }).waitFor();
-  await page.getByText('A call failed: no money, in bank Debit.').waitFor();
+  await page.getByText('A call failed in bank Debit: no money.').waitFor();
   await page.keyboard.press('e');
   await page.getByRole('complementary').getByText('no money').first().waitFor();
   await page.keyboard.press('Escape');

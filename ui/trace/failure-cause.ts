@@ -60,14 +60,14 @@ export function getFailureReason({ events, statusMessage, attributes }: SpanDeta
 /** Database errors can be long. The details panel shows the full text. */
 const maxReasonLength = 120;
 
-/** Returns `no rate for currency XTS, in quotes Quote`. */
+/** Returns `in quotes Quote: no rate for currency XTS`. */
 export function describeFailureCause(trace: Trace, { span, reason }: FailureCause): string {
   const spanLabel = formatSpanLabel(trace, span);
   const firstLine = reason.split('\n', 1)[0]?.replace(/[\s.]+$/, '') ?? '';
   const shortReason = truncateMiddle(firstLine, maxReasonLength);
-  return shortReason === '' ? `${spanLabel} (no error message)` : `${shortReason}, in ${spanLabel}`;
+  return `in ${spanLabel}${shortReason === '' ? ' (no error message)' : `: ${shortReason}`}`;
 }
 
 /** Returns the headline for a trace with a failure. */
 export const summarizeFailure = (trace: Trace, failure: FailureCause): string =>
-  `${failure.isRootFailure ? 'Failed' : 'A call failed'}: ${describeFailureCause(trace, failure)}.`;
+  `${failure.isRootFailure ? 'Failed' : 'A call failed'} ${describeFailureCause(trace, failure)}.`;

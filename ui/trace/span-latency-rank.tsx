@@ -30,5 +30,5 @@ export function SpanLatencyRank({ state, trace, span, details }: SpanLatencyRank
     };
     return fetchLatencyRank(call, signal);
   });
-  return rankText === null ? null : <span class="quiet"> ({rankText})</span>;
+  return rankText === null ? null : <div class="quiet">{rankText}</div>;
 }

@@ -24,8 +24,8 @@ export interface WaterfallElements {
 
 /** Browsers cap the height of an element at about 17 million px. */
 const maxScrollHeightPx = 15_000_000;
-const barTopPx = 6;
-const barHeightPx = 12;
+const barTopPx = 4;
+const barHeightPx = 15;
 /** Spacing of the dotted line that marks an untraced gap. */
 const dotSpacingPx = 6;
 
@@ -189,6 +189,9 @@ function drawRow(ctx: CanvasRenderingContext2D, scene: Scene, row: number, { top
   let paintedEndX = -1;
   let rightmostX = -Infinity;
   let leftmostX = Infinity;
+  /** The interval in which the row's spans are on the critical path. */
+  let pathStartX = Infinity;
+  let pathEndX = -Infinity;
   ctx.fillStyle = color;
   for (let position = firstMember; position < firstMember + groupSize; position += 1) {
     const span = rows.members[position] as number;
@@ -198,6 +201,10 @@ function drawRow(ctx: CanvasRenderingContext2D, scene: Scene, row: number, { top
     const right = Math.max(left + 2, toX(getEndNs(trace, span)));
     leftmostX = Math.min(leftmostX, left);
     rightmostX = Math.max(rightmostX, right);
+    if ((path.untilNs[span] as number) > (path.fromNs[span] as number)) {
+      pathStartX = Math.min(pathStartX, toX(path.fromNs[span] as number));
+      pathEndX = Math.max(pathEndX, toX(path.untilNs[span] as number));
+    }
     // In a large group, many calls fall on pixels that are already painted.
     const isAdjacent = left >= paintedStartX && left <= paintedEndX;
     if ((isAdjacent && right <= paintedEndX) || right < 0 || left > width) continue;
@@ -219,18 +226,10 @@ function drawRow(ctx: CanvasRenderingContext2D, scene: Scene, row: number, { top
     ctx.fillRect(left, top + barTopPx - 2, 3, barHeightPx + 4);
     lastMarkerX = left;
   }
-  if (groupSize === 1) {
-    const span = rows.span[row] as number;
-    const [startX, endX] = [toX(path.fromNs[span] as number), toX(path.untilNs[span] as number)];
-    if (endX > startX && endX > 0 && startX < width) {
-      ctx.fillStyle = palette.text;
-      ctx.fillRect(
-        Math.max(0, startX),
-        top + barTopPx + barHeightPx + 1,
-        Math.max(1, Math.min(width, endX) - Math.max(0, startX)),
-        1,
-      );
-    }
+  if (pathEndX > 0 && pathStartX < width) {
+    const startX = Math.max(0, pathStartX);
+    ctx.fillStyle = palette.quiet;
+    ctx.fillRect(startX, top + barTopPx + barHeightPx + 1, Math.max(1, Math.min(width, pathEndX) - startX), 1);
   }
   const text = `${formatDuration(sumNs)}${groupSize > 1 ? ' total' : ''}`;
   drawLabel(ctx, text, { left: leftmostX, right: rightmostX, width, top, palette });

@@ -122,7 +122,7 @@ test('names the model of each response, and treats only chat messages as Markdow
 
 test('counts tokens once in the summary', () => {
   expect(semconvRuns[2]?.sentence).toBe(
-    'support made 4 calls to opal-4 and used pay_credit. Usage: 1,589 input tokens (86% cached) and 107 output tokens.',
+    'Agent support made 4 calls to opal-4 and used pay_credit. Usage: 1,589 input tokens (86% cached) and 107 output tokens.',
   );
   const tool = (name: string) => ({ agents: [], model: null, tool: { name, id: null, args: null, result: null } });
   expect(summarizeRun(['a', 'b', 'c', 'd', 'a'].map(tool), { read: 0, cached: 0, written: 0 })).toBe(

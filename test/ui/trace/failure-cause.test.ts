@@ -19,12 +19,12 @@ const root = { id: 1, from: 0, to: 100, service: 'edge', name: 'POST', failed: '
 const quote = { id: 2, parent: 1, from: 10, to: 90, service: 'quotes', name: 'Quote' };
 
 test('reports the deepest failed call, preferring its exception to its status message', () => {
-  expect(summarize(root)).toBe('Failed: Bad Gateway, in edge POST.');
-  expect(summarize(root, { ...quote, failed: 'no rate' })).toBe('Failed: no rate, in quotes Quote.');
+  expect(summarize(root)).toBe('Failed in edge POST: Bad Gateway.');
+  expect(summarize(root, { ...quote, failed: 'no rate' })).toBe('Failed in quotes Quote: no rate.');
   expect(summarize(root, { ...quote, failed: 'no', exception: 'no rate for XTS.\nat line 3' })).toBe(
-    'Failed: no rate for XTS, in quotes Quote.',
+    'Failed in quotes Quote: no rate for XTS.',
   );
-  expect(summarize(root, { ...quote, failed: '' })).toBe('Failed: quotes Quote (no error message).');
+  expect(summarize(root, { ...quote, failed: '' })).toBe('Failed in quotes Quote (no error message).');
   expect(summarize({ ...root, failed: false })).toBe(null);
 });
 
@@ -40,7 +40,7 @@ test('blames the last of several failed calls', () => {
 
 test('distinguishes a failed call within a successful trace from a failed trace', () => {
   expect(summarize({ ...root, failed: false }, { ...quote, failed: 'no rate' })).toBe(
-    'A call failed: no rate, in quotes Quote.',
+    'A call failed in quotes Quote: no rate.',
   );
 });
 
@@ -49,9 +49,9 @@ test('states which of two compared traces failed', () => {
   const bad = analyze(root);
   const recovered = analyze({ ...root, failed: false }, { ...quote, failed: 'no rate' });
   expect(describeFailures(good, good)).toBe('');
-  expect(describeFailures(bad, good)).toBe('A failed: Bad Gateway, in edge POST. ');
+  expect(describeFailures(bad, good)).toBe('A failed in edge POST: Bad Gateway. ');
   expect(describeFailures(bad, recovered)).toBe(
-    'A failed: Bad Gateway, in edge POST. A call in B failed: no rate, in quotes Quote. ',
+    'A failed in edge POST: Bad Gateway. B has an error in quotes Quote: no rate. ',
   );
-  expect(describeFailures(bad, bad)).toBe('Both failed: Bad Gateway, in edge POST. ');
+  expect(describeFailures(bad, bad)).toBe('Both failed in edge POST: Bad Gateway. ');
 });

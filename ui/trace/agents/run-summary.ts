@@ -8,7 +8,7 @@ const maxNameLength = 40;
 
 /**
  * Returns
- * `support made 4 calls to opal-4 and used pay_credit. Usage: 1,323 input tokens (87% cached) and 86 output tokens.`
+ * `Agent support made 4 calls to opal-4 and used pay_credit. Usage: 1,323 input tokens (87% cached) and 86 output tokens.`
  */
 export function summarizeRun(
   steps: readonly Pick<ConversationStep, 'agents' | 'model' | 'tool'>[],
@@ -26,7 +26,7 @@ export function summarizeRun(
       : [`used ${formatNames(steps.flatMap(({ tool }) => tool?.name ?? []))}`]),
   ];
   const agent = steps[0]?.agents[0];
-  return `${agent === undefined ? 'An agent' : truncateMiddle(agent, maxNameLength)} ${activities.join(' and ') || 'received a prompt'}. ${summarizeTokens(tokens)}`.trim();
+  return `${agent === undefined ? 'An agent' : `Agent ${truncateMiddle(agent, maxNameLength)}`} ${activities.join(' and ') || 'received a prompt'}. ${summarizeTokens(tokens)}`.trim();
 }
 
 function formatNames(allNames: readonly string[]): string {

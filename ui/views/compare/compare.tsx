@@ -246,7 +246,7 @@ function DeltaBar({
   readonly maxDeltaNs: number;
   readonly color: string;
 }) {
-  const width = (50 * Math.abs(deltaNs)) / maxDeltaNs;
+  const width = (46 * Math.abs(deltaNs)) / maxDeltaNs;
   return (
     <td class="difference" aria-hidden="true">
       <i style={{ left: `${deltaNs > 0 ? 50 : 50 - width}%`, width: `${width}%`, background: color }} />

@@ -36,13 +36,13 @@ export function describeFailures(a: TraceOutcome, b: TraceOutcome): string {
   if (descriptions[0] === descriptions[1] && a.failure?.isRootFailure === b.failure?.isRootFailure)
     return descriptions[0] === ''
       ? ''
-      : `${a.failure?.isRootFailure === true ? 'Both failed' : 'A call failed in both'}: ${descriptions[0]}. `;
+      : `${a.failure?.isRootFailure === true ? 'Both failed' : 'Both have an error'} ${descriptions[0]}. `;
   return [a, b]
     .map(({ failure }, index) => {
       const name = index === 0 ? 'A' : 'B';
       return failure === null
         ? ''
-        : `${failure.isRootFailure ? name : `A call in ${name}`} failed: ${descriptions[index]}. `;
+        : `${name} ${failure.isRootFailure ? 'failed' : 'has an error'} ${descriptions[index]}. `;
     })
     .join('');
 }

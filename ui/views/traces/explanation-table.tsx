@@ -152,10 +152,10 @@ function DifferenceRows({ comparison, criteria }: DifferenceRowsProps) {
               <td>
                 {matchingQuery === null || excludingQuery === null ? null : (
                   <>
-                    <button onClick={() => runSearch(matchingQuery)} class="ghost">
+                    <button onClick={() => runSearch(matchingQuery)} class="bare">
                       Include
                     </button>{' '}
-                    <button onClick={() => runSearch(excludingQuery)} class="ghost">
+                    <button onClick={() => runSearch(excludingQuery)} class="bare">
                       Exclude
                     </button>
                   </>
@@ -180,7 +180,7 @@ function GroupByButton({
   const key = condition === null ? null : parseConditionKey(condition);
   return key === null ? null : (
     <button
-      class="ghost"
+      class="bare"
       title={`Compare all values of ${key}`}
       onClick={() => navigate(buildGroupsLink(key, criteria))}
     >
