@@ -43,6 +43,7 @@ export function DetailsPanel({ state, loaded, spanFeatures }: DetailsPanelProps)
   const groupSize = rows.size[row] ?? 1;
   const firstMember = rows.firstMember[row] ?? 0;
   const { trace } = loaded;
+  const kind = spanKindNames[trace.kind[span] ?? 0] ?? '';
   // Until the user sets a width, the panel scales with the window.
   const width = settings.value.detailsWidth ?? Math.round(Math.min(760, Math.max(380, 0.3 * innerWidth)));
   return (
@@ -67,6 +68,11 @@ export function DetailsPanel({ state, loaded, spanFeatures }: DetailsPanelProps)
               <bdi title={formatCall(trace, span)}>{formatCall(trace, span)}</bdi>
             </h2>
           </div>
+          {kind === '' ? null : (
+            <span class="badge" title="Span kind">
+              {kind}
+            </span>
+          )}
           <button class="ghost icon" aria-label="Close" onClick={() => state.select(noIndex)}>
             ×
           </button>
@@ -196,16 +202,15 @@ function SingleSpanDetails({ span, state, loaded, spanFeatures }: DetailsPanelPr
           {formatDuration(durationNs)}
           {details === null || LatencyRank === undefined ? null : <LatencyRank {...{ state, trace, span, details }} />}
         </DetailRow>
-        <DetailRow name="Self time">{formatDuration(selfNs)}</DetailRow>
-        <DetailRow name="Critical path">
-          {criticalNs > 0 ? `${formatDuration(criticalNs)} of self time` : 'No self time'}
+        <DetailRow name="Self time">
+          {formatDuration(selfNs)}{' '}
+          <span class="quiet">({criticalNs > 0 ? formatDuration(criticalNs) : 'none'} on critical path)</span>
         </DetailRow>
         <DetailRow name="Started">
           {formatTime(startMs, zone)}
           {trace.adjustmentNs[span] === 0 ? '' : ' as reported'} <span class="quiet">(+{formatDuration(startNs)})</span>
           {startsBeforeParent ? <div class="warn">Starts before its parent: possible clock skew</div> : null}
         </DetailRow>
-        <DetailRow name="Kind">{spanKindNames[trace.kind[span] ?? 0] || 'unspecified'}</DetailRow>
         <DetailRow name="Span ID">
           <code>{getSpanId(trace, span)}</code>
           <CopyButton text={getSpanId(trace, span)} label="span ID" />

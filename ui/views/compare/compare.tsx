@@ -100,11 +100,7 @@ function Comparison({ ids, a, b, children }: ComparisonProps) {
   return (
     <div class="page compare">
       <PageHeader
-        breadcrumb={
-          <>
-            <a href={`/ui/trace/${ids[0]}`}>Trace</a> / Comparison
-          </>
-        }
+        breadcrumb={<a href={`/ui/trace/${ids[0]}`}>← Back to trace A</a>}
         title={
           describeFailures(a, b) + describeDifference(a, b, medianSampleSize === null ? null : Number(medianSampleSize))
         }
