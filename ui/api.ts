@@ -76,12 +76,12 @@ export async function sendRequest(path: string, options: RequestOptions = {}): P
     response = await fetch(proxyPath + path, { ...options, headers: { ...authorization, ...options.headers } });
   } catch (error) {
     if (options.signal?.aborted === true) throw error;
-    throw new ApiError('no-answer', 'This node does not answer: check that it runs.');
+    throw new ApiError('no-answer', 'This node is not responding. Check that it is running.');
   }
   if (response.ok) return response;
   const {
     code = 'unknown',
-    message = `the node answered ${response.status}`,
+    message = `the node returned HTTP ${response.status}`,
     ...details
   } = await parseErrorResponse(response);
   const error = new ApiError(code, message, details);
@@ -125,7 +125,7 @@ export async function* streamJsonLines(
   let partialLine = '';
   for (;;) {
     const { done, value = '' } = await reader.read().catch((error: unknown) => {
-      throw signal.aborted ? error : new ApiError('cut-off', 'The answer of this node broke off: try again.');
+      throw signal.aborted ? error : new ApiError('cut-off', 'The response was interrupted. Try again.');
     });
     const lines = (partialLine + value).split('\n');
     partialLine = lines.pop() ?? '';

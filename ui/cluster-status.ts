@@ -87,7 +87,10 @@ async function fetchCluster(): Promise<void> {
     clusterError.value =
       error instanceof ApiError
         ? error
-        : new ApiError('no-answer', `This node has not answered for ${timeoutMs / 1_000} s: check that it runs.`);
+        : new ApiError(
+            'no-answer',
+            `This node has not responded for ${timeoutMs / 1_000} s. Check that it is running.`,
+          );
   }
 }
 

@@ -6,19 +6,18 @@ import { computed, signal } from '@preact/signals';
 import { settings } from './settings.ts';
 
 /**
- * 24 colors for the light theme, and the same hues for the dark theme. They are as distinct as possible, have a 3:1
- * contrast ratio against the background, and avoid the red used for errors.
+ * 20 colors for the light theme, and the same hues for the dark theme. The first 10 are the most distinct. All have a
+ * 3:1 contrast ratio against the backgrounds, and avoid the red used for errors (test/ui/colors.test.ts).
  */
 const servicePalettes = {
   light:
-    '#452 #17c #b72 #089 #439 #081 #725 #740 #857 #76b #275 #056 #060 #979 #739 #196 #880 #660 #927 #15b #547 #864 #b49 #68b',
-  dark: '#896 #7bf #fc8 #6de #87e #6d7 #c6a #b85 #d9b #caf #6ca #59a #5b6 #ebd #b8e #7eb #cd7 #ab6 #e7c #69f #98b #da8 #f9e #bcf',
+    '#2b6cee #dc6609 #129983 #9445e8 #3d9a1f #df3f9a #0791cf #3e36b5 #a58503 #9c1a86 #5f7089 #086b4a #095f9d #c44fdc #7d78e8 #6420a8 #b0688f #075f6e #1e3a7a #7a4f9e',
+  dark: '#5a8ff6 #f5a142 #24c5af #b487f7 #6cc24a #f07cc0 #62cdf7 #7361df #e3d150 #c653b0 #8c9bb3 #2f9e6e #3a86b8 #e4a8f5 #afb3fa #9e51d5 #c98da5 #3b9fa8 #c3d8f2 #9a7fba',
 } as const;
-const paletteSize = 24;
+export const paletteSize = 20;
 
-/** Palette index of each service on this page, and on earlier page loads (color-storage.ts). */
-export const assignedColors = new Map<string, number>();
-export const storedColors = new Map<string, number>();
+/** The palette index of each active service, from color-assignment.ts. */
+export const assignedColors = signal<ReadonlyMap<string, number>>(new Map());
 
 const isSystemDark = signal(false);
 
@@ -36,18 +35,10 @@ export function watchTheme(): void {
   darkModeQuery.addEventListener('change', updateSystemTheme);
 }
 
-/** Starts at the stored index or a hash of the name, and probes linearly for an unused color. */
-function assignColorIndex(service: string): number {
-  let index = assignedColors.get(service);
-  if (index !== undefined) return index;
-  index = storedColors.get(service) ?? 0;
-  if (!storedColors.has(service))
-    for (const character of service) index = (31 * index + character.charCodeAt(0)) % 99_991;
-  const usedIndexes = new Set(assignedColors.values());
-  for (let probeCount = 0; probeCount < paletteSize && usedIndexes.has(index % paletteSize); probeCount += 1)
-    index += 1;
-  assignedColors.set(service, index % paletteSize);
-  return index % paletteSize;
+export function hashServiceName(service: string): number {
+  let hash = 0;
+  for (const character of service) hash = (31 * hash + character.charCodeAt(0)) % 99_991;
+  return hash;
 }
 
 /**
@@ -56,7 +47,7 @@ function assignColorIndex(service: string): number {
  */
 export function getServiceColor(service: string, excludedColors: readonly string[] = []): string {
   const colors = servicePalettes[isDark.value ? 'dark' : 'light'].split(' ');
-  const preferredIndex = assignColorIndex(service);
+  const preferredIndex = assignedColors.value.get(service) ?? hashServiceName(service) % paletteSize;
   const candidates = [...colors.slice(preferredIndex), ...colors.slice(0, preferredIndex)];
   return candidates.find((color) => !excludedColors.includes(color)) ?? (candidates[0] as string);
 }

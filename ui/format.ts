@@ -52,7 +52,7 @@ export type TimeZone = 'local' | 'utc';
 /** Returns `14:21:07.312`, preceded by `2026-12-21` if `date` is set. */
 export function formatTime(ms: number, zone: TimeZone, { date = false, fraction = true } = {}): string {
   const zonedDate = new Date(zone === 'utc' ? ms : ms - new Date(ms).getTimezoneOffset() * 60_000);
-  if (Number.isNaN(zonedDate.getTime())) return 'at an unknown time';
+  if (Number.isNaN(zonedDate.getTime())) return 'unknown time';
   const [day = '', time = ''] = zonedDate.toISOString().split('T');
   const timeOfDay = time.slice(0, fraction ? 12 : 8);
   return date ? `${day} ${timeOfDay}` : timeOfDay;

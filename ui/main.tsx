@@ -8,7 +8,7 @@ import { setDefaultParameters } from './api.ts';
 import { startClusterPolling } from './cluster-status.ts';
 import { watchTheme } from './colors.ts';
 import { commonShortcuts, installShortcuts, traceShortcuts, viewShortcuts } from './shortcuts.ts';
-import { persistColors } from './color-storage.ts';
+import { startColorAssignment } from './color-assignment.ts';
 import { loadSession } from './session.ts';
 import { persistSettings } from './settings.ts';
 import { Shell } from './shell/shell.tsx';
@@ -16,7 +16,6 @@ import { restoreToken } from './token.ts';
 
 persistSettings();
 restoreToken();
-persistColors();
 watchTheme();
 startRouter();
 installShortcuts(commonShortcuts, viewShortcuts, traceShortcuts);
@@ -25,4 +24,5 @@ void loadSession();
 // Without a quorum, the user can opt in to stale reads: see `StaleReadBanner` in shell/shell.tsx.
 setDefaultParameters(() => ({ consistency: currentLocation.peek().parameters['consistency'] }));
 detectAgents();
+startColorAssignment();
 render(<Shell />, document.body);

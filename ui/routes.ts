@@ -41,13 +41,13 @@ export const uiRoutes: readonly UiRoute[] = [
   },
   {
     path: '/ui/map',
-    title: 'Map',
+    title: 'Service map',
     navLabel: 'Map',
     view: lazy(async () => (await import('./views/map/map.tsx')).MapView),
   },
   {
     path: '/ui/tail',
-    title: 'Tail',
+    title: 'Live tail',
     navLabel: 'Tail',
     view: lazy(async () => (await import('./views/tail/tail.tsx')).TailView),
   },

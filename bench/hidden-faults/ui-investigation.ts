@@ -127,7 +127,7 @@ export class UiInvestigation {
     if (tenant === undefined) return false;
     const row = page.getByRole('row').filter({ hasText: `tenant.id=${tenant}` });
     await this.#user.click(row.getByRole('button', { name: 'Include' }));
-    await this.#user.click(page.getByRole('button', { name: 'longest first' }));
+    await this.#user.click(page.getByRole('button', { name: 'Longest' }));
     await this.#user.click(page.getByRole('list', { name: /^Traces/ }).getByRole('link'));
     const bottleneck = (await this.#user.readLines()).map(parseBottleneck).find((parsed) => parsed !== null);
     if (bottleneck != null) this.#recordCause([...bottleneck, tenant]);

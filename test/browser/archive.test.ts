@@ -27,11 +27,11 @@ test.each([1_280, 360])(
     const button = page.getByRole('button', { name: 'Search the archive' });
     await button.waitFor();
     const hint = await page.locator('p', { has: button }).innerText();
-    expect(hint).toMatch(/Search the archive It reads at most [\d.]+ KB in 1 file\./);
+    expect(hint).toMatch(/Search the archive This reads at most [\d.]+ KB in 1 file\./);
     expect(await page.evaluate('document.documentElement.scrollWidth <= innerWidth')).toBe(true);
     expect(await findAccessibilityViolations(page)).toEqual([]);
     await button.click();
-    const row = page.getByRole('list', { name: /^Traces/ }).getByText('from the archive');
+    const row = page.getByRole('list', { name: /^Traces/ }).getByText('Archived');
     await row.waitFor();
     expect(await button.count()).toBe(0);
     await row.click();

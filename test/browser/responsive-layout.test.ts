@@ -52,9 +52,9 @@ test('keeps the selected row visible next to the details panel on a phone, and h
   // A tap hits the row where it is drawn.
   await page.mouse.click(60, (rowBox?.y ?? 0) + 12);
   expect(await row.getAttribute('id')).toBe(selectedId);
-  await page.getByRole('button', { name: 'Keys and settings' }).click();
-  await page.getByLabel('Colours').waitFor();
-  expect(await page.getByText('In a trace').isVisible()).toBe(false);
+  await page.getByRole('button', { name: 'Shortcuts and settings' }).click();
+  await page.getByLabel('Theme').waitFor();
+  expect(await page.getByText('Next match').isVisible()).toBe(false);
   await page.close();
 });
 

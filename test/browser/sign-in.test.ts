@@ -45,7 +45,7 @@ test('signs in, searches, restores the view after the session expires, and signs
     await page.keyboard.press('Enter');
   };
   const traceRow = page.getByRole('listitem').filter({ hasText: 'POST /checkout' }).first();
-  await page.getByText('Sign in to see this cluster.').waitFor();
+  await page.getByText('Sign in to view this cluster.').waitFor();
   expect(await findAccessibilityViolations(page)).toEqual([]);
   await saveScreenshots(page, 'asked');
   await logIn();
@@ -72,7 +72,7 @@ test('signs in, searches, restores the view after the session expires, and signs
   await page.getByRole('button', { name: 'Log out' }).click();
   await page.getByText('You are logged out').waitFor();
   await page.goto(`${url}/ui/?q=service:frontend`);
-  await page.getByText('Sign in to see this cluster.').waitFor();
+  await page.getByText('Sign in to view this cluster.').waitFor();
   expect(await traceRow.count()).toBe(0);
   await page.getByRole('link', { name: 'Sign in' }).click();
   await page.getByLabel('User').waitFor();

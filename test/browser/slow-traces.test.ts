@@ -33,7 +33,7 @@ test('treats a trace as slow only relative to other traces of the same operation
   const rows = page.getByRole('listitem');
   await page.getByText('Slow traces more often have card=amex: 4 of 4, compared with 0 of').waitFor();
   await page.getByRole('button', { name: 'Slow traces' }).click();
-  await page.getByText('These are all.').waitFor();
+  await page.getByText('End of results.').waitFor();
   expect(await rows.count()).toBe(4);
   await rows.first().filter({ hasText: '1.50 s' }).waitFor();
   await rows.first().getByText('slower than 99 % of 100 such calls in that hour').waitFor();
@@ -51,8 +51,8 @@ test('sorts by duration across all matching traces, not only the newest page', a
   const page = await browser.open(`${node.url}/ui/`);
   const rows = page.getByRole('listitem');
   await rows.nth(49).waitFor();
-  await page.getByRole('button', { name: 'longest first' }).click();
-  await page.getByText('These are the 50 longest.').waitFor();
+  await page.getByRole('button', { name: 'Longest' }).click();
+  await page.getByText('Showing the 50 longest traces.').waitFor();
   expect(await rows.filter({ hasText: 'Report' }).count()).toBe(40);
   await rows.nth(40).filter({ hasText: '1.50 s' }).waitFor();
 });

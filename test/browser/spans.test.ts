@@ -81,20 +81,20 @@ test('lists individual spans with custom columns, a CSV download and a shareable
   await page.keyboard.press('s');
   await page.getByText('30 matching spans in the last hour, 6 failed.').waitFor();
   expect(page.url()).toContain('as=spans');
-  await page.getByText('columns', { exact: true }).click();
-  await page.getByLabel('attribute').fill('card');
+  await page.getByText('Columns', { exact: true }).click();
+  await page.getByLabel('Attribute', { exact: true }).fill('card');
   await page.keyboard.press('Enter');
   // The menu closes on a click elsewhere.
-  await page.getByRole('button', { name: 'longest first' }).click();
-  expect(await page.getByLabel('attribute').isVisible()).toBe(false);
+  await page.getByRole('button', { name: 'Longest' }).click();
+  expect(await page.getByLabel('Attribute', { exact: true }).isVisible()).toBe(false);
   const rows = page.getByRole('list', { name: 'Spans, longest first' }).getByRole('listitem');
   await rows.first().getByText('39.0 ms').waitFor();
   await rows.first().getByText('card29').waitFor();
   expect(await findAccessibilityViolations(page)).toEqual([]);
-  await page.getByText('searches', { exact: true }).click();
+  await page.getByText('Saved searches', { exact: true }).click();
   await page.keyboard.press('Escape');
-  expect(await page.getByText('keep this search').isVisible()).toBe(false);
-  await page.getByText('download', { exact: true }).click();
+  expect(await page.getByText('Save search').isVisible()).toBe(false);
+  await page.getByText('Download', { exact: true }).click();
   const [file] = await Promise.all([
     page.waitForEvent('download'),
     page.getByRole('button', { name: 'as CSV' }).click(),
@@ -110,7 +110,7 @@ test('lists individual spans with custom columns, a CSV download and a shareable
 
 test("marks a service's releases on its chart", async () => {
   const page = await browser.open(`${node.url}/ui/?q=service:shop`);
-  await page.getByRole('list', { name: 'Releases of shop' }).getByText('7.33.0', { exact: true }).waitFor();
+  await page.getByRole('list', { name: 'Deployments of shop' }).getByText('7.33.0', { exact: true }).waitFor();
   expect(await findAccessibilityViolations(page)).toEqual([]);
 });
 

@@ -71,7 +71,7 @@ test('shows databases and external services on the map, with rates based on span
   await page.getByRole('link', { name: /^push\.example external/ }).waitFor();
   expect(await findAccessibilityViolations(page)).toEqual([]);
   await page.getByRole('link', { name: /^web calls push\.example: .* 25% failed/ }).click();
-  await page.getByText('These are all.').waitFor();
+  await page.getByText('End of results.').waitFor();
   expect(await getTraceRows(page).count()).toBe(orderCount / 4);
 });
 
@@ -111,7 +111,7 @@ test('shows a loading message and then the detected changes, each linked to its 
   await page.getByText(/1 possible change is not shown.* 50% of spans/).waitFor();
   expect(await findAccessibilityViolations(page)).toEqual([]);
   await line.click();
-  await page.getByText('These are all.').waitFor();
+  await page.getByText('End of results.').waitFor();
   expect(await getTraceRows(page).count()).toBe(10);
 });
 

@@ -36,7 +36,7 @@ test('prompts for a token once per tab, sends it in a header, and prompts again 
     await page.getByLabel('Token').fill(deriveTestToken(name));
     await page.keyboard.press('Enter');
   };
-  await page.getByText('This cluster needs a token').waitFor();
+  await page.getByText('This cluster requires a token').waitFor();
   await enterToken('unknown');
   await page.getByText('This node does not know the token').waitFor();
   await enterToken('old');
@@ -55,7 +55,7 @@ test('prompts for a token once per tab, sends it in a header, and prompts again 
 
   // A new tab starts without a token.
   const otherTab = await browser.open(`${node.url}/ui/`);
-  await otherTab.getByText('This cluster needs a token').waitFor();
+  await otherTab.getByText('This cluster requires a token').waitFor();
   expect(await findAccessibilityViolations(otherTab)).toEqual([]);
 
   // A token without access to the shop reveals nothing about it, and the page does not claim that the store is empty.

@@ -42,8 +42,8 @@ test('opens the newest trace of a chart cell on click', async () => {
 
 test('links the failure count to the failed traces', async () => {
   const page = await browser.open(`${node.url}/ui/`);
-  await page.getByRole('button', { name: 'Show those that failed' }).click();
-  await page.getByText('1 trace in the last hour, all failed').waitFor();
+  await page.getByRole('button', { name: 'Show only failed' }).click();
+  await page.getByText('1 trace in the last hour, 1 failed').waitFor();
   expect(await page.getByRole('listitem').count()).toBe(1);
 });
 
@@ -79,23 +79,23 @@ test.each(['mouse', 'keyboard'])('filters the list to a chart area selected by %
   // The selection is stored in the URL.
   await page.reload();
   await rows.filter({ hasText: 'Pay 1500' }).waitFor();
-  await page.getByRole('button', { name: /^over/ }).click();
+  await page.getByRole('button', { name: /^Duration over/ }).click();
   await rows.nth(49).waitFor();
 });
 
 test('accepts a custom time range, and restores the previous one on Back', async () => {
   const page = await browser.open(`${node.url}/ui/`);
   await page.getByText('85 traces in the last hour').waitFor();
-  await page.getByText('Custom').click();
+  await page.getByText('Custom', { exact: true }).click();
   await page.getByLabel('From', { exact: true }).fill('2026-01-05T05:00');
   // Typed input survives a refresh of the results.
-  await page.getByRole('button', { name: 'refresh' }).click();
+  await page.getByRole('button', { name: 'Refresh' }).click();
   await page.waitForLoadState('networkidle');
-  await page.getByText('Custom').click();
+  await page.getByText('Custom', { exact: true }).click();
   await page.getByLabel('To', { exact: true }).fill('2026-01-05T06:30');
   expect(await findAccessibilityViolations(page)).toEqual([]);
   await page.getByRole('button', { name: 'Apply', exact: true }).click();
-  await page.getByText('No trace matches').waitFor();
+  await page.getByText('No matching traces').waitFor();
   const { searchParams } = new URL(page.url());
   expect(BigInt(searchParams.get('to') ?? '') - BigInt(searchParams.get('from') ?? '')).toBe(5_400_000_000_000n);
   await page.goBack();
@@ -106,7 +106,7 @@ test('reaches every trace in the list by keyboard', async () => {
   const page = await browser.open(`${node.url}/ui/`);
   const rows = page.getByRole('listitem');
   await rows.nth(49).waitFor();
-  await page.getByRole('button', { name: 'newest first' }).click();
+  await page.getByRole('button', { name: 'Newest' }).click();
   await page.keyboard.press('End');
   await rows.nth(84).waitFor();
   await page.keyboard.press('End');
@@ -127,14 +127,14 @@ test('shows what slow traces have in common, and searches for that condition', a
   await page.getByRole('button', { name: 'Include' }).first().click();
   await page.getByText('5 traces in the last hour, 1 failed').waitFor();
   // The list is loaded by a separate request.
-  await page.getByText('These are all.').waitFor();
+  await page.getByText('End of results.').waitFor();
   expect(await page.getByRole('listitem').count()).toBe(5);
   expect(page.url()).toBe(`${node.url}/ui/?q=%7Broot%7D+%7Bcard%3Damex%7D`);
 });
 
 test('offers the column and download menus on a phone', async () => {
   const page = await browser.open(`${node.url}/ui/`, 'light', { width: 360, height: 800 });
-  for (const label of ['columns', 'searches', 'download']) {
+  for (const label of ['Columns', 'Saved searches', 'Download']) {
     const menu = page.getByText(label, { exact: true });
     await menu.click();
     expect((await menu.boundingBox())?.height).toBeGreaterThanOrEqual(36);
@@ -179,7 +179,7 @@ test('finds the attribute that contains a bare word, and suggests operations wit
   await page.getByText('no service or operation had this name').waitFor();
   await page.getByRole('button', { name: '*=nobody' }).waitFor();
   await page.keyboard.press('Enter');
-  await page.getByText('No trace matches').waitFor();
+  await page.getByText('No matching traces').waitFor();
   expect(page.url()).toContain('q=*%3Dnobody');
   // Tab waits for the suggestions to load.
   await search('operation:1500', 'Tab');
@@ -195,7 +195,7 @@ test.each([
   ['operation:Pay 200', 'operation:"Pay 200"'],
 ])('corrects %s to %s', async (typed, suggestion) => {
   const page = await browser.open(`${node.url}/ui/?q=${encodeURIComponent(typed)}`);
-  await page.getByRole('button', { name: `search for ${suggestion}`, exact: true }).waitFor();
+  await page.getByRole('button', { name: `Search for ${suggestion}`, exact: true }).waitFor();
 });
 
 test('previews a trace on Space, and marks two traces for comparison with x', async () => {

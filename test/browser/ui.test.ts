@@ -78,10 +78,10 @@ test('copies a link to a span and opens the keyboard help with the mouse', async
   const page = await browser.open(`${node.url}/ui/trace/${id}`);
   await page.getByRole('treeitem', { name: /^till Pay/ }).click();
   await page.getByRole('complementary').getByRole('button', { name: 'copy link' }).click();
-  await page.getByText('Copied: the link to this page').waitFor();
+  await page.getByText('Copied: link to this page').waitFor();
   expect(new URL(page.url()).searchParams.get('span')).toMatch(/^[\da-f]{16}$/);
-  await page.getByRole('button', { name: 'Keys and settings' }).click();
-  await page.getByRole('dialog').getByText('copy a link to what you see').waitFor();
+  await page.getByRole('button', { name: 'Shortcuts and settings' }).click();
+  await page.getByRole('dialog').getByText('Copy a link to this view').waitFor();
 });
 
 test('shares the selection between the flame graph and the waterfall', async () => {
@@ -134,9 +134,9 @@ test('links spans to their logs once a valid log URL is configured', async () =>
   await page.getByRole('treeitem').first().waitFor();
   await page.keyboard.press('j');
   await page.keyboard.press('?');
-  const field = page.getByRole('textbox', { name: 'Logs of a span are at' });
+  const field = page.getByRole('textbox', { name: 'Log URL template' });
   await field.fill('javascript:alert(1)//{traceId}');
-  await page.getByText('Write an address that begins with https://').waitFor();
+  await page.getByText('Enter a URL that starts with https://').waitFor();
   expect(await page.getByRole('link', { name: 'Open logs', includeHidden: true }).count()).toBe(0);
   await field.fill('https://logs.example/?trace={traceId}');
   expect(await findAccessibilityViolations(page)).toEqual([]);

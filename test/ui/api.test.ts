@@ -9,7 +9,7 @@ const json = JSON.stringify({ error: { code: 'busy', message: 'ask again later' 
 test.each([
   ['application/json', json, 'ask again later'],
   ['text/plain; charset=utf-8', 'too many searches run: try again later', 'too many searches run: try again later'],
-  ['text/html', '<h1>502 Bad Gateway</h1>', 'the node answered 503'],
+  ['text/html', '<h1>502 Bad Gateway</h1>', 'the node returned HTTP 503'],
 ])('derives the error message from a %s response', async (type, body, message) => {
   vi.stubGlobal('fetch', async () => new Response(body, { status: 503, headers: { 'content-type': type } }));
   await expect(sendRequest('/api/v1/cluster')).rejects.toThrow(

@@ -1,14 +1,17 @@
 /** Services must be distinguishable by color in both themes. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { storedColors, getServiceColor, assignedColors } from '../../ui/colors.ts';
+import { afterEach, describe, expect, test } from 'vitest';
+import { assignColorIndexes } from '../../ui/color-assignment.ts';
+import { getServiceColor, assignedColors } from '../../ui/colors.ts';
 import { updateSettings } from '../../ui/settings.ts';
 import { assignServiceColors } from '../../ui/trace/scene.ts';
 import type { Trace } from '../../ui/trace/trace.ts';
 
 const serviceNames =
-  'mobile-gateway web-gateway auth accounts ledger cards customers payments fraud limits fx-rates notifications statements documents loans search';
+  'mobile-gateway web-gateway auth accounts ledger cards customers payments fraud limits fx-rates notifications statements documents loans search audit billing pricing risk'.split(
+    ' ',
+  );
 const baseCss = readFileSync(join(import.meta.dirname, '../../ui/base.css'), 'utf8');
 
 /** Converts a hex color to linear RGB, with components from 0 to 1. */
@@ -45,19 +48,21 @@ function contrast(a: string, b: string): number {
   return (light + 0.05) / (dark + 0.05);
 }
 
-beforeEach(() => {
-  assignedColors.clear();
-  storedColors.clear();
-});
+/** Assigns colors as if these were the only active services, and returns them in the same order. */
+function getColors(services: readonly string[]): string[] {
+  assignedColors.value = assignColorIndexes(services);
+  return services.map((name) => getServiceColor(name));
+}
+
 afterEach(() => updateSettings({ theme: 'system' }));
 
 describe.each(['light', 'dark'] as const)('in the %s theme', (theme) => {
   const readCssVariable = (name: string): string =>
     new RegExp(`--${name}: light-dark\\((#\\w+), (#\\w+)\\)`).exec(baseCss)?.[theme === 'light' ? 1 : 2] ?? '';
 
-  test('gives 16 services colors that are distinct from each other, from the error color and from the backgrounds', () => {
+  test('gives 20 services colors that are distinct from each other, from the error color and from the backgrounds', () => {
     updateSettings({ theme });
-    const colors = serviceNames.split(' ').map((name) => getServiceColor(name));
+    const colors = getColors(serviceNames);
     for (const [index, color] of colors.entries()) {
       for (const other of colors.slice(index + 1)) expect(distance(color, other)).toBeGreaterThan(0.075);
       expect(distance(color, readCssVariable('error'))).toBeGreaterThan(0.1);
@@ -65,22 +70,29 @@ describe.each(['light', 'dark'] as const)('in the %s theme', (theme) => {
         expect(contrast(color, readCssVariable(background))).toBeGreaterThan(3);
     }
   });
+
+  test('gives 10 services saturated colors that are further apart', () => {
+    updateSettings({ theme });
+    const colors = getColors(serviceNames.slice(0, 10));
+    for (const [index, color] of colors.entries()) {
+      for (const other of colors.slice(index + 1)) expect(distance(color, other)).toBeGreaterThan(0.11);
+      expect(Math.hypot(...toOklab(color).slice(1))).toBeGreaterThan(0.1);
+    }
+  });
+
+  test.each(['text', 'quiet', 'accent', 'error', 'warn', 'good'])('keeps --%s readable on every surface', (name) => {
+    for (const background of ['ground', 'raised', 'hover', 'chosen'])
+      expect(contrast(readCssVariable(name), readCssVariable(background))).toBeGreaterThan(4.5);
+  });
 });
 
-test("keeps each service's color after a reload, regardless of the order in which services appear", () => {
-  const before = serviceNames.split(' ').map((name) => getServiceColor(name));
-  for (const [service, assigned] of assignedColors) storedColors.set(service, assigned);
-  assignedColors.clear();
-  expect(
-    serviceNames
-      .split(' ')
-      .toReversed()
-      .map((name) => getServiceColor(name)),
-  ).toEqual(before.toReversed());
+test.each([20, 200])('colors %i services identically, regardless of the order in which they appear', (count) => {
+  const services = Array.from({ length: count }, (_, index) => serviceNames[index] ?? `service ${index}`);
+  expect(getColors(services.toReversed())).toEqual(getColors(services).toReversed());
 });
 
 test('gives the services of one trace distinct colors, even when the palette is exhausted', () => {
-  for (let index = 0; index < 200; index += 1) getServiceColor(`service ${index}`);
+  getColors(Array.from({ length: 200 }, (_, index) => `service ${index}`));
   const strings = Array.from({ length: 20 }, (_, index) => `service ${9 * index}`);
   const trace: Pick<Trace, 'strings' | 'service'> = { strings, service: Uint32Array.from(strings.keys()) };
   expect(new Set(assignServiceColors(trace as Trace)).size).toBe(20);

@@ -93,7 +93,11 @@ test.each([
     createInput('trace>700ms', 200, { traces, trailer: partialPage }, { traces: 200 }),
     'At least 200 traces in the last hour.',
   ],
-  ['the search is still running', createInput('trace>700ms', 0, { traces: [], trailer: null }), 'Searching for traces'],
+  [
+    'the search is still running',
+    createInput('trace>700ms', 0, { traces: [], trailer: null }),
+    'Searching for traces…',
+  ],
   ['nothing matches', createInput('trace>700ms', 0, { traces: [], trailer: lastPage }), 'No traces in the last hour.'],
 ])('counts traces when %s', (_, input, expected) => {
   expect(buildTraceHeadline(input)).toBe(expected);

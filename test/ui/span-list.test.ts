@@ -52,13 +52,13 @@ test('states in the footer whether all matching spans are listed', () => {
       'utc',
     );
   const trace = createRankedTrace('a', [1, 1]);
-  expect(getFooter([])).toBe('No span matches.');
-  expect(getFooter([trace], { expired: true })).toBe('These are all. Older traces have expired.');
+  expect(getFooter([])).toBe('No matching spans.');
+  expect(getFooter([trace], { expired: true })).toBe('End of results. Older traces have expired.');
   expect(getFooter([], { skippedFiles: [{ name: 'spans/a.parquet', problem: 'cold', reason: '' }] })).toBe(
     'The list is incomplete: 1 archive file could not be read (spans/a.parquet).',
   );
   expect(getFooter([trace], { truncated: true })).toBe(
-    'There was no time to find all: refresh, or choose a shorter time.',
+    'The search timed out, so results may be missing. Refresh or narrow the time range.',
   );
   expect(getFooter([{ ...trace, matches: 101 }])).toBe('1 trace has more matching spans than are listed here.');
   expect(getFooter([trace], { next: 'more', searchedTo: '1797908928000000000' })).toBe(

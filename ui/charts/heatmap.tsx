@@ -5,7 +5,7 @@
 import './heatmap.css';
 import type { ComponentChildren } from 'preact';
 import { useMemo, useRef, useState } from 'preact/hooks';
-import { pluralize, formatDuration, formatTime } from '../format.ts';
+import { pluralize, formatClock, formatCount, formatDuration, formatTime } from '../format.ts';
 import { useShortcuts } from '../shortcuts.ts';
 import { settings } from '../settings.ts';
 import {
@@ -48,9 +48,6 @@ export interface HeatmapProps {
   /** Overlays drawn on top of the cells. */
   readonly children?: ComponentChildren;
 }
-
-/** Shown while no cell is hovered. */
-const defaultLegend = 'Drag to choose. Strong colour: many. Red: failed.';
 
 type CellPosition = Pick<HeatmapCell, 'column' | 'row'>;
 interface Drag {
@@ -105,14 +102,14 @@ export function Heatmap({ histogram, dots, unit, label, selectedRange, onOpen, o
       toMs: fromMs + (right + 1) * stepMs,
     };
   };
-  const formatMinute = (ms: number): string => formatTime(ms, zone, { fraction: false }).slice(0, 5);
+  const formatMinute = (ms: number): string => formatClock(ms, zone);
   const describeArea = (selection: HeatmapArea): string =>
     [`${formatMinute(selection.fromMs)} to ${formatMinute(selection.toMs)}`, formatDurationRange(selection)]
       .filter(Boolean)
       .join(', ');
   const describeCell = ({ column, row, count, errors }: HeatmapCell): string => {
     const durationRange = { over: row === 0 ? null : getRowStartNs(grid, row), upTo: getRowStartNs(grid, row + 1) };
-    const errorSuffix = errors === 0 ? '' : `, ${errors} failed`;
+    const errorSuffix = errors === 0 ? '' : `, ${formatCount(errors)} failed`;
     return `${formatMinute(fromMs + column * stepMs)}, ${formatDurationRange(durationRange)}: ${pluralize(count, unit)}${errorSuffix}`;
   };
   const locatePointer = (event: PointerEvent): CellPosition => {
@@ -260,13 +257,30 @@ export function Heatmap({ histogram, dots, unit, label, selectedRange, onOpen, o
           );
         })}
       </div>
-      <p class="legend" aria-hidden="true">
-        {selectionDrag !== null
-          ? describeArea(toArea(selectionDrag))
-          : hoveredCell === undefined
-            ? defaultLegend
-            : describeCell(hoveredCell)}
-      </p>
+      <figcaption aria-hidden="true">
+        <span class="readout truncate">
+          {selectionDrag !== null
+            ? describeArea(toArea(selectionDrag))
+            : hoveredCell === undefined
+              ? 'Drag to select a range. Click a cell to open a trace.'
+              : describeCell(hoveredCell)}
+        </span>
+        <span class="legend">
+          <span>
+            1 <i class="ramp" /> {pluralize(Math.max(2, maxCount), unit)}
+          </span>
+          <span>
+            <i class="swatch line" style={{ background: 'var(--error)' }} />
+            Failed
+          </span>
+          {dots.length === 0 ? null : (
+            <span>
+              <i class="swatch listed-trace" />
+              Listed
+            </span>
+          )}
+        </span>
+      </figcaption>
     </figure>
   );
 }

@@ -30,22 +30,22 @@ const maxSuggestions = 9;
  * The suggestion for each kind of condition. Null if the kind is never typed, or is suggested together with a value.
  */
 export const suggestionsByKind: Readonly<Record<string, Suggestion | null>> = {
-  service: { text: 'service:', description: 'spans of a service' },
-  operation: { text: 'operation:', description: 'spans with this name' },
-  status: { text: 'error', description: 'spans that failed' },
-  root: { text: 'root', description: 'spans without a parent' },
-  duration: { text: '>200ms', description: 'spans that took longer' },
-  trace: { text: 'trace>2s', description: 'traces that took longer' },
-  last: { text: 'last:1h', description: 'only the last hour' },
-  'span-kind': { text: 'kind:', description: 'server, client, producer, consumer or internal' },
-  to: { text: 'to:', description: 'calls to an address' },
-  version: { text: 'version:', description: 'spans of a release' },
-  text: { text: 'text:', description: 'a text anywhere in a span, also in JSON' },
-  said: { text: 'said:', description: 'AI agents: what was said. By whom: said.user:' },
-  tool: { text: 'tool:', description: 'AI agents: calls of a tool' },
-  model: { text: 'model:', description: 'AI agents: calls of a model' },
-  agent: { text: 'agent:', description: 'spans of an AI agent' },
-  conversation: { text: 'conversation:', description: 'AI agents: all of a conversation' },
+  service: { text: 'service:', description: 'Service name' },
+  operation: { text: 'operation:', description: 'Span name' },
+  status: { text: 'error', description: 'Failed spans' },
+  root: { text: 'root', description: 'Root spans' },
+  duration: { text: '>200ms', description: 'Span duration' },
+  trace: { text: 'trace>2s', description: 'Trace duration' },
+  last: { text: 'last:1h', description: 'Time range' },
+  'span-kind': { text: 'kind:', description: 'Span kind' },
+  to: { text: 'to:', description: 'Destination address' },
+  version: { text: 'version:', description: 'Service version' },
+  text: { text: 'text:', description: 'Full-text search' },
+  said: { text: 'said:', description: 'Agent message text (by role: said.user:)' },
+  tool: { text: 'tool:', description: 'Agent tool name' },
+  model: { text: 'model:', description: 'Model name' },
+  agent: { text: 'agent:', description: 'Agent name' },
+  conversation: { text: 'conversation:', description: 'Conversation ID' },
   'trace-id': null,
   attribute: null,
 };
@@ -100,14 +100,14 @@ const suggestStoredValues = async (typedText: string): Promise<Suggestion[]> =>
     .filter(({ condition }) => !condition.startsWith('service:'))
     .map(({ condition }) => ({
       text: `${condition} `,
-      description: condition.startsWith('operation:') ? 'an operation' : 'a value',
+      description: condition.startsWith('operation:') ? 'Operation' : 'Attribute value',
     }));
 
 /** Suggests the saved searches whose names match `typedText`, or all saved searches if `typedText` is empty. */
 export const suggestSavedSearches = (searches: readonly SavedSearch[], typedText: string): Suggestion[] =>
   searches
     .filter(({ name }) => typedText === '' || name?.toLowerCase().includes(typedText.toLowerCase()) === true)
-    .map(({ q, name }) => ({ text: q, description: name ?? 'searched before' }));
+    .map(({ q, name }) => ({ text: q, description: name ?? 'Recent search' }));
 
 /**
  * Returns completions for `word`. The whole `query` is needed because the suggested operation names depend on the
@@ -140,7 +140,7 @@ async function suggestConditions(query: string, word: PartialWord): Promise<Sugg
       ...(typedWord === ''
         ? []
         : rankMatches(serviceConditions, typedWord).filter((text) => text.slice(8).includes(typedWord))
-      ).map((text) => ({ text: `${text} `, description: 'a service' })),
+      ).map((text) => ({ text: `${text} `, description: 'Service' })),
       ...(typedWord === ''
         ? []
         : rankMatches(
@@ -149,19 +149,18 @@ async function suggestConditions(query: string, word: PartialWord): Promise<Sugg
           )
       ).map((name) => ({
         text: `${formatQueryKey(name)}=`,
-        description: 'an attribute',
+        description: 'Attribute',
       })),
       ...(typedWord === '' ? [] : await suggestStoredValues(typedWord)),
       ...(/\w/.test(typedWord)
-        ? [{ text: `*=${formatQueryValue(word.text.replaceAll('"', ''))} `, description: 'in any attribute' }]
+        ? [{ text: `*=${formatQueryValue(word.text.replaceAll('"', ''))} `, description: 'Value in any attribute' }]
         : []),
     ];
-  } else if (field === 'service') suggestions = suggestValues(await fetchServices(), 'a service');
+  } else if (field === 'service') suggestions = suggestValues(await fetchServices(), 'Service');
   else if (field === 'kind') suggestions = suggestValues(spanKinds, '');
-  else if (field === 'to' && operator === ':')
-    suggestions = suggestValues(await fetchAddresses(service), 'an address that was called');
+  else if (field === 'to' && operator === ':') suggestions = suggestValues(await fetchAddresses(service), 'Address');
   else if (field === 'version' && operator === ':')
-    suggestions = suggestValues(await fetchVersions(service), 'a release');
+    suggestions = suggestValues(await fetchVersions(service), 'Version');
   else if (Object.hasOwn(agentAttributeKeys, field) && operator === ':')
     suggestions = suggestValues(await fetchAgentValues(agentAttributeKeys[field] ?? []), '');
   else if (field === 'operation' || field === 'name') {
@@ -174,7 +173,7 @@ async function suggestConditions(query: string, word: PartialWord): Promise<Sugg
     const { operations } = await getCachedJson<{ operations: readonly { name: string }[] }>(path);
     suggestions = suggestValues(
       operations.map(({ name }) => name),
-      `of ${service}`,
+      `Operation of ${service}`,
     );
   } else if (operator === '=' && field !== '*') {
     const key = field.startsWith('"') ? (JSON.parse(field) as string) : field;

@@ -22,7 +22,7 @@ export interface SearchBoxConfig {
 }
 
 const defaultConfig: SearchBoxConfig = {
-  label: 'Search for traces, or paste a trace id',
+  label: 'Search traces or paste a trace ID',
   text: '',
   isQuery: true,
   onEnter: (text) => navigate(formatUrl({ path: '/ui/', parameters: text === '' ? {} : { q: text } })),

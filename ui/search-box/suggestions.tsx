@@ -93,7 +93,7 @@ export function useSuggestions(getInput: () => HTMLInputElement | null, isEnable
 export function SuggestionList({ list, selectedIndex, accept }: SuggestionState) {
   if (list.length === 0) return null;
   return (
-    <div id="suggestions" role="listbox" aria-label="What could stand here">
+    <div id="suggestions" role="listbox" aria-label="Suggestions">
       {list.map(({ text, description }, index) => (
         <div
           key={text}

@@ -18,7 +18,7 @@ export function ErrorMessage({ error, retry }: { readonly error: unknown; readon
   useRetryOnRecovery(code, retry);
   // The shell prompts for credentials (shell/auth-banner.tsx).
   if (code === 'unauthenticated')
-    return <p class="quiet">{getSignInLink() === null ? 'Enter a token' : 'Sign in'} above to see this.</p>;
+    return <p class="quiet">{getSignInLink() === null ? 'Enter a token' : 'Sign in'} above to view this page.</p>;
   const isStale = currentLocation.value.parameters['consistency'] === 'stale';
   // Loss of quorum is a cluster state rather than a failure, so it is shown as a warning.
   const severity = noQuorumCodes.includes(code) ? 'warn' : 'error';
@@ -27,16 +27,16 @@ export function ErrorMessage({ error, retry }: { readonly error: unknown; readon
       ? getPeerLinks(clusterStatus.value, currentLocation.value)
       : [];
   return (
-    <p class={severity} role="alert">
+    <p class={`notice ${severity}`} role="alert">
       <InlineCodeText text={message.charAt(0).toUpperCase() + message.slice(1)} />{' '}
       {links.length === 0 ? null : (
         <>
-          Or go on through <PeerLinks links={links} />.{' '}
+          You can also continue on <PeerLinks links={links} />.{' '}
         </>
       )}
-      {retry === undefined || permanentErrorCodes.includes(code) ? null : <button onClick={retry}>try again</button>}{' '}
+      {retry === undefined || permanentErrorCodes.includes(code) ? null : <button onClick={retry}>Retry</button>}{' '}
       {noQuorumCodes.includes(code) && !isStale ? (
-        <button onClick={() => replaceParameters({ consistency: 'stale' })}>show what this node has</button>
+        <button onClick={() => replaceParameters({ consistency: 'stale' })}>Show local data</button>
       ) : null}
     </p>
   );

@@ -36,6 +36,6 @@ export function lazy<Props extends object>(load: () => Promise<ComponentType<Pro
  */
 const diagnoseLoadFailure = (): Promise<unknown> =>
   sendRequest('/ui/').then(
-    () => new Error('This part of the UI could not be loaded. Reload the page: the node may have a new version.'),
+    () => new Error('This part of the UI failed to load. The node may have been upgraded, so reload the page.'),
     (error: unknown) => error,
   );

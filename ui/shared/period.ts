@@ -128,5 +128,5 @@ export function buildTracesLink(query: string): string {
 /** Copies a link with an absolute time range, so that it shows the same data later. */
 export function copyPeriodLink(fromMs: number, endMs: number): void {
   const absoluteLocation = withParameters(currentLocation.peek(), { last: null, from: toNs(fromMs), to: toNs(endMs) });
-  void copyToClipboard(getNodeUrl() + formatUrl(absoluteLocation), 'the link to what you see');
+  void copyToClipboard(getNodeUrl() + formatUrl(absoluteLocation), 'link to this view');
 }

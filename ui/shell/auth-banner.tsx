@@ -1,5 +1,7 @@
 /** Prompts for a token, or offers sign-in where available, after the node has rejected a request. */
 import { useRef, useState } from 'preact/hooks';
+import { getAuthToken } from '../api.ts';
+import { clusterError } from '../cluster-status.ts';
 import { currentUser, getSignInLink, wasSignedIn } from '../session.ts';
 import { clearStoredToken, saveToken, authError } from '../token.ts';
 
@@ -15,17 +17,17 @@ export function AuthBanner() {
   };
   const signInLink = getSignInLink();
   const isForbidden = error.code === 'forbidden';
-  const isForbiddenUser = isForbidden && currentUser.value !== null;
+  // Any user with the `read` role can fetch the cluster status.
+  const hasNoAccess = isForbidden && clusterError.value?.code === 'forbidden';
+  const prompt = getPrompt(isForbidden, hasNoAccess, signInLink !== null);
   return (
-    <form class="token" aria-label="Who you are" onSubmit={submit}>
+    <form class="banner" aria-label="Authentication" onSubmit={submit}>
       <span role="alert">
-        {isForbidden
-          ? `${isForbiddenUser ? 'You may not do this' : 'Your token does not allow this'}: ${error.message}.`
-          : formatAuthPrompt(error.message, signInLink !== null)}
+        {prompt ?? `${isForbidden ? 'Access denied' : 'Authentication failed'}: ${error.message}.`}
       </span>
       {signInLink === null || isForbidden ? null : (
         // Clear the tab's token, which would take precedence over the session.
-        <a href={signInLink} onClick={clearStoredToken}>
+        <a class="button primary" href={signInLink} onClick={clearStoredToken}>
           Sign in
         </a>
       )}
@@ -35,33 +37,44 @@ export function AuthBanner() {
             ref={input}
             type="password"
             aria-label="Token"
-            placeholder="token"
+            placeholder="Token"
             autocomplete="off"
             spellcheck={false}
           />
-          <button type="submit">use this token</button>
+          <button type="submit" class={signInLink === null ? 'primary' : ''}>
+            Use token
+          </button>
         </>
       ) : (
         <button type="button" class="bare" onClick={() => setIsTokenInputVisible(true)}>
-          use a token
+          Use a token
         </button>
       )}
-      {isForbidden ? (
+      {isForbidden && !hasNoAccess ? (
         <button type="button" class="bare" onClick={() => (authError.value = null)}>
-          {isForbiddenUser ? 'close' : 'keep the old one'}
+          Dismiss
         </button>
       ) : null}
+      {prompt === null ? null : (
+        <details>
+          <summary>Details</summary>
+          {error.message}
+        </details>
+      )}
     </form>
   );
 }
 
 /**
- * Returns the prompt for an authentication error. A message that explains how API clients send a token is replaced,
- * because that advice does not apply in a browser.
+ * Returns the text that replaces the node's message, or null to show that message. Messages about missing credentials
+ * or roles are written for API clients and administrators, and do not help someone in a browser.
  */
-function formatAuthPrompt(message: string, canSignIn: boolean): string {
-  if (!message.startsWith('this needs a token') && !message.startsWith('the session has ended'))
-    return `${message.charAt(0).toUpperCase()}${message.slice(1)}.`;
-  if (canSignIn) return wasSignedIn.value ? 'Your session has ended.' : 'Sign in to see this cluster.';
-  return 'This cluster needs a token. This tab keeps it until you close it.';
+function getPrompt(isForbidden: boolean, hasNoAccess: boolean, canSignIn: boolean): string | null {
+  if (getAuthToken() !== null) return null;
+  if (isForbidden)
+    return hasNoAccess && currentUser.value !== null
+      ? 'Your account has no access to this cluster. Ask your administrator for access.'
+      : null;
+  if (canSignIn) return wasSignedIn.value ? 'Your session has ended.' : 'Sign in to view this cluster.';
+  return 'This cluster requires a token. It is kept until you close this tab.';
 }

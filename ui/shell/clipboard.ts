@@ -13,7 +13,7 @@ export function showToast(message: string): void {
 
 export async function copyToClipboard(text: string, description: string): Promise<void> {
   const isCopied = await writeClipboard(text);
-  showToast(isCopied ? `Copied: ${description}` : `This browser does not let the page copy. Copy it by hand: ${text}`);
+  showToast(isCopied ? `Copied: ${description}` : `Clipboard access was denied. Copy this manually: ${text}`);
 }
 
 async function writeClipboard(text: string): Promise<boolean> {

@@ -8,12 +8,12 @@ import { updateSettings, settings, type UserSettings } from '../settings.ts';
 export const isHelpOpen = signal(false);
 
 const groupNames: Readonly<Record<ShortcutGroup, string>> = {
-  everywhere: 'Everywhere',
-  lists: 'In lists',
-  charts: 'In charts',
-  map: 'On the map',
-  trace: 'In a trace',
-  live: 'In live views',
+  everywhere: 'General',
+  lists: 'Lists',
+  charts: 'Charts',
+  map: 'Service map',
+  trace: 'Traces',
+  live: 'Live views',
 };
 const keyNames: Readonly<Record<string, string>> = {
   ArrowDown: '↓',
@@ -40,7 +40,7 @@ export function HelpDialog({ children }: { readonly children?: ComponentChildren
   if (!isHelpOpen.value) return null;
   const { theme, zone, singleKeys } = settings.value;
   return (
-    <dialog ref={dialog} class="help" aria-label="Keys and settings" onClose={() => (isHelpOpen.value = false)}>
+    <dialog ref={dialog} class="help" aria-label="Shortcuts and settings" onClose={() => (isHelpOpen.value = false)}>
       {Array.from(shortcutGroups, ([group, shortcuts]) => {
         const activeShortcuts = Object.entries(shortcuts).filter(([action]) => hasHandler(action));
         return activeShortcuts.length === 0 ? null : (
@@ -63,23 +63,23 @@ export function HelpDialog({ children }: { readonly children?: ComponentChildren
       })}
       <form method="dialog">
         <label>
-          Colours{' '}
+          Theme{' '}
           <select
             value={theme}
             onChange={({ currentTarget }) => updateSettings({ theme: currentTarget.value as UserSettings['theme'] })}
           >
-            <option value="system">as the system</option>
-            <option value="light">light</option>
-            <option value="dark">dark</option>
+            <option value="system">System</option>
+            <option value="light">Light</option>
+            <option value="dark">Dark</option>
           </select>
         </label>
         <label>
-          Times in{' '}
+          Time zone{' '}
           <select
             value={zone}
             onChange={({ currentTarget }) => updateSettings({ zone: currentTarget.value as UserSettings['zone'] })}
           >
-            <option value="local">my zone</option>
+            <option value="local">Local</option>
             <option value="utc">UTC</option>
           </select>
         </label>
@@ -89,7 +89,7 @@ export function HelpDialog({ children }: { readonly children?: ComponentChildren
             checked={singleKeys}
             onChange={({ currentTarget }) => updateSettings({ singleKeys: currentTarget.checked })}
           />{' '}
-          single letters are keys
+          Single-key shortcuts
         </label>
         {children}
         <button type="submit">Close</button>

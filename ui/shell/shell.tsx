@@ -13,10 +13,11 @@ import { copyToClipboard, toastMessage } from './clipboard.ts';
 import { HelpDialog, isHelpOpen } from './help.tsx';
 import { buildLogLink, logPlaceholders } from '../trace/log-link.ts';
 import { clusterStatus, clusterError } from '../cluster-status.ts';
-import { pluralize } from '../format.ts';
 import { currentUser, getSignInLink, signOut } from '../session.ts';
 import { AuthBanner } from './auth-banner.tsx';
-import { Menu } from '../shared/menu.tsx';
+import { EmptyState } from '../shared/layout.tsx';
+import { Menu, MenuItem } from '../shared/menu.tsx';
+import { summarizeStatus } from './status-summary.ts';
 
 const getNavRoutes = (): UiRoute[] =>
   uiRoutes.filter(({ navLabel, isVisible }) => navLabel !== undefined && isVisible?.value !== false);
@@ -25,7 +26,7 @@ export function Shell() {
   const { path } = currentLocation.value;
   const match = matchRoute(path);
   const navRoutes = getNavRoutes();
-  const title = match?.route.title ?? 'No such page';
+  const title = match?.route.title ?? 'Page not found';
   useEffect(() => {
     document.title = `${title} · Quorate`;
   }, [title]);
@@ -36,7 +37,7 @@ export function Shell() {
         const route = navRoutes[Number(key) - 1];
         if (route !== undefined) navigate(route.path);
       },
-      copyLink: () => void copyToClipboard(location.href, 'the link to this page'),
+      copyLink: () => void copyToClipboard(location.href, 'link to this page'),
       zone: () => updateSettings({ zone: settings.peek().zone === 'utc' ? 'local' : 'utc' }),
       help: () => (isHelpOpen.value = true),
     },
@@ -46,18 +47,18 @@ export function Shell() {
   return (
     <>
       <a class="skip" href="#view">
-        Skip to the page
+        Skip to content
       </a>
-      <header class="bar">
+      <header class="bar top-bar">
         <a class="name" href="/ui/">
-          quorate
+          Quorate
         </a>
-        <nav aria-label="Views">
+        <nav aria-label="Main">
           {navRoutes.map((route, index) => (
             <a
               key={route.path}
               href={route.path}
-              title={`Key ${index + 1}`}
+              title={`Shortcut: ${index + 1}`}
               {...(match?.route === route || path.startsWith(`${route.path}/`) ? { 'aria-current': 'page' } : {})}
             >
               {route.navLabel}
@@ -67,25 +68,38 @@ export function Shell() {
         <SearchBox />
         <ClusterStatusPill />
         <UserMenu />
-        <button class="bare" title="Copy a link to what you see (key y)" onClick={() => triggerAction('copyLink')}>
-          copy link
+        <button
+          class="ghost icon copy-link"
+          aria-label="Copy link to this view"
+          title="Copy link to this view (y)"
+          onClick={() => triggerAction('copyLink')}
+        >
+          <svg width="16" height="16" fill="none" stroke="currentColor" stroke-width="1.4" aria-hidden="true">
+            <path d="M6.5 5H4a3 3 0 0 0 0 6h2.5m3-6H12a3 3 0 0 1 0 6H9.5M5 8h6" />
+          </svg>
         </button>
         <button
-          class="help-button"
-          aria-label="Keys and settings"
-          title="Keys and settings"
+          class="ghost icon"
+          aria-label="Shortcuts and settings"
+          title="Shortcuts and settings (?)"
           onClick={() => triggerAction('help')}
         >
-          ?
+          <svg width="16" height="16" fill="none" stroke="currentColor" stroke-width="1.4" aria-hidden="true">
+            <circle cx="8" cy="8" r="7" />
+            <path d="M6 6.5a2 2 0 1 1 3 1.7c-.7.4-1 .7-1 1.5m0 1.1v1.4" />
+          </svg>
         </button>
       </header>
       <StaleReadBanner />
       <AuthBanner />
       <main id="view" tabIndex={-1}>
         {View === undefined ? (
-          <p class="page">
-            There is no page at {path}. <a href="/ui/">Go to the traces</a>
-          </p>
+          <EmptyState title="Page not found">
+            <p>There is no page at {path}.</p>
+            <a class="button" href="/ui/">
+              Go to traces
+            </a>
+          </EmptyState>
         ) : (
           <View key={`${path} ${isStaleReadEnabled()} ${tokenVersion.value}`} path={match?.parameters ?? {}} />
         )}
@@ -114,7 +128,7 @@ function LogsSetting() {
   const isInvalid = logs !== '' && buildLogLink(logs, sampleLogFields) === null;
   return (
     <label class="logs">
-      Logs of a span are at{' '}
+      Log URL template{' '}
       <input
         value={logs}
         placeholder="https://logs.example/?trace={traceId}&from={start}"
@@ -123,42 +137,25 @@ function LogsSetting() {
       />
       <small class={isInvalid ? 'warn' : 'quiet'}>
         {isInvalid
-          ? 'Write an address that begins with https:// or http:// and the name of a host.'
-          : `It can have ${logPlaceholders.map((placeholder) => `{${placeholder}}`).join(' ')}. If it answers with JSON, as Loki does, a span shows its lines.`}
+          ? 'Enter a URL that starts with https:// or http:// and a host name.'
+          : `Placeholders: ${logPlaceholders.map((placeholder) => `{${placeholder}}`).join(' ')}. If the URL returns JSON, as Loki does, the log lines appear in the span details.`}
       </small>
     </label>
   );
 }
 
-interface StatusSummary {
-  readonly severity: 'good' | 'warn' | 'error' | '';
-  readonly text: string;
-}
-
-function summarizeCluster(): StatusSummary {
-  const status = clusterStatus.value;
-  if (clusterError.value?.code === 'unauthenticated')
-    return { severity: 'warn', text: getSignInLink() === null ? 'needs a token' : 'not signed in' };
-  if (clusterError.value !== null)
-    return { severity: 'error', text: status === null ? 'no answer' : `${status.id} does not answer` };
-  if (status === null) return { severity: '', text: 'asking the node' };
-  const { leader, members, mode, voterSets } = status;
-  const voterCount = new Set(voterSets.flat()).size;
-  const connectedVoterCount = members.filter(({ connected, voter }) => connected && voter).length;
-  const availability = `${connectedVoterCount} of ${pluralize(voterCount, 'node')}`;
-  if (leader === null)
-    return { severity: 'warn', text: `no leader · ${availability}${mode === 'ap' ? '' : ' · writes wait'}` };
-  return { severity: connectedVoterCount === voterCount ? 'good' : 'warn', text: `${leader} leads · ${availability}` };
-}
-
 /** The cluster status in the corner of every page. */
 function ClusterStatusPill() {
-  const { severity, text } = summarizeCluster();
+  const { severity, text } = summarizeStatus(
+    clusterStatus.value,
+    clusterError.value?.code ?? null,
+    getSignInLink() !== null,
+  );
   return (
     <a
       class={`pill ${severity}`}
       href="/ui/cluster"
-      title={clusterError.value?.message ?? 'The cluster, as this node sees it'}
+      title={clusterError.value?.message ?? 'Cluster status, as reported by this node'}
     >
       <i />
       <span>{text}</span>
@@ -176,10 +173,10 @@ function StaleReadBanner() {
   const status = clusterStatus.value;
   const hasLeader = status !== null && status.leader !== null;
   return (
-    <p class="stale" role="status">
-      You see what {status?.id ?? 'this node'} has.{' '}
-      {hasLeader ? 'A majority is there again.' : 'The newest spans may be missing.'}{' '}
-      <button onClick={() => replaceParameters({ consistency: null })}>show everything</button>
+    <p class="banner" role="status">
+      Showing local data from {status?.id ?? 'this node'}.{' '}
+      {hasLeader ? 'Quorum has been restored.' : 'Recent spans may be missing.'}{' '}
+      <button onClick={() => replaceParameters({ consistency: null })}>Use consistent reads</button>
     </p>
   );
 }
@@ -191,7 +188,7 @@ function UserMenu() {
     // After an authentication error, the banner below the bar has the link.
     if (link === null || authError.value !== null) return null;
     return (
-      <a class="who" href={link} onClick={clearStoredToken}>
+      <a class="who button" href={link} onClick={clearStoredToken}>
         Sign in
       </a>
     );
@@ -200,9 +197,13 @@ function UserMenu() {
   return (
     <div class="who" title={name}>
       <Menu label={name}>
-        <p>{name}</p>
-        <p class="quiet">{roles.length === 0 ? 'no role' : `may ${roles.join(', ')}`}</p>
-        <button onClick={() => void signOut()}>Sign out</button>
+        <p>
+          {name}
+          <br />
+          <span class="quiet">{roles.length === 0 ? 'No roles' : `Roles: ${roles.join(', ')}`}</span>
+        </p>
+        <hr />
+        <MenuItem onSelect={() => void signOut()}>Sign out</MenuItem>
       </Menu>
     </div>
   );

@@ -1,6 +1,6 @@
 /** A hook that derives the current scene from the trace state. */
 import { useMemo } from 'preact/hooks';
-import { palette } from '../colors.ts';
+import { assignedColors, palette } from '../colors.ts';
 import { assignServiceColors, type Scene } from './scene.ts';
 import type { TraceState } from './trace-state.ts';
 
@@ -10,7 +10,10 @@ export function useScene(state: TraceState): Scene | null {
   const rows = state.rows.value;
   const themePalette = palette.value;
   const trace = loaded?.trace;
-  const colors = useMemo(() => (trace === undefined ? [] : assignServiceColors(trace)), [trace, themePalette]);
+  const colors = useMemo(
+    () => (trace === undefined ? [] : assignServiceColors(trace)),
+    [trace, themePalette, assignedColors.value],
+  );
   if (loaded === null || rows === null) return null;
   return {
     trace: loaded.trace,

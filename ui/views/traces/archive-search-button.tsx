@@ -14,7 +14,7 @@ export function ArchiveSearchButton({ criteria }: { readonly criteria: SearchCri
   if (estimate === null || estimate.files === 0) return null;
   return (
     <>
-      <button onClick={() => replaceParameters({ archive: 'true' })}>Search the archive</button> It reads at most{' '}
+      <button onClick={() => replaceParameters({ archive: 'true' })}>Search the archive</button> This reads at most{' '}
       {formatBytes(estimate.bytes)} in {pluralize(estimate.files, 'file')}.
     </>
   );

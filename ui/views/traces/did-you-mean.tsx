@@ -32,9 +32,9 @@ export function DidYouMean({ query }: { readonly query: string }) {
   if (correctedQuery !== null)
     return (
       <>
-        With <code>=</code>, this is about an attribute.{' '}
+        <code>=</code> matches an attribute. Use <code>:</code> for the built-in field.{' '}
         <button onClick={() => replaceParameters({ q: correctedQuery })}>
-          search for <code>{correctedQuery}</code>
+          Search for <code>{correctedQuery}</code>
         </button>
       </>
     );
@@ -42,9 +42,9 @@ export function DidYouMean({ query }: { readonly query: string }) {
   if (keyCorrection !== null)
     return (
       <>
-        Spans of the last hour have <code>{keyCorrection.suggestion}</code>, and not <code>{keyCorrection.key}</code>.{' '}
+        Spans in the last hour have <code>{keyCorrection.suggestion}</code>, but not <code>{keyCorrection.key}</code>.{' '}
         <button onClick={() => replaceParameters({ q: keyCorrection.query })}>
-          search for <code>{keyCorrection.query}</code>
+          Search for <code>{keyCorrection.query}</code>
         </button>
       </>
     );
@@ -53,7 +53,7 @@ export function DidYouMean({ query }: { readonly query: string }) {
     services.find((entry) => entry.toLowerCase() === name.toLowerCase()) ?? findNearestName(name, services);
   return (
     <>
-      In the last hour, no service was called <bdi>{name}</bdi>.{' '}
+      No service named <bdi>{name}</bdi> was seen in the last hour.{' '}
       {closestService === undefined ? null : (
         <button
           onClick={() =>
@@ -65,7 +65,7 @@ export function DidYouMean({ query }: { readonly query: string }) {
             })
           }
         >
-          search for <code>service:{formatQueryValue(closestService)}</code>
+          Search for <code>service:{formatQueryValue(closestService)}</code>
         </button>
       )}
     </>

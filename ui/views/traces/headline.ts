@@ -5,13 +5,10 @@ import {
   type TraceHistogram,
   sumHistogram,
 } from '../../charts/heatmap-grid.ts';
-import { pluralize, formatCount, type TimeZone, formatClock, toMs, toNs } from '../../format.ts';
-import { periodPresets } from '../../shared/period.ts';
+import { pluralize, formatCount, type TimeZone, formatClock, parseTimestampNs, toMs, toNs } from '../../format.ts';
+import { defaultPreset, type PeriodPreset, periodPresets } from '../../shared/period.ts';
 import { isRootOnlyQuery, parseLastCondition } from './search-period.ts';
 import { isCappedList, type SearchState, type SearchCriteria } from './search.ts';
-
-/** The values of `last:` that have a button. */
-export const presetLabels = { '15m': '15 min', '1h': '1 hour', '6h': '6 h', '1d': '1 day', '7d': '7 days' } as const;
 
 export interface HeadlineInput {
   readonly criteria: SearchCriteria;
@@ -69,7 +66,7 @@ export function buildTraceHeadline({
   firstMs,
   zone,
 }: HeadlineInput): string {
-  const pendingMessage = hasFailed ? 'The traces could not be counted.' : 'Searching for traces';
+  const pendingMessage = hasFailed ? 'The traces could not be counted.' : 'Searching for traces…';
   if (histogram === null || search === null) return pendingMessage;
   const { q } = criteria;
   const durationRange = getDurationRange(criteria);
@@ -89,8 +86,13 @@ export function buildTraceHeadline({
   if (isRootOnlyQuery(q) && count > 0 && shouldUseHistogram)
     return sample === undefined
       ? `${capitalize(countQualifier)}${pluralize(count, 'trace')} ${rangeDescription}, ${describeFailedCount(failedCount, count)}${firstSeenClause}.`
-      : `About ${pluralize(roundEstimate(count), 'trace')} ${rangeDescription}, ${failedCount === 0 || failedCount === count ? '' : 'about '}${describeFailedCount(roundEstimate(failedCount), roundEstimate(count))}${firstSeenClause}.`;
-  if (listCounts.count === 0) return search.trailer === null ? pendingMessage : `No traces ${rangeDescription}.`;
+      : `About ${pluralize(roundEstimate(count), 'trace')} ${rangeDescription}, ${describeEstimatedFailures(failedCount, count)}${firstSeenClause}.`;
+  if (listCounts.count === 0) {
+    if (search.trailer === null) return pendingMessage;
+    if (!listCounts.isComplete) return `No traces found so far ${rangeDescription}.`;
+    // Without a time range, the list reaches further back than the chart.
+    return `No traces ${rangeDescription}.${search.traces.length > 0 ? ' Older traces are listed below.' : ''}`;
+  }
   const qualifier = listCounts.isComplete ? '' : search.trailer === null && !hasFailed ? 'So far, ' : 'At least ';
   const spanClause =
     isRootOnlyQuery(q) || count === 0 || sample?.traces !== undefined
@@ -117,21 +119,37 @@ export function getCountQualifier({
 export const roundEstimate = (count: number): number => Number(count.toPrecision(2));
 
 export const describeFailedCount = (failedCount: number, count: number): string =>
-  failedCount === 0 ? 'none failed' : failedCount === count ? 'all failed' : `${formatCount(failedCount)} failed`;
+  failedCount === 0
+    ? 'none failed'
+    : failedCount === count && count > 1
+      ? 'all failed'
+      : `${formatCount(failedCount)} failed`;
+
+/** A sample cannot show that none or all of the traces failed. */
+export const describeEstimatedFailures = (failedCount: number, count: number): string =>
+  failedCount === 0 || failedCount === count
+    ? `${failedCount === 0 ? 'none' : 'all'} failed in the sample`
+    : `about ${formatCount(roundEstimate(failedCount))} failed`;
 
 const describeErrorCount = ({ failedCount, count }: ListCounts): string =>
   failedCount === 0
     ? 'none with errors'
-    : failedCount === count
+    : failedCount === count && count > 1
       ? 'all with errors'
       : `${formatCount(failedCount)} with errors`;
 
 export function describeSearchPeriod({ q, from, to }: SearchCriteria, zone: TimeZone): string {
-  if (from !== null && to !== null && /^\d+$/.test(from + to))
+  const [fromNs = null, endNs = null] = [from, to].map((time) => parseTimestampNs(time ?? ''));
+  if (fromNs !== null && endNs !== null)
     // Display an end just before a minute boundary as that minute.
-    return `from ${formatClock(toMs(from), zone)} to ${formatClock(toMs(to) + 1, zone)}`;
+    return `from ${formatClock(toMs(fromNs), zone)} to ${formatClock(toMs(endNs) + 1, zone)}`;
   const lastCondition = parseLastCondition(q);
-  if (lastCondition === null && to !== null && /^\d+$/.test(to))
-    return `in the hour before ${formatClock(toMs(to), zone)}`;
-  return `in the last ${lastCondition === null ? 'hour' : (periodPresets[lastCondition as keyof typeof periodPresets]?.label ?? lastCondition)}`;
+  if (from === null && to === null) {
+    const preset = (lastCondition ?? defaultPreset) as PeriodPreset;
+    return `in the last ${Object.hasOwn(periodPresets, preset) ? periodPresets[preset].label : preset}`;
+  }
+  if (lastCondition === null && fromNs !== null && to === null) return `since ${formatClock(toMs(fromNs), zone)}`;
+  if (lastCondition === null && from === null && endNs !== null)
+    return `in the hour before ${formatClock(toMs(endNs), zone)}`;
+  return 'in the selected time range';
 }

@@ -15,15 +15,15 @@ export function describeSearchCoverage(
   const skippedFileNames = [...new Set(trailer.skippedFiles?.map(({ name }) => name))];
   if (isCappedList(order, traces))
     sentences.push(
-      `These are the ${formatCount(rowCount)} ${order}${trailer.truncated === true ? ' that were found in time' : ''}.`,
+      `Showing the ${formatCount(rowCount)} ${order} ${isSpanList ? 'spans' : 'traces'}${trailer.truncated === true ? ' found before the search timed out' : ''}.`,
     );
   else if (trailer.searchedTo !== null && trailer.next !== null)
     sentences.push(`Searched back to ${formatTime(toMs(trailer.searchedTo), zone, { date: true, fraction: false })}.`);
   else if (trailer.truncated === true && trailer.next === null)
-    sentences.push('There was no time to find all: refresh, or choose a shorter time.');
+    sentences.push('The search timed out, so results may be missing. Refresh or narrow the time range.');
   else if (skippedFileNames.length === 0) {
-    if (traces.length === 0) sentences.push(`No ${isSpanList ? 'span' : 'trace'} matches.`);
-    else if (truncatedCount === 0) sentences.push('These are all.');
+    if (traces.length === 0) sentences.push(`No matching ${isSpanList ? 'spans' : 'traces'}.`);
+    else if (truncatedCount === 0) sentences.push('End of results.');
     if (trailer.expired === true) sentences.push('Older traces have expired.');
   }
   if (skippedFileNames.length > 0)
@@ -31,7 +31,9 @@ export function describeSearchCoverage(
       `The list is incomplete: ${pluralize(skippedFileNames.length, 'archive file', 'archive files')} could not be read (${skippedFileNames[0]}${skippedFileNames.length > 1 ? ' and others' : ''}).`,
     );
   if (trailer.patternBytes !== undefined)
-    sentences.push(`The pattern saw only the first ${formatBytes(trailer.patternBytes)} of each value.`);
+    sentences.push(
+      `The regular expression was applied to only the first ${formatBytes(trailer.patternBytes)} of each value.`,
+    );
   if (truncatedCount > 0)
     sentences.push(
       `${pluralize(truncatedCount, 'trace has', 'traces have')} more matching spans than are listed here.`,

@@ -1,9 +1,10 @@
-/** The toolbar above the list: sort order, list options, and the time of the search. */
+/** The toolbar above the list: result type, sort order, and list options. */
 import { replaceParameters, currentLocation } from '../../router.ts';
 import { formatTime } from '../../format.ts';
 import { triggerAction } from '../../shortcuts.ts';
 import { settings } from '../../settings.ts';
 import { lazy } from '../../shared/lazy.tsx';
+import { SegmentedControl } from '../../shared/segmented-control.tsx';
 import type { TraceOrder, SearchState, SearchCriteria } from './search.ts';
 
 export const orderLabels: Readonly<Record<TraceOrder, string>> = {
@@ -17,6 +18,16 @@ export function getSelectedOrder(): TraceOrder {
   return Object.hasOwn(orderLabels, order) ? (order as TraceOrder) : 'newest';
 }
 
+const orderOptions = [
+  { value: 'newest', label: 'Newest' },
+  { value: 'oldest', label: 'Oldest' },
+  { value: 'longest', label: 'Longest' },
+] as const;
+const resultOptions = [
+  { value: 'traces', label: 'Traces', title: 'List matching traces (s)' },
+  { value: 'spans', label: 'Spans', title: 'List individual spans (s)' },
+] as const;
+
 /** Loaded lazily, because the list renders without it. */
 const ListTools = lazy(async () => (await import('./list-tools.tsx')).ListTools);
 
@@ -28,36 +39,33 @@ export interface ListHeaderProps {
 }
 
 export function ListHeader({ criteria, search, order, refresh }: ListHeaderProps) {
+  const updatedAt =
+    search === null || search.traces.length === 0
+      ? ''
+      : `. Last updated at ${formatTime(search.requestedAtMs, settings.value.zone, { fraction: false })}`;
   return (
-    <div class="list-head">
-      <div role="group" aria-label="How the traces are listed">
-        {Object.entries(orderLabels).map(([id, label]) => (
-          <button
-            key={id}
-            aria-pressed={id === order}
-            onClick={() => replaceParameters({ order: id === 'newest' ? null : id })}
-          >
-            {label}
-          </button>
-        ))}
-        <button aria-pressed={criteria.isSpanList} onClick={() => triggerAction('singleSpans')}>
-          single spans <kbd aria-hidden="true">s</kbd>
-        </button>
-        <button onClick={() => triggerAction('groupBy')}>
-          group by <kbd aria-hidden="true">g</kbd>
-        </button>
-        <ListTools criteria={criteria} />
-      </div>
-      <span class="quiet">
-        <span class="asked">
-          {search === null || search.traces.length === 0
-            ? ''
-            : `searched at ${formatTime(search.requestedAtMs, settings.value.zone, { fraction: false })}`}
-        </span>{' '}
-        <button onClick={refresh}>
-          refresh <kbd aria-hidden="true">r</kbd>
-        </button>
-      </span>
+    <div class="toolbar list-toolbar">
+      <SegmentedControl
+        label="Result type"
+        options={resultOptions}
+        value={criteria.isSpanList === true ? 'spans' : 'traces'}
+        onChange={(type) => replaceParameters({ as: type === 'spans' ? type : null })}
+      />
+      <SegmentedControl
+        label="Sort order"
+        options={orderOptions}
+        value={order}
+        onChange={(id) => replaceParameters({ order: id === 'newest' ? null : id })}
+      />
+      <button class="group-by" title="Group by an attribute (g)" onClick={() => triggerAction('groupBy')}>
+        Group by
+      </button>
+      <ListTools criteria={criteria} />
+      <button class="icon" aria-label="Refresh" title={`Refresh (r)${updatedAt}`} onClick={refresh}>
+        <svg width="14" height="14" fill="none" stroke="currentColor" stroke-width="1.4" aria-hidden="true">
+          <path d="M12 8a5 5 0 1 1-1.2-4.3L12.3 5m.2-4v4.2H8.3" />
+        </svg>
+      </button>
     </div>
   );
 }

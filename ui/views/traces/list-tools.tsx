@@ -4,7 +4,7 @@ import { replaceParameters, navigate, formatUrl } from '../../router.ts';
 import { getJson } from '../../api.ts';
 import { removeSearch, saveNamedSearch, savedSearches } from '../../search-box/saved-searches.ts';
 import { formatCount } from '../../format.ts';
-import { closeMenu, Menu } from '../../shared/menu.tsx';
+import { Menu, MenuItem } from '../../shared/menu.tsx';
 import { useRequest } from '../../shared/use-request.ts';
 import { updateSettings } from '../../settings.ts';
 import { showToast } from '../../shell/clipboard.ts';
@@ -18,31 +18,25 @@ const maxColumns = 8;
 export function ListTools({ criteria }: { readonly criteria: SearchCriteria }) {
   return (
     <>
+      {criteria.q === '' ? null : (
+        <a class="button" href={buildStoryLink(criteria)} title="Show all matching traces on one page, oldest first">
+          View as story
+        </a>
+      )}
       <ColumnsMenu columns={parseColumns(criteria)} />
       <SavedSearchesMenu q={criteria.q} />
-      {criteria.q === '' ? null : (
-        <button
-          title="All of these traces on one page, the oldest first: a conversation, or what happened to an order"
-          onClick={() => navigate(buildStoryLink(criteria))}
-        >
-          as a story
-        </button>
-      )}
-      <Menu label="download">
+      <Menu label="Download">
         {(['csv', 'json'] as const).map((format) => (
-          <button
+          <MenuItem
             key={format}
-            onClick={({ currentTarget }) => {
-              closeMenu(currentTarget);
-              downloadList(criteria, format).catch((error: unknown) => showToast(String(error)));
-            }}
+            onSelect={() => void downloadList(criteria, format).catch((error: unknown) => showToast(String(error)))}
           >
-            as {format.toUpperCase()}
-          </button>
+            Download as {format.toUpperCase()}
+          </MenuItem>
         ))}
-        <span class="quiet">
-          Up to {formatCount(maxDownloadRows)} {criteria.isSpanList === true ? 'spans' : 'traces'}.
-        </span>
+        <p class="quiet">
+          Up to {formatCount(maxDownloadRows)} {criteria.isSpanList === true ? 'spans' : 'traces'}
+        </p>
       </Menu>
     </>
   );
@@ -75,14 +69,14 @@ function ColumnsMenu({ columns }: { readonly columns: readonly string[] }) {
     replaceParameters({ columns: null });
   };
   return (
-    <Menu label="columns">
+    <Menu label="Columns">
       <form
         onSubmit={(event) =>
           setColumns([...columns, ...consumeFormInput(event).split(/[\s,]+/)].filter((name) => name !== ''))
         }
       >
         <label>
-          attribute{' '}
+          Attribute{' '}
           <input
             type="text"
             required
@@ -97,11 +91,13 @@ function ColumnsMenu({ columns }: { readonly columns: readonly string[] }) {
             <option key={name}>{name}</option>
           ))}
         </datalist>
-        <button>show it in each row</button>
+        <button class="primary">Add column</button>
       </form>
       {columns.map((name) => (
-        <button key={name} onClick={() => setColumns(columns.filter((column) => column !== name))}>
-          hide <bdi>{name}</bdi>
+        <button key={name} class="menu-item" onClick={() => setColumns(columns.filter((column) => column !== name))}>
+          <span>
+            Remove <bdi>{name}</bdi>
+          </span>
         </button>
       ))}
     </Menu>
@@ -110,30 +106,29 @@ function ColumnsMenu({ columns }: { readonly columns: readonly string[] }) {
 
 function SavedSearchesMenu({ q }: { readonly q: string }) {
   return (
-    <Menu label="searches">
+    <Menu label="Saved searches">
       {q === '' ? (
-        <span class="quiet">Search for something, and give it a name here.</span>
+        <p class="quiet">Run a search to save it here.</p>
       ) : (
         <form onSubmit={(event) => saveNamedSearch(q, consumeFormInput(event))}>
           <label>
-            name <input type="text" required maxLength={60} autocomplete="off" />
+            Name <input type="text" required maxLength={60} autocomplete="off" />
           </label>
-          <button>keep this search</button>
+          <button class="primary">Save search</button>
         </form>
       )}
       {savedSearches.value.map((saved) => (
-        <div key={saved.q} class="kept">
+        <div key={saved.q} class="saved-search">
+          <MenuItem onSelect={() => navigate(formatUrl({ path: '/ui/', parameters: { q: saved.q } }))}>
+            <span class="truncate" title={saved.q}>
+              {saved.name ?? <code>{saved.q}</code>}
+            </span>
+          </MenuItem>
           <button
-            class="bare"
-            title={saved.q}
-            onClick={({ currentTarget }) => {
-              closeMenu(currentTarget);
-              navigate(formatUrl({ path: '/ui/', parameters: { q: saved.q } }));
-            }}
+            class="ghost icon"
+            aria-label={`Remove ${saved.name ?? saved.q}`}
+            onClick={() => removeSearch(saved.q)}
           >
-            {saved.name ?? <code>{saved.q}</code>}
-          </button>
-          <button aria-label={`Forget ${saved.name ?? saved.q}`} onClick={() => removeSearch(saved.q)}>
             ✕
           </button>
         </div>

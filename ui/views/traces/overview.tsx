@@ -1,15 +1,18 @@
 /** The overview above the trace list: the headline, the period selector, and the heatmap of time and duration. */
+import type { ComponentChildren } from 'preact';
 import { useMemo } from 'preact/hooks';
 import { replaceParameters, navigate, pushParameters } from '../../router.ts';
 import { formatDurationRange, type TraceHistogram, sumHistogram, trimEmptySteps } from '../../charts/heatmap-grid.ts';
 import { type HeatmapArea, Heatmap, type HeatmapDot } from '../../charts/heatmap.tsx';
 import { toMs, toNs } from '../../format.ts';
 import { lazy } from '../../shared/lazy.tsx';
+import { Card, PageHeader } from '../../shared/layout.tsx';
+import { SegmentedControl } from '../../shared/segmented-control.tsx';
 import { TimeRangePicker } from '../../shared/time-range-picker.tsx';
-import { periodPresets, parseDurationMs, defaultPreset } from '../../shared/period.ts';
+import { periodOptions, periodPresets, parseDurationMs, defaultPreset } from '../../shared/period.ts';
 import { settings } from '../../settings.ts';
 import { showToast } from '../../shell/clipboard.ts';
-import { getDurationRange, buildTraceHeadline, presetLabels } from './headline.ts';
+import { getDurationRange, buildTraceHeadline } from './headline.ts';
 import { isRootOnlyQuery, parseLastCondition, getListPeriod, setLastCondition } from './search-period.ts';
 import type { RankedTrace } from '../../../src/common/api-types.ts';
 import { getJson } from '../../api.ts';
@@ -38,9 +41,11 @@ export interface OverviewProps {
   readonly search: SearchState | null;
   /** Whether a request failed, so that missing data will not arrive. */
   readonly hasFailed: boolean;
+  /** Shown between the headline and the chart. */
+  readonly children?: ComponentChildren;
 }
 
-export function Overview({ histogram, isStale, criteria, search, hasFailed }: OverviewProps) {
+export function Overview({ histogram, isStale, criteria, search, hasFailed, children }: OverviewProps) {
   const { q, from, to, isSpanList = false } = criteria;
   const durationRange = getDurationRange(criteria);
   const durationLabel = formatDurationRange(durationRange);
@@ -97,81 +102,89 @@ export function Overview({ histogram, isStale, criteria, search, hasFailed }: Ov
     });
   const openCell = (cell: HeatmapArea): void =>
     void findNewestTraceLink(criteria, cell).then(
-      (url) => (url === null ? showToast('This trace is not there any more.') : navigate(url)),
+      (url) => (url === null ? showToast('This trace is no longer available.') : navigate(url)),
       (error: unknown) => showToast(String(error)),
     );
+  const actions = (
+    <>
+      <SegmentedControl<string>
+        label="Time range"
+        options={periodOptions}
+        value={isUnbounded ? defaultPreset : lastCondition}
+        onChange={(preset) => selectPreset(preset === defaultPreset ? null : preset)}
+      />
+      <TimeRangePicker
+        displayed={{
+          from,
+          to,
+          durationMs: parseDurationMs(lastCondition ?? defaultPreset) ?? periodPresets[defaultPreset].ms,
+        }}
+        onSelect={(range) => pushParameters({ q: setLastCondition(q, null) || null, ...clearedRange, ...range })}
+      />
+    </>
+  );
+  const filterButtons = (
+    <>
+      {from === null && to === null ? null : (
+        <button aria-pressed="true" title="Clear the time range" onClick={() => replaceParameters(clearedRange)}>
+          Custom time range <span aria-hidden="true">✕</span>
+        </button>
+      )}
+      {durationLabel === '' ? null : (
+        <button
+          aria-pressed="true"
+          title="Clear the duration filter"
+          onClick={() => replaceParameters({ over: null, upTo: null })}
+        >
+          Duration {durationLabel} <span aria-hidden="true">✕</span>
+        </button>
+      )}
+      {failedQuery === null ? null : (
+        <button class="bare" onClick={() => replaceParameters({ q: failedQuery })}>
+          Show only failed
+        </button>
+      )}
+    </>
+  );
   return (
     <>
-      <header>
-        <div class="said">
-          <h1 class="sentence">{headline}</h1>
-          {failedQuery === null ? null : (
-            <button class="bare" onClick={() => replaceParameters({ q: failedQuery })}>
-              Show those that failed
-            </button>
-          )}
-          {explanation === null ? null : <ExplanationSummary {...explanation} />}
-        </div>
-        <div role="group" aria-label="Which time and durations">
-          {durationLabel === '' ? null : (
-            <button
-              aria-pressed="true"
-              title="Show all durations"
-              onClick={() => replaceParameters({ over: null, upTo: null })}
+      <PageHeader title={headline} actions={actions} />
+      {children}
+      <Card title="Latency distribution" class="latency" actions={filterButtons}>
+        {displayedHistogram === null ||
+        (dots.length === 0 &&
+          isFullyCounted(displayedHistogram) &&
+          displayedHistogram.counts.every((count) => count === 0)) ? (
+          <p class="no-chart quiet">{displayedHistogram === null ? null : 'No data in this time range'}</p>
+        ) : (
+          <div class={isStale ? 'outdated' : ''} inert={isStale}>
+            <Heatmap
+              histogram={displayedHistogram}
+              dots={dots}
+              unit={!isSpanList && isRootOnlyQuery(q) ? 'trace' : 'matching span'}
+              label={`${headline} Heatmap by time and duration. Press Enter to open the newest trace in a cell, or Shift and an arrow key to select an area.`}
+              selectedRange={durationRange}
+              onOpen={openCell}
+              onSelect={selectArea}
             >
-              {durationLabel} <span aria-hidden="true">✕</span>
-            </button>
-          )}
-          {from === null && to === null ? null : (
-            <button onClick={() => replaceParameters(clearedRange)}>any time</button>
-          )}
-          {Object.entries(presetLabels).map(([preset, label]) => (
-            <button
-              key={preset}
-              aria-pressed={(isUnbounded ? defaultPreset : lastCondition) === preset}
-              onClick={() => selectPreset(preset === defaultPreset ? null : preset)}
-            >
-              {label}
-            </button>
-          ))}
-          <TimeRangePicker
-            displayed={{
-              from,
-              to,
-              durationMs: parseDurationMs(lastCondition ?? defaultPreset) ?? periodPresets[defaultPreset].ms,
-            }}
-            onSelect={(range) => pushParameters({ q: setLastCondition(q, null) || null, ...clearedRange, ...range })}
-          />
-        </div>
-      </header>
-      {displayedHistogram === null ||
-      (dots.length === 0 &&
-        isFullyCounted(displayedHistogram) &&
-        displayedHistogram.counts.every((count) => count === 0)) ? (
-        <div class="no-chart" />
-      ) : (
-        <div class={isStale ? 'old' : ''} inert={isStale}>
-          <Heatmap
-            histogram={displayedHistogram}
-            dots={dots}
-            unit={!isSpanList && isRootOnlyQuery(q) ? 'trace' : 'matching span'}
-            label={`${headline} By time and duration. Enter opens the newest trace of a cell, Shift and arrow keys choose an area.`}
-            selectedRange={durationRange}
-            onOpen={openCell}
-            onSelect={selectArea}
-          >
-            {service === null ? null : (
-              <ReleaseMarkers
-                service={service}
-                fromMs={displayedHistogram.fromMs}
-                toMs={displayedHistogram.fromMs + displayedHistogram.stepMs * displayedHistogram.counts.length}
-              />
-            )}
-          </Heatmap>
-        </div>
-      )}
+              {service === null ? null : (
+                <ReleaseMarkers
+                  service={service}
+                  fromMs={displayedHistogram.fromMs}
+                  toMs={displayedHistogram.fromMs + displayedHistogram.stepMs * displayedHistogram.counts.length}
+                />
+              )}
+            </Heatmap>
+          </div>
+        )}
+        {explanation === null ? null : (
+          <div class="insight">
+            <ExplanationSummary {...explanation} />
+          </div>
+        )}
+      </Card>
       {!isExplanationOpen() ? null : explanation === null ? (
-        <p class="quiet appears">Comparing some of these traces with others</p>
+        <p class="quiet appears">Comparing attributes…</p>
       ) : (
         <ExplanationTable key={JSON.stringify(explanation.parameters)} {...explanation} criteria={criteria} />
       )}

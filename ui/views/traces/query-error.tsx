@@ -38,7 +38,8 @@ export function QueryErrorMessage({ query, error }: { readonly query: string; re
   }, [isLoading]);
   useShortcuts({ open: acceptFirstCorrection });
   return (
-    <div class="mistake" role="alert">
+    <div class="card query-error" role="alert">
+      <h1>Invalid query</h1>
       <p class="query">
         {query.slice(0, offset)}
         <mark>{invalidText || ' '}</mark>
@@ -48,12 +49,15 @@ export function QueryErrorMessage({ query, error }: { readonly query: string; re
         <InlineCodeText text={message} />
       </p>
       {isUnverified && !isLoading && verifiedQueries.length === 0 ? (
-        <p>In the last hour, no service or operation had this name. Its value in an attribute takes longer to find:</p>
+        <p>
+          No service or operation had this name in the last hour. You can search attribute values instead, which is
+          slower:
+        </p>
       ) : null}
       {corrections.map((candidate, index) => (
         <p key={candidate}>
           <button onClick={() => replaceParameters({ q: candidate })}>
-            search for <code>{candidate}</code> {index === 0 ? <kbd aria-hidden="true">Enter</kbd> : null}
+            Search for <code>{candidate}</code> {index === 0 ? <kbd aria-hidden="true">Enter</kbd> : null}
           </button>
         </p>
       ))}

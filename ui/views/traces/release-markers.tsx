@@ -28,7 +28,7 @@ export function ReleaseMarkers({ service, fromMs, toMs }: ReleaseMarkersProps) {
   if (marks.length === 0) return null;
   const toFraction = (ms: number): number => Math.min(1, Math.max(0, (ms - fromMs) / (toMs - fromMs)));
   return (
-    <ul class="releases" aria-label={`Releases of ${service}`}>
+    <ul class="releases" aria-label={`Deployments of ${service}`}>
       {marks.map(({ atMs, label, text }, index) => {
         const isNearRightEdge = toFraction(atMs) > rightEdgeFraction;
         const neighbor = marks[isNearRightEdge ? index - labelLineCount : index + labelLineCount];
@@ -38,7 +38,7 @@ export function ReleaseMarkers({ service, fromMs, toMs }: ReleaseMarkersProps) {
           <li
             key={text}
             class={isNearRightEdge ? 'late' : ''}
-            style={{ left: `${100 * left}%`, right: `${100 * (1 - right)}%`, '--line': index % labelLineCount }}
+            style={{ left: `${100 * left}%`, right: `${100 * (1 - right)}%`, '--label-line': index % labelLineCount }}
           >
             <bdi aria-hidden="true">{label}</bdi>
             <span class="spoken">

@@ -160,7 +160,7 @@ async function fetchPage(cursor: string | null): Promise<void> {
       lastRenderMs = performance.now();
       update({ traces });
     }
-    if (trailer === null) throw new ApiError('cut-off', 'The node did not finish the search.');
+    if (trailer === null) throw new ApiError('cut-off', 'The search was interrupted. Try again.');
     // An empty result keeps the previous `requestedAtMs`, because changing it would refetch the chart.
     const hasNewResults = cursor === null && traces.length > 0;
     if (hasNewResults) recordSuccessfulSearch(existingSearch.criteria.q);

@@ -4,6 +4,7 @@ import { pluralize } from '../../format.ts';
 import {
   getCountQualifier,
   getDurationRange,
+  describeEstimatedFailures,
   describeFailedCount,
   type HeadlineInput,
   roundEstimate,
@@ -12,7 +13,7 @@ import {
 import { setLastCondition } from './search-period.ts';
 
 export function buildSpanHeadline({ criteria, histogram, search, hasFailed = false, zone }: HeadlineInput): string {
-  const pendingMessage = hasFailed ? 'The spans could not be counted.' : 'Searching for spans';
+  const pendingMessage = hasFailed ? 'The spans could not be counted.' : 'Searching for spans…';
   if (histogram === null || search === null) return pendingMessage;
   const durationRange = getDurationRange(criteria);
   const rangeDescription = [formatDurationRange(durationRange), describeSearchPeriod(criteria, zone)]
@@ -25,12 +26,16 @@ export function buildSpanHeadline({ criteria, histogram, search, hasFailed = fal
   if (count === 0 || histogram.sample?.traces !== undefined) {
     const lowerBound = Math.max(count, listedSpanCount);
     if (lowerBound > 0) return `At least ${pluralize(lowerBound, unit)}.`;
-    return search.trailer === null ? pendingMessage : `No ${unit}s ${rangeDescription}.`;
+    if (search.trailer === null) return pendingMessage;
+    const isComplete =
+      histogram.sample === undefined
+        ? histogram.searchedTo === null
+        : search.trailer.next === null && search.trailer.truncated !== true;
+    return `No ${unit}s ${isComplete ? '' : 'found so far '}${rangeDescription}.`;
   }
   if (histogram.sample === undefined)
     return `${capitalize(getCountQualifier(histogram))}${pluralize(count, unit)} ${rangeDescription}, ${describeFailedCount(failedCount, count)}.`;
-  const qualifier = failedCount === 0 || failedCount === count ? '' : 'about ';
-  return `About ${pluralize(roundEstimate(count), unit)} ${rangeDescription}, ${qualifier}${describeFailedCount(roundEstimate(failedCount), roundEstimate(count))}.`;
+  return `About ${pluralize(roundEstimate(count), unit)} ${rangeDescription}, ${describeEstimatedFailures(failedCount, count)}.`;
 }
 
 const capitalize = (text: string): string => text.charAt(0).toUpperCase() + text.slice(1);

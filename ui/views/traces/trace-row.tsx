@@ -1,7 +1,8 @@
 /** A row of the trace list: start, root operation, duration, and a timeline of the services involved. */
 import type { TraceOverview, RankedTrace } from '../../../src/common/api-types.ts';
 import { getServiceColor } from '../../colors.ts';
-import { pluralize, formatDuration, formatTime, toMs, type TimeZone } from '../../format.ts';
+import { formatCount, formatDuration, formatTime, toMs, type TimeZone } from '../../format.ts';
+import { Legend } from '../../shared/legend.tsx';
 import { settings } from '../../settings.ts';
 import { getRootDurationNs } from './trace-duration.ts';
 
@@ -20,7 +21,7 @@ export interface RowProps {
 
 export interface TraceRowProps extends RowProps {
   readonly trace: TraceOverview & Pick<RankedTrace, 'columns' | 'turn' | 'archived'>;
-  /** For example, `slower than 98 % of 4,987 such calls in that hour`. Absent unless the trace is unusually slow. */
+  /** For example, `slower than 98% of 4,987 calls in that hour`. Absent unless the trace is unusually slow. */
   readonly latencyRank?: string | undefined;
 }
 
@@ -37,7 +38,7 @@ export function StartTime({ startNs, zone }: StartTimeProps) {
   const startMs = toMs(startNs);
   const isOld = Date.now() - startMs > 86_400_000;
   return (
-    <time dateTime={new Date(startMs).toISOString()}>
+    <time class={isOld ? 'dated' : ''} dateTime={new Date(startMs).toISOString()}>
       {formatTime(startMs, zone, { date: isOld, fraction: !isOld })}
     </time>
   );
@@ -61,19 +62,59 @@ export const ColumnCells = ({ columns = [], values }: ColumnCellsProps) => (
   </>
 );
 
-/** The column headers. An invisible copy of the first row's time keeps them aligned with the rows. */
-export function ColumnHeaders({ columns, startNs }: { readonly columns: readonly string[]; readonly startNs: string }) {
+export const ServiceCell = ({ service }: { readonly service: string }) => (
+  <span class="origin truncate">
+    <i class="swatch" style={{ background: getServiceColor(service) }} />
+    <bdi>{service || 'Unknown service'}</bdi>
+  </span>
+);
+
+interface ColumnHeadersProps {
+  /** The attribute columns. */
+  readonly columns?: readonly string[];
+  readonly isSpanList?: boolean;
+}
+
+/** The column headings of a list. Screen readers skip them, because each row is a link that describes itself. */
+export function ColumnHeaders({ columns = [], isSpanList = false }: ColumnHeadersProps) {
   return (
-    <div class="found names" style={getColumnStyle(columns)} aria-hidden="true">
-      <span>
-        <StartTime startNs={startNs} zone={settings.value.zone} />
-        <span />
-        {columns.map((name) => (
-          <bdi key={name} title={name}>
-            {name}
-          </bdi>
-        ))}
+    <div class="found-headings column-headings" style={getColumnStyle(columns)} aria-hidden="true">
+      <span>Start time</span>
+      <span>Service</span>
+      <span>Operation</span>
+      {columns.map((name) => (
+        <bdi key={name} class="truncate" title={name}>
+          {name}
+        </bdi>
+      ))}
+      <span class="number">Duration</span>
+      <span class="truncate" title="Bar lengths are on a logarithmic scale">
+        {isSpanList ? 'Relative duration' : 'Timeline by service'}
       </span>
+      {isSpanList ? null : <span class="number">Spans</span>}
+      <span class="number">{isSpanList ? 'Status' : 'Errors'}</span>
+    </div>
+  );
+}
+
+const maxLegendServices = 12;
+
+/** Names the colors in the timelines of `traces`. If there are too many services, it lists the most frequent. */
+export function ServiceLegend({ traces }: { readonly traces: readonly TraceOverview[] }) {
+  const occurrences = Map.groupBy(
+    traces.flatMap(({ services }) => services),
+    ([name]) => name,
+  );
+  const names = [...occurrences].sort(([, a], [, b]) => b.length - a.length).map(([name]) => name);
+  const items = names
+    .slice(0, maxLegendServices)
+    .sort()
+    .map((name) => ({ label: name || 'Unknown service', color: getServiceColor(name) }));
+  if (items.length === 0) return null;
+  return (
+    <div class="service-legend">
+      <Legend items={items} />
+      {names.length > items.length ? <span class="quiet">+{formatCount(names.length - items.length)} more</span> : null}
     </div>
   );
 }
@@ -86,25 +127,28 @@ export function TraceRow({ trace, getBarWidth, isCurrent, isMarked, latencyRank,
     <li class={isMarked ? 'marked' : ''} {...(isCurrent ? { 'aria-current': 'true' as const } : {})}>
       <a href={`/ui/trace/${traceId}`}>
         <StartTime startNs={startNs} zone={zone} />
-        <span class="what">
-          <span class="quiet">
-            <bdi>{root?.service || (root === null ? 'root is missing' : 'unknown service')}</bdi>
-          </span>{' '}
+        {root === null ? (
+          <span class="origin quiet truncate">No root span</span>
+        ) : (
+          <ServiceCell service={root.service} />
+        )}{' '}
+        <span class="what truncate">
           <bdi>{root?.name ?? traceId.slice(0, 8)}</bdi>
+          {trace.archived === true ? <span class="badge">Archived</span> : null}
           {trace.turn?.asked == null ? null : (
             <span class="quiet">
-              , asked: <bdi>{trace.turn.asked}</bdi>
+              {' '}
+              “<bdi>{trace.turn.asked}</bdi>”
             </span>
           )}
           {latencyRank === undefined ? null : (
             <span class="quiet" title={latencyRank}>
-              , {latencyRank}
+              <span class="badge warn">Slow</span> {latencyRank}
             </span>
           )}
-          {trace.archived === true ? <span class="quiet">, from the archive</span> : null}
         </span>
         <ColumnCells columns={columns} values={trace.columns} />
-        <span class="number">{formatDuration(getRootDurationNs(trace))}</span>
+        <span class="number duration">{formatDuration(getRootDurationNs(trace))}</span>
         <span class="strip" aria-hidden="true" style={{ width: `${100 * getBarWidth(totalNs)}%` }}>
           {services.map(([name, serviceStartNs, serviceDurationNs]) => (
             <i
@@ -118,8 +162,18 @@ export function TraceRow({ trace, getBarWidth, isCurrent, isMarked, latencyRank,
             />
           ))}
         </span>
-        <span class="number quiet">{pluralize(spanCount, 'span')}</span>
-        <span class="error">{errorCount === 0 ? '' : `✕ ${errorCount}`}</span>
+        <span class="number quiet span-count">
+          {formatCount(spanCount)}
+          <span class="spoken">{spanCount === 1 ? ' span' : ' spans'}</span>
+        </span>
+        <span class="number outcome">
+          {errorCount === 0 ? null : (
+            <span class="badge error">
+              ✕ {formatCount(errorCount)}
+              <span class="spoken">{errorCount === 1 ? ' error' : ' errors'}</span>
+            </span>
+          )}
+        </span>
         {isMarked ? <span class="spoken">marked</span> : null}
       </a>
     </li>

@@ -39,7 +39,16 @@ import {
 } from './search.ts';
 import { useSlowTraces } from './slow-traces.ts';
 import { type ListedSpan, getListedSpans, buildSpanLink } from './span-list.ts';
-import { StartTime, ColumnHeaders, getColumnStyle, ColumnCells, type RowProps, TraceRow } from './trace-row.tsx';
+import {
+  StartTime,
+  ServiceCell,
+  ServiceLegend,
+  ColumnHeaders,
+  getColumnStyle,
+  ColumnCells,
+  type RowProps,
+  TraceRow,
+} from './trace-row.tsx';
 import type { TraceHistogram } from '../../charts/heatmap-grid.ts';
 import { type RequestState, useRequest } from '../../shared/use-request.ts';
 import { useSearch } from './use-search.ts';
@@ -88,7 +97,7 @@ export function TracesView() {
   const { q, from, to, isSpanList = false } = criteria;
   const search = useSearch(criteria);
   useSearchBox({
-    label: 'Search for traces, for example service:checkout error >200ms',
+    label: 'Search traces, such as service:checkout error >200ms',
     text: q,
     isQuery: true,
     onEnter: (text) => {
@@ -132,7 +141,7 @@ export function TracesView() {
   };
   const compare = (): void => {
     const [a, b] = markedTraceIds.peek();
-    if (a === undefined || b === undefined) showToast('Mark two traces first: x');
+    if (a === undefined || b === undefined) showToast('Press x to mark two traces first.');
     else navigate(`/ui/compare/${a}/${b}`);
   };
   useRowShortcuts(selectedRow, select, {
@@ -160,7 +169,7 @@ export function TracesView() {
             };
       const columnParameters = criteria.columns === '' ? {} : { columns: criteria.columns };
       const link = formatUrl({ path: '/ui/', parameters: { ...parameters, ...timeParameters, ...columnParameters } });
-      void copyToClipboard(getNodeUrl() + link, `the link to these ${isSpanList ? 'spans' : 'traces'}`);
+      void copyToClipboard(getNodeUrl() + link, `link to these ${isSpanList ? 'spans' : 'traces'}`);
     },
   });
   const error = search?.error ?? null;
@@ -177,34 +186,34 @@ export function TracesView() {
   const previewedTrace = isPreviewOpen.value ? currentRow?.trace : undefined;
   return (
     <div class="page traces">
-      {isUnfiltered ? <RecentChanges /> : null}
       <Overview
         histogram={histogram}
         isStale={chart.isStale}
         criteria={criteria}
         search={search}
         hasFailed={chart.error !== null || error !== null}
-      />
+      >
+        {isUnfiltered ? <RecentChanges /> : null}
+      </Overview>
       {chart.error === null || error !== null ? null : <ErrorMessage error={chart.error} retry={chart.retry} />}
       {markedTraceIds.value.length === 0 ? null : (
-        <p>
+        <p class="notice">
           {markedTraceIds.value.length === 1 ? (
             <>
-              One trace is marked. Mark another one to compare them: <kbd>x</kbd>
+              One trace is marked. Press <kbd>x</kbd> on another to compare them.
             </>
           ) : (
             <button onClick={compare}>
-              compare the two marked traces <kbd aria-hidden="true">b</kbd>
+              Compare marked traces <kbd aria-hidden="true">b</kbd>
             </button>
           )}
         </p>
       )}
-      <ListHeader criteria={criteria} search={search} order={order} refresh={() => startSearch(criteria)} />
       <div class="listed">
-        <div class={isSpanList ? 'rows spans' : 'rows'}>
-          {columns.length === 0 || rows[0] === undefined ? null : (
-            <ColumnHeaders columns={columns} startNs={(rows[0].listedSpan?.span ?? rows[0].trace).startNs} />
-          )}
+        <section class={`card flush results ${isSpanList ? 'spans' : ''}`} aria-label="Results">
+          <ListHeader criteria={criteria} search={search} order={order} refresh={() => startSearch(criteria)} />
+          {isSpanList || search === null ? null : <ServiceLegend traces={search.traces} />}
+          {rows.length === 0 ? null : <ColumnHeaders columns={columns} isSpanList={isSpanList} />}
           <ol
             ref={listRef}
             class="found"
@@ -226,12 +235,11 @@ export function TracesView() {
               );
             })}
           </ol>
-        </div>
+          {error === null ? <ListFooter search={search} rowCount={rows.length} /> : null}
+        </section>
         {previewedTrace === undefined ? null : <TracePreview trace={previewedTrace} />}
       </div>
-      {error === null ? (
-        <ListFooter search={search} rowCount={rows.length} />
-      ) : (
+      {error === null ? null : (
         <div class="in-sight">
           <ErrorMessage error={error} retry={retrySearch} />
         </div>
@@ -243,11 +251,11 @@ export function TracesView() {
 function ListFooter({ search, rowCount }: { readonly search: SearchState | null; readonly rowCount: number }) {
   if (search === null) return null;
   const { trailer, traces, isLoading, criteria } = search;
-  if (trailer === null || (isLoading && traces.length > 0)) return <p class="quiet appears">Searching</p>;
+  if (trailer === null || (isLoading && traces.length > 0)) return <p class="quiet appears">Searching…</p>;
   return (
-    <p class="quiet">
-      {describeSearchCoverage(search, rowCount, settings.value.zone)}{' '}
-      {trailer.next === null ? null : <button onClick={loadNextPage}>search further back</button>}{' '}
+    <p class={traces.length === 0 ? 'quiet no-results' : 'quiet'}>
+      <span>{describeSearchCoverage(search, rowCount, settings.value.zone)}</span>{' '}
+      {trailer.next === null ? null : <button onClick={loadNextPage}>Load more</button>}{' '}
       {trailer.expired === true && criteria.includesArchive !== true && criteria.order === 'newest' ? (
         <ArchiveSearchButton criteria={criteria} />
       ) : null}{' '}
@@ -255,7 +263,7 @@ function ListFooter({ search, rowCount }: { readonly search: SearchState | null;
         <>
           <DidYouMean query={search.criteria.q} />{' '}
           <button onClick={focusSearchBox}>
-            change the query <kbd aria-hidden="true">/</kbd>
+            Edit query <kbd aria-hidden="true">/</kbd>
           </button>
         </>
       ) : null}
@@ -272,7 +280,7 @@ function TracePreview({ trace }: { readonly trace: TraceOverview }) {
   const { loaded, error } = useTrace(traceId, { delayMs: previewDelayMs });
   const totalNs = Math.max(1, Number(durationNs));
   return (
-    <aside class="preview" aria-label="Preview">
+    <aside class="card preview" aria-label="Preview">
       <h2>
         <bdi>{root === null ? traceId : `${root.service} ${root.name}`}</bdi>
       </h2>
@@ -300,7 +308,7 @@ function TracePreview({ trace }: { readonly trace: TraceOverview }) {
         ))}
       </ul>
       <p class="quiet">
-        <kbd>Enter</kbd> open <kbd>x</kbd> mark <kbd>Space</kbd> close
+        <kbd>Enter</kbd> Open <kbd>x</kbd> Mark <kbd>Space</kbd> Close
       </p>
     </aside>
   );
@@ -320,21 +328,19 @@ function SpanRow({
     <li class={isMarked ? 'marked' : ''} {...(isCurrent ? { 'aria-current': 'true' as const } : {})}>
       <a href={buildSpanLink(listedSpan)}>
         <StartTime startNs={startNs} zone={settings.value.zone} />
-        <span class="what">
-          <span class="quiet">
-            <bdi>{service || 'unknown service'}</bdi>
-          </span>{' '}
+        <ServiceCell service={service} />{' '}
+        <span class="what truncate">
           <bdi>{name || '(no name)'}</bdi>
         </span>
         <ColumnCells columns={columns} values={listedSpan.span.columns} />
-        <span class="number">{formatDuration(spanDurationNs)}</span>
+        <span class="number duration">{formatDuration(spanDurationNs)}</span>
         <span
           class="strip"
           aria-hidden="true"
           style={{ width: `${100 * getBarWidth(spanDurationNs)}%`, background: getServiceColor(service) }}
         />
-        <span class="error">{hasFailed ? '✕ failed' : ''}</span>
-        {isMarked ? <span class="spoken">its trace is marked</span> : null}
+        <span class="number outcome">{hasFailed ? <span class="badge error">✕ Error</span> : null}</span>
+        {isMarked ? <span class="spoken">trace is marked</span> : null}
       </a>
     </li>
   );
@@ -369,7 +375,7 @@ function useChart(criteria: SearchCriteria, requestedAtMs: number | undefined): 
         if (latestHistogram.isPart === true) onPartial({ queryKey, histogram: latestHistogram });
       }
       if (latestHistogram === null || latestHistogram.isPart === true)
-        throw new ApiError('no-answer', 'The answer of this node broke off: try again.');
+        throw new ApiError('no-answer', 'The response was interrupted. Try again.');
       return { queryKey, histogram: latestHistogram };
     },
   );
