@@ -6,11 +6,11 @@ import { encodeSampleExport, type SampleSpans, createSampleShop } from '../../cl
 import { TestNode } from '../api/test-node.ts';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 import { IdentityProvider } from '../support/identity-provider.ts';
-import { deriveTestToken } from '../support/secrets.ts';
+import { createTokenEntry, deriveTestToken, writeAuthFile } from '../support/secrets.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { findFreePort, writeOidcFiles } from '../support/oidc-files.ts';
 
-test('signs in, searches, restores the view after the session expires, and signs out', async () => {
+test('signs in, searches, restores the view after the session expires, reports revoked access, and signs out', async () => {
   const port = await findFreePort();
   const url = `http://127.0.0.1:${port}`;
   const provider = await IdentityProvider.start({ redirectUris: [`${url}/sign-in/callback`] });
@@ -65,6 +65,16 @@ test('signs in, searches, restores the view after the session expires, and signs
   await logIn();
   await traceRow.waitFor();
   expect(new URL(page.url()).search).toBe('?q=service:frontend');
+
+  // Revoke the user's access while the page is open. The page must not report an outage.
+  writeAuthFile(files.auth, {
+    tokens: [createTokenEntry('shop', ['write'])],
+    people: [{ group: 'other', roles: ['read'] }],
+  });
+  await page.getByRole('link', { name: 'No access' }).waitFor();
+  await page.getByText('Ask your administrator for access.').waitFor();
+  expect(await findAccessibilityViolations(page)).toEqual([]);
+  await saveScreenshots(page, 'revoked');
 
   await page.getByText('ada@example.com').first().click();
   await page.getByRole('button', { name: 'Sign out' }).click();

@@ -1,5 +1,6 @@
 /** End-to-end tests of the trace list and its chart. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import type { DetectedChange } from '../../src/common/api-types.ts';
 import { TestNode } from '../api/test-node.ts';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 import { type SampleCall, type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
@@ -140,7 +141,50 @@ test('offers the column and download menus on a phone', async () => {
     expect((await menu.boundingBox())?.height).toBeGreaterThanOrEqual(36);
     expect(await page.evaluate('document.querySelector(".page").scrollWidth')).toBeLessThanOrEqual(360);
   }
-  await page.getByRole('button', { name: 'as CSV' }).waitFor();
+  await page.getByRole('button', { name: 'as CSV' }).click({ trial: true });
+});
+
+test('shows the first trace on a phone without scrolling, even below several incidents', async () => {
+  const page = await browser.open('about:blank', 'light', { width: 360, height: 740 });
+  const nowMs = Date.now();
+  const time = { from: `${nowMs - 600_000}000000`, to: `${nowMs}000000` };
+  const changes = ['statements', 'customers', 'mobile-gateway', 'accounts'].map((service): DetectedChange => ({
+    ...{ kind: 'failed', service, operation: 'GET /accounts/{id}/transactions', to: null },
+    ...{ attribute: { key: 'service.version', value: '3.16.0' }, sinceMs: [nowMs - 600_000, nowMs - 600_000] },
+    ...{ untilMs: null, q: `service:${service} error`, qOf: `service:${service}`, time, spans: 262, of: 423 },
+    ...{ counted: 'all', usual: 0.003, tookMs: 20, usualMs: 20 },
+    affects: [{ service: 'web-gateway', operation: 'GET /statements/{month}' }],
+  }));
+  const looked = { fromMs: nowMs - 3_600_000, toMs: nowMs };
+  await page.route('**/api/v1/changes*', (route) =>
+    route.fulfill({ json: { changes, share: 0.06, isReading: false, looked } }),
+  );
+  await page.goto(`${node.url}/ui/`);
+  // Wait for everything that can appear above the list.
+  await page.getByRole('link', { name: /^statements/ }).waitFor();
+  await page.getByRole('gridcell').first().waitFor();
+  await page.getByText('card=amex').waitFor();
+  const row = await page
+    .getByRole('list', { name: /^Traces/ })
+    .getByRole('listitem')
+    .first()
+    .boundingBox();
+  expect((row?.y ?? Infinity) + (row?.height ?? 0)).toBeLessThanOrEqual(740);
+  expect(await findAccessibilityViolations(page)).toEqual([]);
+});
+
+test('labels the columns, and explains the colors of the bars', async () => {
+  const page = await browser.open(`${node.url}/ui/`);
+  const results = page.getByRole('region', { name: 'Results' });
+  for (const heading of ['Start time', 'Service', 'Operation', 'Duration', 'Errors'])
+    await results.getByText(heading, { exact: true }).waitFor();
+  await page.waitForLoadState('networkidle');
+  const readStyles = (selector: string): Promise<string[]> =>
+    page.evaluate(`Array.from(document.querySelectorAll('${selector}'), ({ style }) => style.background)`);
+  expect(await results.locator('.legend bdi').allInnerTexts()).toEqual(['bank', 'till']);
+  const [bankColor, tillColor] = await readStyles('.results .legend i');
+  expect(bankColor).not.toBe(tillColor);
+  expect(await readStyles('.found li:first-child .strip i')).toEqual([tillColor, bankColor]);
 });
 
 test("never shows the previous search's summary above new results", async () => {

@@ -99,6 +99,16 @@ test.each([
     'Searching for traces…',
   ],
   ['nothing matches', createInput('trace>700ms', 0, { traces: [], trailer: lastPage }), 'No traces in the last hour.'],
+  [
+    'nothing has matched yet, but more pages follow',
+    createInput('a=b', 0, { traces: [], trailer: { searchedTo: `${2 * hourMs}000000`, next: 'page' } }, {}),
+    'No traces found so far in the last hour.',
+  ],
+  [
+    'only older traces match',
+    createInput('a=b', 0, { traces: traces.slice(2), trailer: lastPage }),
+    'No traces in the last hour. Older traces are listed below.',
+  ],
 ])('counts traces when %s', (_, input, expected) => {
   expect(buildTraceHeadline(input)).toBe(expected);
 });
@@ -116,4 +126,23 @@ test('rounds up an end time that is just before a full minute', () => {
   const startMs = Math.floor(Date.now() / hourMs) * hourMs - hourMs;
   const query = { ...input.criteria, from: `${startMs}000000`, to: `${startMs + 599_999}999999` };
   expect(buildTraceHeadline({ ...input, criteria: query })).toMatch(/ from \d\d:00 to \d\d:10/);
+});
+
+test.each([
+  [0, 'none failed in the sample'],
+  [4_310, 'about 4,300 failed'],
+  [4_321, 'all failed in the sample'],
+])('does not generalize from a sample in which %i of 4,321 traces failed', (failedCount, expected) => {
+  const input = createInput('', 4_321, { traces, trailer: partialPage }, {});
+  const histogram = input.histogram && { ...input.histogram, errorDurations: [[failedCount]] };
+  expect(buildTraceHeadline({ ...input, histogram })).toBe(`About 4,300 traces in the last hour, ${expected}.`);
+});
+
+test.each([
+  [{ from: '1767589200000000000' }, /^2 traces since .*05:00, /],
+  [{ from: '2026-01-05T05:00:00Z', to: '2026-01-05T06:30:00Z' }, /^2 traces from .*05:00 to .*06:30, /],
+  [{ from: 'now-2d' }, /^2 traces in the selected time range, /],
+])('does not call the range %j the last hour', (range, expected) => {
+  const input = createInput('service:a', 2, { traces, trailer: lastPage });
+  expect(buildTraceHeadline({ ...input, criteria: { ...input.criteria, ...range } })).toMatch(expected);
 });
