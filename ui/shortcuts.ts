@@ -72,7 +72,7 @@ export const viewShortcuts = {
   },
   trace: {
     flame: { keys: ['v'], description: 'Toggle the flame graph' },
-    compare: { keys: ['b'], description: 'Compare with the median trace, or compare marked traces' },
+    compare: { keys: ['b'], description: 'Compare with the median trace, or two marked traces' },
     previousTrace: { keys: ['['], description: 'Previous trace of this operation' },
     nextTrace: { keys: [']'], description: 'Next trace of this operation' },
   },

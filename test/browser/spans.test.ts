@@ -91,7 +91,7 @@ test('lists individual spans with custom columns, a CSV download and a shareable
   await rows.first().getByText('39.0 ms').waitFor();
   await rows.first().getByText('card29').waitFor();
   expect(await findAccessibilityViolations(page)).toEqual([]);
-  await page.getByText('Saved searches', { exact: true }).click();
+  await page.getByText('Saved', { exact: true }).click();
   await page.keyboard.press('Escape');
   expect(await page.getByText('Save search').isVisible()).toBe(false);
   await page.getByText('Download', { exact: true }).click();

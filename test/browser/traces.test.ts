@@ -135,7 +135,7 @@ test('shows what slow traces have in common, and searches for that condition', a
 
 test('offers the column and download menus on a phone', async () => {
   const page = await browser.open(`${node.url}/ui/`, 'light', { width: 360, height: 800 });
-  for (const label of ['Columns', 'Saved searches', 'Download']) {
+  for (const label of ['Columns', 'Saved', 'Download']) {
     const menu = page.getByText(label, { exact: true });
     await menu.click();
     expect((await menu.boundingBox())?.height).toBeGreaterThanOrEqual(36);

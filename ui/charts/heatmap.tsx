@@ -211,7 +211,7 @@ export function Heatmap({ histogram, dots, unit, label, selectedRange, onOpen, o
                     'grid-row': rowCount - cell.row,
                     'grid-column': cell.column + 1,
                     // The scale is logarithmic, so that a single span stays visible next to thousands.
-                    '--more': `${Math.round(22 + 78 * (Math.log(cell.count) / Math.log(Math.max(2, maxCount))))}%`,
+                    '--more': `${Math.round(16 + 59 * (Math.log(cell.count) / Math.log(Math.max(2, maxCount))))}%`,
                     '--failed': `${(100 * cell.errors) / cell.count}%`,
                   }}
                 />

@@ -14,7 +14,7 @@ import { settings } from '../../settings.ts';
 import { NodeDownBanner } from '../cluster/node-down-banner.tsx';
 import { createBarScale } from '../traces/bar-scale.ts';
 import { QueryErrorMessage } from '../traces/query-error.tsx';
-import { TraceRow } from '../traces/trace-row.tsx';
+import { ColumnHeaders, ServiceLegend, TraceRow } from '../traces/trace-row.tsx';
 import {
   emptyTail,
   followTail,
@@ -117,6 +117,8 @@ export function TailView() {
       {isNodeDown && clusterStatus.value !== null ? <NodeDownBanner status={clusterStatus.value} /> : null}
       {error === null ? null : <ErrorMessage error={error} retry={() => setAttempt(attempt + 1)} />}
       <Card isFlush>
+        <ServiceLegend traces={lines.flatMap((line) => ('note' in line ? [] : [line]))} />
+        {lines.length === 0 ? null : <ColumnHeaders />}
         {lines.length === 0 ? (
           <EmptyState title={q === '' ? 'Waiting for traces' : 'Waiting for matching traces'}>
             <p>New traces appear here as soon as they are stored.</p>

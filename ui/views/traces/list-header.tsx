@@ -57,15 +57,17 @@ export function ListHeader({ criteria, search, order, refresh }: ListHeaderProps
         value={order}
         onChange={(id) => replaceParameters({ order: id === 'newest' ? null : id })}
       />
-      <button class="group-by" title="Group by an attribute (g)" onClick={() => triggerAction('groupBy')}>
-        Group by
-      </button>
-      <ListTools criteria={criteria} />
-      <button class="icon" aria-label="Refresh" title={`Refresh (r)${updatedAt}`} onClick={refresh}>
-        <svg width="14" height="14" fill="none" stroke="currentColor" stroke-width="1.4" aria-hidden="true">
-          <path d="M12 8a5 5 0 1 1-1.2-4.3L12.3 5m.2-4v4.2H8.3" />
-        </svg>
-      </button>
+      <div class="toolbar">
+        <button title="Group by an attribute (g)" onClick={() => triggerAction('groupBy')}>
+          Group by
+        </button>
+        <ListTools criteria={criteria} />
+        <button class="icon" aria-label="Refresh" title={`Refresh (r)${updatedAt}`} onClick={refresh}>
+          <svg width="14" height="14" fill="none" stroke="currentColor" stroke-width="1.4" aria-hidden="true">
+            <path d="M12 8a5 5 0 1 1-1.2-4.3L12.3 5m.2-4v4.2H8.3" />
+          </svg>
+        </button>
+      </div>
     </div>
   );
 }

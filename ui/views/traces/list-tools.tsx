@@ -106,7 +106,7 @@ function ColumnsMenu({ columns }: { readonly columns: readonly string[] }) {
 
 function SavedSearchesMenu({ q }: { readonly q: string }) {
   return (
-    <Menu label="Saved searches">
+    <Menu label="Saved">
       {q === '' ? (
         <p class="quiet">Run a search to save it here.</p>
       ) : (

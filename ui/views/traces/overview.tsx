@@ -161,7 +161,7 @@ export function Overview({ histogram, isStale, criteria, search, hasFailed, chil
             <Heatmap
               histogram={displayedHistogram}
               dots={dots}
-              unit={!isSpanList && isRootOnlyQuery(q) ? 'trace' : 'matching span'}
+              unit={!isSpanList && isRootOnlyQuery(q) ? 'trace' : 'span'}
               label={`${headline} Heatmap by time and duration. Press Enter to open the newest trace in a cell, or Shift and an arrow key to select an area.`}
               selectedRange={durationRange}
               onOpen={openCell}
