@@ -163,7 +163,7 @@ test('shows the first trace on a phone without scrolling, even below several inc
   // Wait for everything that can appear above the list.
   await page.getByRole('link', { name: /^statements/ }).waitFor();
   await page.getByRole('gridcell').first().waitFor();
-  await page.getByText('card=amex').waitFor();
+  await page.locator('.insight p').waitFor();
   const row = await page
     .getByRole('list', { name: /^Traces/ })
     .getByRole('listitem')
