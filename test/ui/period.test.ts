@@ -30,7 +30,8 @@ test('keeps an absolute period fixed', () => {
   expect(period.getParameters()).toEqual(parameters);
   expect(getEffectivePeriod(period, nowMs - 40 * minuteMs, nowMs)).toEqual({
     durationMs: 10 * minuteMs,
-    label: period.label,
+    // The rates cover only this part of the period.
+    label: expect.stringMatching(/^from \d\d:[25]0 to \d\d:[03]0$/),
   });
 });
 

@@ -85,7 +85,7 @@ export function getPeriod({ parameters }: UiLocation): ViewPeriod {
 /** The part of a period that has data. A new cluster has less history than the period covers. */
 export interface EffectivePeriod {
   readonly durationMs: number;
-  /** `since 14:20`, or the label of the period. */
+  /** `since 14:20`, `from 14:20 to 15:00`, or the label of the period. */
   readonly label: string;
 }
 
@@ -105,7 +105,10 @@ export function getEffectivePeriod(
   const startLabel = formatClock(firstSpanMs, settings.value.zone, nowMs);
   return {
     durationMs: Math.max(minPeriodMs, periodEndMs - firstSpanMs),
-    label: endMs === null ? `since ${startLabel}` : label,
+    label:
+      endMs === null
+        ? `since ${startLabel}`
+        : `from ${startLabel} to ${formatClock(endMs, settings.value.zone, nowMs)}`,
   };
 }
 
