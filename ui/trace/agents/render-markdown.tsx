@@ -58,7 +58,7 @@ function renderToken(token: MarkedToken, context: RenderContext): ComponentChild
           <thead>
             <tr>
               {token.header.map((cell, column) =>
-                cell.text === '' ? <td key={column}> </td> : <th key={column}>{renderChildren(cell)}</th>,
+                cell.text === '' ? <td key={column}>&nbsp;</td> : <th key={column}>{renderChildren(cell)}</th>,
               )}
             </tr>
           </thead>
