@@ -1,5 +1,6 @@
 /** Entry point of the web UI. See ui/README.md for an overview. */
 import './base.css';
+import './shared/components.css';
 import { render } from 'preact';
 import { startRouter, currentLocation } from './router.ts';
 import { detectAgents } from './agent-detection.ts';
@@ -7,7 +8,7 @@ import { setDefaultParameters } from './api.ts';
 import { startClusterPolling } from './cluster-status.ts';
 import { watchTheme } from './colors.ts';
 import { commonShortcuts, installShortcuts, traceShortcuts, viewShortcuts } from './shortcuts.ts';
-import { persistColors } from './color-storage.ts';
+import { startColorAssignment } from './color-assignment.ts';
 import { loadSession } from './session.ts';
 import { persistSettings } from './settings.ts';
 import { Shell } from './shell/shell.tsx';
@@ -15,7 +16,6 @@ import { restoreToken } from './token.ts';
 
 persistSettings();
 restoreToken();
-persistColors();
 watchTheme();
 startRouter();
 installShortcuts(commonShortcuts, viewShortcuts, traceShortcuts);
@@ -24,4 +24,5 @@ void loadSession();
 // Without a quorum, the user can opt in to stale reads: see `StaleReadBanner` in shell/shell.tsx.
 setDefaultParameters(() => ({ consistency: currentLocation.peek().parameters['consistency'] }));
 detectAgents();
+startColorAssignment();
 render(<Shell />, document.body);

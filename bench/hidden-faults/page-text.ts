@@ -9,21 +9,29 @@ export interface Clue {
   readonly isCause: boolean;
 }
 
+const subject = String.raw`(?: (?<version>\d\S*))?: `;
+const condition = String.raw`(?: for \S+)? rose`;
 const changePatterns: readonly { readonly kind: Clue['kind']; readonly pattern: RegExp }[] = [
-  { kind: 'fails', pattern: /^(?<caller>\S+)(?: \d\S*)? calls (?<called>.+), which fails/ },
-  { kind: 'fails', pattern: /^(?<service>\S+)(?: (?<version>\d\S*))?(?: .+)? fails(?::| more often)/ },
-  { kind: 'slow', pattern: /^(?<service>\S+)(?: (?<version>\d\S*))? waits .+? for (?<called>.+) instead of / },
-  { kind: 'slow', pattern: /^(?<service>\S+)(?: (?<version>\d\S*))? .*takes .+ instead of / },
-  { kind: 'repeats', pattern: /^(?<service>\S+)(?: \d\S*)? calls (?<called>.+?) (?:[\d.]+ times|more often)/ },
+  {
+    kind: 'fails',
+    pattern: new RegExp(`^(?<caller>\\S+?)${subject}error rate of .+ calls to (?<called>\\S+)${condition}`),
+  },
+  { kind: 'fails', pattern: new RegExp(`^(?<service>\\S+?)${subject}error rate`) },
+  {
+    kind: 'slow',
+    pattern: new RegExp(`^(?<service>\\S+?)${subject}p\\d+ latency of (?<called>.+ calls to \\S+)${condition}`),
+  },
+  { kind: 'slow', pattern: new RegExp(`^(?<service>\\S+?)${subject}p\\d+ latency`) },
+  { kind: 'repeats', pattern: new RegExp(`^(?<service>\\S+?)${subject}(?<called>.+ calls to \\S+)${condition}`) },
 ];
 
-/** Parses a line of the "what changed" list. Returns null for any other line. */
+/** Parses the headline of a detected change. Returns null for any other line. */
 export function parseClue(line: string): Clue | null {
   for (const { kind, pattern } of changePatterns) {
     const { caller, called = '', version, service = toServiceName(called) } = pattern.exec(line)?.groups ?? {};
     if (service === '') continue;
     const tenant = parseTenant(line);
-    const names = [caller, version, tenant, ...called.split(' at ').map(toServiceName)];
+    const names = [caller, version, tenant, ...called.split(' calls to ').map(toServiceName)];
     return {
       kind,
       service,
@@ -42,11 +50,10 @@ const toServiceName = (address: string): string => address.replace(/^(\S+?)\..*$
 
 /**
  * Extracts the service and the call from a trace's latency summary, such as
- * `74 % of the time went into 2 calls of loans GET → bureau.example, 135 ms each.`
+ * `74% of the time was spent in 2 calls to loans GET → bureau.example (135 ms on average).`
  */
 export function parseBottleneck(line: string): readonly string[] | null {
-  const summaryPattern =
-    /% of the \S+ (?:part )?(?:went into|was spent in) (?:[\d,]+ calls? of )?(\S+) (.+?)(?:: | itself|, )/;
+  const summaryPattern = /% of the \S+ (?:subtree )?was spent in (?:[\d,]+ calls to )?(\S+) (.+?)(?: itself)? \(\d/;
   const [, service, call] = summaryPattern.exec(line) ?? [];
   return service === undefined || call === undefined ? null : [service, call];
 }
@@ -56,29 +63,29 @@ export interface Neighbor {
   readonly errorPercent: number;
 }
 
-/** Parses an error rate such as `✕ 4.6 %`. Returns 0 if there is none. */
-export const parseErrorPercent = (text: string): number => Number(/✕ [<>]?([\d.]+) %/.exec(text)?.[1] ?? 0);
+/** Parses an error rate such as `✕ 4.6%`. Returns 0 if there is none. */
+export const parseErrorPercent = (text: string): number => Number(/^(?:✕ )?~?[<>]?([\d.]+)%$/.exec(text)?.[1] ?? 0);
 
-/** Extracts the callers or the callees from a line such as `Called by accounts ✕ 15 %, payments. Calls limits.` */
-export function parseNeighbors(lines: readonly string[], side: 'Called by' | 'Calls'): readonly Neighbor[] {
-  const listPattern = new RegExp(`(?:^|\\. )${side} (.+?)(?: and \\d+ more)?\\.(?: |$)`, 'm');
-  const [, list = ''] = listPattern.exec(lines.join('\n')) ?? [];
-  return list
-    .split(', ')
-    .filter((item) => item !== '')
-    .map((item) => ({ name: item.split(' ')[0] ?? '', errorPercent: parseErrorPercent(item) }));
+/** Extracts the callers or the dependencies from a service's page, where each name and each error rate is one line. */
+export function parseNeighbors(lines: readonly string[], side: 'Callers' | 'Dependencies'): readonly Neighbor[] {
+  const start = lines.indexOf(side);
+  const end = lines.indexOf(side === 'Callers' ? 'Dependencies' : 'Operations', start);
+  const items = start === -1 ? [] : lines.slice(start + 1, end);
+  return items.flatMap((name, index) =>
+    /[ %]|^None$|^Loading…$/.test(name) ? [] : [{ name, errorPercent: parseErrorPercent(items[index + 1] ?? '') }],
+  );
 }
 
 /** Extracts the incoming operations from the table on a service's page. */
 export function parseOperations(rows: readonly (readonly string[])[]): readonly string[] {
   const names = rows.map(([name = '']) => name);
-  const [start, end] = [names.indexOf('Calls that came in'), names.indexOf('Calls to others')];
+  const [start, end] = [names.indexOf('Incoming calls'), names.indexOf('Outgoing calls')];
   return start === -1 ? [] : names.slice(start + 1, end === -1 ? names.length : end);
 }
 
 /** Extracts the version that fails most from a service's summary. Returns null if none is named. */
 export const parseFailingVersion = (lines: readonly string[]): string | null =>
-  /Version (\S+) fails most/.exec(lines.join('\n'))?.[1] ?? null;
+  /In version (\S+), .+ failed/.exec(lines.join('\n'))?.[1] ?? null;
 
 /** Lower error rates are treated as noise. */
 const minErrorPercent = 1;

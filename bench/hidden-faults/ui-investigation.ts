@@ -92,9 +92,9 @@ export class UiInvestigation {
       return;
     }
     // If a dependency is failing, this service is not the cause.
-    if (parseNeighbors(lines, 'Calls').some(({ errorPercent }) => errorPercent >= highErrorPercent)) return;
+    if (parseNeighbors(lines, 'Dependencies').some(({ errorPercent }) => errorPercent >= highErrorPercent)) return;
     // Blame the only caller, or the one caller whose calls fail while the others' succeed.
-    const callers = parseNeighbors(lines, 'Called by');
+    const callers = parseNeighbors(lines, 'Callers');
     const caller = callers.length === 1 ? callers[0]?.name : findErrorOutlier(callers);
     if (caller != null) this.#recordCause([service, caller]);
   }
@@ -112,7 +112,7 @@ export class UiInvestigation {
     await this.#openService(gateway);
     for (const operation of parseOperations(await this.#user.readRows())) {
       await this.#user.click(page.getByRole('row').getByRole('link', { name: operation, exact: true }));
-      await this.#user.click(page.getByRole('link', { name: /^Show the traces of/ }));
+      await this.#user.click(page.getByRole('link', { name: /^View traces of/ }));
       if ((await this.#user.readLines()).some((line) => line.startsWith('Slow traces more often have')))
         if (await this.#explainSlowTraces()) return true;
       await this.#user.goBack();
@@ -122,12 +122,12 @@ export class UiInvestigation {
 
   async #explainSlowTraces(): Promise<boolean> {
     const { page } = this.#user;
-    await this.#user.click(page.getByRole('button', { name: /^(?:why|look at each operation)$/ }));
+    await this.#user.click(page.getByRole('button', { name: /^(?:Show comparison|Compare by operation)$/ }));
     const [tenant] = (await this.#user.readRows()).flatMap(([condition = '']) => parseTenant(condition) ?? []);
     if (tenant === undefined) return false;
     const row = page.getByRole('row').filter({ hasText: `tenant.id=${tenant}` });
-    await this.#user.click(row.getByRole('button', { name: 'only these' }));
-    await this.#user.click(page.getByRole('button', { name: 'longest first' }));
+    await this.#user.click(row.getByRole('button', { name: 'Include' }));
+    await this.#user.click(page.getByRole('button', { name: 'Longest' }));
     await this.#user.click(page.getByRole('list', { name: /^Traces/ }).getByRole('link'));
     const bottleneck = (await this.#user.readLines()).map(parseBottleneck).find((parsed) => parsed !== null);
     if (bottleneck != null) this.#recordCause([...bottleneck, tenant]);

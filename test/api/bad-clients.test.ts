@@ -240,7 +240,7 @@ describe('requests that are rejected entirely', () => {
       gzip,
       () => gzipSync(gzipSync(encodeSingleSpanExport(newId()))),
       400,
-      'damaged',
+      'malformed',
     ],
     ['truncated gzip', gzip, () => gzipSync(encodeSingleSpanExport(newId())).subarray(0, -9), 400, 'not valid gzip'],
     ['an unknown coding', { ...protobuf, 'content-encoding': 'br' }, () => 'x', 415, 'gzip, deflate, zstd, snappy'],

@@ -43,7 +43,7 @@ test('keeps the selected row visible next to the details panel on a phone, and h
   await page.getByRole('treeitem').first().waitFor();
   await page.keyboard.press('End');
   const row = page.getByRole('treeitem', { selected: true });
-  await page.getByRole('complementary', { name: 'The selected span' }).waitFor();
+  await page.getByRole('complementary', { name: 'Span details' }).waitFor();
   const selectedId = await row.getAttribute('id');
   const tree = await page.getByRole('tree', { name: 'Spans' }).boundingBox();
   const rowBox = await row.boundingBox();
@@ -52,9 +52,9 @@ test('keeps the selected row visible next to the details panel on a phone, and h
   // A tap hits the row where it is drawn.
   await page.mouse.click(60, (rowBox?.y ?? 0) + 12);
   expect(await row.getAttribute('id')).toBe(selectedId);
-  await page.getByRole('button', { name: 'Keys and settings' }).click();
-  await page.getByLabel('Colours').waitFor();
-  expect(await page.getByText('In a trace').isVisible()).toBe(false);
+  await page.getByRole('button', { name: 'Shortcuts and settings' }).click();
+  await page.getByLabel('Theme').waitFor();
+  expect(await page.getByText('Next match').isVisible()).toBe(false);
   await page.close();
 });
 

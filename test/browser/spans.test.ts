@@ -81,20 +81,20 @@ test('lists individual spans with custom columns, a CSV download and a shareable
   await page.keyboard.press('s');
   await page.getByText('30 matching spans in the last hour, 6 failed.').waitFor();
   expect(page.url()).toContain('as=spans');
-  await page.getByText('columns', { exact: true }).click();
-  await page.getByLabel('attribute').fill('card');
+  await page.getByText('Columns', { exact: true }).click();
+  await page.getByLabel('Attribute', { exact: true }).fill('card');
   await page.keyboard.press('Enter');
   // The menu closes on a click elsewhere.
-  await page.getByRole('button', { name: 'longest first' }).click();
-  expect(await page.getByLabel('attribute').isVisible()).toBe(false);
+  await page.getByRole('button', { name: 'Longest' }).click();
+  expect(await page.getByLabel('Attribute', { exact: true }).isVisible()).toBe(false);
   const rows = page.getByRole('list', { name: 'Spans, longest first' }).getByRole('listitem');
   await rows.first().getByText('39.0 ms').waitFor();
   await rows.first().getByText('card29').waitFor();
   expect(await findAccessibilityViolations(page)).toEqual([]);
-  await page.getByText('searches', { exact: true }).click();
+  await page.getByText('Saved', { exact: true }).click();
   await page.keyboard.press('Escape');
-  expect(await page.getByText('keep this search').isVisible()).toBe(false);
-  await page.getByText('download', { exact: true }).click();
+  expect(await page.getByText('Save search').isVisible()).toBe(false);
+  await page.getByText('Download', { exact: true }).click();
   const [file] = await Promise.all([
     page.waitForEvent('download'),
     page.getByRole('button', { name: 'as CSV' }).click(),
@@ -103,14 +103,14 @@ test('lists individual spans with custom columns, a CSV download and a shareable
   expect(lines).toHaveLength(31);
   expect(lines[1]).toMatch(new RegExp(`,shop,Pay,39,false,${'b'.repeat(16)},0{30}30,card29$`));
   await rows.first().click();
-  await page.getByRole('complementary', { name: 'The selected span' }).getByText('card29').waitFor();
+  await page.getByRole('complementary', { name: 'Span details' }).getByText('card29').waitFor();
   await page.goBack();
   await rows.first().getByText('39.0 ms').waitFor();
 });
 
 test("marks a service's releases on its chart", async () => {
   const page = await browser.open(`${node.url}/ui/?q=service:shop`);
-  await page.getByRole('list', { name: 'Releases of shop' }).getByText('7.33.0', { exact: true }).waitFor();
+  await page.getByRole('list', { name: 'Deployments of shop' }).getByText('7.33.0', { exact: true }).waitFor();
   expect(await findAccessibilityViolations(page)).toEqual([]);
 });
 
@@ -121,8 +121,8 @@ test("shows a span's logs as plain text, or explains why they are unavailable", 
   const template = `http://127.0.0.1:${port}/loki?query={app="{service}"} |= "{traceId}"&start={start}`;
   await page.evaluate((address) => localStorage.setItem('quorate', JSON.stringify({ logs: address })), template);
   await page.reload();
-  const panel = page.getByRole('complementary', { name: 'The selected span' });
-  await panel.getByText('1 line of logs').waitFor();
+  const panel = page.getByRole('complementary', { name: 'Span details' });
+  await panel.getByText('1 log line').waitFor();
   await panel.getByText(xssPayload).waitFor();
   expect(new URL(requestedUrls[0] ?? '', 'http://logs').searchParams.get('query')).toBe(
     `{app="shop"} |= "${'1'.padStart(32, '0')}"`,
@@ -130,6 +130,6 @@ test("shows a span's logs as plain text, or explains why they are unavailable", 
   expect(await findAccessibilityViolations(page)).toEqual([]);
   isCorsEnabled = false;
   await page.reload();
-  await panel.getByText(`does not let pages of ${node.url} read its answers (CORS)`).waitFor();
-  await panel.getByRole('link', { name: 'of this time' }).waitFor();
+  await panel.getByText(`CORS policy does not allow ${node.url}`).waitFor();
+  await panel.getByRole('link', { name: 'Open logs' }).waitFor();
 });

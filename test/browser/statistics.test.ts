@@ -67,17 +67,17 @@ const getTraceRows = (page: Page) => page.getByRole('list', { name: /^Traces/ })
 test('shows databases and external services on the map, with rates based on span start times', async () => {
   const page = await browser.open(`${node.url}/ui/map`);
   // The rate is 40 calls over 50 minutes, not over the one second in which they were ingested.
-  await page.getByRole('link', { name: 'web calls pg.shop.svc: 0.01/s, none failed' }).waitFor();
-  await page.getByRole('link', { name: /^push\.example sends no spans/ }).waitFor();
+  await page.getByRole('link', { name: 'web calls pg.shop.svc: 0.01/s, no errors' }).waitFor();
+  await page.getByRole('link', { name: /^push\.example external/ }).waitFor();
   expect(await findAccessibilityViolations(page)).toEqual([]);
-  await page.getByRole('link', { name: /^web calls push\.example: .* 25 % failed/ }).click();
-  await page.getByText('These are all.').waitFor();
+  await page.getByRole('link', { name: /^web calls push\.example: .* 25% failed/ }).click();
+  await page.getByText('End of results.').waitFor();
   expect(await getTraceRows(page).count()).toBe(orderCount / 4);
 });
 
 test("shows when a service's version changed", async () => {
   const page = await browser.open(`${node.url}/ui/services/web`);
-  await page.getByRole('heading', { name: /^web had .* At \d\d:\d\d version 2\.0 came/ }).waitFor();
+  await page.getByText(/Version 2\.0 was first seen at \d\d:\d\d/).waitFor();
 });
 
 test('shows a loading message and then the detected changes, each linked to its traces', async () => {
@@ -99,19 +99,19 @@ test('shows a loading message and then the detected changes, each linked to its 
   };
   const responses: ChangesResponse[] = [
     { changes: [], looked: null, isReading: true, share: 1 },
-    { changes: [change], looked: { fromMs, toMs: Date.now() }, isReading: false, share: 0.5 },
+    { changes: [change], looked: { fromMs, toMs: Date.now() }, isReading: false, share: 0.5, unconfirmed: 1 },
   ];
   await page.route('**/api/v1/changes', (route) =>
     route.fulfill({ json: responses.length > 1 ? responses.shift() : responses[0] }),
   );
   await page.goto(`${node.url}/ui/`);
-  await page.getByText('This node is reading the last three hours').waitFor();
-  const line = page.getByRole('link', { name: 'web calls push.example, which fails: 25 % of 40 calls instead of 0 %' });
+  await page.getByText('Checking the last three hours').waitFor();
+  const line = page.getByRole('link', { name: 'web: error rate of POST calls to push.example rose from 0% to 25%' });
   await line.waitFor();
-  await page.getByText('This node looked for changes in 50 % of the spans').waitFor();
+  await page.getByText(/1 possible change is not shown.* 50% of spans/).waitFor();
   expect(await findAccessibilityViolations(page)).toEqual([]);
   await line.click();
-  await page.getByText('These are all.').waitFor();
+  await page.getByText('End of results.').waitFor();
   expect(await getTraceRows(page).count()).toBe(10);
 });
 
@@ -154,6 +154,6 @@ test('shows the start of the counted range when a group table omits older spans'
     await route.fulfill({ response, json: { ...body, summarisedFrom: Date.UTC(2026, 11, 24, 5, 38) } });
   });
   await page.goto(`${node.url}/ui/groups?by=service`);
-  await page.getByRole('heading', { name: /^1 value of service since .*:38\./ }).waitFor();
-  await page.getByText('Older spans are not counted yet: choose a shorter time.').waitFor();
+  await page.getByRole('heading', { name: /^service had 1 value since .*:38\./ }).waitFor();
+  await page.getByText('Older spans have not been counted yet').waitFor();
 });

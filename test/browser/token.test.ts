@@ -36,7 +36,7 @@ test('prompts for a token once per tab, sends it in a header, and prompts again 
     await page.getByLabel('Token').fill(deriveTestToken(name));
     await page.keyboard.press('Enter');
   };
-  await page.getByText('This cluster needs a token').waitFor();
+  await page.getByText('This cluster requires a token').waitFor();
   await enterToken('unknown');
   await page.getByText('Unknown token').waitFor();
   await enterToken('old');
@@ -55,13 +55,13 @@ test('prompts for a token once per tab, sends it in a header, and prompts again 
 
   // A new tab starts without a token.
   const otherTab = await browser.open(`${node.url}/ui/`);
-  await otherTab.getByText('This cluster needs a token').waitFor();
+  await otherTab.getByText('This cluster requires a token').waitFor();
   expect(await findAccessibilityViolations(otherTab)).toEqual([]);
 
   // A token without access to the shop reveals nothing about it, and the page does not claim that the store is empty.
   await otherTab.getByLabel('Token').fill(deriveTestToken('team'));
   await otherTab.keyboard.press('Enter');
-  await otherTab.getByRole('heading', { name: 'No spans yet that your token may see' }).waitFor();
+  await otherTab.getByRole('heading', { name: 'No spans yet that you have access to' }).waitFor();
   expect(await otherTab.getByText(/checkout|frontend/).count()).toBe(0);
   expect(requestedUrls.filter((url) => url.includes('qrt_'))).toEqual([]);
 });

@@ -1,5 +1,6 @@
 /** End-to-end tests of the trace list and its chart. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import type { DetectedChange } from '../../src/common/api-types.ts';
 import { TestNode } from '../api/test-node.ts';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 import { type SampleCall, type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
@@ -42,8 +43,8 @@ test('opens the newest trace of a chart cell on click', async () => {
 
 test('links the failure count to the failed traces', async () => {
   const page = await browser.open(`${node.url}/ui/`);
-  await page.getByRole('button', { name: 'Show those that failed' }).click();
-  await page.getByText('1 trace in the last hour, all failed').waitFor();
+  await page.getByRole('button', { name: 'Show only failed' }).click();
+  await page.getByText('1 trace in the last hour, 1 failed').waitFor();
   expect(await page.getByRole('listitem').count()).toBe(1);
 });
 
@@ -79,23 +80,23 @@ test.each(['mouse', 'keyboard'])('filters the list to a chart area selected by %
   // The selection is stored in the URL.
   await page.reload();
   await rows.filter({ hasText: 'Pay 1500' }).waitFor();
-  await page.getByRole('button', { name: /^over/ }).click();
+  await page.getByRole('button', { name: /^Duration over/ }).click();
   await rows.nth(49).waitFor();
 });
 
 test('accepts a custom time range, and restores the previous one on Back', async () => {
   const page = await browser.open(`${node.url}/ui/`);
   await page.getByText('85 traces in the last hour').waitFor();
-  await page.getByText('other time').click();
-  await page.getByLabel('from', { exact: true }).fill('2026-01-05T05:00');
+  await page.getByText('Custom', { exact: true }).click();
+  await page.getByLabel('From', { exact: true }).fill('2026-01-05T05:00');
   // Typed input survives a refresh of the results.
-  await page.getByRole('button', { name: 'refresh' }).click();
+  await page.getByRole('button', { name: 'Refresh' }).click();
   await page.waitForLoadState('networkidle');
-  await page.getByText('other time').click();
-  await page.getByLabel('to', { exact: true }).fill('2026-01-05T06:30');
+  await page.getByText('Custom', { exact: true }).click();
+  await page.getByLabel('To', { exact: true }).fill('2026-01-05T06:30');
   expect(await findAccessibilityViolations(page)).toEqual([]);
-  await page.getByRole('button', { name: 'show', exact: true }).click();
-  await page.getByText('No trace matches').waitFor();
+  await page.getByRole('button', { name: 'Apply', exact: true }).click();
+  await page.getByText('No matching traces').waitFor();
   const { searchParams } = new URL(page.url());
   expect(BigInt(searchParams.get('to') ?? '') - BigInt(searchParams.get('from') ?? '')).toBe(5_400_000_000_000n);
   await page.goBack();
@@ -106,7 +107,7 @@ test('reaches every trace in the list by keyboard', async () => {
   const page = await browser.open(`${node.url}/ui/`);
   const rows = page.getByRole('listitem');
   await rows.nth(49).waitFor();
-  await page.getByRole('button', { name: 'newest first' }).click();
+  await page.getByRole('button', { name: 'Newest' }).click();
   await page.keyboard.press('End');
   await rows.nth(84).waitFor();
   await page.keyboard.press('End');
@@ -120,27 +121,70 @@ test('reaches every trace in the list by keyboard', async () => {
 
 test('shows what slow traces have in common, and searches for that condition', async () => {
   const page = await browser.open(`${node.url}/ui/?over=134217728`, 'light');
-  await page.getByText('Those over 134 ms more often have card=amex: 5 of 5, and 0 of').waitFor();
+  await page.getByText('Those over 134 ms more often have card=amex: 5 of 5, compared with 0 of').waitFor();
   await page.keyboard.press('w');
   await page.getByRole('row', { name: 'card=amex' }).getByText('5 of 5').waitFor();
   expect(await findAccessibilityViolations(page)).toEqual([]);
-  await page.getByRole('button', { name: 'only these' }).first().click();
+  await page.getByRole('button', { name: 'Include' }).first().click();
   await page.getByText('5 traces in the last hour, 1 failed').waitFor();
   // The list is loaded by a separate request.
-  await page.getByText('These are all.').waitFor();
+  await page.getByText('End of results.').waitFor();
   expect(await page.getByRole('listitem').count()).toBe(5);
   expect(page.url()).toBe(`${node.url}/ui/?q=%7Broot%7D+%7Bcard%3Damex%7D`);
 });
 
 test('offers the column and download menus on a phone', async () => {
   const page = await browser.open(`${node.url}/ui/`, 'light', { width: 360, height: 800 });
-  for (const label of ['columns', 'searches', 'download']) {
+  for (const label of ['Columns', 'Saved', 'Download']) {
     const menu = page.getByText(label, { exact: true });
     await menu.click();
     expect((await menu.boundingBox())?.height).toBeGreaterThanOrEqual(36);
     expect(await page.evaluate('document.querySelector(".page").scrollWidth')).toBeLessThanOrEqual(360);
   }
-  await page.getByRole('button', { name: 'as CSV' }).waitFor();
+  await page.getByRole('button', { name: 'as CSV' }).click({ trial: true });
+});
+
+test('shows the first trace on a phone without scrolling, even below several incidents', async () => {
+  const page = await browser.open('about:blank', 'light', { width: 360, height: 740 });
+  const nowMs = Date.now();
+  const time = { from: `${nowMs - 600_000}000000`, to: `${nowMs}000000` };
+  const changes = ['statements', 'customers', 'mobile-gateway', 'accounts'].map((service): DetectedChange => ({
+    ...{ kind: 'failed', service, operation: 'GET /accounts/{id}/transactions', to: null },
+    ...{ attribute: { key: 'service.version', value: '3.16.0' }, sinceMs: [nowMs - 600_000, nowMs - 600_000] },
+    ...{ untilMs: null, q: `service:${service} error`, qOf: `service:${service}`, time, spans: 262, of: 423 },
+    ...{ counted: 'all', usual: 0.003, tookMs: 20, usualMs: 20 },
+    affects: [{ service: 'web-gateway', operation: 'GET /statements/{month}' }],
+  }));
+  const looked = { fromMs: nowMs - 3_600_000, toMs: nowMs };
+  await page.route('**/api/v1/changes*', (route) =>
+    route.fulfill({ json: { changes, share: 0.06, isReading: false, looked } }),
+  );
+  await page.goto(`${node.url}/ui/`);
+  // Wait for everything that can appear above the list.
+  await page.getByRole('link', { name: /^statements/ }).waitFor();
+  await page.getByRole('gridcell').first().waitFor();
+  await page.locator('.insight p').waitFor();
+  const row = await page
+    .getByRole('list', { name: /^Traces/ })
+    .getByRole('listitem')
+    .first()
+    .boundingBox();
+  expect((row?.y ?? Infinity) + (row?.height ?? 0)).toBeLessThanOrEqual(740);
+  expect(await findAccessibilityViolations(page)).toEqual([]);
+});
+
+test('labels the columns, and explains the colors of the bars', async () => {
+  const page = await browser.open(`${node.url}/ui/`);
+  const results = page.getByRole('region', { name: 'Results' });
+  for (const heading of ['Start time', 'Service', 'Operation', 'Duration', 'Errors'])
+    await results.getByText(heading, { exact: true }).waitFor();
+  await page.waitForLoadState('networkidle');
+  const readStyles = (selector: string): Promise<string[]> =>
+    page.evaluate(`Array.from(document.querySelectorAll('${selector}'), ({ style }) => style.background)`);
+  expect(await results.locator('.legend bdi').allInnerTexts()).toEqual(['bank', 'till']);
+  const [bankColor, tillColor] = await readStyles('.results .legend i');
+  expect(bankColor).not.toBe(tillColor);
+  expect(await readStyles('.found li:first-child .strip i')).toEqual([tillColor, bankColor]);
 });
 
 test("never shows the previous search's summary above new results", async () => {
@@ -161,7 +205,7 @@ test("never shows the previous search's summary above new results", async () => 
   release();
   await page.getByText('5 traces in the last hour').waitFor();
   expect(await page.getByRole('listitem').count()).toBe(5);
-  await page.getByText('more often have card=amex: 5 of 5, and 0 of').waitFor();
+  await page.getByText('more often have card=amex: 5 of 5, compared with 0 of').waitFor();
 });
 
 test('finds the attribute that contains a bare word, and suggests operations without requiring a service', async () => {
@@ -179,7 +223,7 @@ test('finds the attribute that contains a bare word, and suggests operations wit
   await page.getByText('no service or operation had this name').waitFor();
   await page.getByRole('button', { name: '*=nobody' }).waitFor();
   await page.keyboard.press('Enter');
-  await page.getByText('No trace matches').waitFor();
+  await page.getByText('No matching traces').waitFor();
   expect(page.url()).toContain('q=*%3Dnobody');
   // Tab waits for the suggestions to load.
   await search('operation:1500', 'Tab');
@@ -195,7 +239,7 @@ test.each([
   ['operation:Pay 200', 'operation:"Pay 200"'],
 ])('corrects %s to %s', async (typed, suggestion) => {
   const page = await browser.open(`${node.url}/ui/?q=${encodeURIComponent(typed)}`);
-  await page.getByRole('button', { name: `search for ${suggestion}`, exact: true }).waitFor();
+  await page.getByRole('button', { name: `Search for ${suggestion}`, exact: true }).waitFor();
 });
 
 test('previews a trace on Space, and marks two traces for comparison with x', async () => {
@@ -232,5 +276,5 @@ test('steps to the previous and next trace of the same operation with the bracke
   }
   await page.getByRole('heading', { name: 'Pay 200' }).waitFor();
   await page.keyboard.press(']');
-  await page.getByText('No trace of this operation came after this one.').waitFor();
+  await page.getByText('No later trace of this operation was found.').waitFor();
 });

@@ -28,11 +28,11 @@ test('shows setup instructions on an empty cluster, and sends a first trace from
   await otherTab.getByText('No spans yet').waitFor();
   expect(await findAccessibilityViolations(otherTab)).toEqual([]);
   await page.getByText('No spans yet').waitFor();
-  await page.getByRole('button', { name: 'send a trace from this page' }).click();
-  await page.getByRole('heading', { name: 'load the page' }).waitFor();
-  await page.getByText('Complete: all spans that arrived').waitFor();
+  await page.getByRole('button', { name: 'Send a test trace' }).click();
+  await page.getByRole('heading', { name: 'page load' }).waitFor();
+  await page.getByText('Complete as of').waitFor();
   // The other tab updates without any interaction.
-  await otherTab.getByRole('listitem').filter({ hasText: 'load the page' }).waitFor();
+  await otherTab.getByRole('listitem').filter({ hasText: 'page load' }).waitFor();
 });
 
 test('opens a trace when a traceparent is pasted into the search box', async () => {
@@ -55,7 +55,7 @@ test('searches, opens a trace, selects the failed span, finds text and goes back
   await page.getByRole('listitem').filter({ hasText: 'till Pay' }).waitFor();
   await page.keyboard.press('Enter');
   await page.getByRole('treeitem', { name: /^bank Debit/ }).waitFor();
-  await page.getByText('A call in it failed: no money, in bank Debit.').waitFor();
+  await page.getByText('A call failed in bank Debit: no money.').waitFor();
   await page.keyboard.press('e');
   await page.getByRole('complementary').getByText('no money').first().waitFor();
   await page.keyboard.press('Escape');
@@ -78,10 +78,10 @@ test('copies a link to a span and opens the keyboard help with the mouse', async
   const page = await browser.open(`${node.url}/ui/trace/${id}`);
   await page.getByRole('treeitem', { name: /^till Pay/ }).click();
   await page.getByRole('complementary').getByRole('button', { name: 'copy link' }).click();
-  await page.getByText('Copied: the link to this page').waitFor();
+  await page.getByText('Copied: link to this page').waitFor();
   expect(new URL(page.url()).searchParams.get('span')).toMatch(/^[\da-f]{16}$/);
-  await page.getByRole('button', { name: 'Keys and settings' }).click();
-  await page.getByRole('dialog').getByText('copy a link to what you see').waitFor();
+  await page.getByRole('button', { name: 'Shortcuts and settings' }).click();
+  await page.getByRole('dialog').getByText('Copy a link to this view').waitFor();
 });
 
 test('shares the selection between the flame graph and the waterfall', async () => {
@@ -90,7 +90,7 @@ test('shares the selection between the flame graph and the waterfall', async () 
   const page = await browser.open(`${node.url}/ui/trace/${id}`);
   await page.getByRole('treeitem').nth(1).waitFor();
   await page.keyboard.press('v');
-  const flame = page.getByRole('tree', { name: 'Spans, as a flame graph' });
+  const flame = page.getByRole('tree', { name: 'Flame graph' });
   await flame.waitFor();
   for (const key of ['j', 'j']) await page.keyboard.press(key);
   await flame.getByRole('treeitem', { name: /^db SELECT/, selected: true }).waitFor();
@@ -134,14 +134,14 @@ test('links spans to their logs once a valid log URL is configured', async () =>
   await page.getByRole('treeitem').first().waitFor();
   await page.keyboard.press('j');
   await page.keyboard.press('?');
-  const field = page.getByRole('textbox', { name: 'Logs of a span are at' });
+  const field = page.getByRole('textbox', { name: 'Log URL template' });
   await field.fill('javascript:alert(1)//{traceId}');
-  await page.getByText('Write an address that begins with https://').waitFor();
-  expect(await page.getByRole('link', { name: 'of this time', includeHidden: true }).count()).toBe(0);
+  await page.getByText('Enter a URL that starts with https://').waitFor();
+  expect(await page.getByRole('link', { name: 'Open logs', includeHidden: true }).count()).toBe(0);
   await field.fill('https://logs.example/?trace={traceId}');
   expect(await findAccessibilityViolations(page)).toEqual([]);
   await page.keyboard.press('Escape');
-  const link = page.getByRole('link', { name: 'of this time' });
+  const link = page.getByRole('link', { name: 'Open logs' });
   expect(await link.getAttribute('href')).toBe(`https://logs.example/?trace=${id}`);
 });
 
@@ -166,7 +166,7 @@ test('does not execute markup in span data', async () => {
 test('keeps the DOM small while scrolling through 20,000 spans', async () => {
   const [id = ''] = await exportTraces(shop.createLargeTrace(20_000));
   const page = await browser.open(`${node.url}/ui/trace/${id}?show=all&groups=off`);
-  await page.getByText('20,000 spans').waitFor();
+  await page.getByRole('definition').getByText('20,000', { exact: true }).waitFor();
   const elements = page.locator('main *');
   const count = await elements.count();
   expect(count).toBeLessThan(500);

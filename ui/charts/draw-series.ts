@@ -1,10 +1,6 @@
 /** Canvas drawing for time charts: bars, duration heatmaps and percentile lines. */
-import { chartFont } from './canvas.ts';
-import { type HeatmapGrid, getDurationLabels, toRelativeHeight } from './heatmap-grid.ts';
+import { type HeatmapGrid, toRelativeHeight } from './heatmap-grid.ts';
 import type { PlotArea } from './time-chart.tsx';
-
-/** Space for labels above the tallest bar. */
-const topPaddingPx = 4;
 
 /** Draws one bar per step, scaled so that `maxValue` fills the chart. */
 export function drawBars(
@@ -19,7 +15,7 @@ export function drawBars(
     const left = Math.round(step * stepWidth);
     const right = Math.max(left + 1, Math.round((step + 1) * stepWidth) - (stepWidth > 4 ? 1 : 0));
     // Keep small nonzero values visible.
-    const barHeight = Math.max(2, (value / maxValue) * (height - topPaddingPx));
+    const barHeight = Math.max(2, (value / maxValue) * height);
     ctx.fillRect(left, height - barHeight, right - left, barHeight);
   }
 }
@@ -32,27 +28,13 @@ export function drawHeatmapCells(
   const rowHeight = height / rowCount;
   ctx.fillStyle = colors.bar;
   for (const { column, row, count } of cells) {
-    ctx.globalAlpha = 0.18 + 0.82 * (Math.log1p(count) / Math.log1p(maxValue));
+    ctx.globalAlpha = 0.15 + 0.6 * (Math.log1p(count) / Math.log1p(maxValue));
     const left = Math.round(column * stepWidth);
     const right = Math.max(left + 1, Math.round((column + 1) * stepWidth) - (stepWidth > 4 ? 1 : 0));
     const top = Math.round(height - (row + 1) * rowHeight);
     ctx.fillRect(left, top, right - left, Math.round(height - row * rowHeight) - top - 1);
   }
   ctx.globalAlpha = 1;
-}
-
-/** Draws the duration labels (`10 ms`, `100 ms`), outlined so that they stay readable over the cells. */
-export function drawDurationLabels({ ctx, height, colors }: PlotArea, grid: HeatmapGrid): void {
-  ctx.font = chartFont;
-  ctx.textBaseline = 'middle';
-  ctx.lineWidth = 3;
-  ctx.strokeStyle = colors.ground;
-  ctx.fillStyle = colors.quiet;
-  for (const { text, height: relativeHeight } of getDurationLabels(grid)) {
-    const top = Math.min(height - 6, Math.max(6, height * (1 - relativeHeight)));
-    ctx.strokeText(text, 0, top);
-    ctx.fillText(text, 0, top);
-  }
 }
 
 /** Draws a line through one duration per step, with a break at each null value. */

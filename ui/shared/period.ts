@@ -10,14 +10,20 @@ import { copyToClipboard } from '../shell/clipboard.ts';
 import { minuteMs } from '../../src/common/units.ts';
 
 export const periodPresets = {
-  '15m': { ms: 15 * minuteMs, label: '15 min' },
+  '15m': { ms: 15 * minuteMs, label: '15 minutes' },
   '1h': { ms: 60 * minuteMs, label: 'hour' },
-  '6h': { ms: 360 * minuteMs, label: '6 h' },
+  '6h': { ms: 360 * minuteMs, label: '6 hours' },
   '1d': { ms: 1_440 * minuteMs, label: 'day' },
   '7d': { ms: 7 * 1_440 * minuteMs, label: '7 days' },
 } as const;
 export type PeriodPreset = keyof typeof periodPresets;
 export const defaultPreset: PeriodPreset = '1h';
+/** The presets as buttons, labeled as in the query syntax (`last:6h`). */
+export const periodOptions = Object.entries(periodPresets).map(([preset, { label }]) => ({
+  value: preset as PeriodPreset,
+  label: preset,
+  title: `Last ${label}`,
+}));
 
 const unitMs = { s: 1_000, m: minuteMs, h: 60 * minuteMs, d: 1_440 * minuteMs, w: 10_080 * minuteMs } as const;
 
@@ -79,7 +85,7 @@ export function getPeriod({ parameters }: UiLocation): ViewPeriod {
 /** The part of a period that has data. A new cluster has less history than the period covers. */
 export interface EffectivePeriod {
   readonly durationMs: number;
-  /** `since 14:20`, or the label of the period. */
+  /** `since 14:20`, `from 14:20 to 15:00`, or the label of the period. */
   readonly label: string;
 }
 
@@ -99,7 +105,10 @@ export function getEffectivePeriod(
   const startLabel = formatClock(firstSpanMs, settings.value.zone, nowMs);
   return {
     durationMs: Math.max(minPeriodMs, periodEndMs - firstSpanMs),
-    label: endMs === null ? `since ${startLabel}` : label,
+    label:
+      endMs === null
+        ? `since ${startLabel}`
+        : `from ${startLabel} to ${formatClock(endMs, settings.value.zone, nowMs)}`,
   };
 }
 
@@ -122,5 +131,5 @@ export function buildTracesLink(query: string): string {
 /** Copies a link with an absolute time range, so that it shows the same data later. */
 export function copyPeriodLink(fromMs: number, endMs: number): void {
   const absoluteLocation = withParameters(currentLocation.peek(), { last: null, from: toNs(fromMs), to: toNs(endMs) });
-  void copyToClipboard(getNodeUrl() + formatUrl(absoluteLocation), 'the link to what you see');
+  void copyToClipboard(getNodeUrl() + formatUrl(absoluteLocation), 'link to this view');
 }

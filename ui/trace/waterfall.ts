@@ -8,7 +8,6 @@ import { chartFont, prepareCanvas, createFrameScheduler } from '../charts/canvas
 import { getRangeLength, computeTicks } from '../charts/range.ts';
 import type { Palette } from '../colors.ts';
 import { formatDuration, formatTick } from '../format.ts';
-import { Minimap } from './minimap.ts';
 import { RowElementPool } from './row-elements.ts';
 import type { TraceRows } from './rows.ts';
 import { rowHeightPx, type Scene } from './scene.ts';
@@ -21,20 +20,18 @@ export interface WaterfallElements {
   readonly names: HTMLElement;
   readonly bars: HTMLCanvasElement;
   readonly ruler: HTMLCanvasElement;
-  readonly minimap: HTMLCanvasElement | null;
 }
 
 /** Browsers cap the height of an element at about 17 million px. */
 const maxScrollHeightPx = 15_000_000;
-const barTopPx = 6;
-const barHeightPx = 12;
+const barTopPx = 4;
+const barHeightPx = 15;
 /** Spacing of the dotted line that marks an untraced gap. */
 const dotSpacingPx = 6;
 
 export class WaterfallRenderer {
   readonly #dom: WaterfallElements;
   readonly #rowElements: RowElementPool;
-  readonly #minimap: Minimap | null;
   readonly #frameScheduler = createFrameScheduler(() => this.#draw());
   readonly #resizeObserver = new ResizeObserver(() => this.#resize());
   #scene: Scene | null = null;
@@ -44,7 +41,6 @@ export class WaterfallRenderer {
   constructor(dom: WaterfallElements) {
     this.#dom = dom;
     this.#rowElements = new RowElementPool(dom.names);
-    this.#minimap = dom.minimap === null ? null : new Minimap(dom.minimap);
     dom.scroller.addEventListener('scroll', this.#frameScheduler.request, { passive: true });
     this.#resizeObserver.observe(dom.scroller);
   }
@@ -132,7 +128,6 @@ export class WaterfallRenderer {
     const firstRow = Math.max(0, Math.floor(top / rowHeightPx));
     const endRow = Math.min(rows.count, Math.ceil((top + this.#dom.scroller.clientHeight) / rowHeightPx) + 1);
     this.#rowElements.show(scene, firstRow, endRow, top);
-    this.#minimap?.draw(scene.trace, scene.range, scene);
     drawRuler(ruler, scene);
     const { ctx, width, height } = prepareCanvas(bars);
     const scale = width / getRangeLength(scene.range);
@@ -194,6 +189,9 @@ function drawRow(ctx: CanvasRenderingContext2D, scene: Scene, row: number, { top
   let paintedEndX = -1;
   let rightmostX = -Infinity;
   let leftmostX = Infinity;
+  /** The interval in which the row's spans are on the critical path. */
+  let pathStartX = Infinity;
+  let pathEndX = -Infinity;
   ctx.fillStyle = color;
   for (let position = firstMember; position < firstMember + groupSize; position += 1) {
     const span = rows.members[position] as number;
@@ -203,6 +201,10 @@ function drawRow(ctx: CanvasRenderingContext2D, scene: Scene, row: number, { top
     const right = Math.max(left + 2, toX(getEndNs(trace, span)));
     leftmostX = Math.min(leftmostX, left);
     rightmostX = Math.max(rightmostX, right);
+    if ((path.untilNs[span] as number) > (path.fromNs[span] as number)) {
+      pathStartX = Math.min(pathStartX, toX(path.fromNs[span] as number));
+      pathEndX = Math.max(pathEndX, toX(path.untilNs[span] as number));
+    }
     // In a large group, many calls fall on pixels that are already painted.
     const isAdjacent = left >= paintedStartX && left <= paintedEndX;
     if ((isAdjacent && right <= paintedEndX) || right < 0 || left > width) continue;
@@ -224,20 +226,12 @@ function drawRow(ctx: CanvasRenderingContext2D, scene: Scene, row: number, { top
     ctx.fillRect(left, top + barTopPx - 2, 3, barHeightPx + 4);
     lastMarkerX = left;
   }
-  if (groupSize === 1) {
-    const span = rows.span[row] as number;
-    const [startX, endX] = [toX(path.fromNs[span] as number), toX(path.untilNs[span] as number)];
-    if (endX > startX && endX > 0 && startX < width) {
-      ctx.fillStyle = palette.text;
-      ctx.fillRect(
-        Math.max(0, startX),
-        top + barTopPx + barHeightPx + 1,
-        Math.max(1, Math.min(width, endX) - Math.max(0, startX)),
-        1,
-      );
-    }
+  if (pathEndX > 0 && pathStartX < width) {
+    const startX = Math.max(0, pathStartX);
+    ctx.fillStyle = palette.quiet;
+    ctx.fillRect(startX, top + barTopPx + barHeightPx + 1, Math.max(1, Math.min(width, pathEndX) - startX), 1);
   }
-  const text = `${formatDuration(sumNs)}${groupSize > 1 ? ' in all' : ''}`;
+  const text = `${formatDuration(sumNs)}${groupSize > 1 ? ' total' : ''}`;
   drawLabel(ctx, text, { left: leftmostX, right: rightmostX, width, top, palette });
 }
 
@@ -259,7 +253,7 @@ function drawLabel(
     else if (left - 6 - textWidth > 0) ctx.fillText(text, left - 6 - textWidth, centerY);
     else {
       const x = Math.max(left, 0) + 4;
-      ctx.fillStyle = palette.ground;
+      ctx.fillStyle = palette.raised;
       // Leave a border of the bar around the label, so that the bar does not appear split in two.
       ctx.beginPath();
       ctx.roundRect(x, top + barTopPx + 1, textWidth + 8, barHeightPx - 2, 3);

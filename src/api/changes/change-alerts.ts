@@ -39,7 +39,7 @@ export class ChangeAlerts {
     metrics.registerLabeledGauge(
       'kind',
       'quorate_changes',
-      'Ongoing changes in error rate, latency or call volume, as shown on the home page of the web UI.',
+      'Ongoing changes in error rate, latency or calls per request, as shown on the home page of the web UI.',
       () => ({
         failed: countOngoingChanges('failed'),
         slow: countOngoingChanges('slow'),

@@ -74,7 +74,7 @@ describe('Export', () => {
 
   test('returns INVALID_ARGUMENT with matching status details for a malformed message', async () => {
     const response = await client.export(Buffer.from([0x0a, 0x7f, 0x01]));
-    expect(response).toMatchObject({ code: 3, message: expect.stringContaining('damaged') });
+    expect(response).toMatchObject({ code: 3, message: expect.stringContaining('malformed') });
     expect(decodeReference('RpcStatus', response.details)).toEqual({
       code: 3,
       message: response.message,

@@ -15,10 +15,12 @@ export function describeDifference(a: ComparedTrace, b: ComparedTrace, medianSam
   const labelB =
     medianSampleSize === null
       ? 'B'
-      : `B, the median of ${formatCount(medianSampleSize)} that succeeded around that time`;
+      : medianSampleSize === 1
+        ? 'B, the only successful trace to compare with'
+        : `B, the median of ${formatCount(medianSampleSize)} successful traces`;
   if (aNs === bNs) return `A took as long as ${labelB}: ${formatDuration(aNs)}.`;
-  const comparative = aNs > bNs ? 'longer' : 'less';
-  return `A took ${formatDuration(Math.abs(aNs - bNs))} ${comparative} than ${labelB}.`;
+  const comparative = aNs > bNs ? 'slower' : 'faster';
+  return `A was ${formatDuration(Math.abs(aNs - bNs))} ${comparative} than ${labelB}.`;
 }
 
 type TraceOutcome = Pick<AnalyzedTrace, 'trace' | 'failure'>;
@@ -34,13 +36,13 @@ export function describeFailures(a: TraceOutcome, b: TraceOutcome): string {
   if (descriptions[0] === descriptions[1] && a.failure?.isRootFailure === b.failure?.isRootFailure)
     return descriptions[0] === ''
       ? ''
-      : `${a.failure?.isRootFailure === true ? 'Both failed' : 'A call failed in both'}: ${descriptions[0]}. `;
+      : `${a.failure?.isRootFailure === true ? 'Both failed' : 'Both have an error'} ${descriptions[0]}. `;
   return [a, b]
     .map(({ failure }, index) => {
       const name = index === 0 ? 'A' : 'B';
       return failure === null
         ? ''
-        : `${failure.isRootFailure ? name : `A call in ${name}`} failed: ${descriptions[index]}. `;
+        : `${name} ${failure.isRootFailure ? 'failed' : 'has an error'} ${descriptions[index]}. `;
     })
     .join('');
 }
