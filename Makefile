@@ -98,8 +98,8 @@ interop: install ## real clients and servers from the package registries: Jaeger
 	@test/tooling/debian-tools chromium
 	@$(run-tests) interop $(call flag,ONLY,--only)
 
-pictures: install ## every view of the web UI, in both themes and at four widths, with usual and odd traces, into pictures/; and the one that README shows; ONLY=map,odd-map for some
-	@test/tooling/debian-tools chromium
+pictures: install ## every view of the web UI, in both themes and at four widths, with usual and odd traces, into pictures/; and those of the README and the manual, into docs/; ONLY=map,odd-map or ONLY=docs for some
+	@test/tooling/debian-tools pictures
 	@node test/tooling/pictures.ts $(call flag,ONLY,--only)
 
 sim: install ## run the simulator: SEED=n, with VERBOSE=1 or TIMELINE=file.json; SEEDS=n or FOR=seconds of fresh seeds, with KEEP_GOING=1 to continue after failures; MODES=1 switches between cp and ap; PLANT=id runs a planted bug, PLANT= lists them

@@ -159,11 +159,21 @@ test('shows the first trace on a phone without scrolling, even below several inc
   await page.route('**/api/v1/changes*', (route) =>
     route.fulfill({ json: { changes, share: 0.06, isReading: false, looked } }),
   );
+  const difference = {
+    condition: 'k8s.pod.name=statements-7c9f',
+    inside: 38,
+    outside: 1,
+    also: [],
+    only: '',
+    without: '',
+  };
+  const comparison = { query: 'root', inside: 40, outside: 48, differences: [difference], sampled: false };
+  await page.route('**/traces/differences?*', (route) => route.fulfill({ json: comparison }));
   await page.goto(`${node.url}/ui/`);
   // Wait for everything that can appear above the list.
   await page.getByRole('link', { name: /^statements/ }).waitFor();
   await page.getByRole('gridcell').first().waitFor();
-  await page.locator('.insight p').waitFor();
+  await page.getByText(difference.condition).waitFor();
   const row = await page
     .getByRole('list', { name: /^Traces/ })
     .getByRole('listitem')

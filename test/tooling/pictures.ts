@@ -1,8 +1,8 @@
 /**
  * `make pictures`: takes screenshots of every view of the web UI in both themes, at widths from a phone to a large
  * monitor. It first uses three loaded nodes that lose their leader, then one node with edge-case traces. The
- * screenshots go to the untracked pictures/ directory, except that the README's goes to docs/. `--only map,odd-map`
- * retakes only those whose names contain one of the given strings.
+ * screenshots go to the untracked pictures/ directory. `--only map,odd-map` retakes only those whose names contain one
+ * of the given strings. A full run, or `--only docs`, also updates the screenshots of the README and the manual in docs/.
  */
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -15,6 +15,7 @@ import { TestCluster } from '../support/cluster.ts';
 import { sendSpans, runSteadyLoad } from '../../cluster/sample/sample-load.ts';
 import { type SampleCall, type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
+import { captureDocPictures } from './doc-pictures.ts';
 import { edgeCaseTraces, sendEdgeCaseTrace, generateManyServicesTrace } from './edge-case-traces.ts';
 
 const root = join(import.meta.dirname, '../..');
@@ -34,7 +35,7 @@ const manyServicesTraceCount = 150;
 const [timeoutMs, settleMs] = [8_000, 500];
 
 const { only } = parseArgs({ options: { only: { type: 'string', default: ',odd' } } }).values;
-const filters = only.split(',');
+const filters = only.split(',').filter((filter) => filter !== 'docs');
 const isFullRun = filters.includes('');
 const isEdgeCase = (name: string): boolean => name.startsWith('odd');
 const random = new SeededRandom(12);
@@ -80,13 +81,6 @@ async function captureNormalViews(cluster: TestCluster): Promise<void> {
   await sleep(Math.max(10_000, 45_000 - (performance.now() - startedMs)));
   await cluster.node(leaderId).kill('SIGKILL');
   await sleep(3_000);
-  if (isFullRun) {
-    const page = await browser.open(`${url}/ui/cluster`, 'light', { width: 1_280, height: 590 });
-    await page.getByText(/ became unreachable, and /).waitFor();
-    await sleep(settleMs);
-    await page.screenshot({ path: join(root, 'docs/web-ui.png') });
-    await page.close();
-  }
   await capture('failover', `${url}/ui/cluster`, / became unreachable, and /);
   await cluster.startAll();
   await capture('cluster', `${url}/ui/cluster`, / has been leader since /);
@@ -148,6 +142,7 @@ async function captureEdgeCaseViews(cluster: TestCluster): Promise<void> {
     await capture(`odd-${name}`, `${url}/ui/trace/${id}`, /Complete as of|received by/, 'j');
 }
 
+if (isFullRun || only.split(',').includes('docs')) await captureDocPictures();
 if (isFullRun) rmSync(outputDir, { recursive: true, force: true });
 mkdirSync(outputDir, { recursive: true });
 const browser = await TestBrowser.start();

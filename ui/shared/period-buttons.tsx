@@ -1,5 +1,4 @@
 /** Selects the time period of a view: a preset or a custom range. */
-import './period-buttons.css';
 import { replaceParameters, currentLocation } from '../router.ts';
 import { SegmentedControl } from './segmented-control.tsx';
 import { TimeRangePicker } from './time-range-picker.tsx';

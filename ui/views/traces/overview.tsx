@@ -237,7 +237,7 @@ function getComparableGroups(histogram: TraceHistogram, criteria: SearchCriteria
     const matchingGroup: TraceGroup = {
       id: 'found',
       hasFailed,
-      name: criteria.isSpanList === true ? 'the traces of these spans' : 'the traces below',
+      name: criteria.isSpanList === true ? 'traces with these spans' : 'matching traces',
       parameters: { alike: 'true' },
     };
     // A user who searches for slow or failed traces most likely wants that group explained first.
