@@ -27,7 +27,7 @@ test.each([1_280, 360])(
     const button = page.getByRole('button', { name: 'Search the archive' });
     await button.waitFor();
     const hint = await page.locator('p', { has: button }).innerText();
-    expect(hint).toMatch(/Search the archive This reads at most [\d.]+ KB in 1 file\./);
+    expect(hint).toMatch(/Search the archive\sThis reads at most [\d.]+ KB in 1 file\./);
     expect(await page.evaluate('document.documentElement.scrollWidth <= innerWidth')).toBe(true);
     expect(await findAccessibilityViolations(page)).toEqual([]);
     await button.click();

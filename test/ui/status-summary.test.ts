@@ -19,6 +19,6 @@ test.each([
   [createStatus('n2', 3), 'forbidden', '', 'No access'],
   [null, 'forbidden', '', 'No access'],
   [null, 'unauthenticated', '', 'Not signed in'],
-])('summarizes status %#, with the error %s, as "%s: %s"', (status, errorCode, severity, text) => {
+])('summarizes the status and the last error (case %#)', (status, errorCode, severity, text) => {
   expect(summarizeStatus(status, errorCode, true)).toEqual({ severity, text });
 });
