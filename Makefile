@@ -97,8 +97,8 @@ interop: install ## test against real clients and servers, such as Jaeger, Zipki
 	@test/tooling/debian-tools chromium
 	@$(run-tests) interop $(call flag,ONLY,--only)
 
-pictures: install ## save screenshots of every UI view to pictures/, in both themes and at four widths, and update those in docs/; ONLY=map,odd-map selects views
-	@test/tooling/debian-tools chromium
+pictures: install ## save screenshots of every UI view to pictures/, in both themes and at four widths, and update those in docs/; ONLY=map,odd-map selects views, ONLY=docs only updates docs/
+	@test/tooling/debian-tools pictures
 	@node test/tooling/pictures.ts $(call flag,ONLY,--only)
 
 sim: install ## run the simulator: SEED=n, with VERBOSE=1 or TIMELINE=file.json; SEEDS=n or FOR=seconds of fresh seeds, with KEEP_GOING=1 to continue after failures; MODES=1 switches between cp and ap; PLANT=id runs a planted bug, PLANT= lists them
