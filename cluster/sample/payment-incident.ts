@@ -1,24 +1,33 @@
-/** The incident in the sample shop: a new version of the payment service reaches half of the instances, and fails. */
+/** The incident in the sample shop: a new version of the payment service reaches half of the instances, and times out. */
 import type { SampleCall, SampleShop } from './sample-traces.ts';
 import type { SeededRandom } from './seeded-random.ts';
 
 const faultyVersion = '2.5.0';
-const failurePercent = 60;
-const failure = 'TLS handshake with the payment provider failed: unknown certificate authority';
+const timeoutPercent = 60;
+const timeoutMs = 5_000;
+/** Few cards are declined, so that the incident stands out. */
+const declinePercent = 1;
 
-/** Generates an order that is placed during the incident. */
-export function createCheckoutDuringIncident(
+/** Generates an order that is placed before or during the incident. */
+export function createScenarioCheckout(
   shop: Pick<SampleShop, 'createCheckoutTrace'>,
   random: SeededRandom,
+  isDuringIncident: boolean,
 ): SampleCall {
-  if (random.below(2) === 0) return shop.createCheckoutTrace();
-  if (random.below(100) >= failurePercent) return mapCalls(shop.createCheckoutTrace(), upgradePayment);
-  // A declined order has the same shape: it stops at the payment, and the failure propagates to the root.
-  return mapCalls(shop.createCheckoutTrace(true), (call) => {
-    if (call.failure === undefined) return call;
-    const attributes = { ...call.attributes, ...(call.service === 'frontend' && { 'http.status_code': 502 }) };
-    return upgradePayment({ ...call, attributes, failure: call.service === 'payment' ? failure : 'payment failed' });
-  });
+  const isUpgraded = isDuringIncident && random.below(2) === 0;
+  if (isUpgraded && random.below(100) < timeoutPercent)
+    // A declined order has the same shape: it stops at the payment, and the failure propagates to the root.
+    return mapCalls(shop.createCheckoutTrace(true), (call) => upgradePayment(replaceDeclineWithTimeout(call)));
+  const order = shop.createCheckoutTrace(random.below(100) < declinePercent);
+  return isUpgraded ? mapCalls(order, upgradePayment) : order;
+}
+
+function replaceDeclineWithTimeout(call: SampleCall): SampleCall {
+  if (call.failure === undefined) return call;
+  if (call.service === 'payment')
+    return { ...call, selfMs: timeoutMs + call.selfMs / 10, failure: 'timed out waiting for a provider connection' };
+  const attributes = { ...call.attributes, ...(call.service === 'frontend' && { 'http.status_code': 504 }) };
+  return { ...call, attributes, failure: 'payment timed out' };
 }
 
 const upgradePayment = (call: SampleCall): SampleCall =>

@@ -1,7 +1,7 @@
 /** The traffic of `quorate dev --sample`: an hour of history that leads into an incident, followed by live traces. */
 import type { RankedTrace } from '../../src/common/api-types.ts';
 import { hourMs, minuteMs, nsPerMs } from '../../src/common/units.ts';
-import { createCheckoutDuringIncident } from './payment-incident.ts';
+import { createScenarioCheckout } from './payment-incident.ts';
 import { createTraceMix, runSteadyLoad, sendSpans } from './sample-load.ts';
 import { createSampleShop, type SampleCall, type SampleShop, type SampleSpans } from './sample-traces.ts';
 import { SeededRandom } from './seeded-random.ts';
@@ -30,9 +30,7 @@ export class SampleScenario {
     this.#startMs = nowMs;
     this.#agent = new SupportAgent(shop, random);
     const createCheckoutTrace = (): SampleCall =>
-      this.#traceTimeMs < nowMs - incidentAgeMs
-        ? shop.createCheckoutTrace()
-        : createCheckoutDuringIncident(shop, random);
+      createScenarioCheckout(shop, random, this.#traceTimeMs >= nowMs - incidentAgeMs);
     this.#shop = { ...shop, createCheckoutTrace };
   }
 

@@ -63,10 +63,13 @@ export function groupChangesByCause(
 
 /**
  * Whether the changes concern different values of one attribute. A call has only one value per key, so they share no
- * calls.
+ * calls. The versions or pods of different services are unrelated, however.
  */
-const haveDisjointCalls = ({ attribute: a }: CallChange, { attribute: b }: CallChange): boolean =>
-  a !== null && b !== null && a.key === b.key && a.value !== b.value;
+function haveDisjointCalls(first: CallChange, second: CallChange): boolean {
+  const [a, b] = [first.attribute, second.attribute];
+  if (a === null || b === null || a.key !== b.key || a.value === b.value) return false;
+  return !a.isResourceAttribute || first.operation.service === second.operation.service;
+}
 
 /** Returns the fraction of `range` that `other` overlaps. */
 const computeOverlapFraction = (range: MinuteRange, other: MinuteRange): number =>

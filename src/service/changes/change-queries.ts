@@ -4,7 +4,7 @@
  */
 import type { DetectedChange } from '../../common/api-types.ts';
 import { spanKind, statusCode } from '../../otlp/constants.ts';
-import { getPrimarySpanCondition, narrowQuery } from '../../query/language/query-rewrites.ts';
+import { getPrimarySpanCondition } from '../../query/language/query-rewrites.ts';
 import type { SpanCondition, TraceCondition } from '../../query/language/query.ts';
 import type { CallChange } from './change-detection.ts';
 import type { CallAttribute } from './watched-span.ts';
@@ -67,14 +67,22 @@ export function removeAttribute(
   query: TraceCondition,
   { key }: NonNullable<DetectedChange['attribute']>,
 ): TraceCondition {
-  const spans = getPrimarySpanCondition(query);
   const isAttribute = (operand: SpanCondition): boolean =>
     operand.kind === 'version' || (operand.kind === 'attribute' && operand.key === key);
-  return matchAll(...(spans.kind === 'and' ? spans.operands : [spans]).filter((operand) => !isAttribute(operand)));
+  return matchAll(...listConjuncts(getPrimarySpanCondition(query)).filter((operand) => !isAttribute(operand)));
 }
 
+/** Like `narrowQuery`, but keeps the conjunction flat, so that the formatted query needs no parentheses. */
+function narrowCalls(query: TraceCondition, condition: SpanCondition): TraceCondition {
+  const calls = matchAll(...listConjuncts(getPrimarySpanCondition(query)), condition);
+  return query.kind === 'and' ? { kind: 'and', operands: query.operands.with(0, calls) } : calls;
+}
+
+const listConjuncts = (spans: SpanCondition): readonly SpanCondition[] =>
+  spans.kind === 'and' ? spans.operands : [spans];
+
 export const selectFailedCalls = (query: TraceCondition): TraceCondition =>
-  narrowQuery(query, { kind: 'status', value: statusCode.error });
+  narrowCalls(query, { kind: 'status', value: statusCode.error });
 
 export const selectSlowCalls = (query: TraceCondition, thresholdNs: number): TraceCondition =>
-  narrowQuery(query, { kind: 'duration', operator: '>', ns: BigInt(thresholdNs) });
+  narrowCalls(query, { kind: 'duration', operator: '>', ns: BigInt(thresholdNs) });

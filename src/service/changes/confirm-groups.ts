@@ -56,7 +56,7 @@ export async function confirmGroups(
     const deadlineMs = Math.min(totalDeadlineMs, clock.monotonicMs() + changeTimeoutMs);
     try {
       const changes = await confirmChange(toSuspectedChange(group, suspicions), { reads, clock, deadlineMs });
-      if (changes.length > 0) {
+      if (changes.length > 0 && !isCoveredByBroaderSuspect(primary, changes, remaining)) {
         confirmed.set(primary, await addAffectedRoots(changes, reads));
         continue;
       }
@@ -74,6 +74,16 @@ export async function confirmGroups(
   const changes = removeRepeatedChanges(groups.flatMap(({ primary }) => confirmed.get(primary) ?? []));
   return { changes: changes.toSorted(compareOngoingFirst).slice(0, maxChanges), unconfirmed };
 }
+
+/** Whether the counts have widened a suspect to its whole operation, which is a suspect of its own. */
+const isCoveredByBroaderSuspect = (
+  { kind, operation, attribute }: CallChange,
+  changes: readonly DetectedChange[],
+  suspects: ReadonlySet<CallChange>,
+): boolean =>
+  attribute !== null &&
+  changes.every((change) => change.attribute === null) &&
+  [...suspects].some((other) => other.kind === kind && other.operation === operation && other.attribute === null);
 
 function toSuspectedChange(group: ChangeGroup, { firstMinute, analyzedRange }: Suspicions): SuspectedChange {
   const { kind, operation, attribute, start, end, durationMs, baselineMs } = group.primary;

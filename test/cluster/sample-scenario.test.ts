@@ -1,0 +1,36 @@
+/** The history of `quorate dev --sample` fills the first screen: an hour of traces, one incident, and conversations. */
+import { expect, test } from 'vitest';
+import { SampleScenario } from '../../cluster/sample/sample-scenario.ts';
+import { encodeSampleExport } from '../../cluster/sample/sample-traces.ts';
+import { minuteMs } from '../../src/common/units.ts';
+import { parseQuery } from '../../src/query/language/parse-query.ts';
+import { createStepsBetween } from '../../src/query/scan/time-steps.ts';
+import { StoreCluster } from '../service/store-cluster.ts';
+import { epochMs } from '../sim/platform/clock.ts';
+
+test('the history covers an hour, includes agent turns, and contains exactly one change', async () => {
+  const cluster = new StoreCluster({ logVerifyBytes: 1e6 });
+  const { scheduler } = cluster;
+  const [node] = cluster.nodes;
+  node.members = new Map([[node.id, node.address]]);
+  await cluster.start(node);
+  await cluster.waitUntilCaughtUp();
+  const store = node.runningStore;
+  for (const spansByService of new SampleScenario(epochMs).generateHistory(0))
+    await scheduler.complete(store.write(encodeSampleExport(spansByService)));
+
+  const steps = createStepsBetween(epochMs - 60 * minuteMs, epochMs, 5 * minuteMs);
+  const agentTurns = parseQuery('service:support root').traces;
+  const { result } = await scheduler.complete(store.statistics.computeHistogram(null, steps, agentTurns));
+  expect(result.counts.map((count) => count > 0)).toEqual(Array.from({ length: 12 }, () => true));
+
+  await scheduler.complete(store.changes.read(null));
+  await cluster.runFor(20_000);
+  const { changes } = await scheduler.complete(store.changes.read(null));
+  expect(changes).toMatchObject([{ kind: 'failed', service: 'payment', attribute: { value: '2.5.0' }, untilMs: null }]);
+});
+
+test('a restart generates only the missing part of the history', () => {
+  expect([...new SampleScenario(epochMs).generateHistory(epochMs - minuteMs)]).toHaveLength(1);
+  expect([...new SampleScenario(epochMs).generateHistory(epochMs)]).toEqual([]);
+});
