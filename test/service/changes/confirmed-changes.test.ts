@@ -7,6 +7,8 @@ import { limits } from '../../../src/common/limits.ts';
 import { minuteMs } from '../../../src/common/units.ts';
 import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
 import type { ServiceSet } from '../../../src/otlp/services.ts';
+import { parseQuery } from '../../../src/query/language/parse-query.ts';
+import { allTime } from '../../../src/query/time-range.ts';
 import { FrameSampler } from '../../../src/service/changes/frame-sampler.ts';
 import type { WatchedSpan } from '../../../src/service/changes/watched-span.ts';
 import { StatisticsService } from '../../../src/service/statistics.ts';
@@ -197,4 +199,16 @@ test('confirms a change for a restricted client without the spans of other servi
   const forGateway = await read(new Set(['gateway']));
   expect(forGateway.changes).toMatchObject([{ service: 'gateway', kind: 'slow', of: 120 }]);
   expect(JSON.stringify(forGateway)).not.toContain('service:cart');
+});
+
+test('excludes deleted traces from the counts at once', async () => {
+  const { cluster, node, write, read } = await startNode();
+  await write(repeatedQueries);
+  expect((await read()).changes).toMatchObject([{ spans: 5_760, of: 360 }]);
+  const { searches, deletions } = node.runningStore;
+  const request = { query: parseQuery('service:cart'), time: allTime, limit: 60, after: null, timeBudgetMs: 4_000 };
+  const { traces } = await cluster.scheduler.complete(searches.readPage(request, null));
+  const traceIds = Buffer.from(traces.map(({ traceId }) => traceId).join(''), 'hex');
+  await cluster.scheduler.complete(deletions.deleteTraces({ traceIds, spans: 60 * 17, ticket: null, by: null }));
+  expect((await read()).changes).toMatchObject([{ spans: 4_800, of: 300 }]);
 });
