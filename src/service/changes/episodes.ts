@@ -46,7 +46,7 @@ export interface EpisodeRequest {
   readonly series: RatioSeries;
   /** The calls with any value of the change's attribute. The same object as `series` if there is no attribute. */
   readonly operationSeries: RatioSeries;
-  /** The minutes in which the change was detected. The first episode overlaps them. */
+  /** The minutes in which the change was detected, where the search begins. */
   readonly suspected: MinuteRange;
   /** Whether the attribute identifies a version or an instance, whose removal ends the change. */
   readonly canBeReplaced: boolean;
@@ -146,10 +146,13 @@ class EpisodeFinder {
     const { suspected, operationSeries } = this.#request;
     const series = this.#series;
     const all = add(series.sum(0, series.length), this.#prior);
-    const peak = findBestRange({ start: 1, end: series.length }, (start, end) => {
-      const inside = series.sum(start, end);
-      return start < suspected.end && end > suspected.start ? this.#compare(inside, subtract(all, inside)) : 0;
-    });
+    const scoreAgainstRest = (start: number, end: number): number =>
+      this.#compare(series.sum(start, end), subtract(all, series.sum(start, end)));
+    const overlapping = findBestRange({ start: 1, end: series.length }, (start, end) =>
+      start < suspected.end && end > suspected.start ? scoreAgainstRest(start, end) : 0,
+    );
+    // If the suspicion is misplaced, that range includes healthy minutes only to reach it.
+    const peak = overlapping && findBestRange(overlapping, scoreAgainstRest);
     if (peak === null) return null;
     const { onset, baselineRange } = this.#findOnset(peak);
     const ownBaseline = series.sum(baselineRange.start, baselineRange.end);

@@ -14,7 +14,7 @@ import type { WatchedResource, WatchedSpan } from './watched-span.ts';
 /** Exporters typically send every five seconds. */
 const assemblyWaitMs = 15_000;
 /** A span that ended this long before it was stored is late: it comes from a backfill, an import or a backlog. */
-const lateAfterMs = 60_000;
+export const lateAfterMs = 60_000;
 /** Late spans are sent as fast as possible, not at the pace of an exporter. */
 const lateAssemblyWaitMs = 2_000;
 /** Beyond this limit, the oldest traces are released early. */

@@ -17,7 +17,7 @@ import { BlockReader } from '../../store/blocks/block-reader.ts';
 import { CallCounter } from './call-counter.ts';
 import { retainedMinutes } from './call-table.ts';
 import { FrameSampler } from './frame-sampler.ts';
-import { countingDelayMs, TraceAssembler } from './trace-assembler.ts';
+import { countingDelayMs, lateAfterMs, TraceAssembler } from './trace-assembler.ts';
 
 /** The part of the log's interface that the watcher needs. */
 export interface WatchedLog {
@@ -63,6 +63,8 @@ export class WatchState {
   readonly lastDeletionIndex: LogIndex;
   /** The last entry read. */
   lastIndex: LogIndex;
+  /** Whether the last block that was read had only late spans. */
+  isInBackfill = false;
   /** The log entries of the changes that were published in the last three hours. */
   changeEntries: readonly Entry[] = [];
   /** The lowest sampling fraction and the number of spans read, for each retained minute of the log. */
@@ -115,10 +117,12 @@ export class WatchState {
       ];
     if (entry.kind === 'block') {
       const block = new BlockReader(entry.payload, codec);
+      const lastSpanMs = Number(block.header.maxEndUnixNano / nsPerMs);
+      this.isInBackfill = lastSpanMs < timeMs - lateAfterMs;
       const { samplingFraction, frames } = this.#sampler.sample(entry, {
         spanCount: block.header.spanCount,
         frames: block.frameCount,
-        lastSpanMs: Number(block.header.maxEndUnixNano / nsPerMs),
+        lastSpanMs,
       });
       const minute = Math.floor(timeMs / minuteMs);
       const totals = this.#minutes.get(minute) ?? { samplingFraction, spanCount: 0 };
@@ -235,8 +239,11 @@ export class ChangeWatcher {
         });
       }
       if (state.lastIndex >= log.appliedIndex) await this.#advanceWithoutEntries(state);
-      // Under load there is always another entry, so a small lag counts as caught up.
-      this.#hasCaughtUp = state.lastIndex >= log.appliedIndex || log.logTimeMs - state.timeMs < maxLagMs;
+      const backlog = log.appliedIndex - state.lastIndex;
+      // Under load there is always another entry, so a small lag counts as caught up. In a backfill, however, a few
+      // seconds of the log can hold hours of spans.
+      const isBehindBackfill = state.isInBackfill && backlog > entries.length;
+      this.#hasCaughtUp = backlog <= 0 || (log.logTimeMs - state.timeMs < maxLagMs && !isBehindBackfill);
       if (entries.length === 0 && this.#isActive) await this.#sleeper.sleep(pollIntervalMs);
     }
   }

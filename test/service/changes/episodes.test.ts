@@ -40,6 +40,7 @@ test.each<[string, readonly Phase[], readonly string[]]>([
   ['began later than suspected', [healthy(36), failing(24)], ['36-']],
   ['began mildly', [healthy(20), [10, 3, 30], failing(30)], ['20-']],
   ['has ended', [healthy(30), failing(10), healthy(20)], ['30-40']],
+  ['ended before the suspected minutes', [healthy(10), failing(15), healthy(9)], ['10-25']],
   ['has only just stopped', [healthy(30), failing(10), healthy(2)], ['30-']],
   ['has eased but continues', [healthy(30), failing(10), [20, 3, 30]], ['30-']],
   ['is followed by too few calls to tell', [healthy(30), failing(10), [5, 0, 1]], ['30-']],
@@ -68,6 +69,15 @@ test.each<[string, readonly Phase[], readonly string[]]>([
       [10, 60, 30],
     ],
     ['30-40'],
+  ],
+  [
+    'ended before the suspected minutes',
+    [
+      [12, 35, 35],
+      [12, 65, 35],
+      [10, 35, 35],
+    ],
+    ['12-24'],
   ],
   [
     'is only more traffic',

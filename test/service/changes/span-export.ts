@@ -8,14 +8,14 @@ const toKeyValue = ([key, value]: readonly [string, string]): object => ({ key, 
 export function toJsonExport(traces: readonly (readonly WatchedSpan[])[], shiftMs: number): object {
   const spansByResource = new Map<WatchedResource, object[]>();
   for (const [traceIndex, trace] of traces.entries()) {
-    const traceId = deriveId(`${trace[0]?.startMs} ${traceIndex}`, 32);
+    const traceId = toTraceId(`${trace[0]?.startMs} ${traceIndex}`);
     for (const [index, span] of trace.entries()) {
       const { resource, name, kind, parent, startMs, durationMs, hasFailed, attributes, peer } = span;
       const spans = spansByResource.get(resource) ?? [];
       spansByResource.set(resource, spans);
       spans.push({
-        ...{ traceId, spanId: deriveId(`${traceId} ${index}`, 16), name, kind },
-        ...(parent < 0 ? {} : { parentSpanId: deriveId(`${traceId} ${parent}`, 16) }),
+        ...{ traceId, spanId: toSpanId(traceId, index), name, kind },
+        ...(parent < 0 ? {} : { parentSpanId: toSpanId(traceId, parent) }),
         startTimeUnixNano: formatNanos(startMs + shiftMs),
         endTimeUnixNano: formatNanos(startMs + shiftMs + durationMs),
         attributes: [...attributes, ...(peer === null ? [] : [[peer.key, peer.value] as const])].map(toKeyValue),
@@ -32,5 +32,5 @@ export function toJsonExport(traces: readonly (readonly WatchedSpan[])[], shiftM
 }
 
 const formatNanos = (ms: number): string => String(BigInt(Math.round(ms * 1_000)) * 1_000n);
-const deriveId = (text: string, digits: number): string =>
-  createHash('sha256').update(text).digest('hex').slice(0, digits);
+const toTraceId = (text: string): string => createHash('sha256').update(text).digest('hex').slice(0, 32);
+const toSpanId = (traceId: string, index: number): string => traceId.slice(0, 8) + index.toString(16).padStart(8, '0');
