@@ -22,16 +22,16 @@ test('reports the loss of quorum, and offers a stale read from the local node', 
   const page = await browser.open(`${url}/ui/`);
   await page.getByText('3 of 3').waitFor();
   await Promise.all(cluster.clientsExcept(survivorId).map(async ({ id }) => cluster.node(id).kill('SIGKILL')));
-  await page.getByText('no leader · 1 of 3 nodes · writes wait').waitFor();
+  await page.getByText(/No leader · 1 of 3 nodes up · writes/i).waitFor();
 
   await page.goto(`${url}/ui/trace/${traceId}`);
-  await page.getByRole('button', { name: 'show what this node has' }).click();
+  await page.getByRole('button', { name: 'Show local data' }).click();
   await page.getByRole('treeitem', { name: /^frontend POST \/checkout/ }).waitFor();
-  await page.getByText(`You see what ${survivorId} has`).waitFor();
+  await page.getByText(`Showing local data from ${survivorId}`).waitFor();
 
   await cluster.startAll();
-  await page.getByText('A majority is there again').waitFor();
-  await page.getByRole('button', { name: 'show everything' }).click();
+  await page.getByText('Quorum has been restored').waitFor();
+  await page.getByRole('button', { name: 'Use consistent reads' }).click();
   await page.getByText('Complete as of').waitFor();
   expect(browser.pageErrors).toEqual([]);
 });
@@ -54,7 +54,7 @@ test('keeps the trace list while its node is down, links to other nodes, and rec
   await trace.waitFor();
   await cluster.node(id).kill('SIGKILL');
   await page.keyboard.press('r');
-  const alert = page.getByRole('alert').filter({ hasText: 'This node does not answer' });
+  const alert = page.getByRole('alert').filter({ hasText: 'This node is not responding' });
   await alert.waitFor();
   expect(await trace.count()).toBe(1);
   expect(await alert.getByRole('link', { name: otherNode.id }).getAttribute('href')).toBe(`${otherNode.url}/ui/`);
@@ -63,7 +63,7 @@ test('keeps the trace list while its node is down, links to other nodes, and rec
   await servicesPage.getByText('3 nodes').waitFor();
   await cluster.node(otherNode.id).kill('SIGKILL');
   await servicesPage.keyboard.press('2');
-  await servicesPage.getByRole('alert').filter({ hasText: 'This node does not answer' }).waitFor();
+  await servicesPage.getByRole('alert').filter({ hasText: 'This node is not responding' }).waitFor();
 
   await cluster.startAll();
   await alert.waitFor({ state: 'detached' });

@@ -1,5 +1,5 @@
 /** Tests the group-by table on data in which one tenant is slower than the others. */
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { TestNode } from '../api/test-node.ts';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 import { type SampleCall, type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
@@ -36,8 +36,11 @@ test('navigates from a span attribute to the slowest tenant, and from a group to
   await page.getByRole('heading', { name: 'GET /offers' }).first().waitFor();
   await page.keyboard.press('j');
   const attribute = page.getByRole('listitem').filter({ hasText: 'tenant.id' });
-  await attribute.hover();
-  await attribute.getByRole('link', { name: 'group by' }).click();
+  // The span's latency rank loads late, and can move the attribute away from the pointer.
+  await vi.waitFor(async () => {
+    await attribute.hover();
+    await attribute.getByRole('link', { name: 'Group by' }).click({ timeout: 3_000 });
+  }, 30_000);
   await page.getByRole('heading', { name: /tenant\.id had 4 values/ }).waitFor();
   await page.getByText('kestrel is slower than the rest').waitFor();
   const rows = page.locator('tbody tr');

@@ -260,7 +260,7 @@ describe('edge cases', () => {
     await page.goto(`${node.url}/ui/map?at=${encodeURIComponent(arabic)}`);
     await page.getByRole('link', { name: `hub calls ${arabic}` }).waitFor();
     expect(await page.locator('main img').count()).toBe(0);
-    expect(await page.title()).toBe('Map · Quorate');
+    expect(await page.title()).toBe('Service map · Quorate');
   });
 });
 

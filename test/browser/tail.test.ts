@@ -51,8 +51,11 @@ test('pauses when the list is scrolled, and returns to the top on resume', async
   onTestFinished(() => tearDown(browser, node));
   const page = await browser.open('about:blank', 'dark', { width: 1_280, height: 300 });
   await Promise.all([page.waitForResponse(/\/api\/v1\/tail/), page.goto(`${node.url}/ui/tail`)]);
-  for (let index = 0; index < 12; index += 1) await exportTrace(node.url, `trace ${index}`);
-  await page.getByText('trace 11').waitFor();
+  // Wait for each trace, because the node samples a burst.
+  for (let index = 0; index < 12; index += 1) {
+    await exportTrace(node.url, `trace ${index}`);
+    await page.getByText(`trace ${index}`).waitFor();
+  }
   await page.evaluate("document.querySelector('.page').scrollTop = 60");
   await page.getByText('Paused').waitFor();
   await page.keyboard.press('r');
