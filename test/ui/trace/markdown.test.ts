@@ -102,3 +102,8 @@ test('creates only inert elements and web links, for arbitrary input', () => {
     }),
   );
 });
+
+test.each(['\n', '\r'])('does not parse a short table that would be padded to a huge number of cells', (newline) => {
+  const text = ['a|'.repeat(200), '-|'.repeat(200), ...Array<string>(200).fill('x')].join(newline);
+  expect(renderMarkdown(text, null) === null).toBe(true);
+});

@@ -9,9 +9,18 @@ import { highlightMatches } from '../values/text-value.tsx';
 /** Longer messages are not parsed, because the lexer takes quadratic time on some input. */
 const maxMarkdownChars = 12_000;
 
-/** Returns null if the text is blank, too long or nested too deeply. Matches of `pattern` are highlighted. */
+/** The lexer pads each table row to the width of the header, so a short message can produce millions of cells. */
+const maxTableCells = 20_000;
+
+/** Returns an upper bound on the number of table cells, without parsing the text. */
+function estimateTableCells(text: string): number {
+  const lines = text.split(/[\n\r]/);
+  return lines.length * Math.max(...lines.map((line) => line.split('|').length));
+}
+
+/** Returns null if the text is blank, too large or nested too deeply. Matches of `pattern` are highlighted. */
 export function renderMarkdown(text: string, pattern: RegExp | null): ComponentChildren[] | null {
-  if (text.length > maxMarkdownChars || text.trim() === '') return null;
+  if (text.length > maxMarkdownChars || text.trim() === '' || estimateTableCells(text) > maxTableCells) return null;
   try {
     return renderTokens(Lexer.lex(text), { pattern, depth: 0, isInLink: false });
   } catch {
