@@ -3,11 +3,13 @@
  * webhook call. Every node polls, so that a new leader can continue immediately, but only the leader publishes.
  */
 import { toError } from '../../common/errors.ts';
-import type { DetectedChange } from '../../common/api-types.ts';
+import type { ChangesResponse, DetectedChange } from '../../common/api-types.ts';
 import type { Logger } from '../../common/logger.ts';
+import { nsPerMs } from '../../common/units.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { ChangeService } from '../../service/changes/change-service.ts';
 import type { ChangePublisher } from '../../service/changes/change-publisher.ts';
+import { isSameChange } from '../../service/changes/same-change.ts';
 import type { ServerMetrics } from '../metrics/server-metrics.ts';
 
 export interface ChangeAlertsOptions {
@@ -66,7 +68,7 @@ export class ChangeAlerts {
       const result = await changes.read(null);
       if (!result.isReading && !this.#isClosed) {
         delayMs = pollIntervalMs;
-        this.#currentChanges = result.changes;
+        this.#currentChanges = [...result.changes, ...findUnverifiedChanges(this.#currentChanges, result)];
         await this.#publish(result.changes);
       }
     } catch (error) {
@@ -83,4 +85,19 @@ export class ChangeAlerts {
       webhook?.send(json);
     }
   }
+}
+
+/**
+ * Returns the earlier changes that may be missing from `result` only because counting failed. They stay in the metric,
+ * so that an overloaded node does not resolve an alert during an incident, until they leave the analyzed time range.
+ */
+function findUnverifiedChanges(
+  previous: readonly DetectedChange[],
+  { changes, looked: analyzedRange, unconfirmed = 0 }: ChangesResponse,
+): DetectedChange[] {
+  if (unconfirmed === 0 || analyzedRange === null) return [];
+  return previous.filter(
+    (change) =>
+      BigInt(change.time.to) / nsPerMs >= analyzedRange.fromMs && !changes.some((other) => isSameChange(change, other)),
+  );
 }

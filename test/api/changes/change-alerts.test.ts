@@ -10,7 +10,7 @@ import { openWebhook } from '../../../src/api/changes/webhook.ts';
 import { ServerMetrics } from '../../../src/api/metrics/server-metrics.ts';
 import { formatChange } from '../../../src/common/format-change.ts';
 import { QuorateError } from '../../../src/common/errors.ts';
-import type { DetectedChange } from '../../../src/common/api-types.ts';
+import type { ChangesResponse, DetectedChange } from '../../../src/common/api-types.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
 import type { Clock } from '../../../src/platform/clock.ts';
 import { createTestDirectory } from '../../support/fixtures.ts';
@@ -43,7 +43,8 @@ test('formats a change as a one-line message', () => {
   );
 });
 
-test('sends the webhook only the events that this node publishes', async () => {
+/** Returns a clock whose timers fire only through `runPoll`. */
+function createManualClock(): { readonly clock: Clock; readonly runPoll: () => Promise<void> } {
   const timers: (() => void)[] = [];
   const clock: Clock = {
     nowMs: () => nowMs,
@@ -53,6 +54,46 @@ test('sends the webhook only the events that this node publishes', async () => {
       return () => undefined;
     },
   };
+  const runPoll = async (): Promise<void> => {
+    const before = timers.length;
+    timers.at(-1)?.();
+    await eventually('the poll to finish', async () => timers.length > before);
+  };
+  return { clock, runPoll };
+}
+
+test.each<[string, Partial<ChangesResponse>, number]>([
+  ['counting fails', { unconfirmed: 1 }, 1],
+  ['it is confirmed again and another count fails', { changes: [errorRateChange], unconfirmed: 1 }, 1],
+  ['it ends and another count fails', { changes: [{ ...errorRateChange, untilMs: nowMs }], unconfirmed: 1 }, 0],
+  ['it leaves the analyzed range', { looked: { fromMs: 1, toMs: nowMs }, unconfirmed: 1 }, 0],
+  ['it is refuted', { unconfirmed: 0 }, 0],
+])('updates the metric for an ongoing change when %s', async (_, nextResult, expectedCount) => {
+  const { clock, runPoll } = createManualClock();
+  const metrics = new ServerMetrics();
+  const emptyResult = { changes: [], looked: { fromMs: 0, toMs: nowMs }, isReading: false, share: 1 };
+  let result: ChangesResponse = { ...emptyResult, changes: [errorRateChange] };
+  const alerts = new ChangeAlerts({
+    changes: { read: async () => result },
+    publisher: {
+      async *publish() {
+        yield* [];
+      },
+    },
+    clock,
+    logger: silentLogger,
+    metrics,
+    webhook: null,
+  });
+  await runPoll();
+  result = { ...emptyResult, ...nextResult };
+  await runPoll();
+  alerts.close();
+  expect(await metrics.registry.metrics()).toContain(`quorate_changes{kind="failed"} ${expectedCount}`);
+});
+
+test('sends the webhook only the events that this node publishes', async () => {
+  const { clock, runPoll } = createManualClock();
   const webhookBodies: string[] = [];
   let isLeader = true;
   const metrics = new ServerMetrics();
@@ -68,11 +109,6 @@ test('sends the webhook only the events that this node publishes', async () => {
     ...{ clock, logger: silentLogger, metrics },
     webhook: { send: (body) => void webhookBodies.push(body) },
   });
-  const runPoll = async (): Promise<void> => {
-    const before = timers.length;
-    timers.at(-1)?.();
-    await eventually('the poll to finish', async () => timers.length > before);
-  };
   await runPoll();
   isLeader = false;
   await runPoll();
