@@ -9,6 +9,7 @@
 import { nsPerMsNumber } from '../../common/units.ts';
 import { addressKeys, rankAddress } from '../../otlp/address-keys.ts';
 import { spanIdBytes, statusCode } from '../../otlp/constants.ts';
+import { readPeerAddress } from '../../otlp/peer-address.ts';
 import { hasBytesAt } from '../../query/filter/string-predicates.ts';
 import type { StoredSpan } from '../../query/scan/block-spans.ts';
 import { addShortAttribute, isShortAttribute } from './short-attributes.ts';
@@ -103,17 +104,23 @@ export class PackedSpanBuffer {
     const { start, end } = attributes;
     this.#selectedAttributes.length = 0;
     let length = 0;
+    let hasLongAddress = false;
     for (let index = 0; index < (spanAttributeCount ?? attributes.length); index += 1) {
       const [attributeStart, attributeEnd] = [start[index] as number, end[index] as number];
-      if (
-        !isShortAttribute(bytes, attributeStart, attributeEnd) ||
-        (isOutgoingCall({ kind }) && !hasAddressKey(bytes, attributeStart))
-      )
-        continue;
-      this.#selectedAttributes.push(index);
-      length += 1 + attributeEnd - attributeStart;
+      if (isOutgoingCall({ kind }) && !hasAddressKey(bytes, attributeStart)) continue;
+      if (isShortAttribute(bytes, attributeStart, attributeEnd)) {
+        this.#selectedAttributes.push(index);
+        length += 1 + attributeEnd - attributeStart;
+      } else hasLongAddress ||= isOutgoingCall({ kind });
     }
-    return length;
+    if (!hasLongAddress) return length;
+    // `to:` matches only the best address. If that one is too long to keep, a query for another would find no calls.
+    const offset = readPeerAddress(bytes, fields).byteOffset - bytes.byteOffset;
+    const containsAddress = (index: number): boolean =>
+      (start[index] as number) <= offset && offset < (end[index] as number);
+    if (this.#selectedAttributes.some(containsAddress)) return length;
+    this.#selectedAttributes.length = 0;
+    return 0;
   }
 
   #allocate(length: number): { readonly chunk: Buffer; readonly start: number } {
@@ -214,7 +221,7 @@ function decodeAttributes(bytes: Buffer, start: number, end: number): ReadonlyMa
 
 const addressKeyBytes = addressKeys.map((key) => Buffer.from(key));
 
-/** Whether the short KeyValue message at `start` has one of the `addressKeys`. */
+/** Whether the KeyValue message at `start` has one of the `addressKeys`. */
 function hasAddressKey(bytes: Uint8Array, start: number): boolean {
   const length = bytes[start + 1];
   return addressKeyBytes.some((key) => key.length === length && hasBytesAt(key, bytes, start + 2));

@@ -111,6 +111,17 @@ test.each<[string, (request: CartRequest) => CartFault | false]>([
   expect(changes[0]?.sinceMs.map(toMinute)).toEqual([faultMinute - 1, faultMinute + 1]);
 });
 
+test.each([
+  ['the preferred address', { 'server.address': `${'db.'.repeat(30)}local`, 'rpc.service': 'Items' }, null],
+  ['another address', { 'server.address': 'db', 'rpc.service': 'Items'.repeat(30) }, 'db'],
+])('confirms a change in outgoing calls if %s is very long', async (_, addresses, to) => {
+  const { write, read } = await startNode();
+  const setAddresses = (span: WatchedSpan): WatchedSpan =>
+    span.name === 'SELECT items' ? { ...span, peer: null, attributes: new Map(Object.entries(addresses)) } : span;
+  await write(generateCartTraffic(startMs, () => ({ queryFails: true })).map((trace) => trace.map(setAddresses)));
+  expect((await read()).changes).toMatchObject([{ kind: 'failed', operation: 'SELECT items', to, spans: 720 }]);
+});
+
 const repeatedQueries = generateCartTraffic(startMs, () => ({ queries: 16 }), { hasGateway: false });
 const repeatedQueriesHeadline = `cart: ${queries} rose from 2 to 16 per request, 25-`;
 
