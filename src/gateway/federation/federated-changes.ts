@@ -9,6 +9,7 @@ import { minuteMs, nsPerMinute } from '../../common/units.ts';
 import { parseQuery } from '../../query/language/parse-query.ts';
 import { sumCounts } from '../../query/counts.ts';
 import type { CountContext } from '../../service/changes/call-series.ts';
+import { versionKey } from '../../service/changes/change-queries.ts';
 import { confirmChange } from '../../service/changes/confirm-change.ts';
 import { compareOngoingFirst } from '../../service/changes/confirm-groups.ts';
 import { isSameChange, removeRepeatedChanges } from '../../service/changes/same-change.ts';
@@ -37,7 +38,7 @@ export const createFederatedChanges = (options: FederationOptions): QueryService
     const results =
       responses.length === 1 && reports.every(({ change }) => change.baseline !== undefined)
         ? [reports.map(({ change }) => change)]
-        : await Promise.all(deduplicateReports(reports).map((report) => confirmAcrossCells(report, context)));
+        : await confirmInTurn(deduplicateReports(reports), context);
     const changes = removeRepeatedChanges(results.flatMap((result) => result ?? [])).toSorted(compareOngoingFirst);
     const scannedRanges = responses.flatMap((response) => response.looked ?? []);
     return {
@@ -57,6 +58,22 @@ export const createFederatedChanges = (options: FederationOptions): QueryService
     };
   },
 });
+
+/**
+ * Confirms one change at a time, so that the home page cannot occupy all the search capacity of the cells. Changes that
+ * may need a scan come last, so that they cannot use up the time of those that rollups can confirm.
+ */
+async function confirmInTurn(
+  reports: readonly CellReport[],
+  context: CountContext,
+): Promise<(DetectedChange[] | null)[]> {
+  const mayNeedScan = ({ change: { attribute } }: CellReport): boolean =>
+    attribute !== null && attribute.key !== versionKey;
+  const results: (DetectedChange[] | null)[] = [];
+  for (const report of reports.toSorted((a, b) => Number(mayNeedScan(a)) - Number(mayNeedScan(b))))
+    results.push(context.clock.monotonicMs() < context.deadlineMs ? await confirmAcrossCells(report, context) : null);
+  return results;
+}
 
 /** Resolves with null if the calls cannot be counted exactly. */
 async function confirmAcrossCells(

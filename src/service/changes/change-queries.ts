@@ -9,7 +9,7 @@ import type { SpanCondition, TraceCondition } from '../../query/language/query.t
 import type { CallChange } from './change-detection.ts';
 import type { CallAttribute } from './watched-span.ts';
 
-const versionKey = 'service.version';
+export const versionKey = 'service.version';
 
 /** The same definition of a request as in the list of services. */
 const requestCondition: SpanCondition = {
