@@ -23,7 +23,10 @@ export interface ClusterView {
   readonly clockAlarm: string | null;
   readonly mode: string;
   readonly unsettled: readonly string[];
-  readonly members: readonly { readonly id: string; readonly uncopied: { readonly blocks: number; readonly spans: number } | null }[];
+  readonly members: readonly {
+    readonly id: string;
+    readonly uncopied: { readonly blocks: number; readonly spans: number } | null;
+  }[];
 }
 
 export interface LookupResult {
