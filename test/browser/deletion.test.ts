@@ -35,7 +35,7 @@ async function openAs(client: string, width: number, prepare?: (page: Page) => P
   const page = await browser.open(`${node.url}/ui/trace/${traceId}`, 'light', { width, height: 740 });
   await prepare?.(page);
   await page.getByLabel('Token').fill(deriveTestToken(client));
-  await page.getByRole('button', { name: 'use this token' }).click();
+  await page.getByRole('button', { name: 'Use token' }).click();
   await page.getByRole('treeitem').first().waitFor();
   await page.getByText('Actions', { exact: true }).click();
   await page.getByRole('button', { name: 'Download as HTML' }).waitFor();
