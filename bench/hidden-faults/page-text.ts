@@ -79,7 +79,8 @@ export function parseNeighbors(lines: readonly string[], side: 'Callers' | 'Depe
 /** Extracts the incoming operations from the table on a service's page. */
 export function parseOperations(rows: readonly (readonly string[])[]): readonly string[] {
   const names = rows.map(([name = '']) => name);
-  const [start, end] = [names.indexOf('Incoming calls'), names.indexOf('Outgoing calls')];
+  const start = names.indexOf('Incoming calls');
+  const end = names.findIndex((name) => name === 'Outgoing calls' || name === 'Internal spans');
   return start === -1 ? [] : names.slice(start + 1, end === -1 ? names.length : end);
 }
 

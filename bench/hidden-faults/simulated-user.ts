@@ -8,7 +8,7 @@ const settleMs = 400;
 const timeoutMs = 20_000;
 const pollIntervalMs = 100;
 /** Matches the UI's loading messages. */
-const loadingPattern = /^(?:Searching|Counting|Comparing|Reading|This node is reading)/m;
+const loadingPattern = /^(?:Searching|Counting|Comparing|Checking|Loading)/m;
 
 export interface Step {
   readonly action: string;

@@ -7,6 +7,7 @@
  *    per gateway operation, and open one such trace to see where its time was spent.
  */
 import {
+  type Clue,
   parseClue,
   parseErrorPercent,
   parseFailingVersion,
@@ -38,7 +39,7 @@ export class UiInvestigation {
   }
 
   async run(): Promise<void> {
-    const clues = (await this.#user.readLines()).map(parseClue).filter((clue) => clue !== null);
+    const clues = await this.#readChanges();
     const causes = clues.filter(({ isCause }) => isCause);
     for (const { service, names } of causes) this.#recordCause([service, ...names]);
     const failingServices = clues.filter(({ kind }) => kind === 'fails').map(({ service }) => service);
@@ -56,6 +57,13 @@ export class UiInvestigation {
     if (await this.#findSlowTenant()) return;
     for (const gateway of rows.map(([name = '']) => name).filter((name) => name.endsWith('gateway')))
       if (await this.#findSlowTenantAtGateway(gateway)) return;
+  }
+
+  /** Expands the list of recent changes if it is collapsed, which counts as a click. */
+  async #readChanges(): Promise<readonly Clue[]> {
+    const card = this.#user.page.getByRole('region', { name: 'Recent changes' });
+    await this.#user.click(card.getByRole('button', { name: /^Show all/ }));
+    return (await this.#user.readLines()).map(parseClue).filter((clue) => clue !== null);
   }
 
   #recordCause(names: readonly string[]): void {
@@ -77,15 +85,15 @@ export class UiInvestigation {
 
   async #investigateFailures(service: string): Promise<void> {
     await this.#openService(service);
-    const lines = await this.#user.readLines();
     // The service page also lists detected changes. If a change names the version, the rest of the page omits it.
-    const change = lines
-      .map(parseClue)
-      .find((clue) => clue?.kind === 'fails' && clue.service === service && clue.isCause);
-    if (change != null) {
+    const change = (await this.#readChanges()).find(
+      (clue) => clue.kind === 'fails' && clue.service === service && clue.isCause,
+    );
+    if (change !== undefined) {
       this.#recordCause([service, ...change.names]);
       return;
     }
+    const lines = await this.#user.readLines();
     const version = parseFailingVersion(lines);
     if (version !== null) {
       this.#recordCause([service, version]);
