@@ -9,9 +9,10 @@ import { beforeAll, expect, test } from 'vitest';
 import { measureStoredBytes, readWrittenBytes } from '../../bench/harness/measure.ts';
 import { LocalCluster } from '../../cluster/local-cluster.ts';
 import type { LocalNode } from '../../cluster/local-node.ts';
+import { limits } from '../../src/common/limits.ts';
 import { readKernelSyncs, buildStraceCommand } from '../support/strace.ts';
 import { OtlpWorkload } from '../support/otlp-workload.ts';
-import { waitForLeader, QuorateClient } from '../support/quorate-client.ts';
+import { eventually, waitForLeader, QuorateClient } from '../support/quorate-client.ts';
 
 const exports = 64;
 
@@ -67,6 +68,10 @@ beforeAll(async () => {
 
   try {
     await waitForLeader(clients);
+    // Nodes write their ballast file in the background, which would otherwise count as a cost of the exports.
+    await eventually('the ballast files to be complete', async () =>
+      cluster.nodes.every(({ data }) => measureStoredBytes(data).ballast >= limits.ballastBytes),
+    );
     const serial = await measureCost(async () => {
       const sizes: number[] = [];
       while (sizes.length < exports) sizes.push(await exportNext());
