@@ -95,3 +95,10 @@ function formatWithUnit(value: number, unitNames: readonly string[]): string {
 }
 
 export { formatDollars } from '../src/common/format.ts';
+
+/** Formats an axis tick without rounding it to cents, which would give neighboring ticks the same label. */
+export function formatAxisDollars(dollars: number): string {
+  // Ticks are multiples of a step, and have floating-point error.
+  const text = String(Number(dollars.toPrecision(6)));
+  return /\.\d$/.test(text) ? `$${text}0` : `$${text}`;
+}

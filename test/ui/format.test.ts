@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 import { panRange, computeTicks, clampRange, zoomRange } from '../../ui/charts/range.ts';
 import { computeTimeTicks } from '../../ui/charts/time-ticks.ts';
 import {
+  formatAxisDollars,
   formatBytes,
   formatCount,
   formatDuration,
@@ -91,4 +92,8 @@ test('parses a timestamp in any unit to the same instant', () => {
   for (const time of ['1798552320', '1798552320000', '1798552320000000', '1798552320000000000', '2026-12-29T13:52:00Z'])
     expect(parseTimestampNs(time), time).toBe('1798552320000000000');
   for (const time of ['', 'yesterday', '5']) expect(parseTimestampNs(time), time).toBeNull();
+});
+
+test('gives each tick of a cost axis a distinct label', () => {
+  expect([0, 0.005, 0.01, 0.015, 0.1 * 3, 2].map(formatAxisDollars).join(' ')).toBe('$0 $0.005 $0.01 $0.015 $0.30 $2');
 });

@@ -5,7 +5,7 @@ import { pushParameters } from '../../router.ts';
 import { drawBars } from '../../charts/draw-series.ts';
 import { type ChartCursor, TimeChart } from '../../charts/time-chart.tsx';
 import { buildValueAxis } from '../../charts/value-axis.ts';
-import { formatCompact, formatClock, formatCount, formatDollars, toNs } from '../../format.ts';
+import { formatAxisDollars, formatCompact, formatClock, formatCount, formatDollars, toNs } from '../../format.ts';
 import { settings } from '../../settings.ts';
 
 interface ChartSpec {
@@ -23,9 +23,6 @@ const charts: readonly ChartSpec[] = [
 ];
 /** The error axis extends to at least this fraction of the peak call count. */
 const minErrorAxisFraction = 0.1;
-
-const formatAxisDollars = (dollars: number): string =>
-  `$${dollars > 0.01 && dollars < 1 ? dollars.toFixed(2) : dollars}`;
 
 export interface UsageChartsProps {
   readonly response: Pick<UsageResponse, 'fromMs' | 'stepMs' | 'overTime'>;
