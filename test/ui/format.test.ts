@@ -38,7 +38,7 @@ test('formats byte sizes and timestamps', () => {
   expect([formatBytes(999), formatBytes(27_000_000)]).toEqual(['999 B', '27.0 MB']);
   const ms = Date.UTC(2026, 11, 21, 14, 21, 7, 312);
   expect(formatTime(ms, 'utc', { date: true })).toBe('2026-12-21 14:21:07.312');
-  expect(formatTime(Number.NaN, 'utc')).toBe('at an unknown time');
+  expect(formatTime(Number.NaN, 'utc')).toBe('unknown time');
 });
 
 test('zooms around the pointer, and stays within bounds', () => {
