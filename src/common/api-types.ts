@@ -256,9 +256,9 @@ export interface DetectedChange {
   readonly attribute: { readonly key: string; readonly value: string } | null;
   /** The interval in which the change began, in milliseconds since the Unix epoch. */
   readonly sinceMs: readonly [number, number];
-  /** Null if the change is ongoing. */
+  /** Null if no recovery is proven. `time.to` is then when the change was last seen: it is ongoing if that is recent. */
   readonly untilMs: number | null;
-  /** The interval in which the change ended. Absent if it is ongoing, or if an older version published it. */
+  /** The interval in which the change ended. Absent if `untilMs` is null, or if an older version published it. */
   readonly untilRangeMs?: readonly [number, number];
   /**
    * `q` is a query for the affected spans within `time`: the failed ones, the slow ones, or all calls, depending on

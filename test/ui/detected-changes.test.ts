@@ -68,7 +68,7 @@ const at = (minute: number): number => noonMs + minute * minuteMs;
 test.each([
   [{}, 'Ongoing', 'Since 12:00'],
   [{ sinceMs: [at(-8), at(1)] }, 'Ongoing', 'Since about 12:00'],
-  [{ time: { from: `${at(0)}000000`, to: `${at(15) - 1}999999` } }, 'No traffic', 'Since 12:00, no calls after 12:15'],
+  [{ time: { from: `${at(0)}000000`, to: `${at(15) - 1}999999` } }, 'Unclear', 'Since 12:00, last seen 12:15'],
   [{ untilMs: at(10), untilRangeMs: [at(9), at(11)] }, 'Ended', '12:00 to 12:10'],
   [{ untilMs: at(10), untilRangeMs: [at(9), at(16)] }, 'Ended', '12:00 to about 12:10'],
 ] as const)('describes the times of %o as "%s: %s"', (overrides, status, period) => {

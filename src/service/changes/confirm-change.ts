@@ -18,6 +18,7 @@ import { buildRequestsQuery, removeAttribute, selectFailedCalls, selectSlowCalls
 import {
   type Episode,
   findEpisodes,
+  getReportedRange,
   isSharedByOtherValues,
   isSubstantial,
   type Ratio,
@@ -178,7 +179,11 @@ async function describeEpisodes(
   const baseline = select(result.hasOwnBaseline ? own : operation, result.baselineRange);
   const changes: DetectedChange[] = [];
   for (const episode of episodes) {
-    const observed = select(own, episode);
+    const reportedRange = getReportedRange(request, episode);
+    const observed = select(own, reportedRange);
+    // As in `findEpisodes`, inconclusive minutes count against a change even if they are not reported.
+    const isShortened = reportedRange.end < episode.end;
+    if (kind === 'slow' && isShortened && (await compareDurations(select(own, episode), baseline)) === null) continue;
     const durations = kind === 'slow' ? await compareDurations(observed, baseline) : {};
     if (durations === null) continue;
     changes.push({

@@ -2,8 +2,9 @@
  * Finds when a change began and ended in exact per-minute counts, by binary segmentation with a likelihood ratio test.
  * Scores read like z-scores, and minutes are indexes into the series.
  *
- * A change is ongoing unless the counts prove otherwise. It has ended only if the later calls are significantly better
- * than those during the change, and not substantially worse than the baseline. A lack of calls proves nothing.
+ * A change has ended only if the later calls are significantly better than those during the change, and not
+ * substantially worse than the baseline. It extends to the present only if recent calls show it. A lack of calls proves
+ * neither, so a change can have no end and yet be reported for past minutes only.
  */
 import { computeSignedLikelihoodRoot } from '../../query/analysis/likelihood-ratio.ts';
 import type { ChangeKind, MinuteRange } from './change-detection.ts';
@@ -55,8 +56,10 @@ export interface EpisodeRequest {
 export interface Episode extends MinuteRange {
   /** The earliest and latest plausible values of `start`. */
   readonly startRange: readonly [number, number];
-  /** The same for `end`, or null if the episode is ongoing. `end` then follows the last minute that has calls. */
+  /** The same for `end`, or null if no recovery is proven. `end` then follows the last minute that has calls. */
   readonly endRange: readonly [number, number] | null;
+  /** Follows the last minute whose counts show the change. The calls from here to `end` are inconclusive. */
+  readonly evidenceEnd: number;
 }
 
 export interface EpisodeResult {
@@ -86,6 +89,8 @@ const minUnsuspectedScore = 5.5;
 /** Strict, because every refresh is another chance to mistake a lucky streak for a recovery. */
 const minRecoveryScore = 5;
 const minRecoveryMinutes = 3;
+/** A change that continues can go unseen for this long by chance, because its affected calls may be rare. */
+const maxUnseenMinutes = 4;
 /** A replaced version or instance must have missed this many calls, given its share of the operation. */
 const minMissingCalls = 15;
 /** The operation's baseline counts as this many calls, which stabilizes the fit for rare attribute values. */
@@ -103,11 +108,23 @@ export const isSubstantial = (kind: ChangeKind, observed: Ratio, baseline: Ratio
   toRate(observed) - toRate(baseline) > minEffects[kind].increase &&
   toRate(observed) >= minEffects[kind].factor * toRate(baseline);
 
-/** Whether the other values of the attribute fared about as badly, so that naming this value would mislead. */
-export function isSharedByOtherValues({ series, operationSeries }: EpisodeRequest, { start, end }: Episode): boolean {
-  const own = series.sum(start, end);
-  const others = subtract(operationSeries.sum(start, end), own);
-  return others.total >= minComparisonCalls && compareProportions(own, others) < minSecondaryScore;
+/** Returns the minutes that a headline may claim. They reach the present only if recent calls show the change. */
+export function getReportedRange({ series }: EpisodeRequest, episode: Episode): MinuteRange {
+  const { start, end, endRange, evidenceEnd } = episode;
+  return { start, end: endRange === null && series.length - evidenceEnd > maxUnseenMinutes ? evidenceEnd : end };
+}
+
+/**
+ * Whether the other values of the attribute fared about as badly, so that naming this value would mislead. The value
+ * must also stand out without the inconclusive minutes. If the others made more of their calls after a shared incident,
+ * those minutes dilute their rate more than its own (Simpson's paradox).
+ */
+export function isSharedByOtherValues({ series, operationSeries }: EpisodeRequest, episode: Episode): boolean {
+  return [episode.end, episode.evidenceEnd].some((end) => {
+    const own = series.sum(episode.start, end);
+    const others = subtract(operationSeries.sum(episode.start, end), own);
+    return others.total >= minComparisonCalls && compareProportions(own, others) < minSecondaryScore;
+  });
 }
 
 const compareProportions = (a: Ratio, b: Ratio): number =>
@@ -159,7 +176,7 @@ class EpisodeFinder {
     const operationBaseline = operationSeries.sum(baselineRange.start, baselineRange.end);
     if (operationBaseline.total < minBaselineCalls) return null;
     const hasOwnBaseline = ownBaseline.total >= minBaselineCalls;
-    const isConfirmed = ({ start, end }: Episode): boolean => {
+    const isConfirmed = ({ start, end }: MinuteRange): boolean => {
       const observed = series.sum(start, end);
       return (
         observed.affected >= minAffectedCalls &&
@@ -169,7 +186,10 @@ class EpisodeFinder {
         !this.#isDueToMissingRequests({ start, end }, baselineRange)
       );
     };
-    const episodes = [...this.#followEpisodes(onset, peak, baselineRange)].filter(isConfirmed);
+    // Inconclusive minutes count against a change even if they are not reported, or any burst would confirm itself.
+    const episodes = [...this.#followEpisodes(onset, peak, baselineRange)].filter(
+      (episode) => isConfirmed(episode) && isConfirmed(getReportedRange(this.#request, episode)),
+    );
     return episodes.length === 0 ? null : { baselineRange, hasOwnBaseline, episodes };
   }
 
@@ -211,8 +231,17 @@ class EpisodeFinder {
       }
       const beginning = { start: first.start, startRange: this.#findStartRange(first, healthyFrom) };
       yield hasRecovered
-        ? { ...beginning, end: last.end, endRange: this.#findEndRange(last, after.end, baseline) }
-        : { ...beginning, ...this.#findLastCall(first.start, baselineRange) };
+        ? {
+            ...beginning,
+            end: last.end,
+            endRange: this.#findEndRange(last, after.end, baseline),
+            evidenceEnd: last.end,
+          }
+        : {
+            ...beginning,
+            ...this.#findLastCall(first.start, baselineRange),
+            evidenceEnd: this.#findEvidenceEnd(last.end, baseline, peakRatio),
+          };
       if (next === null) return;
       [first, last, healthyFrom] = [next, next, last.end];
     }
@@ -230,6 +259,16 @@ class EpisodeFinder {
       this.#compare(during, evidence) >= minRecoveryScore * Math.sqrt(burstiness) &&
       this.#scoreElevation(series.sum(after.start, after.end), baseline, during) < minSecondaryScore
     );
+  }
+
+  /** Extends a change from the minute `from` for as long as the calls that directly follow it remain elevated. */
+  #findEvidenceEnd(from: number, baseline: Ratio, peak: Ratio): number {
+    let best = { end: from, score: minSecondaryScore };
+    for (let end = from + 1; end <= this.#series.length; end += 1) {
+      const score = this.#scoreElevation(this.#series.sum(from, end), baseline, peak);
+      if (score > best.score) best = { end, score };
+    }
+    return best.end === from ? from : this.#findEvidenceEnd(best.end, baseline, peak);
   }
 
   /** Ends an episode at its last call. It is over only if healthy versions or instances have taken over the calls. */

@@ -122,6 +122,20 @@ test.each([
   expect((await read()).changes).toMatchObject([{ kind: 'failed', operation: 'SELECT items', to, spans: 720 }]);
 });
 
+test.each<[string, CartFault]>([
+  ['cart: error rate for tenant.id=elm rose from 0% to 100% (40 of 40 calls), 25-', { requestFails: true }],
+  ['cart: p50 latency of GET /cart for tenant.id=elm rose from 30.0 ms to 330 ms, 25-', { requestDelayMs: 300 }],
+])('stops where it last saw %s, if later calls are too few to prove a recovery', async (headline, fault) => {
+  const { write, read } = await startNode();
+  const traces = generateCartTraffic(startMs, ({ tenant, minute }) => tenant === 'elm' && minute < 30 && fault);
+  const isLaterCall = ([request]: readonly WatchedSpan[]): boolean =>
+    request?.attributes.get('tenant.id') === 'elm' && toMinute(request.startMs) >= 30;
+  await write([...traces.filter((trace) => !isLaterCall(trace)), ...traces.filter(isLaterCall).slice(-2)]);
+  const { changes } = await read();
+  expect(changes.map(describe)).toEqual([headline]);
+  expect(changes).toMatchObject([{ of: 40, time: { to: `${startMs + 30 * minuteMs - 1}999999` } }]);
+});
+
 const repeatedQueries = generateCartTraffic(startMs, () => ({ queries: 16 }), { hasGateway: false });
 const repeatedQueriesHeadline = `cart: ${queries} rose from 2 to 16 per request, 25-`;
 

@@ -1,7 +1,13 @@
 /** When a change began, and whether it has ended, according to exact per-minute counts. */
 import { expect, test } from 'vitest';
 import type { ChangeKind } from '../../../src/service/changes/change-detection.ts';
-import { findEpisodes, RatioSeries } from '../../../src/service/changes/episodes.ts';
+import {
+  type EpisodeRequest,
+  findEpisodes,
+  getReportedRange,
+  isSharedByOtherValues,
+  RatioSeries,
+} from '../../../src/service/changes/episodes.ts';
 
 /** Consecutive minutes with the same counts. */
 type Phase = readonly [minutes: number, affected: number, total: number];
@@ -125,4 +131,57 @@ test('a rollback ends a change, unless the other versions fail too', () => {
       [10, 18, 60],
     ]),
   ).toEqual(['30-']);
+});
+
+function createRequest(series: RatioSeries, operationSeries = series): EpisodeRequest {
+  return { kind: 'failed', series, operationSeries, suspected: { start: 30, end: 40 }, canBeReplaced: false };
+}
+
+test.each<[string, readonly Phase[], number]>([
+  ['continue to fail', [failing(10)], 50],
+  [
+    'fail less often',
+    [
+      [10, 1, 30],
+      [10, 2, 30],
+    ],
+    60,
+  ],
+  ['have been healthy only briefly', [[4, 0, 1]], 44],
+  ['are healthy, but too few to prove a recovery', [[5, 0, 1]], 40],
+  [
+    'fail less often, and then are too few to tell',
+    [
+      [2, 1, 5],
+      [6, 0, 1],
+    ],
+    42,
+  ],
+  ['have stopped', [silent(20)], 40],
+])('a change without an end is reported as far as it is seen if later calls %s', (_, later, end) => {
+  const request = createRequest(toSeries([healthy(30), failing(10), ...later]));
+  const episodes = findEpisodes(request)?.episodes ?? [];
+  expect(episodes.map((episode) => ({ ...getReportedRange(request, episode), endRange: episode.endRange }))).toEqual([
+    { start: 30, end, endRange: null },
+  ]);
+});
+
+test.each([
+  ['all tenants', 15, true],
+  ['that tenant alone', 3, false],
+])('compares a rare tenant with the others during an incident of %s, not after it', (_, failedCalls, isShared) => {
+  const request = createRequest(
+    toSeries([
+      [30, 0, 2],
+      [6, 3, 5],
+      [15, 0, 1],
+    ]),
+    toSeries([
+      [30, 0, 20],
+      [6, failedCalls, 30],
+      [15, 0, 30],
+    ]),
+  );
+  const episodes = findEpisodes(request)?.episodes ?? [];
+  expect(episodes.map((episode) => isSharedByOtherValues(request, episode))).toEqual([isShared]);
 });

@@ -154,9 +154,14 @@ export function describeChangeTimes(
     const period = `${start.replace('about', 'About')} to ${formatEstimate(untilMs, untilRangeMs)}`;
     return { status: 'Ended', tone: '', period, detail };
   }
-  const lastCallMs = toMs(time.to) + 1;
-  if (analyzedToMs - lastCallMs <= maxNormalLagMs)
+  const lastSeenMs = toMs(time.to) + 1;
+  if (analyzedToMs - lastSeenMs <= maxNormalLagMs)
     return { status: 'Ongoing', tone: 'error', period: `Since ${start}`, detail };
-  const period = `Since ${start}, no calls after ${formatClock(lastCallMs, zone)}`;
-  return { status: 'No traffic', tone: 'warn', period, detail };
+  const lastSeen = formatClock(lastSeenMs, zone);
+  return {
+    status: 'Unclear',
+    tone: 'warn',
+    period: `Since ${start}, last seen ${lastSeen}`,
+    detail: `${detail}. There are too few calls after ${lastSeen} to determine whether it has ended.`,
+  };
 }

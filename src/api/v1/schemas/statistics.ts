@@ -251,10 +251,13 @@ const change = object({
   to: [string.nullable(), 'The called address, or null for calls that the service receives.'],
   attribute: [attribute, 'Only calls with this attribute changed. Null if all did.'],
   sinceMs: [z.tuple([number, number]), 'The change began between these times, in milliseconds since the Unix epoch.'],
-  untilMs: [number.nullable(), 'When the change ended, or null if it is ongoing.'],
+  untilMs: [
+    number.nullable(),
+    'When the change ended, or null if no recovery is proven. `time.to` is then when it was last seen.',
+  ],
   untilRangeMs: [
     z.tuple([number, number]).optional(),
-    'The change ended between these times. Absent if it is ongoing.',
+    'The change ended between these times. Absent if `untilMs` is null.',
   ],
   q: [string, 'A query for the failed, slow or repeated calls.'],
   time: [changeTime, 'The time range of `spans` and `of`.'],
