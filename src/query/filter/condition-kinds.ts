@@ -11,6 +11,7 @@ import { type AttributeRanges, readServiceVersion, type SpanFields } from '../..
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { AttributeMatcher } from './attribute-matcher.ts';
 import { formatAttributeTest, formatQueryDuration, formatStringTest } from '../language/format-value.ts';
+import { compilePattern } from '../language/pattern.ts';
 import type { LeafCondition, ValueTest } from '../language/query.ts';
 import { spanKinds, statuses } from '../language/keywords.ts';
 import {
@@ -149,8 +150,7 @@ export const conditionKinds: {
   }),
   text: ({ text, speaker }) => {
     const fullTextMatcher = new FullTextMatcher(text);
-    const requiredSubstring =
-      fullTextMatcher.commonSubstring.length >= minSubstringBytes ? fullTextMatcher.commonSubstring : null;
+    const requiredSubstring = keepIfSelective(fullTextMatcher.commonSubstring);
     const residualPredicate: ResidualPredicate = {
       requiredSubstring,
       matches: (bytes, { start, end }) =>
@@ -215,7 +215,10 @@ export const conditionKinds: {
         predicate.matches(resourceBytes, resource) || predicate.matches(scopeBytes, scope) || residualPredicate;
     },
     cost: 2,
-    requiredSubstring: findRequiredSubstring(test),
+    // A getter, so that formatting a condition does not compile its pattern.
+    get requiredSubstring() {
+      return findRequiredSubstring(test);
+    },
   }),
 };
 
@@ -237,13 +240,17 @@ function toScopePredicate(matches: ResidualPredicate['matches']): ScopePredicate
 /** Shorter substrings occur in too many spans to be selective. */
 const minSubstringBytes = 4;
 
+/** Returns `substring` if it is long enough to be worth searching for, and otherwise null. */
+export const keepIfSelective = (substring: Buffer | null): Buffer | null =>
+  substring !== null && substring.length >= minSubstringBytes ? substring : null;
+
 /** Returns the bytes that every matching attribute contains, or null if a non-string value could match too. */
 function findRequiredSubstring(test: ValueTest): Buffer | null {
+  if (test.kind === 'pattern') return keepIfSelective(compilePattern(test.pattern).requiredSubstring);
   if (test.kind !== 'equals' && test.kind !== 'prefix') return null;
   const matchesOnlyStrings =
     test.kind === 'prefix' ? !isNumericPrefix(test) : test.isString || !canEqualNonString(test.text);
-  const text = Buffer.from(test.text);
-  return matchesOnlyStrings && text.length >= minSubstringBytes ? text : null;
+  return matchesOnlyStrings ? keepIfSelective(Buffer.from(test.text)) : null;
 }
 
 /**

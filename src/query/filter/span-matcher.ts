@@ -89,7 +89,7 @@ function compile(condition: SpanCondition): ScopePredicate {
         const result = compiled(scope);
         if (result === false) return false;
         const passes = (bytes: Uint8Array, fields: SpanFields): boolean => condition.passes(scope, bytes, fields);
-        const { requiredSubstring = null } = condition;
+        const requiredSubstring = findSpanSubstring(condition.requiredSubstring ?? null, scope);
         if (result === true) return { requiredSubstring, matches: passes };
         return {
           requiredSubstring: requiredSubstring ?? result.requiredSubstring,
@@ -100,6 +100,11 @@ function compile(condition: SpanCondition): ScopePredicate {
     default:
       return getConditionHandler(condition).compileForSpan();
   }
+}
+
+/** Returns `substring` if the spans of the scope must contain it themselves, and null if the scope can supply it. */
+function findSpanSubstring(substring: Buffer | null, { resourceBytes, scopeBytes }: BlockScope): Buffer | null {
+  return substring === null || Buffer.concat([resourceBytes, scopeBytes]).includes(substring) ? null : substring;
 }
 
 function findRequiredSubstring(condition: SpanCondition): Buffer | null {

@@ -16,14 +16,31 @@ export function compileStringTest(test: StringTest): StringPredicate {
 
 function compilePatternTest({ pattern, prefixLimit }: PatternTest): StringPredicate {
   const compiled = compilePattern(pattern);
+  const { requiredSubstring } = compiled;
   const maxBytes = compiled.maxBytes * (prefixLimit?.workFactor ?? 1);
   // These assertions can match at the truncation point although they do not match in the whole string.
   const dependsOnEnd = /\$|\\[zbB]/.test(pattern);
   return (bytes, start, end) => {
+    // The whole string is searched, regardless of `maxBytes`. A string without the substring is therefore never
+    // undecided, and scans can skip it without changing the result.
+    if (requiredSubstring !== null && !containsBytes(requiredSubstring, bytes, start, end)) return false;
     const isMatch = compiled.test(decodeUtf8Range(bytes, start, Math.min(end, start + maxBytes)));
     if (prefixLimit === undefined || end - start <= maxBytes || (isMatch && !dependsOnEnd)) return isMatch;
     return prefixLimit.onUndecided();
   };
+}
+
+/** Up to this length, a loop is faster than a call to native code. */
+const maxLoopSearchBytes = 96;
+
+/** Whether bytes[start, end) contains `substring`, which must not be empty. */
+function containsBytes(substring: Buffer, bytes: Uint8Array, start: number, end: number): boolean {
+  if (end - start > maxLoopSearchBytes)
+    return Buffer.from(bytes.buffer, bytes.byteOffset + start, end - start).includes(substring);
+  const firstByte = substring[0];
+  for (let offset = start; offset <= end - substring.length; offset += 1)
+    if (bytes[offset] === firstByte && hasBytesAt(substring, bytes, offset)) return true;
+  return false;
 }
 
 /** Decodes bytes[start, end). */

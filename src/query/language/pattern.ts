@@ -11,6 +11,8 @@ export interface Pattern {
   readonly maxBytes: number;
   /** Whether the pattern matches anywhere in the string. */
   readonly test: (text: string) => boolean;
+  /** Bytes that the UTF-8 source of every matching string contains, even if it is invalid. Null if none are known. */
+  readonly requiredSubstring: Buffer | null;
 }
 
 /** The pattern is invalid or too large. The message explains how to fix it. */
@@ -43,7 +45,36 @@ export function compilePattern(pattern: string): Pattern {
       ? Infinity
       : Math.min(limits.patternTextBytesMax, Math.floor(limits.patternWorkMax / compiled.programSize())),
     test: (text) => compiled.test(text),
+    requiredSubstring: findRequiredLiteral(compiled),
   };
+}
+
+/** A node of the boolean formula over literals that RE2JS derives from a pattern, and that every match satisfies. */
+interface Prefilter {
+  readonly type: number;
+  readonly str: string;
+  readonly subs: readonly Prefilter[];
+}
+
+/** RE2JS does not export these constants. */
+const prefilterTypes = { exact: 1, and: 2 } as const;
+
+/** Returns the longest literal that every match contains. The prefilter omits literals that ignore case. */
+function findRequiredLiteral(compiled: RE2JS): Buffer | null {
+  const prefilter = compiled.re2().prefilter as Prefilter | null;
+  if (prefilter === null) return null;
+  const [longest = null] = (prefilter.type === prefilterTypes.and ? prefilter.subs : [prefilter])
+    .flatMap(({ type, str }) => (type === prefilterTypes.exact ? (encodeLiteral(str) ?? []) : []))
+    .toSorted((a, b) => b.length - a.length);
+  return longest;
+}
+
+/**
+ * Returns the only bytes that decode to `literal`. Returns null if there are others, because all invalid UTF-8 decodes
+ * to U+FFFD, or if there are none.
+ */
+export function encodeLiteral(literal: string): Buffer | null {
+  return literal === '' || literal.includes('\ufffd') || !literal.isWellFormed() ? null : Buffer.from(literal);
 }
 
 /** Matches an alternation of literals, dots and escaped punctuation. */
@@ -75,7 +106,7 @@ function compileList(pattern: string): Pattern | null {
     limits.patternTextBytesMax,
     Math.floor((nativeSpeedup * limits.patternWorkMax) / pattern.length),
   );
-  return { maxBytes: isAnchored ? Infinity : maxBytes, test: (text) => compiled.test(text) };
+  return { maxBytes: isAnchored ? Infinity : maxBytes, test: (text) => compiled.test(text), requiredSubstring: null };
 }
 
 /**

@@ -42,7 +42,7 @@ export type SpanCondition =
       readonly kind: 'checked';
       readonly operands: SpanCondition;
       readonly passes: SpanPredicate;
-      /** A byte sequence that every span accepted by `passes` contains, if one is known. */
+      /** A byte sequence that every span accepted by `passes` contains, either itself or in its resource or scope. */
       readonly requiredSubstring?: Buffer | null;
     };
 

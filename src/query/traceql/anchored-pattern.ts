@@ -1,5 +1,5 @@
 /** TraceQL patterns, which must match the whole string. */
-import { compilePattern, computePatternCost } from '../language/pattern.ts';
+import { compilePattern, computePatternCost, encodeLiteral } from '../language/pattern.ts';
 import type { AnchoredPattern } from './ast.ts';
 
 export const computeAnchoredPatternCost = (source: string): number =>
@@ -31,4 +31,11 @@ function parseLiterals(source: string): string[] | null {
 /** Only a prefix of a very long string is tested (see pattern.ts). */
 export function matchesAnchoredPattern({ literals, compiled }: AnchoredPattern, text: string): boolean {
   return literals === null ? compiled.test(text.slice(0, compiled.maxBytes)) : literals.has(text);
+}
+
+/** Returns bytes that the UTF-8 source of every matching string contains, or null if none are known. */
+export function findAnchoredPatternSubstring({ literals, compiled }: AnchoredPattern): Buffer | null {
+  if (literals === null) return compiled.requiredSubstring;
+  const [literal, ...otherLiterals] = literals;
+  return literal === undefined || otherLiterals.length > 0 ? null : encodeLiteral(literal);
 }

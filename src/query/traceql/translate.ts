@@ -5,6 +5,7 @@
 import { type AttributeValue, decodeAttributeValue } from '../../otlp/read-trace.ts';
 import type { SpanFields } from '../../otlp/span-fields.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
+import { keepIfSelective } from '../filter/condition-kinds.ts';
 import { hasBytesAt } from '../filter/string-predicates.ts';
 import { spanKinds, statuses } from '../language/keywords.ts';
 import {
@@ -14,6 +15,7 @@ import {
   type StringTest,
   type TraceCondition,
 } from '../language/query.ts';
+import { findAnchoredPatternSubstring } from './anchored-pattern.ts';
 import { compileExpressionPredicate, testValue, toTraceqlValue, findAttributeValue } from './evaluate.ts';
 import { decodeStoredSpan, type EncodedSpan } from './span-decoder.ts';
 import {
@@ -77,8 +79,14 @@ function withResidualPredicate(pruningCondition: SpanCondition, expression: Expr
     kind: 'checked',
     operands: pruningCondition,
     passes: compileSpanAttributePredicate(expression) ?? testDecodedSpan,
-    requiredSubstring: findLinkedId(expression),
+    requiredSubstring: findLinkedId(expression) ?? findPatternSubstring(expression),
   };
+}
+
+/** For `=~` on an attribute, returns bytes that every matching value contains, if any are known. Otherwise null. */
+function findPatternSubstring(expression: Expression): Buffer | null {
+  if (expression.kind !== 'match' || expression.isNegated || expression.operand.kind !== 'attribute') return null;
+  return keepIfSelective(findAnchoredPatternSubstring(expression.pattern));
 }
 
 /**
