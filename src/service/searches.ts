@@ -16,6 +16,7 @@ import { type AgentUsage, computeAgentUsage, type UsageRequest } from '../query/
 import { type TraceComparison, type TraceComparisonRequest, compareTraces } from '../query/analysis/compare-traces.ts';
 import { formatQuery } from '../query/language/format-query.ts';
 import type { Query, TraceCondition } from '../query/language/query.ts';
+import type { ReadView } from '../query/read-view.ts';
 import type { TimeSteps } from '../query/scan/time-steps.ts';
 import { areOperandIndexesValid, ensureRanked } from '../query/search/ranking.ts';
 import {
@@ -78,7 +79,7 @@ export interface SearchContinuation {
   /** The last log entry that the search covers. */
   readonly lastIndex: LogIndex;
   readonly time: TimeRangeNs;
-  readonly position: SearchPosition | null;
+  readonly position: SearchPosition;
 }
 
 /** All readable spans of a trace, from the archive and the log. */
@@ -199,6 +200,26 @@ export class SearchService {
     return this.#views.withView(consistency, { kind: 'search', timeBudgetMs }, read);
   }
 
+  /**
+   * Runs `read` on a view of the log entries that a paginated search covers, without the archive. `hasExpired` is true
+   * if part of the search's time range has expired.
+   */
+  withContinuationView<Result>(
+    { lastIndex, time }: SearchContinuation,
+    timeBudgetMs: number,
+    read: (view: ReadView) => Promise<Result>,
+  ): Promise<{ readonly result: Result; readonly hasExpired: boolean }> {
+    return readWithConsistency(this.#views.node, null, async (context) => {
+      const request = { kind: 'search', timeBudgetMs, maxIndex: lastIndex } as const;
+      const { view, coveredRange, release } = await this.#views.open(context, request);
+      try {
+        return { result: await read(view), hasExpired: this.#isPartlyExpired(coveredRange.afterIndex, [], time) };
+      } finally {
+        release();
+      }
+    });
+  }
+
   /** Returns the number and size of the archive files that a search of this time range may read. */
   async estimateArchiveSearch(time: TimeRangeNs): Promise<ArchiveScanEstimate> {
     const { archive } = this.#archiveDeps;
@@ -216,6 +237,11 @@ export class SearchService {
   #getOldestCoveredMs([oldest]: readonly ArchivedFile[]): number {
     if (oldest === undefined) return this.#views.node.context.log.base?.timeMs ?? 0;
     return oldest.first <= emptyLog.index + 1 ? 0 : oldest.firstMs;
+  }
+
+  /** Whether `time` starts before the data in `files` and in the log entries after `afterIndex`. */
+  #isPartlyExpired(afterIndex: LogIndex, files: readonly ArchivedFile[], time: TimeRangeNs): boolean {
+    return afterIndex > emptyLog.index && this.#getOldestCoveredMs(files) * nsPerMsNumber > Number(time.fromNs);
   }
 
   /** Like `readWithConsistency`, but gives an archive search a longer deadline. */
@@ -285,13 +311,10 @@ export class SearchService {
       const skipped = [...archiveState.skipped.values()];
       if (this.#archiveDeps.archive !== null) await requireStillArchived(this.#archiveDeps.archive, files, skipped);
       const skippedFiles = deduplicateFaults(view.visibility.maskFaults(skipped));
-      const isPartlyExpired =
-        coveredRange.afterIndex > emptyLog.index &&
-        this.#getOldestCoveredMs(files) * nsPerMsNumber > Number(time.fromNs);
       return {
         ...end,
         next: next === null ? null : encodePageToken(request.query, { lastIndex, time, position: next }),
-        hasExpired: next === null && isPartlyExpired,
+        hasExpired: next === null && this.#isPartlyExpired(coveredRange.afterIndex, files, time),
         ...(skippedFiles.length === 0 ? {} : { skippedFiles }),
       };
     } finally {
@@ -352,10 +375,7 @@ export function prependResult(first: IteratorResult<RankedSummary, SearchPageEnd
 const tokenVersion = 1;
 const hashQuery = (query: Query): number => crc32(Buffer.from(formatQuery({ ...query, lastMs: null })));
 
-export function encodePageToken(
-  query: Query,
-  { lastIndex, time, position }: SearchContinuation & { readonly position: SearchPosition },
-): string {
+export function encodePageToken(query: Query, { lastIndex, time, position }: SearchContinuation): string {
   const { rankNs, traceId, scanToNs, operandIndexes } = position;
   const fields = [
     tokenVersion,

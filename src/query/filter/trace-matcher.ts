@@ -54,7 +54,7 @@ interface CachedScope {
   readonly matchers: readonly ScopeMatcher[];
 }
 
-interface Interval {
+export interface Interval {
   startNs: bigint;
   endNs: bigint;
 }
@@ -235,7 +235,7 @@ export class TraceMatcher {
  * Extends `interval` in place to cover a span. A span without a start time is treated as an instant at its end. A span
  * with neither time counts only if no other span has one.
  */
-function extendInterval(interval: Interval | null, rawStartNs: bigint, endNs: bigint): Interval {
+export function extendInterval(interval: Interval | null, rawStartNs: bigint, endNs: bigint): Interval {
   const startNs = rawStartNs === 0n ? endNs : rawStartNs;
   // A span that ends before it starts has a duration of zero.
   const lastNs = endNs > startNs ? endNs : startNs;

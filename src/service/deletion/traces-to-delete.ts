@@ -1,13 +1,26 @@
 /**
  * Finds all traces that match the query of a deletion, in the archive and in the log up to the entry at which the
- * search started. The search is paginated, so a million traces need no more memory than a few thousand.
+ * search started.
+ *
+ * The search begins as a ranked search, which is paginated and looks up each trace. Once enough traces have matched to
+ * justify a scan of the log, it finds the rest as a set (trace-set-search.ts), which takes about 64 bytes per trace. It
+ * stays with the ranked search, or returns to it, if it needs the archive or if the set search gives up.
  */
 import { type FileFault, deduplicateFaults } from '../../common/archive-faults.ts';
+import { createBugError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { Query } from '../../query/language/query.ts';
+import type { ReadView } from '../../query/read-view.ts';
 import { MatchingSpanCollector } from '../../query/search/matching-spans.ts';
+import {
+  canSearchAsSet,
+  defaultBytesPerLookup,
+  estimateScanCost,
+  type TraceSetOptions,
+  TraceSetSearch,
+} from '../../query/search/trace-set-search.ts';
 import type { TimeRangeNs } from '../../query/time-range.ts';
-import type { SearchService, SearchPageRequest } from '../searches.ts';
+import { decodePageToken, type SearchContinuation, type SearchService, type SearchPageRequest } from '../searches.ts';
 
 export interface DeletionCriteria {
   readonly query: Query;
@@ -33,17 +46,112 @@ export interface SkippedData {
   readonly hasExpired: boolean;
 }
 
-/** After each page, the search releases its permit so that other searches can run. */
-const tracesPerPage = 2_000;
+export type DeletionSearchService = Pick<SearchService, 'readPage' | 'estimateArchiveSearch' | 'withContinuationView'>;
+
+export interface DeletionSearchTuning extends TraceSetOptions {
+  /** After each page, the search releases its permit so that other searches can run. */
+  readonly tracesPerPage: number;
+}
+
+type DeletionPages<Result> = AsyncGenerator<DeletionCandidates & SkippedData, Result, void>;
+
+const defaultTuning: DeletionSearchTuning = {
+  tracesPerPage: 2_000,
+  maxTraces: limits.deletionTracesMax,
+  bytesPerLookup: defaultBytesPerLookup,
+};
+
+/**
+ * The set search starts once the ranked search has cost this fraction of a scan of the log. Starting earlier would
+ * suspend the progress reports of a long search for rare traces, without making it faster.
+ */
+const rankedCostFraction = 1 / 8;
 
 /** `signal` aborts the search. Rejects with the same errors as `SearchService.readPage`. */
 export async function* findTracesToDelete(
-  searchService: Pick<SearchService, 'readPage' | 'estimateArchiveSearch'>,
+  searchService: DeletionSearchService,
   { query, time }: DeletionCriteria,
   signal: AbortSignal,
-): AsyncGenerator<DeletionCandidates & SkippedData, void, void> {
-  const needsArchive = async (): Promise<boolean> => (await searchService.estimateArchiveSearch(time)).files > 0;
-  let shouldSearchArchive = await needsArchive();
+  tuning = defaultTuning,
+): DeletionPages<void> {
+  let canUseSet = canSearchAsSet(query.traces);
+  let setSearch: TraceSetSearch | null = null;
+  let scanCost: number | null = null;
+  let traceCount = 0;
+  for await (const { page, logToken } of readRankedPages(searchService, { query, time }, signal, tuning)) {
+    yield page;
+    if (!canUseSet || logToken === null) continue;
+    setSearch ??= new TraceSetSearch({ traces: query.traces, time }, tuning);
+    setSearch.exclude(page.traceIds);
+    traceCount += page.traceIds.length;
+    if (traceCount < tuning.tracesPerPage) continue;
+    const continuation = decodePageToken({ query, after: logToken });
+    if (continuation === null) throw createBugError('a page token has no continuation');
+    scanCost ??= await measureScanCost(searchService, continuation, tuning);
+    if (traceCount < rankedCostFraction * scanCost) continue;
+    if (yield* readSetPages(searchService, { setSearch, continuation, lastPage: page }, signal, tuning)) return;
+    canUseSet = false;
+    setSearch = null;
+  }
+}
+
+async function measureScanCost(
+  searchService: DeletionSearchService,
+  continuation: SearchContinuation,
+  { bytesPerLookup }: TraceSetOptions,
+): Promise<number> {
+  const estimate = async (view: ReadView): Promise<number> => estimateScanCost(view, bytesPerLookup);
+  return (await searchService.withContinuationView(continuation, limits.searchWorkMs, estimate)).result;
+}
+
+const needsArchive = async (searchService: DeletionSearchService, time: TimeRangeNs): Promise<boolean> =>
+  (await searchService.estimateArchiveSearch(time)).files > 0;
+
+interface Handover {
+  readonly setSearch: TraceSetSearch;
+  readonly continuation: SearchContinuation;
+  /** The last page of the ranked search. */
+  readonly lastPage: DeletionCandidates & SkippedData;
+}
+
+/** Yields the remaining traces. Returns false, without having yielded any, if the ranked search must find them. */
+async function* readSetPages(
+  searchService: DeletionSearchService,
+  { setSearch, continuation, lastPage }: Handover,
+  signal: AbortSignal,
+  { tracesPerPage }: DeletionSearchTuning,
+): DeletionPages<boolean> {
+  const { position, time } = continuation;
+  const runStep = <Result>(step: (view: ReadView) => Promise<Result>) => {
+    signal.throwIfAborted();
+    return searchService.withContinuationView(continuation, limits.searchWorkMs, step);
+  };
+  let hasExpired: boolean;
+  for (;;) {
+    const step = await runStep((view) => setSearch.advance(view, position));
+    // Traces may have expired from the log into the archive before the step reached them.
+    if (step.result === 'abandoned' || (await needsArchive(searchService, time))) return false;
+    ({ hasExpired } = step);
+    if (step.result === 'finished') break;
+    // An empty page keeps the client's connection from timing out.
+    yield { ...lastPage, traceIds: [], spans: 0, matching: 0 };
+  }
+  for (;;) {
+    const { result } = await runStep((view) => view.executor.run(setSearch.takeResults(tracesPerPage, view.isDeleted)));
+    const { isLast, ...batch } = result;
+    yield { ...lastPage, ...batch, ...(isLast && { searchedToNs: null, hasExpired }) };
+    if (isLast) return true;
+  }
+}
+
+/** `logToken` is the token of the next page. It is null after the last page, and once the archive is being searched. */
+async function* readRankedPages(
+  searchService: DeletionSearchService,
+  { query, time }: DeletionCriteria,
+  signal: AbortSignal,
+  { tracesPerPage }: DeletionSearchTuning,
+): AsyncGenerator<{ readonly page: DeletionCandidates & SkippedData; readonly logToken: string | null }, void, void> {
+  let shouldSearchArchive = await needsArchive(searchService, time);
   let pageToken: string | null = null;
   let skippedFiles: readonly FileFault[] = [];
   for (;;) {
@@ -65,13 +173,13 @@ export async function* findTracesToDelete(
       shouldSearchArchive ? { ...pageRequest, ...getSearchBudget(signal) } : pageRequest,
       null,
     );
-    if (!shouldSearchArchive && (await needsArchive())) {
+    if (!shouldSearchArchive && (await needsArchive(searchService, time))) {
       // Traces may have expired from the log before this page reached them, so repeat it with the archive.
       shouldSearchArchive = true;
       continue;
     }
     skippedFiles = deduplicateFaults([...skippedFiles, ...(end.skippedFiles ?? [])]);
-    yield {
+    const page = {
       traceIds: traces.map(({ traceId }) => traceId),
       spans: traces.reduce((sum, { spans }) => sum + spans, 0),
       matching: traces.reduce((sum, { traceId }) => sum + matchCollector.takeMatches(traceId).matches, 0),
@@ -80,6 +188,7 @@ export async function* findTracesToDelete(
       hasExpired: end.hasExpired,
     };
     pageToken = end.next;
+    yield { page, logToken: shouldSearchArchive ? null : pageToken };
     if (pageToken === null) return;
   }
 }

@@ -5,26 +5,28 @@
 import { expect, test } from 'vitest';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import { asIndex } from '../../../src/raft/types.ts';
-import type { SearchService, SearchPageRequest } from '../../../src/service/searches.ts';
-import { findTracesToDelete } from '../../../src/service/deletion/traces-to-delete.ts';
+import type { SearchPageRequest } from '../../../src/service/searches.ts';
+import { type DeletionSearchService, findTracesToDelete } from '../../../src/service/deletion/traces-to-delete.ts';
 
 const freshness = { applied: asIndex(9), mode: 'cp', consistency: 'linearizable', undrainedMembers: [] } as const;
 const condition = { query: parseQuery('user.id=4711'), time: { fromNs: 0n, toNs: 9n } };
 
 /**
- * Mocks a search with two traces per page. `files` is the number of archive files that each successive estimate
- * returns.
+ * Mocks a search with two traces per page. Each of `traces` is the hex digit that its ID repeats. `files` is the number
+ * of archive files that each successive estimate returns.
  */
 function mockSearches(traces: readonly string[], files: readonly number[] = []) {
   const requests: Pick<SearchPageRequest, 'after' | 'archive'>[] = [];
   const remainingEstimates = [...files];
-  const searches: Pick<SearchService, 'readPage' | 'estimateArchiveSearch'> = {
+  const searches: DeletionSearchService = {
     estimateArchiveSearch: async () => ({ hasArchive: true, files: remainingEstimates.shift() ?? 0, bytes: 0 }),
+    withContinuationView: () => Promise.reject(new Error('too few traces match for a set search')),
     readPage: async ({ after, archive }) => {
       requests.push({ after, ...(archive === undefined ? {} : { archive }) });
       const from = Number(after ?? 0);
-      const pageTraces = traces.slice(from, from + 2).map((traceId) => ({
-        ...{ traceId, startNs: 1n, durationNs: 1n, root: null, spans: 3, errors: 0, services: [], rankNs: 1n },
+      const pageTraces = traces.slice(from, from + 2).map((digit) => ({
+        traceId: digit.repeat(32),
+        ...{ startNs: 1n, durationNs: 1n, root: null, spans: 3, errors: 0, services: [], rankNs: 1n },
       }));
       const next = from + 2 < traces.length ? String(from + 2) : null;
       return {
@@ -37,13 +39,10 @@ function mockSearches(traces: readonly string[], files: readonly number[] = []) 
   return { requests, searches };
 }
 
-async function collectTraceIds(
-  searches: Pick<SearchService, 'readPage' | 'estimateArchiveSearch'>,
-  signal = new AbortController().signal,
-) {
+async function collectTraceIds(searches: DeletionSearchService, signal = new AbortController().signal) {
   const ids: string[] = [];
   for await (const { traceIds } of findTracesToDelete(searches, condition, signal)) ids.push(...traceIds);
-  return ids;
+  return ids.map((id) => id.charAt(0));
 }
 
 test('continues each page from the end of the previous one', async () => {
