@@ -3,23 +3,35 @@
  * found usually needs the same blocks again.
  */
 import type { Codec } from '../../platform/codec.ts';
-import type { LogIndex } from '../../raft/types.ts';
+import type { Entry, LogIndex } from '../../raft/types.ts';
 import { BlockReader } from '../../store/blocks/block-reader.ts';
 import type { LogBlockSource } from '../read-view.ts';
+import type { CandidateBlock } from './candidate-blocks.ts';
 
 /** Measured after decompression. */
 const maxCachedBytes = 16 * 1024 * 1024;
+const allFrames = 0xff;
 
 type Frame = ReturnType<BlockReader['frame']>;
 
 export class OpenBlock {
   readonly reader: BlockReader;
+  readonly #isRewritten: boolean;
   readonly #frames: (Frame | undefined)[] = [];
   /** The total size of the decompressed frames. */
   decompressedBytes = 0;
 
-  constructor(reader: BlockReader) {
-    this.reader = reader;
+  constructor({ payload, rewritten }: Entry, codec: Codec) {
+    this.reader = new BlockReader(payload, codec);
+    this.#isRewritten = rewritten !== undefined;
+  }
+
+  /**
+   * Returns the frames to scan. Removing deleted traces renumbers the frames of a block, so the mask of a summary that
+   * was read earlier does not apply to a rewritten block.
+   */
+  getFrameMask({ frameMask, sampleMask = allFrames }: CandidateBlock): number {
+    return this.#isRewritten ? sampleMask : frameMask;
   }
 
   frame(frameNumber: number): Frame {
@@ -75,7 +87,7 @@ export class OpenBlockCache {
     if (block === undefined) {
       const entry = await read(index);
       if (entry?.kind !== 'block') return null;
-      block = new OpenBlock(new BlockReader(entry.payload, this.#codec));
+      block = new OpenBlock(entry, this.#codec);
     } else this.#blocks.delete(key);
     this.#blocks.set(key, block);
     this.#evict();

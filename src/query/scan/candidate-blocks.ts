@@ -10,6 +10,8 @@ export interface CandidateBlock {
   readonly index: LogIndex;
   /** The bitmask of candidate frames. See `CandidateFrames`. */
   readonly frameMask: number;
+  /** The frames that a sample covers, whether or not they are candidates. Absent in a full scan. */
+  readonly sampleMask?: number;
   /** An upper bound on the start times of the block's spans within the requested range. */
   readonly boundNs: bigint;
 }

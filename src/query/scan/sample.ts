@@ -152,10 +152,10 @@ export function planSample(blocks: readonly CandidateBlock[], spanCount: number)
   let blockFraction = 1;
   while (spanCount * frameFraction * blockFraction > limits.sampledSpansMax) blockFraction /= 2;
   const totalFrameCount = countFrames(blocks);
-  const thinnedBlocks = blocks.map((block) => ({
-    ...block,
-    frameMask: block.frameMask & (quarterFrameMask << (block.index % growthFactor)),
-  }));
+  const thinnedBlocks = blocks.map((block) => {
+    const sampleMask = quarterFrameMask << (block.index % growthFactor);
+    return { ...block, frameMask: block.frameMask & sampleMask, sampleMask };
+  });
   const bounds = [blockFraction / growthFactor ** 2, blockFraction / growthFactor, blockFraction];
   const byRound = Map.groupBy(thinnedBlocks, ({ index }) =>
     bounds.findIndex((bound) => (index * goldenRatio) % 1 < bound),

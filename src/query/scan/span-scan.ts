@@ -1,6 +1,5 @@
 /** Scans blocks for the visible spans that meet a condition and start in a time range. A resent span appears twice. */
 import { limits } from '../../common/limits.ts';
-import { BlockReader } from '../../store/blocks/block-reader.ts';
 import { sumCounts } from '../counts.ts';
 import { compilePruner, type Pruner } from '../filter/pruning.ts';
 import type { SpanCondition } from '../language/query.ts';
@@ -67,11 +66,11 @@ export class SpanScan {
       if (shouldStop?.() === true) return false;
       const batch = blocks.slice(offset, offset + scanConcurrency);
       const entries = await Promise.all(batch.map(({ window, index }) => window.read(index)));
-      for (const [position, { frameMask }] of batch.entries()) {
+      for (const [position, candidate] of batch.entries()) {
         const entry = entries[position];
         if (entry?.kind !== 'block') continue;
-        const block = new OpenBlock(new BlockReader(entry.payload, codec));
-        await executor.run(this.#blockScan.scan(block, frameMask, visitSpan));
+        const block = new OpenBlock(entry, codec);
+        await executor.run(this.#blockScan.scan(block, block.getFrameMask(candidate), visitSpan));
       }
     }
     return true;

@@ -329,7 +329,7 @@ class SearchRun {
 
   *#scanBlocks(items: readonly BlockItem[], blocks: readonly (OpenBlock | null)[]): Generator<void, void, void> {
     for (const [index, block] of blocks.entries())
-      if (block !== null) yield* this.#scanBlock(block, (items[index] as BlockItem).block.frameMask);
+      if (block !== null) yield* this.#scanBlock(block, block.getFrameMask((items[index] as BlockItem).block));
   }
 
   *#scanBlock(block: OpenBlock, frameMask: number): Generator<void, void, void> {
