@@ -3,13 +3,13 @@
 SHELL := /bin/bash
 export PATH := $(CURDIR)/node_modules/.bin:$(PATH)
 .DEFAULT_GOAL := help
-wasm := src/store/blocks/wasm/summarise.wasm
+wasm := src/store/blocks/wasm/summarise.wasm src/store/packs/wasm/pack.wasm
 .PHONY: help dev install build dist image tools check format test test-all test-deep test-ui test-packages test-containers interop pictures unit sim plant-seeds model fuzz bench bench-size starts profile tail failover demo docs
 
 help: ## list these targets
 	@sed -nE 's/^([a-z-]+):.*## (.*)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 24
 
-install: node_modules/.package-lock.json ui/dist/index.html $(wasm) ## install the dependencies, and build the web UI and the WebAssembly module
+install: node_modules/.package-lock.json ui/dist/index.html $(wasm) ## install the dependencies, and build the web UI and the WebAssembly modules
 
 # npm writes this file last, so it is older than package-lock.json exactly when something has to be installed.
 node_modules/.package-lock.json: package-lock.json
@@ -20,9 +20,9 @@ node_modules/.package-lock.json: package-lock.json
 	@test -x node_modules/.bin/node || command -v node >/dev/null
 	@touch $@
 
-$(wasm): node_modules/.package-lock.json $(wildcard src/store/blocks/wasm/*.ts) src/store/blocks/summary-constants.ts src/otlp/span-tags.ts
+$(wasm): node_modules/.package-lock.json $(wildcard src/store/*/wasm/*.ts src/store/*/*-constants.ts) src/otlp/span-tags.ts
 	@npm run --silent build:wasm
-	@touch $@
+	@touch $(wasm)
 
 ui/dist/index.html: node_modules/.package-lock.json $(shell find ui -path ui/dist -prune -o -type f -print) $(wildcard src/common/*.ts src/otlp/*.ts src/otlp/agents/*.ts)
 	@echo 'building the web UI'

@@ -38,7 +38,7 @@ const config: KnipConfig = {
   ],
   project: [
     'src/**/*.ts!',
-    '!src/store/blocks/wasm/**',
+    '!src/store/*/wasm/**',
     'cluster/**/*.ts!',
     'packaging/**/*.ts',
     'bench/**/*.ts',

@@ -17,6 +17,9 @@ export const eventsTag = 0x5a;
 export const linksTag = 0x6a;
 export const statusTag = 0x7a;
 
+// Span.Event
+export const eventTimeTag = 0x09;
+
 // Status, and `attributes` of Span.Event, Span.Link, Resource and InstrumentationScope
 export const statusCodeTag = 0x18;
 export const eventAttributesTag = 0x1a;

@@ -43,6 +43,13 @@ export class ByteWriter {
     this.#length = writeVarint(this.#buffer, this.#length, value);
   }
 
+  /** Writes an integer of magnitude below 2^52 as a zigzag-encoded varint. */
+  writeSigned(value: number): void {
+    let remaining = value < 0 ? -2 * value - 1 : 2 * value;
+    for (; remaining >= 0x80; remaining = Math.floor(remaining / 0x80)) this.writeByte((remaining % 0x80) + 0x80);
+    this.writeByte(remaining);
+  }
+
   /** Writes the numbers at positions [start, end). */
   writeVarints(numbers: Uint8Array | Uint32Array, start = 0, end = numbers.length): void {
     if (end <= start) return;
@@ -109,6 +116,16 @@ export class VarintReader {
     }
     this.isValid = false;
     return 0;
+  }
+
+  /** The inverse of `ByteWriter.writeSigned`. */
+  readSigned(): number {
+    let value = 0;
+    for (let scale = 1, byte = 0x80; byte >= 0x80; scale *= 0x80) {
+      byte = this.readByte();
+      value += (byte & 0x7f) * scale;
+    }
+    return value % 2 === 1 ? -(value + 1) / 2 : value / 2;
   }
 
   /** Reads `length` varints, each below 65,536. */

@@ -13,7 +13,7 @@ import {
 } from './block-format.ts';
 import { type BlockSummary, decodeSummary, latestSummaryFormat, type SummaryFormat } from './block-summary.ts';
 import type { Section } from './block-encoding.ts';
-import type { ClosedFrame } from './frame-writer.ts';
+import { type ClosedFrame, decodeScopes } from './frame-writer.ts';
 import type { BlockScope } from './scope-table.ts';
 import type { Summarizer } from './summarizer.ts';
 import { CorruptionError } from '../storage-errors.ts';
@@ -45,6 +45,9 @@ export interface SliceRange {
 export interface Slice extends SliceRange {
   readonly fingerprint: Fingerprint;
 }
+
+/** The spans of a block, whether it is stored as a log entry or in a pack. Scope IDs are valid only with `scopes`. */
+export type SpanBlock = Pick<BlockReader, 'frameCount' | 'scopes' | 'frame' | 'frames' | 'slices' | 'traceSlices'>;
 
 /** The sections that `BlockReader` parses. */
 const parsedSections: ReadonlySet<number> = new Set([
@@ -144,13 +147,7 @@ export class BlockReader {
     const frame = this.#frames.at(-1);
     if (frame === undefined) return [];
     const reader = new VarintReader(this.#getRawFrame(frame), frame.sliceBytes);
-    const scopes = [];
-    while (!reader.isAtEnd) {
-      scopes.push({
-        resourceBytes: reader.readBytes(reader.readVarint()),
-        scopeBytes: reader.readBytes(reader.readVarint()),
-      });
-    }
+    const scopes = decodeScopes(reader);
     if (!reader.isValid) this.#throwCorrupt('scope table is truncated');
     this.#scopes = scopes;
     return scopes;

@@ -8,7 +8,7 @@
  */
 import type { Codec } from '../../platform/codec.ts';
 import { invariant } from '../../raft/invariant.ts';
-import { ByteWriter, measureVarint, writeVarint } from '../varint.ts';
+import { ByteWriter, measureVarint, type VarintReader, writeVarint } from '../varint.ts';
 import type { BlockScope } from './scope-table.ts';
 
 export interface ClosedFrame {
@@ -130,4 +130,15 @@ export function encodeScopes(scopes: readonly BlockScope[]): Uint8Array {
       writer.writeBytes(bytes);
     }
   return writer.bytes;
+}
+
+/** The inverse of `encodeScopes`, for the rest of the reader's bytes. The caller must check `reader.isValid`. */
+export function decodeScopes(reader: VarintReader): BlockScope[] {
+  const scopes = [];
+  while (!reader.isAtEnd)
+    scopes.push({
+      resourceBytes: reader.readBytes(reader.readVarint()),
+      scopeBytes: reader.readBytes(reader.readVarint()),
+    });
+  return scopes;
 }

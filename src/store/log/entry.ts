@@ -40,7 +40,7 @@ import {
 } from '../record.ts';
 
 const formatVersion = 1;
-const kindsByCode = new Map<number, EntryKind>(
+export const kindsByCode: ReadonlyMap<number, EntryKind> = new Map<number, EntryKind>(
   Object.entries(entryKinds).map(([kind, { code }]) => [code, kind as EntryKind]),
 );
 

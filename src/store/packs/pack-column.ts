@@ -1,0 +1,201 @@
+/** One column of a pack. Its codes and its dictionary are decoded on first use. */
+import { keyTag, textTag, valueTag } from '../../otlp/span-fields.ts';
+import { measureVarint, VarintReader } from '../varint.ts';
+import type { FieldBuffer } from './field-buffer.ts';
+import {
+  binaryStream,
+  codesStream,
+  columnsStream,
+  fieldLayout,
+  firstValueCode,
+  formCount,
+  hexForm,
+  keyFirstLayout,
+  lengthsStream,
+  maxOneByteValues,
+  maxTwoByteValues,
+  nextNewValueCode,
+  sameValueCode,
+  textForm,
+  textsStream,
+  uuidForm,
+  valueFirstLayout,
+} from './pack-constants.ts';
+import type { PackStreams } from './pack-format.ts';
+
+/** The sizes of a column in the streams, or the offsets at which it starts. */
+interface StreamParts {
+  lengths: number;
+  texts: number;
+  binary: number;
+  codes: number;
+}
+
+interface Dictionary {
+  /** Per value: three times its length plus its form. */
+  readonly words: Uint32Array;
+  /** Per value: its position in `texts` or `binary`. */
+  readonly offsets: Uint32Array;
+  readonly texts: Uint8Array;
+  readonly binary: Uint8Array;
+}
+
+const uuidBytes = 16;
+const dash = 0x2d;
+const hexDigits = Buffer.from('0123456789abcdef');
+/** An upper bound on the tags and lengths in an attribute. */
+const maxAttributeOverheadBytes = 24;
+
+export class PackColumn {
+  /** See pack-constants.ts. */
+  readonly level: number;
+  readonly layout: number;
+  /** The first byte of the field's tag. */
+  readonly tag: number;
+  /** In an attribute column, the tag inside the AnyValue. */
+  readonly type: number;
+  /** The attribute's key. Null if the layout is `fieldLayout`, which includes attributes with an unusual encoding. */
+  readonly key: Uint8Array | null;
+  readonly valueCount: number;
+  readonly #streams: PackStreams;
+  readonly #constantCount: number;
+  readonly #codeCount: number;
+  readonly #starts: StreamParts;
+  readonly #sizes: StreamParts;
+  #numbers: Uint16Array | Uint32Array | null = null;
+  #dictionary: Dictionary | null = null;
+
+  /** Reads the column's description, and advances `starts` past the column. */
+  private constructor(streams: PackStreams, reader: VarintReader, starts: StreamParts) {
+    const descriptor = reader.readVarint();
+    this.level = descriptor & 3;
+    this.layout = (descriptor >> 2) & 3;
+    this.tag = (descriptor >> 4) & 0xff;
+    this.type = descriptor >> 12;
+    this.valueCount = reader.readVarint();
+    this.#streams = streams;
+    this.#constantCount = reader.readVarint();
+    this.#codeCount = reader.readVarint();
+    const codeBytes = this.valueCount <= maxOneByteValues ? 1 : this.valueCount <= maxTwoByteValues ? 2 : 3;
+    const [lengths, texts, binary] = [reader.readVarint(), reader.readVarint(), reader.readVarint()];
+    this.#sizes = { lengths, texts, binary, codes: codeBytes * this.#codeCount };
+    this.#starts = { ...starts };
+    starts.lengths += lengths;
+    starts.texts += texts;
+    starts.binary += binary;
+    starts.codes += this.#sizes.codes;
+    const key = reader.readBytes(reader.readVarint());
+    this.key = this.layout === fieldLayout ? null : key;
+  }
+
+  static readAll(streams: PackStreams): PackColumn[] {
+    const reader = new VarintReader(streams.read(columnsStream));
+    const starts = { lengths: 0, texts: 0, binary: 0, codes: 0 };
+    const columns: PackColumn[] = [];
+    while (!reader.isAtEnd) columns.push(new PackColumn(streams, reader, starts));
+    if (!reader.isValid) streams.throwCorrupt('column table is truncated');
+    return columns;
+  }
+
+  /** The dictionary position that each code selects. */
+  get numbers(): Uint16Array | Uint32Array {
+    return (this.#numbers ??= this.#decodeCodes());
+  }
+
+  #decodeCodes(): Uint16Array | Uint32Array {
+    const count = this.#codeCount;
+    const planes = this.#streams.read(codesStream, this.#starts.codes, this.#sizes.codes);
+    const [hasSecondPlane, hasThirdPlane] = [planes.length > count, planes.length > 2 * count];
+    const numbers = hasThirdPlane ? new Uint32Array(count) : new Uint16Array(count);
+    this.#streams.memoryBytes += numbers.byteLength;
+    for (let index = 0, number = 0, nextNew = this.#constantCount; index < count; index += 1) {
+      let code = planes[index] as number;
+      if (hasSecondPlane) code |= (planes[count + index] as number) << 8;
+      if (hasThirdPlane) code |= (planes[2 * count + index] as number) << 16;
+      if (code >= firstValueCode) number = code - firstValueCode;
+      else if (code === nextNewValueCode) {
+        number = nextNew;
+        nextNew += 1;
+      } else if (code !== sameValueCode) number += 1;
+      numbers[index] = number;
+    }
+    return numbers;
+  }
+
+  /** The concatenated values that are stored as they are, without tags or lengths in an attribute column. */
+  get texts(): Uint8Array {
+    return this.#streams.read(textsStream, this.#starts.texts, this.#sizes.texts);
+  }
+
+  /** The concatenated hex strings and UUIDs, with two digits in each byte. They are not in `texts`. */
+  get binary(): Uint8Array {
+    return this.#streams.read(binaryStream, this.#starts.binary, this.#sizes.binary);
+  }
+
+  get hasBinaryValues(): boolean {
+    return this.#sizes.binary > 0;
+  }
+
+  #decodeDictionary(): Dictionary {
+    const reader = new VarintReader(this.#streams.read(lengthsStream, this.#starts.lengths, this.#sizes.lengths));
+    const words = reader.readUint32Array(this.valueCount);
+    const offsets = new Uint32Array(words.length);
+    const { texts, binary } = this;
+    let [textEnd, binaryEnd] = [0, 0];
+    for (let number = 0; number < words.length; number += 1) {
+      const word = words[number] as number;
+      const form = word % formCount;
+      offsets[number] = form === textForm ? textEnd : binaryEnd;
+      if (form === textForm) textEnd += word / formCount;
+      else binaryEnd += form === uuidForm ? uuidBytes : (word - hexForm) / (2 * formCount);
+    }
+    if (!reader.isValid || textEnd !== texts.length || binaryEnd !== binary.length)
+      this.#streams.throwCorrupt('dictionary is malformed');
+    this.#streams.memoryBytes += 2 * words.byteLength;
+    return { words, offsets, texts, binary };
+  }
+
+  /** Appends a value as it appears in a span or event: the whole field, with its tag. */
+  writeField(number: number, target: FieldBuffer): void {
+    const dictionary = (this.#dictionary ??= this.#decodeDictionary());
+    const word = dictionary.words[number] ?? this.#streams.throwCorrupt('code selects a missing value');
+    const length = Math.floor(word / formCount);
+    const { key } = this;
+    target.reserve(length + (key?.length ?? 0) + maxAttributeOverheadBytes);
+    if (key !== null) {
+      const valueBytes = 1 + (this.type === textTag ? measureVarint(length) : 0) + length;
+      target.putByte(this.tag);
+      target.putVarint(2 + measureVarint(key.length) + key.length + measureVarint(valueBytes) + valueBytes);
+      if (this.layout === keyFirstLayout) putKey(key, target);
+      target.putByte(valueTag);
+      target.putVarint(valueBytes);
+      target.putByte(this.type);
+      if (this.type === textTag) target.putVarint(length);
+    }
+    const [form, offset] = [word % formCount, dictionary.offsets[number] as number];
+    if (form === textForm) target.putBytes(dictionary.texts, offset, length);
+    else putHex(dictionary.binary, offset, { length, isUuid: form === uuidForm }, target);
+    if (key !== null && this.layout === valueFirstLayout) putKey(key, target);
+  }
+}
+
+function putKey(key: Uint8Array, target: FieldBuffer): void {
+  target.putByte(keyTag);
+  target.putVarint(key.length);
+  target.putBytes(key, 0, key.length);
+}
+
+function putHex(
+  binary: Uint8Array,
+  start: number,
+  { length, isUuid }: { readonly length: number; readonly isUuid: boolean },
+  target: FieldBuffer,
+): void {
+  const byteCount = isUuid ? uuidBytes : length / 2;
+  for (let index = 0; index < byteCount; index += 1) {
+    if (isUuid && index >= 4 && index <= 10 && index % 2 === 0) target.putByte(dash);
+    const byte = binary[start + index] as number;
+    target.putByte(hexDigits[byte >> 4] as number);
+    target.putByte(hexDigits[byte & 15] as number);
+  }
+}

@@ -1,0 +1,152 @@
+/**
+ * Checks that a pack can replace its entries (rule P2 in docs/protocol.md). All nodes run the same writer, so a bug in it
+ * would otherwise destroy every copy of the data. Both ways of reading a pack are compared with the original entries:
+ *
+ * - Reconstruction: each rebuilt entry must equal the original, apart from differences in compression.
+ * - The direct path: it shares the assembly of spans with reconstruction. In addition, the values that scans take from
+ *   the rows must be those of the spans, and lookups must find exactly the rows of each trace.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import { spanIdBytes, traceIdBytes } from '../../otlp/constants.ts';
+import { SpanFields } from '../../otlp/span-fields.ts';
+import type { Codec } from '../../platform/codec.ts';
+import type { Entry } from '../../raft/types.ts';
+import { headerOffsets } from '../blocks/block-format.ts';
+import { BlockReader, type SliceRange, type SpanBlock } from '../blocks/block-reader.ts';
+import type { Fingerprint } from '../blocks/fingerprint.ts';
+import { getScope } from '../blocks/scope-table.ts';
+import { SpanCursor } from '../blocks/span-cursor.ts';
+import { checksumBytes, toDataView } from '../record.ts';
+import { EntryRebuilder, type FrameListener } from './entry-rebuilder.ts';
+import { Pack } from './pack.ts';
+import { PackedBlock } from './packed-block.ts';
+
+/** Every Nth block also serves a complete lookup, which costs as much as rebuilding a small block. */
+const lookupInterval = 16;
+
+/** Yields after each frame. Throws, usually a `CorruptionError`, unless the pack reproduces exactly these entries. */
+export function* verifyPack(record: Uint8Array, entries: readonly Entry[], codec: Codec): Generator<void, void, void> {
+  const pack = new Pack(record, codec);
+  if (pack.first !== entries[0]?.index || pack.last !== entries.at(-1)?.index)
+    pack.throwCorrupt('wrong range of entries');
+  const rebuilder = new EntryRebuilder(codec);
+  const checkRows = createRowChecker(pack);
+  yield;
+  for (const [position, original] of entries.entries()) {
+    const rebuilt = yield* rebuilder.rebuild(pack, original.index, checkRows);
+    if (!(yield* isSameEntry(rebuilt, original, codec)))
+      pack.throwCorrupt(`entry ${original.index} differs from the original`);
+    const block = PackedBlock.open(pack, original.index);
+    if ((block !== null) !== (original.kind === 'block'))
+      pack.throwCorrupt(`entry ${original.index} has the wrong kind`);
+    if (block !== null && position % lookupInterval === 0) checkLookup(block, new BlockReader(original.payload, codec));
+  }
+  checkTraceIndex(pack);
+}
+
+function* isSameEntry(rebuilt: Entry, original: Entry, codec: Codec): Generator<void, boolean, void> {
+  // The hash covers all fields of the header.
+  if (rebuilt.hash !== original.hash || (rebuilt.rewritten?.cleanTo ?? 0) !== (original.rewritten?.cleanTo ?? 0))
+    return false;
+  if (isEqual(rebuilt.payload, original.payload))
+    return rebuilt.rewritten?.payloadHash === original.rewritten?.payloadHash;
+  return original.kind === 'block' && (yield* hasSameContent(rebuilt.payload, original.payload, codec));
+}
+
+/** Whether two blocks differ only in how they are compressed. */
+function* hasSameContent(left: Uint8Array, right: Uint8Array, codec: Codec): Generator<void, boolean, void> {
+  const describe = (payload: Uint8Array, reader: BlockReader): unknown => ({
+    header: Buffer.from(payload.subarray(checksumBytes, headerOffsets.directoryBytes)),
+    fingerprints: [...reader.fingerprints()],
+    sections: reader.otherSections.map(([tag, bytes]) => [tag, Buffer.from(bytes)]),
+    summary: describeSummary(reader),
+    frameCount: reader.frameCount,
+  });
+  const [leftReader, rightReader] = [new BlockReader(left, codec), new BlockReader(right, codec)];
+  if (!isDeepStrictEqual(describe(left, leftReader), describe(right, rightReader))) return false;
+  for (let frame = 0; frame < leftReader.frameCount; frame += 1) {
+    const getSliceEnds = (reader: BlockReader): number[] => Array.from(reader.frameSlices(frame), ({ end }) => end);
+    if (!isEqual(leftReader.frame(frame).raw, rightReader.frame(frame).raw)) return false;
+    if (!isDeepStrictEqual(getSliceEnds(leftReader), getSliceEnds(rightReader))) return false;
+    yield;
+  }
+  return true;
+}
+
+const describeSummary = ({ storedSummary: summary }: BlockReader): unknown =>
+  summary && [summary.format, Buffer.from(summary.table), summary.filter.salt, Buffer.from(summary.filter.bytes)];
+
+const isEqual = (left: Uint8Array, right: Uint8Array): boolean => Buffer.compare(left, right) === 0;
+
+/** Returns a listener that compares the rows with the spans of each rebuilt frame. */
+function createRowChecker(pack: Pack): FrameListener {
+  const fields = new SpanFields();
+  const { startTimes, endTimes, rowShape, rowTrace, rowParent } = pack.rows;
+  const [traceIds, spanIds] = [toDataView(pack.traceIds), toDataView(pack.spanIds)];
+  return ({ raw, end, firstRow }) => {
+    const view = toDataView(raw);
+    const hasId = (offset: number, ids: DataView, position: number, idBytes: number): boolean => {
+      for (let byte = 0; byte < idBytes; byte += 4)
+        if (view.getInt32(offset + byte) !== ids.getInt32(position * idBytes + byte)) return false;
+      return true;
+    };
+    const hasRowValues = (row: number): boolean =>
+      fields.startLow === startTimes[2 * row] &&
+      fields.startHigh === startTimes[2 * row + 1] &&
+      fields.endLow === endTimes[2 * row] &&
+      fields.endHigh === endTimes[2 * row + 1] &&
+      hasId(fields.spanIdOffset, spanIds, row, spanIdBytes) &&
+      (rowParent[row] === -1
+        ? fields.parentSpanIdLength === 0
+        : hasId(fields.parentSpanIdOffset, spanIds, rowParent[row] as number, spanIdBytes));
+    for (let row = firstRow, cursor = new SpanCursor(raw, 0, end); cursor.next(); row += 1) {
+      fields.read(raw, cursor.start, cursor.end);
+      const isCorrect =
+        hasId(fields.traceIdOffset, traceIds, rowTrace[row] as number, traceIdBytes) &&
+        (pack.isVerbatim(rowShape[row] as number) || hasRowValues(row));
+      if (!isCorrect) pack.throwCorrupt(`row ${row} does not match its span`);
+    }
+  };
+}
+
+/** Each row must be listed exactly once, under its own trace. */
+function checkTraceIndex(pack: Pack): void {
+  const { rowCount, rowTrace, traceFirstRow, rowsByTrace } = pack.rows;
+  let isCorrect = traceFirstRow[0] === 0 && traceFirstRow.at(-1) === rowCount;
+  isCorrect &&= pack.frameTable.frameFirstRow.at(-1) === rowCount;
+  for (let trace = 0; trace < traceFirstRow.length - 1; trace += 1) {
+    let previousRow = -1;
+    for (
+      let position = traceFirstRow[trace] as number;
+      position < (traceFirstRow[trace + 1] as number);
+      position += 1
+    ) {
+      const row = rowsByTrace[position] as number;
+      isCorrect &&= row > previousRow && rowTrace[row] === trace;
+      previousRow = row;
+    }
+  }
+  if (!isCorrect) pack.throwCorrupt('trace index does not match the rows');
+}
+
+function checkLookup(block: PackedBlock, original: BlockReader): void {
+  const [fingerprint] = original.fingerprints();
+  if (fingerprint === undefined) return;
+  if (!isEqual(readTrace(block, fingerprint), readTrace(original, fingerprint)))
+    block.pack.throwCorrupt('a lookup returns different spans');
+}
+
+/** Returns the concatenated scopes and spans of a trace. */
+const readTrace = (block: SpanBlock, fingerprint: Fingerprint): Uint8Array =>
+  Buffer.concat([...block.traceSlices(fingerprint)].flatMap(listParts));
+
+function listParts({ raw, start, end, scopes }: SliceRange): Uint8Array[] {
+  const parts: Uint8Array[] = [];
+  let previousScope = -1;
+  for (const cursor = new SpanCursor(raw, start, end); cursor.next(); previousScope = cursor.scope) {
+    const { resourceBytes, scopeBytes } = getScope(scopes, cursor.scope);
+    if (cursor.scope !== previousScope) parts.push(resourceBytes, scopeBytes);
+    parts.push(raw.subarray(cursor.start, cursor.end));
+  }
+  return parts;
+}

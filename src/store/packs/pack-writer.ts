@@ -1,0 +1,137 @@
+/** Builds a pack from consecutive log entries. The result must pass `verifyPack` before it replaces them. */
+import { KiB } from '../../common/units.ts';
+import type { Codec } from '../../platform/codec.ts';
+import { crc32, digestSizeBytes } from '../../platform/digest.ts';
+import { invariant } from '../../raft/invariant.ts';
+import type { Entry } from '../../raft/types.ts';
+import { headerOffsets } from '../blocks/block-format.ts';
+import { BlockReader } from '../blocks/block-reader.ts';
+import { encodeScopes } from '../blocks/frame-writer.ts';
+import { type BlockScope, noId, ScopeTable } from '../blocks/scope-table.ts';
+import { getEntryStats } from '../log/entry.ts';
+import { getUint64, toDataView, toHex } from '../record.ts';
+import { EntryTableWriter } from './entry-table.ts';
+import { binaryStream, codesStream, lengthsStream, spanStreamCount, textsStream } from './pack-constants.ts';
+import { encodePack } from './pack-format.ts';
+import { PackWasm } from './pack-wasm.ts';
+
+/**
+ * These streams are cut between columns once a chunk has reached the given size. Larger chunks let similar columns share
+ * matches, but a query must then decompress more. Codes gain from an entropy table for each column.
+ */
+const minChunkBytes = new Map([
+  [lengthsStream, 8 * KiB],
+  [textsStream, 32 * KiB],
+  [binaryStream, 32 * KiB],
+  [codesStream, 1 * KiB],
+]);
+
+/** Yields after each frame, column and chunk. Throws `CorruptionError` if a block is corrupt. */
+export function* writePack(entries: readonly Entry[], codec: Codec): Generator<void, Uint8Array, void> {
+  const [firstEntry, lastEntry] = [entries[0], entries.at(-1)];
+  invariant(firstEntry !== undefined && lastEntry !== undefined, 'a pack must contain entries');
+  const writer = new PackWriter(codec);
+  for (const entry of entries) yield* writer.add(entry);
+  return yield* writer.finish(firstEntry, lastEntry);
+}
+
+class PackWriter {
+  readonly #codec: Codec;
+  readonly #instance = PackWasm.acquire();
+  readonly #table = new EntryTableWriter();
+  readonly #scopes = new ScopeTable();
+  #entryBytes = 0;
+
+  constructor(codec: Codec) {
+    this.#codec = codec;
+    this.#instance.wasm.beginEncoding();
+  }
+
+  *add(entry: Entry): Generator<void, void, void> {
+    this.#entryBytes += getEntryStats(entry).bytes;
+    if (entry.kind !== 'block') {
+      this.#table.add(entry);
+      return;
+    }
+    const { payload } = entry;
+    const instance = this.#instance;
+    const { wasm } = instance;
+    const reader = new BlockReader(payload, this.#codec);
+    const scopeNumbers = this.#addScopes(reader.scopes);
+    const scopeNumbersStart = wasm.allocate(4 * scopeNumbers.length);
+    new Uint32Array(wasm.memory.buffer, scopeNumbersStart, scopeNumbers.length).set(scopeNumbers);
+    wasm.beginBlock(scopeNumbersStart);
+    const frameSpanCounts: number[] = [];
+    let contentChecksum = 0;
+    // The codec needs one spare byte after a frame.
+    const blockEnd = wasm.allocate(reader.rawBytes + 1) + reader.rawBytes + 1;
+    for (let frame = 0, start = blockEnd - reader.rawBytes - 1; frame < reader.frameCount; frame += 1) {
+      const target = instance.getBytes(start, blockEnd - start);
+      const { raw, end } = reader.frame(frame, frame === reader.frameCount - 1 ? undefined : target);
+      if (raw.buffer !== target.buffer) target.set(raw.subarray(0, end));
+      contentChecksum = crc32(raw, contentChecksum);
+      frameSpanCounts.push(wasm.addFrame(start, start + end));
+      start += end;
+      yield;
+    }
+    const view = toDataView(payload);
+    const hasRowTimeRange =
+      reader.header.minStartUnixNano === BigInt.asUintN(64, wasm.minStartNs.value) &&
+      reader.header.maxEndUnixNano === BigInt.asUintN(64, wasm.maxEndNs.value);
+    const summary = reader.storedSummary;
+    const metadata = {
+      bootId: toHex(payload.subarray(headerOffsets.bootId, headerOffsets.bootId + digestSizeBytes)),
+      counter: getUint64(view, headerOffsets.counter),
+      flags: view.getUint8(headerOffsets.flags),
+      timeRange: hasRowTimeRange ? null : payload.subarray(headerOffsets.minStart, headerOffsets.directoryBytes),
+      scopeNumbers,
+      summary: summary && { format: summary.format, blockTimeMs: summary.blockTimeMs },
+      otherSections: reader.otherSections,
+      contentChecksum,
+    };
+    this.#table.add(entry, metadata, frameSpanCounts);
+  }
+
+  /** Returns the number in the pack of each scope. Equal scopes of one block get different numbers, to keep their IDs. */
+  #addScopes(scopes: readonly BlockScope[]): number[] {
+    const usedNumbers = new Set<number>();
+    return scopes.map((scope) => {
+      let number = this.#scopes.find(scope);
+      if (number === noId || usedNumbers.has(number)) number = this.#scopes.add(scope);
+      usedNumbers.add(number);
+      return number;
+    });
+  }
+
+  *finish(firstEntry: Entry, lastEntry: Entry): Generator<void, Uint8Array, void> {
+    const instance = this.#instance;
+    const { wasm } = instance;
+    for (const encode of [wasm.encodeTraces, wasm.encodeSpanIds, wasm.encodeTimes, wasm.beginColumns]) {
+      encode();
+      yield;
+    }
+    const cuts = Array.from({ length: spanStreamCount }, () => [0]);
+    for (let column = 0; column < wasm.getColumnCount(); column += 1) {
+      wasm.encodeColumn(column);
+      for (const [stream, minBytes] of minChunkBytes) {
+        const length = wasm.getStreamLength(stream);
+        if (length - (cuts[stream]?.at(-1) ?? 0) >= minBytes) cuts[stream]?.push(length);
+      }
+      yield;
+    }
+    wasm.encodeShapes();
+    const spanStreams = cuts.map((starts, stream) => {
+      const bytes = instance.getBytes(wasm.getStreamStart(stream), wasm.getStreamLength(stream));
+      return starts.map((start, chunk) => bytes.subarray(start, starts[chunk + 1])).filter(({ length }) => length > 0);
+    });
+    const { frames, numbers, bytes } = this.#table;
+    const otherStreams = [encodeScopes(this.#scopes.scopes), frames.bytes, numbers.bytes, bytes.bytes];
+    const record = yield* encodePack(
+      { first: firstEntry.index, last: lastEntry.index, entryBytes: this.#entryBytes },
+      [...spanStreams, ...otherStreams.map((stream) => [stream])],
+      this.#codec,
+    );
+    instance.release();
+    return record;
+  }
+}

@@ -1,0 +1,131 @@
+/**
+ * An open pack. Its parts are decoded on first use, so a reader pays only for what it needs. Every member throws
+ * `CorruptionError` if the pack is malformed. pack-format.ts defines the terms.
+ */
+import { traceIdBytes } from '../../otlp/constants.ts';
+import type { Codec } from '../../platform/codec.ts';
+import type { LogIndex } from '../../raft/types.ts';
+import { computeFingerprintAt, type Fingerprint } from '../blocks/fingerprint.ts';
+import { decodeScopes } from '../blocks/frame-writer.ts';
+import type { BlockScope } from '../blocks/scope-table.ts';
+import { toDataView } from '../record.ts';
+import { VarintReader } from '../varint.ts';
+import { type FrameTable, readEntryTable, readFrameTable, type TableEntry } from './entry-table.ts';
+import { PackColumn } from './pack-column.ts';
+import { firstColumnStep, spanIdsStream, traceIdsStream, verbatimLevel } from './pack-constants.ts';
+import { type EntryRange, PackStreams, scopesStream } from './pack-format.ts';
+import { decodeRows, decodeShapes, type PackRows, type PackShapes } from './pack-rows.ts';
+import { type PackColumns, SpanAssembler } from './span-assembler.ts';
+
+/** The approximate size of a decoded `TableEntry`. */
+const tableEntryBytes = 700;
+
+export class Pack implements EntryRange, PackColumns {
+  readonly first: LogIndex;
+  readonly last: LogIndex;
+  readonly #streams: PackStreams;
+  #frameTable: FrameTable | null = null;
+  #entryTable: readonly TableEntry[] | null = null;
+  #scopes: readonly BlockScope[] | null = null;
+  #columns: readonly PackColumn[] | null = null;
+  #shapes: PackShapes | null = null;
+  #rows: PackRows | null = null;
+  #fingerprints: Float64Array | null = null;
+  #assembler: SpanAssembler | null = null;
+
+  /** Verifies the checksum. Also throws `UnsupportedFormatError`. */
+  constructor(record: Uint8Array, codec: Codec) {
+    this.#streams = new PackStreams(record, codec);
+    this.first = this.#streams.first;
+    this.last = this.#streams.last;
+  }
+
+  get sizes(): PackStreams['sizes'] {
+    return this.#streams.sizes;
+  }
+
+  /** An estimate that grows as parts are decoded. */
+  get memoryBytes(): number {
+    const entryTableBytes = tableEntryBytes * (this.#entryTable?.length ?? 0);
+    return this.#streams.memoryBytes + (this.#assembler?.memoryBytes ?? 0) + entryTableBytes;
+  }
+
+  get frameTable(): FrameTable {
+    return (this.#frameTable ??= readFrameTable(this.#streams));
+  }
+
+  *readEntryTable(): Generator<void, readonly TableEntry[], void> {
+    return (this.#entryTable ??= yield* readEntryTable(this.#streams, this.frameTable));
+  }
+
+  /** Indexed by scope number. */
+  get scopes(): readonly BlockScope[] {
+    if (this.#scopes !== null) return this.#scopes;
+    const reader = new VarintReader(this.#streams.read(scopesStream));
+    const scopes = decodeScopes(reader);
+    if (!reader.isValid) this.throwCorrupt('scope table is truncated');
+    return (this.#scopes = scopes);
+  }
+
+  get columns(): readonly PackColumn[] {
+    return (this.#columns ??= PackColumn.readAll(this.#streams));
+  }
+
+  get shapes(): PackShapes {
+    return (this.#shapes ??= decodeShapes(this.#streams, this.columns.length));
+  }
+
+  get rows(): PackRows {
+    return (this.#rows ??= decodeRows(this.#streams, this.columns.length));
+  }
+
+  /** 16 bytes per trace. */
+  get traceIds(): Uint8Array {
+    return this.#streams.read(traceIdsStream);
+  }
+
+  /** 8 bytes per row, followed by the IDs of parents that are not in the pack. */
+  get spanIds(): Uint8Array {
+    return this.#streams.read(spanIdsStream);
+  }
+
+  /** The fingerprint of each trace. */
+  get fingerprints(): Float64Array {
+    if (this.#fingerprints !== null) return this.#fingerprints;
+    const view = toDataView(this.traceIds);
+    const fingerprints = new Float64Array(view.byteLength / traceIdBytes);
+    for (let trace = 0; trace < fingerprints.length; trace += 1)
+      fingerprints[trace] = computeFingerprintAt(view, traceIdBytes * trace);
+    return (this.#fingerprints = fingerprints);
+  }
+
+  get assembler(): SpanAssembler {
+    return (this.#assembler ??= new SpanAssembler(this));
+  }
+
+  /** Whether the spans of a shape are stored whole. Their rows then have a scope and a trace, but no IDs or times. */
+  isVerbatim(shape: number): boolean {
+    const { steps, shapeFirstStep } = this.shapes;
+    const step = steps[(shapeFirstStep[shape] as number) + 1] as number;
+    return step >= firstColumnStep && this.columns[step - firstColumnStep]?.level === verbatimLevel;
+  }
+
+  /** Returns the rows of all traces with this fingerprint, in ascending order. */
+  findRows(fingerprint: Fingerprint): number[] {
+    const { fingerprints } = this;
+    const rows: number[] = [];
+    for (
+      let trace = fingerprints.indexOf(fingerprint);
+      trace >= 0;
+      trace = fingerprints.indexOf(fingerprint, trace + 1)
+    ) {
+      const { traceFirstRow, rowsByTrace } = this.rows;
+      for (const row of rowsByTrace.subarray(traceFirstRow[trace], traceFirstRow[trace + 1])) rows.push(row);
+    }
+    return rows.toSorted((a, b) => a - b);
+  }
+
+  throwCorrupt(reason: string): never {
+    return this.#streams.throwCorrupt(reason);
+  }
+}

@@ -1,0 +1,133 @@
+/** Writes the shape, trace, IDs and times of each row. row-decoder.ts is the inverse. */
+import {
+  externalParentCode, firstParentDistanceCode, firstTraceDistanceCode, newTraceCode, rowParentsStream, rowShapesStream,
+  rowTracesStream, sameParentCode, sameTraceCode, spanIdsStream, timeBitsStream, timeSizesStream, traceIdsStream,
+} from '../pack-constants';
+import { Interned, Interner } from './interner';
+import { eventTimes, getRow, Row, rowCount, Shape, shapes, traces } from './span-splitter';
+import { getStream } from './streams';
+import { coarsestUnits, durationShift, eventShift, getUnit, refineUnit, startShift, toUnit } from './time-units';
+import { allocateZeroed, getU32, increment, setU32, toZigzag } from './vector';
+
+/** A span ID. Its owner is its trace. */
+@unmanaged
+class SpanId extends Interned {
+  /** The position of its row among the rows of the trace plus one, or 0 if no row has this ID. */
+  position: u32;
+}
+
+export function encodeTraces(): void {
+  const traceIds = getStream(traceIdsStream);
+  const rowTraces = getStream(rowTracesStream);
+  let traceCount: u32 = 0;
+  let previousTrace = u32.MAX_VALUE;
+  let lastRevisited: u32 = 0;
+  for (let index: u32 = 0; index < rowCount; index += 1) {
+    const row = getRow(index);
+    const trace = row.trace;
+    getStream(rowShapesStream).pushVarint(row.shape);
+    if (trace === previousTrace) rowTraces.pushVarint(sameTraceCode);
+    else if (trace === traceCount) {
+      rowTraces.pushVarint(newTraceCode);
+      traceIds.push<v128>(v128.load(traces.at<Interned>(trace).start));
+      traceCount += 1;
+    } else {
+      rowTraces.pushVarint(firstTraceDistanceCode + <u32>toZigzag(<i64>trace - <i64>lastRevisited));
+      lastRevisited = trace;
+    }
+    previousTrace = trace;
+  }
+}
+
+export function encodeSpanIds(): void {
+  const spanIds = getStream(spanIdsStream);
+  const rowParents = getStream(rowParentsStream);
+  const knownIds = new Interner();
+  const traceSizes = allocateZeroed(<usize>traces.size << 2);
+  const positions = heap.alloc(<usize>rowCount << 2);
+  for (let index: u32 = 0; index < rowCount; index += 1) {
+    const row = getRow(index);
+    const position = increment(traceSizes, row.trace);
+    setU32(positions, index, position);
+    spanIds.push<u64>(row.spanId === 0 ? 0 : load<u64>(row.spanId));
+    if (row.spanId !== 0) knownIds.at<SpanId>(knownIds.add(row.trace, row.spanId, row.spanId + 8)).position = position + 1;
+  }
+  const previousParents = allocateZeroed(<usize>traces.size << 2);
+  for (let index: u32 = 0; index < rowCount; index += 1) {
+    const row = getRow(index);
+    if (row.parentId === 0) continue;
+    const parent = knownIds.add(row.trace, row.parentId, row.parentId + 8);
+    const position = knownIds.at<SpanId>(parent).position;
+    if (getU32(previousParents, row.trace) === parent + 1) rowParents.pushVarint(sameParentCode);
+    else if (position === 0) {
+      rowParents.pushVarint(externalParentCode);
+      spanIds.push<u64>(load<u64>(row.parentId));
+    } else rowParents.pushVarint(firstParentDistanceCode + <u32>toZigzag(<i64>position - 1 - <i64>getU32(positions, index)));
+    setU32(previousParents, row.trace, parent + 1);
+  }
+}
+
+@inline
+function getEventOffsetNs(row: Row, eventTime: u32): i64 {
+  return load<i64>(eventTimes.start + (<usize>eventTime << 3)) - <i64>row.startNs;
+}
+
+function chooseUnits(): void {
+  for (let shape: u32 = 0; shape < shapes.size; shape += 1) shapes.at<Shape>(shape).units = coarsestUnits;
+  for (let index: u32 = 0; index < rowCount; index += 1) {
+    const row = getRow(index);
+    const shape = shapes.at<Shape>(row.shape);
+    let units = refineUnit(refineUnit(shape.units, startShift, row.startNs), durationShift, row.endNs - row.startNs);
+    for (let eventTime = row.firstEventTime; eventTime < row.eventTimeEnd; eventTime += 1)
+      units = refineUnit(units, eventShift, getEventOffsetNs(row, eventTime));
+    shape.units = units;
+  }
+}
+
+/** The bits that do not fill a word of the stream yet. */
+let pendingBits: u64 = 0;
+let pendingBitCount: u64 = 0;
+
+/** Writes the bit length of a difference, and its bits below the leading one (Elias gamma coding). */
+@inline
+function writeTime(difference: i64): void {
+  const value = toZigzag(difference);
+  const size = 64 - clz(value);
+  getStream(timeSizesStream).push<u8>(<u8>size);
+  if (size <= 1) return;
+  const bitCount = size - 1;
+  const bits = value & ((<u64>1 << bitCount) - 1);
+  pendingBits |= bits << pendingBitCount;
+  pendingBitCount += bitCount;
+  if (pendingBitCount < 64) return;
+  getStream(timeBitsStream).push<u64>(pendingBits);
+  pendingBitCount -= 64;
+  pendingBits = bits >> (bitCount - pendingBitCount);
+}
+
+/** A start time is relative to the previous row of its trace, or else to the first row of the previous trace. */
+export function encodeTimes(): void {
+  chooseUnits();
+  pendingBits = 0;
+  pendingBitCount = 0;
+  const previousStarts = allocateZeroed(<usize>traces.size << 3);
+  let previousFirstStartNs: i64 = 0;
+  for (let index: u32 = 0; index < rowCount; index += 1) {
+    const row = getRow(index);
+    if (row.spanId === 0) continue;
+    const units = shapes.at<Shape>(row.shape).units;
+    const previousStart = previousStarts + (<usize>row.trace << 3);
+    let referenceNs = load<i64>(previousStart);
+    if (referenceNs === 0) {
+      referenceNs = previousFirstStartNs;
+      previousFirstStartNs = row.startNs;
+    }
+    store<i64>(previousStart, row.startNs);
+    const startUnit = getUnit(units, startShift);
+    writeTime(toUnit(row.startNs, startUnit) - toUnit(referenceNs, startUnit));
+    writeTime(toUnit(row.endNs - row.startNs, getUnit(units, durationShift)));
+    for (let eventTime = row.firstEventTime; eventTime < row.eventTimeEnd; eventTime += 1)
+      writeTime(toUnit(getEventOffsetNs(row, eventTime), getUnit(units, eventShift)));
+  }
+  getStream(timeBitsStream).push<u64>(pendingBits);
+}
