@@ -1,4 +1,5 @@
 /** Assembles one node from the platform, the peer transport, the trace store and the API, and stops them in order. */
+import { packStoreName } from './store/packs/pack-store.ts';
 import { toListenError } from './api/http/listen-errors.ts';
 import { ServiceGraph } from './api/metrics/service-graph.ts';
 import { localStoreNames } from './replication/ap/local-log.ts';
@@ -76,12 +77,14 @@ async function verifyTablesAfterCrashLoop(
     logger.warn({ file: indexProblem.file, reason: indexProblem.what }, 'rebuilding the index from the log');
     await platform.disk.destroyKeyValue(indexStoreName);
   }
-  const [logProblem] = await crashDetector.findCorruptTables('log');
-  if (logProblem !== undefined)
+  for (const logStoreName of ['log', packStoreName] as const) {
+    const [logProblem] = await crashDetector.findCorruptTables(logStoreName);
+    if (logProblem === undefined) continue;
     throw new Error(
       `the log in ${config.data} is corrupt (${logProblem.file}: ${logProblem.what}), and reading it crashes this node. ` +
         'If the other nodes are running, start this node with an empty data directory to resync from them. Run `quorate verify --data DIR` for details.',
     );
+  }
   const [localLogProblem] = await crashDetector.findCorruptTables(localStoreNames.log);
   if (localLogProblem !== undefined)
     throw new Error(
@@ -128,6 +131,7 @@ async function startOnPlatform(
     logger,
     limits: config.limits,
     retention: config.retention,
+    packAfterMs: config.packAfterMs,
     freeSpaceMin: config.freeSpaceMin,
     archive: config.archive && createArchiveOptions(config.archive, config.data),
     archiveReader: config.archive && createArchiveReader(config.archive, config.data),

@@ -297,6 +297,25 @@ export const limits = {
   /** Maximum number of concurrent entry repairs, applied separately to a node's own repairs and to those it serves for peers. */
   repairsAtOnce: 4,
 
+  /** Default age at which log entries are packed. */
+  packAfterMs: 300_000,
+  /** Uncompressed size at which a pack is closed. Larger packs are smaller per span, but slow down lookups. */
+  packRawBytesTarget: 4 * MiB,
+  /** Maximum number of log entries in one pack. */
+  packEntriesMax: 2_048,
+  /** Minimum share of the space that a pack must save. Otherwise its entries stay as they are. */
+  packSavingsPercentMin: 25,
+  /** Size of the log entries that are packed before the log is compacted. */
+  packRoundBytes: 16 * MiB,
+  /** Size of the old, unpacked entries above which a joining node waits for packing before it receives more (rule P5). */
+  packBacklogBytesMax: 128 * MiB,
+  /** Interval at which a node checks for entries to pack. */
+  packPollMs: 1_000,
+  /** Memory for open packs. */
+  packCacheBytesMax: 24 * MiB,
+  /** Maximum number of packs that are unpacked at once to purge deleted traces. */
+  unpackedAtOnce: 32,
+
   /** Read rate of the scrub, which checks the whole log for corruption in the background (rule F3). */
   scrubBytesPerSecond: 1 * MiB,
   /** Interval between the scrub's reads. */
@@ -560,6 +579,12 @@ export type Tuning = Pick<
   | 'clockToleranceMs'
   | 'indexFlushEntries'
   | 'logVerifyBytes'
+  | 'packBacklogBytesMax'
+  | 'packEntriesMax'
+  | 'packPollMs'
+  | 'packRawBytesTarget'
+  | 'packRoundBytes'
+  | 'packSavingsPercentMin'
   | 'retentionWindowBytesMin'
   | 'scrubRestMs'
   | 'trimEveryMs'

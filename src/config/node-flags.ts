@@ -7,6 +7,7 @@ import {
   type ClientLimits,
   defaultFreeSpaceThreshold,
   type FreeSpaceThreshold,
+  limits,
   type RetentionLimits,
 } from '../common/limits.ts';
 import type { RedactionRules } from '../otlp/redaction/redaction-rules.ts';
@@ -92,6 +93,8 @@ export interface NodeConfig extends CamelCaseValues<typeof authSettings>, CamelC
   readonly toolPorts: Partial<Record<Tool, Address>>;
   readonly logLevel: LogLevel;
   readonly retention: RetentionLimits;
+  /** Null if packing is off. */
+  readonly packAfterMs: number | null;
   /** Null if this node was started without `--archive`. */
   readonly archive: ArchiveConfig | null;
   readonly freeSpaceMin: FreeSpaceThreshold;
@@ -275,6 +278,13 @@ const storageSettings = {
     description: 'Log size above which the oldest spans expire, for example 50GB. Use the same value on all nodes.',
     parse: parseBytes,
     default: '<no limit>',
+  },
+  'pack-after': {
+    placeholder: 'AGE|off',
+    description:
+      'Age at which this node rewrites spans as packs, which take about a third of the space and are faster to search. With off, the node writes no new packs, but still reads existing ones.',
+    parse: (text: string) => (/^off$/i.test(text) ? 'off' : parseDurationMs(text)),
+    default: '5m',
   },
   archive: {
     placeholder: 'DIR|s3://BUCKET/PREFIX',
@@ -523,6 +533,7 @@ export function readNodeConfig(sources: SettingSources): { config: NodeConfig; w
     toolPorts: Object.fromEntries(toolAddresses),
     logLevel: values['log-level'] ?? nodeSettings['log-level'].default,
     retention: { ageMs: values.retention ?? null, bytes: values['retention-bytes'] ?? null },
+    packAfterMs: values['pack-after'] === 'off' ? null : (values['pack-after'] ?? limits.packAfterMs),
     archive: resolveArchiveConfig(values),
     freeSpaceMin: values['free-space-min'] ?? defaultFreeSpaceThreshold,
     limits: resolveLimits(values),

@@ -17,6 +17,16 @@ export type Limiter = <Result>(task: () => Promise<Result>) => Promise<Result>;
 
 export const unlimited: Limiter = (task) => task();
 
+/** Returns a limiter that runs one task at a time, in the order of the calls. */
+export function createMutex(): Limiter {
+  let lastTask: Promise<unknown> = Promise.resolve();
+  return (task) => {
+    const result = lastTask.then(task);
+    lastTask = result.catch(() => undefined);
+    return result;
+  };
+}
+
 export class Semaphore {
   readonly #clock: Clock;
   readonly #timeoutMessage: string;

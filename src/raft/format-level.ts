@@ -18,7 +18,7 @@ export interface FormatRange {
 }
 
 /** The levels that this version can read. */
-export const supportedFormatLevels: FormatRange = { oldest: 1, newest: 6 };
+export const supportedFormatLevels: FormatRange = { oldest: 1, newest: 7 };
 
 /** The first release that can read each level (docs/upgrade.md). */
 export const firstReleaseByFormatLevel: Readonly<Record<number, string>> = {
@@ -28,6 +28,7 @@ export const firstReleaseByFormatLevel: Readonly<Record<number, string>> = {
   4: '0.5.0',
   5: '0.6.0',
   6: '0.7.0',
+  7: '0.9.0',
 };
 
 /** The lowest level that supports mode AP. */
@@ -50,6 +51,9 @@ export const minFormatLevelForProofs = 5;
  * the archive's fence, which stops the previous owner from modifying the archive.
  */
 export const minFormatLevelForTakeOver = 6;
+
+/** The lowest level at which a node may pack its log. An older binary would take the packed entries for lost. */
+export const minFormatLevelForPacks = 7;
 
 /**
  * Returns the level that a node must support to accept the entry. For a `format-level` entry, this is the level that it

@@ -10,9 +10,10 @@ import { emptyLog, type NodeId, toNodeId } from '../raft/types.ts';
 import { BlockLog } from '../store/log/block-log.ts';
 import { decodeConfiguration } from '../store/log/configuration-record.ts';
 import { HardStateFile, hardStateSlots } from '../store/log/hard-state.ts';
+import { PackedLogStore } from '../store/packs/packed-log-store.ts';
 
 export interface DataDirectoryOptions {
-  readonly platform: Pick<Platform, 'disk' | 'random'>;
+  readonly platform: Pick<Platform, 'disk' | 'random' | 'codec' | 'executor'>;
   readonly node: NodeId;
   readonly logger: Logger;
   readonly logVerifyBytes: number;
@@ -22,6 +23,7 @@ export interface DataDirectoryOptions {
 
 export interface DataDirectory {
   readonly log: BlockLog;
+  readonly packs: PackedLogStore;
   /** `hardState.state` is never null, because a new state is written if none existed. */
   readonly hardState: HardStateFile;
   readonly incarnation: string;
@@ -32,11 +34,11 @@ export async function openDataDirectory(options: DataDirectoryOptions): Promise<
   const { platform, node, logger, logVerifyBytes, newestFormat } = options;
   const { disk, random } = platform;
   // Open the log's store first, because its lock keeps out a second process before anything is written.
-  const kvStore = await disk.openKeyValue('log');
+  const packs = await PackedLogStore.open(platform);
   // Read the hard state before the log, because it shows whether this binary is too old for the data (rule B4).
   const hardState = await HardStateFile.open(await disk.openSlotFile('hard-state', hardStateSlots), newestFormat);
   const durableTail = hardState.state && { tail: hardState.state.promised, commit: hardState.state.commit };
-  const log = await BlockLog.open({ kvStore, durableTail, newestFormat, verifyBytes: logVerifyBytes });
+  const log = await BlockLog.open({ kvStore: packs, packs, durableTail, newestFormat, verifyBytes: logVerifyBytes });
   if (log.recoveryResult.reason !== null) {
     logger.warn(
       { dropped: log.recoveryResult.droppedCount, end: log.last.index, reason: log.recoveryResult.reason },
@@ -86,7 +88,7 @@ export async function openDataDirectory(options: DataDirectoryOptions): Promise<
   }
   const { state } = hardState;
   if (state === null) throw new Error('failed to write the hard state');
-  return { log, hardState, incarnation: state.incarnation };
+  return { log, packs, hardState, incarnation: state.incarnation };
 }
 
 /** Whether a recovery was interrupted, leaving the log in the new cluster and the hard state in the old one. */

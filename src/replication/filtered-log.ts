@@ -10,17 +10,23 @@ import type { TombstoneSet } from '../store/tombstone-set.ts';
 import type { Limiter } from '../platform/semaphore.ts';
 import { withPurgedPayload } from '../store/log/entry.ts';
 import type { LogReader } from '../store/log/log-reader.ts';
+import type { Pack } from '../store/packs/pack.ts';
+import type { PackedLogStore } from '../store/packs/packed-log-store.ts';
+import type { Fingerprint } from '../store/blocks/fingerprint.ts';
 import type { Platform } from '../platform/platform.ts';
 
 export interface FilteredLogOptions {
   readonly platform: Pick<Platform, 'codec' | 'executor'>;
   readonly logReader: Pick<LogReader, 'read' | 'readRange'>;
+  readonly packs: Pick<PackedLogStore, 'openPack'>;
   /** Returns the deleted traces, or null if this node has no log yet. */
   readonly getTombstones: () => TombstoneSet | null;
 }
 
 export class FilteredLog {
   readonly #options: FilteredLogOptions;
+  /** The newest deletion that each open pack is known to be unaffected by. */
+  readonly #cleanPacks = new WeakMap<Pack, LogIndex>();
 
   constructor(options: FilteredLogOptions) {
     this.#options = options;
@@ -40,6 +46,19 @@ export class FilteredLog {
     return filteredEntries;
   }
 
+  /**
+   * Opens the pack that holds an entry. Resolves with null if there is none, if it is unreadable, or if it may contain a
+   * deleted trace. The caller must then `read` the entry.
+   */
+  async openPack(index: LogIndex, limiter?: Limiter): Promise<Pack | null> {
+    const pack = await this.#options.packs.openPack(index, limiter);
+    const { tombstones } = this;
+    if (pack === null || tombstones === null || this.#cleanPacks.get(pack) === tombstones.newestIndex) return pack;
+    if (pack.fingerprints.some((fingerprint) => tombstones.hasFingerprint(fingerprint as Fingerprint))) return null;
+    this.#cleanPacks.set(pack, tombstones.newestIndex);
+    return pack;
+  }
+
   /** Removes deleted traces from an entry of the Raft log or a local log. */
   async filter(entry: Entry): Promise<Entry> {
     const { tombstones } = this;
@@ -55,8 +74,10 @@ export class FilteredLog {
    * Returns a reader for looking up a single trace, or null if that trace is deleted. A lookup decodes no other traces,
    * so its blocks need no filtering.
    */
-  getTraceReader(traceId: Uint8Array): Pick<LogReader, 'read'> | null {
-    return this.tombstones?.has(traceId) === true ? null : this.#options.logReader;
+  getTraceReader(traceId: Uint8Array): (Pick<LogReader, 'read'> & Pick<PackedLogStore, 'openPack'>) | null {
+    if (this.tombstones?.has(traceId) === true) return null;
+    const { logReader, packs } = this.#options;
+    return { read: (...args) => logReader.read(...args), openPack: (...args) => packs.openPack(...args) };
   }
 
   /** Null if no trace has ever been deleted. */

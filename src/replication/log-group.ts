@@ -44,10 +44,12 @@ import { getArchiveState, LogMetadataTracker, isApMode } from '../store/log/log-
 import { type TombstoneJournal, findNewestTombstone } from '../store/log/tombstone-journal.ts';
 import type { ArchiveJournal } from '../store/log/archive-journal.ts';
 import type { LogReader } from '../store/log/log-reader.ts';
+import type { PackedLogStore } from '../store/packs/packed-log-store.ts';
 import type { PeerLink } from './transport/peer-link.ts';
 import type { BootstrapRecord, Hello, Transport } from './transport/transport.ts';
 import { ExpiryCoordinator } from './maintenance/expiry.ts';
 import { computeWindowBounds } from './maintenance/retention.ts';
+import { Packer } from './maintenance/packer.ts';
 import { Scrubber } from './maintenance/scrub.ts';
 import type { DiskSpaceMonitor } from './maintenance/disk-space-monitor.ts';
 import { TracePurger } from './maintenance/trace-purger.ts';
@@ -62,11 +64,15 @@ export interface NodeContext {
   readonly logger: Logger;
   readonly limits: Limits;
   readonly retention: RetentionLimits;
+  /** The age at which entries are packed, or null if packing is off. */
+  readonly packAfterMs: number | null;
   readonly formats: FormatRange;
   readonly self: ReplicaId;
   readonly bootId: BootId;
   readonly diskMonitor: DiskSpaceMonitor;
   readonly log: BlockLog;
+  /** The store under `log`. Like `logReader`, its packs may contain deleted traces. */
+  readonly packs: PackedLogStore;
   readonly hardState: HardStateFile;
   /** The log as stored, which may contain deleted traces. Code that serves clients must read `filteredLog` instead. */
   readonly logReader: LogReader;
@@ -85,7 +91,7 @@ export interface LogGroupOptions {
   readonly termRuns: readonly TermRun[];
   /** Log consumers in addition to the built-in ones. */
   readonly consumers: readonly LogConsumer[];
-  /** Reports whether exports are backlogged, in which case the scrub pauses. */
+  /** Reports whether exports are backlogged, in which case the scrub and packing pause. */
   readonly exportQueue: { readonly isOverloaded: boolean };
   /** Sends this node's status report to all peers immediately. */
   readonly broadcastReport: () => void;
@@ -101,6 +107,7 @@ export class LogGroup {
   readonly leaderHealth: LeaderHealthMonitor;
   readonly expiry: ExpiryCoordinator;
   readonly scrubber: Scrubber;
+  readonly packer: Packer;
   readonly localWrites: LocalWriteService;
   readonly metadata: LogMetadataTracker;
   readonly tombstoneTracker: TombstoneTracker;
@@ -165,11 +172,23 @@ export class LogGroup {
       broadcastReport,
     });
     this.leaderHealth = new LeaderHealthMonitor({ ...sharedDeps, leadership, expiry });
+    const isBusy = (): boolean => exportQueue.isOverloaded || log.stagedBytes > limits.scrubYieldBytes;
+    this.packer = new Packer({
+      ...context,
+      index,
+      isBusy,
+      isUnpurged: (block) => this.unpurgedBlocks.has(block),
+      isLearner: () => !isVoter(replica.configuration.configuration, self),
+      // A node that is catching up reaches the entry that raised the level only after all older entries.
+      getClusterFormatLevel: () =>
+        Math.max(replica.status.formatLevel, ...context.peers.connected.map(({ formatLevel }) => formatLevel ?? 0)),
+      recordCommitAndFormatLevel: (level) => replica.recordCommitAndFormatLevel(level),
+    });
     this.scrubber = Scrubber.start({
       ...context,
       index,
       getAppliedIndex: () => replica.status.applied,
-      isBusy: () => exportQueue.isOverloaded || log.stagedBytes > limits.scrubYieldBytes,
+      isBusy,
       bytesPerSecond: limits.scrubBytesPerSecond,
       passDelayMs: limits.scrubRestMs,
     });
@@ -178,6 +197,7 @@ export class LogGroup {
       index,
       tombstones: this.tombstones,
       localLog: localWrites,
+      packer: this.packer,
       unpurgedBlocks: this.unpurgedBlocks,
     });
     context.addresses.start(replica);
@@ -187,7 +207,7 @@ export class LogGroup {
       raft: ({ message }, from) => {
         if (message.from !== from.replica || message.to !== self) return;
         history.onMessage(from.replica);
-        if (!diskMonitor.shouldDrop(message)) replica.receive(message);
+        if (!diskMonitor.shouldDrop(message) && !this.packer.shouldDrop(message)) replica.receive(message);
       },
       forward: ({ term, payload }, from) => {
         if (this.#isValidBlock(from, payload)) replica.receiveBlock({ term, payload, sender: from.replica });
@@ -414,6 +434,7 @@ export class LogGroup {
       for (const consumer of this.#consumers) void consumer.maybeFlush?.();
       if (!this.tombstoneTracker.isRebuilding) this.purger.poll();
     }
+    this.packer.poll();
     this.localWrites.poll();
     this.leaderHealth.poll();
     this.expiry.poll();
@@ -480,6 +501,7 @@ export class LogGroup {
     for (const consumer of this.#consumers) consumer.stop?.();
     this.scrubber.stop();
     this.purger.stop();
+    this.packer.stop();
     this.expiry.stop();
     this.requestRouter.close();
   }
@@ -489,6 +511,7 @@ export class LogGroup {
     await this.replica.idle();
     await this.scrubber.idle();
     await this.purger.idle();
+    await this.packer.idle();
     await this.expiry.idle();
     for (const consumer of this.#consumers) await consumer.close();
   }

@@ -52,6 +52,8 @@ export interface RaftNodeOptions extends LogGroupStarterOptions {
   readonly limits?: ClientLimits;
   /** The retention policy. By default, nothing expires. */
   readonly retention?: RetentionLimits;
+  /** The age at which entries are packed, or null to turn packing off. Defaults to the value in `limits`. */
+  readonly packAfterMs?: number | null;
   /** The free disk space below which the node accepts no data. Defaults to the values in `limits`. */
   readonly freeSpaceMin?: FreeSpaceThreshold;
   readonly tuning?: Partial<Tuning>;
@@ -78,7 +80,7 @@ export class RaftNode {
   private constructor(
     options: RaftNodeOptions,
     diskMonitor: DiskSpaceMonitor,
-    { log, hardState, incarnation }: DataDirectory,
+    { log, packs, hardState, incarnation }: DataDirectory,
   ) {
     this.#options = options;
     const { platform, logger, node, transport } = options;
@@ -112,14 +114,16 @@ export class RaftNode {
       logger,
       limits: { ...limits, ...options.limits, ...options.tuning },
       retention: options.retention ?? { ageMs: null, bytes: null },
+      packAfterMs: options.packAfterMs === undefined ? limits.packAfterMs : options.packAfterMs,
       formats: options.formats ?? supportedFormatLevels,
       self: toReplicaId(node, incarnation),
       bootId: asBootId(Buffer.from(random.bytes(16)).toString('hex')),
       diskMonitor,
       log,
+      packs,
       hardState,
       logReader,
-      filteredLog: new FilteredLog({ platform, logReader, getTombstones: () => this.#tombstones }),
+      filteredLog: new FilteredLog({ platform, logReader, packs, getTombstones: () => this.#tombstones }),
       archiveJournal,
       tombstoneJournal,
       transport,

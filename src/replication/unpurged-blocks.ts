@@ -53,6 +53,11 @@ export class UnpurgedBlockTracker implements LogConsumer {
     return this.#blocks.size === 0;
   }
 
+  /** Whether the block is currently known to be unpurged. */
+  has(block: LogIndex): boolean {
+    return this.#blocks.has(block);
+  }
+
   /**
    * Returns the blocks in ascending order, including expired ones that the index still lists. Rejects if an index
    * lookup fails.

@@ -68,6 +68,7 @@ class FakeLeader {
       trimIntervalMs: 0,
       clock: { monotonicMs: () => 0 },
       index: { windows },
+      getSavedBytes: () => 0,
       log: { readRange: read },
       replica: {
         base,

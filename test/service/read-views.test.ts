@@ -13,6 +13,7 @@ import type { TimeRangeNs } from '../../src/query/time-range.ts';
 import { limits } from '../../src/common/limits.ts';
 import { ReadResources, ReadViewFactory } from '../../src/service/read-views.ts';
 import type { RaftNode } from '../../src/replication/raft-node.ts';
+import { noPacks } from '../support/no-packs.ts';
 
 const minuteMs = 60_000;
 
@@ -54,8 +55,8 @@ async function readRollups({ raft, local }: Logs, range: TimeRangeNs): Promise<R
           },
         };
   const { platform } = machine;
-  const filteredLog = new FilteredLog({ platform, logReader: log, getTombstones: () => null });
-  const context = { log, filteredLog, platform, limits } as unknown as NodeContext;
+  const filteredLog = new FilteredLog({ ...noPacks, platform, logReader: log, getTombstones: () => null });
+  const context = { ...noPacks, log, filteredLog, platform, limits } as unknown as NodeContext;
   const noUnpurgedBlocks = { listBlocksForReads: async () => [] };
   const group = {
     index: indexer,

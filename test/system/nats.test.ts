@@ -97,7 +97,7 @@ async function expectPublishedOnce(fixture: Fixture, events: number): Promise<vo
 /** Recovers a data directory, like `quorate recover` and the last step of `quorate restore`. */
 async function recover(data: string): Promise<void> {
   const platform = await openRealPlatform({ dataDir: data });
-  const source = await readRecoverySource(platform.disk, data);
+  const source = await readRecoverySource(platform, data);
   await recoverDirectory(await openRealPlatform({ dataDir: data }), source);
 }
 

@@ -14,6 +14,7 @@
  * form a quorum with the recovered node. The handshake already rejects nodes of other clusters. The epoch in the ID
  * lets a node report that a rejected peer predates the recovery, without a new field in any format.
  */
+import { PackedLogStore } from '../../store/packs/packed-log-store.ts';
 import type { KeyValueOperation } from '../../platform/key-value.ts';
 import type { Platform } from '../../platform/platform.ts';
 import { deriveRecoveredClusterId } from '../../raft/cluster-epoch.ts';
@@ -58,12 +59,13 @@ export interface RecoveryResult {
  * cluster inherits the state of this directory.
  */
 export async function recoverDirectory(
-  { disk, clock, random }: Pick<Platform, 'disk' | 'clock' | 'random'>,
+  platform: Platform,
   expectedSource: Pick<RecoverySource, 'directory' | 'end' | 'clusterId' | 'localBlockCount'>,
   carriedState?: CarriedState,
 ): Promise<RecoveryResult> {
+  const { disk, clock, random } = platform;
   // Open the log first, because its lock prevents a node from starting in the meantime.
-  const kvStore = await disk.openKeyValue('log');
+  const kvStore = await PackedLogStore.open(platform);
   const slotFile = await disk.openSlotFile('hard-state', hardStateSlots);
   try {
     const hardState = await HardStateFile.open(slotFile);

@@ -3,8 +3,9 @@
  * extent of its log. Opening a log truncates a corrupt tail, and LevelDB rewrites files, so pass a copy
  * (src/platform/real/directory-copy.ts).
  */
+import { PackedLogStore } from '../../store/packs/packed-log-store.ts';
 import { openLocalBlockLog, localStoreNames } from '../../replication/ap/local-log.ts';
-import type { Disk } from '../../platform/platform.ts';
+import type { Disk, Platform } from '../../platform/platform.ts';
 import { listReplicas } from '../../raft/configuration.ts';
 import type { Configuration, IndexedConfiguration, LogPosition, ReplicaId } from '../../raft/types.ts';
 import { BlockLog } from '../../store/log/block-log.ts';
@@ -39,10 +40,11 @@ export interface RecoverySource {
 
 /** Reads the whole log. Rejects if there is no log. */
 export async function readRecoverySource(
-  disk: Disk,
+  platform: Pick<Platform, 'disk' | 'codec' | 'executor'>,
   directory: string,
 ): Promise<RecoverySource & { readonly compliance: ComplianceState }> {
-  const kvStore = await disk.openKeyValue('log');
+  const { disk } = platform;
+  const kvStore = await PackedLogStore.open(platform);
   try {
     const state = await readStoredHardState(disk);
     const log = await openVerifiedLog(kvStore, state);

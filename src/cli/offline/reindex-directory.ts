@@ -3,6 +3,7 @@
  * known to be committed, and the next start applies them. The rebuild can be interrupted at any time: the flushed part
  * is a valid index, and the next start continues from there.
  */
+import { PackedLogStore } from '../../store/packs/packed-log-store.ts';
 import { localStoreNames } from '../../replication/ap/local-log.ts';
 import { limits } from '../../common/limits.ts';
 import type { Platform } from '../../platform/platform.ts';
@@ -35,12 +36,12 @@ export interface ReindexResult {
 /** Rejects if the directory is in use, or if its log is missing, incomplete or corrupt. */
 export async function reindexDirectory(options: ReindexOptions): Promise<ReindexResult> {
   const { disk } = options.platform;
-  const kvStore = await disk.openKeyValue('log');
+  const kvStore = await PackedLogStore.open(options.platform);
   const state = await readStoredHardState(disk);
   const durableTail = state && { tail: state.promised, commit: state.commit };
   let log: BlockLog;
   try {
-    log = await BlockLog.open({ kvStore, durableTail });
+    log = await BlockLog.open({ kvStore, packs: kvStore, durableTail });
   } catch (error) {
     await kvStore.close();
     throw error;

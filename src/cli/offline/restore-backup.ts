@@ -28,7 +28,7 @@ import { type RecoveryResult, recoverDirectory } from './recover-directory.ts';
 export type RestorePoint = { readonly index: number } | { readonly timeMs: number } | null;
 
 export interface RestoreOptions {
-  readonly platform: Pick<Platform, 'disk' | 'clock' | 'random'>;
+  readonly platform: Platform;
   /** Must be nonempty and in log order (`sortBackupFiles`). */
   readonly files: readonly BackupFile[];
   readonly node: NodeId;

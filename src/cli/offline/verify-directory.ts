@@ -4,9 +4,11 @@
  *
  * A state that a crash can leave behind is not a finding (interrupted-writes.ts).
  */
+import { PackedLogStore } from '../../store/packs/packed-log-store.ts';
 import { localStoreNames } from '../../replication/ap/local-log.ts';
 import type { Codec } from '../../platform/codec.ts';
 import { DiskError } from '../../platform/disk-error.ts';
+import { synchronousExecutor } from '../../platform/executor.ts';
 import type { KeyValueStore } from '../../platform/key-value.ts';
 import type { Disk } from '../../platform/platform.ts';
 import { asIndex, type LogIndex, type LogPosition } from '../../raft/types.ts';
@@ -144,11 +146,13 @@ async function checkLocalLog(options: VerifyOptions): Promise<number> {
 }
 
 async function openStore(
-  { disk, onFinding }: VerifyOptions,
+  { disk, codec, onFinding }: VerifyOptions,
   name: 'log' | 'index' | typeof localStoreNames.log,
 ): Promise<KeyValueStore | null> {
   try {
-    return await disk.openKeyValue(name);
+    return await (name === 'log'
+      ? PackedLogStore.open({ disk, codec, executor: synchronousExecutor })
+      : disk.openKeyValue(name));
   } catch (error) {
     if (!(error instanceof DiskError)) throw error;
     onFinding({

@@ -41,7 +41,7 @@ export class CrashLoopDetector {
   }
 
   /** Returns the checksum failures in the tables of `store`. Corruption in other files does not crash LevelDB. */
-  async findCorruptTables(store: 'log' | 'index' | 'log-own' | 'index-own'): Promise<LevelFileProblem[]> {
+  async findCorruptTables(store: 'log' | 'log-packs' | 'index' | 'log-own' | 'index-own'): Promise<LevelFileProblem[]> {
     const problems = await checkLevelFiles(join(this.#dataDir, store));
     return problems.filter(({ file }) => /\.(ldb|sst)$/.test(file));
   }

@@ -15,7 +15,7 @@ export interface DirectoryCopy {
   remove(): Promise<void>;
 }
 
-const storeNames = ['log', 'index', 'log-own', 'index-own'] as const;
+const storeNames = ['log', 'log-packs', 'index', 'log-own', 'index-own'] as const;
 const lockStoreOptions = { compression: false, writeBufferBytes: 64 * 1024 };
 
 /** Rejects with a `DiskError` if a node is using the directory, or if it is not a data directory. */

@@ -8,7 +8,7 @@
  */
 import { limits } from '../../common/limits.ts';
 import type { Clock } from '../../platform/clock.ts';
-import type { Executor } from '../../platform/executor.ts';
+import { type Executor, runQuantum } from '../../platform/executor.ts';
 
 export interface QueryThrottleOptions {
   readonly clock: Clock;
@@ -55,7 +55,7 @@ export class QueryThrottle {
   async run<Result>(job: Iterator<void, Result, void>): Promise<Result> {
     const { clock, executor } = this.#options;
     for (;;) {
-      const { step, runTimeMs } = await executor.run(runQuantum(job, clock), { sliceMs: quantumMs });
+      const { step, runTimeMs } = await executor.run(runQuantum(job, clock, quantumMs), { sliceMs: quantumMs });
       this.#chargeTime(runTimeMs);
       if (step.done === true) return step.value;
       const load = this.#load;
@@ -96,20 +96,5 @@ export class QueryThrottle {
 
   #sleep(delayMs: number): Promise<void> {
     return new Promise((resolve) => this.#options.clock.after(delayMs, resolve));
-  }
-}
-
-/** Runs `job` until it finishes or has worked for `quantumMs`. */
-function* runQuantum<Result>(
-  job: Iterator<void, Result, void>,
-  clock: Pick<Clock, 'monotonicMs'>,
-): Generator<void, { readonly step: IteratorResult<void, Result>; readonly runTimeMs: number }, void> {
-  let runTimeMs = 0;
-  for (;;) {
-    const startMs = clock.monotonicMs();
-    const step = job.next();
-    runTimeMs += clock.monotonicMs() - startMs;
-    if (step.done === true || runTimeMs >= quantumMs) return { step, runTimeMs };
-    yield;
   }
 }

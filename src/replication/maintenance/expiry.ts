@@ -12,6 +12,7 @@ import type { LogReader } from '../../store/log/log-reader.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { BlockLog } from '../../store/log/block-log.ts';
 import { getTrimLimit, type LogMetadataTracker } from '../../store/log/log-metadata.ts';
+import type { PackCatalog } from '../../store/packs/pack-catalog.ts';
 import { ClockGuard } from './clock-guard.ts';
 import { TrimmedEntryDeleter } from './trimmed-entry-deleter.ts';
 import { RetentionEnforcer, type RetentionEnforcerOptions } from './retention.ts';
@@ -21,6 +22,7 @@ export interface ExpiryCoordinatorOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly log: BlockLog;
+  readonly packs: { readonly catalog: Pick<PackCatalog, 'estimateSavedBytes'> };
   readonly logReader: Pick<LogReader, 'tryReadRange'>;
   readonly index: RetentionEnforcerOptions['index'];
   readonly retention: RetentionLimits;
@@ -84,6 +86,7 @@ export class ExpiryCoordinator {
       archiveAroundMs: limits.archiveAroundMs,
       clock,
       index,
+      getSavedBytes: (window) => this.#options.packs.catalog.estimateSavedBytes(window),
       // Do not wait for a corrupt entry to be repaired. A later poll reads it again.
       log: { readRange: (first, last, maxBytes) => logReader.tryReadRange(first, last, maxBytes) },
       replica,

@@ -5,7 +5,7 @@
  *
  *   base < X <= applied
  *   by age:   all entries up to X are older than the limit, measured against the clock guard's time
- *   by size:  X is the first window end above which the entries fit within the limit
+ *   by size:  X is the first window end above which the entries, packed or not, fit within the limit
  *   archive:  X is at most the last archived entry (rule J3), and precedes the next file's lookback (rule J1)
  *
  * - The newest window never expires by size, so that recently acknowledged spans remain readable.
@@ -32,6 +32,8 @@ export interface RetentionEnforcerOptions {
   readonly trimIntervalMs: number;
   readonly clock: Pick<Clock, 'monotonicMs'>;
   readonly index: { readonly windows: readonly WindowInfo[] };
+  /** Returns how much less space the entries of a window take on this node because they are packed. */
+  readonly getSavedBytes: (window: WindowInfo) => number;
   /** Rejects with `NotInLogError` for entries that have been trimmed. May wait for corrupt entries to be repaired. */
   readonly log: { readRange(first: LogIndex, last: LogIndex, maxBytes: number): Promise<Entry[]> };
   readonly replica: Pick<Replica, 'base' | 'configuration'> & {
@@ -141,7 +143,7 @@ export class RetentionEnforcer {
     if (bytes === null) return 0;
     let totalBytes = 0;
     for (const [newerWindowCount, window] of windows.toReversed().entries()) {
-      totalBytes += window.bytes;
+      totalBytes += window.bytes - this.#options.getSavedBytes(window);
       if (totalBytes > bytes && newerWindowCount > 0) return window.last;
     }
     return 0;

@@ -6,6 +6,8 @@
  * To avoid delaying other work, the scrub reads a limited number of bytes per tick, yields after each entry, and pauses
  * while writes are queued. After a restart it begins with the oldest entry, because startup has verified the log's
  * tail.
+ *
+ * A pack's checksum covers all of its entries, so only some of them are rebuilt.
  */
 import { toError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
@@ -20,11 +22,14 @@ import { BlockReader } from '../../store/blocks/block-reader.ts';
 import { Summarizer } from '../../store/blocks/summarizer.ts';
 import { CorruptionError } from '../../store/storage-errors.ts';
 import type { Fingerprint } from '../../store/blocks/fingerprint.ts';
+import { PackedBlock } from '../../store/packs/packed-block.ts';
+import type { PackedLogStore } from '../../store/packs/packed-log-store.ts';
 
 export interface ScrubberOptions {
   readonly platform: Pick<Platform, 'clock' | 'codec' | 'executor'>;
   readonly log: Pick<BlockLog, 'base'>;
   readonly logReader: Pick<LogReader, 'readStoredEntry'>;
+  readonly packs: Pick<PackedLogStore, 'catalog' | 'openPack'>;
   /** Checks that the trace index lists this block for every trace in it. If it does not, the index repairs itself. */
   readonly index: { verifyBlock(block: LogIndex, traces: Iterable<Fingerprint>): Promise<boolean> };
   readonly logger: Logger;
@@ -117,6 +122,8 @@ export class Scrubber {
   async #checkEntry(index: LogIndex): Promise<number> {
     const { logReader, log, logger } = this.#options;
     try {
+      const packedBytes = await this.#checkPackedEntry(index);
+      if (packedBytes !== null) return packedBytes + entryCostBytes;
       const entry = await logReader.readStoredEntry(index);
       if (entry === null || this.#stopped) return 0;
       this.#entryCount += 1;
@@ -132,6 +139,25 @@ export class Scrubber {
       logger.warn({ index, error: error.message }, 'log scrub found a corrupt entry; repairing it from another node');
       return entryCostBytes;
     }
+  }
+
+  /**
+   * Checks the index for an entry of an intact pack, and resolves with the entry's estimated size. Resolves with null if
+   * the entry must be read instead. Reading the first entry of a pack rereads the whole pack from disk.
+   */
+  async #checkPackedEntry(index: LogIndex): Promise<number | null> {
+    const { packs } = this.#options;
+    const info = packs.catalog.find(index);
+    if (info === null || index === info.first || index % summaryCheckInterval === 0) return null;
+    const pack = await packs.openPack(index);
+    if (pack === null) return null;
+    const block = PackedBlock.open(pack, index);
+    const bytes = Math.round(info.entryBytes / (info.last - info.first + 1));
+    this.#entryCount += 1;
+    this.#bytes += bytes;
+    if (block !== null && !(await this.#options.index.verifyBlock(index, block.listFingerprints())))
+      this.#findingCount += 1;
+    return bytes;
   }
 
   async #verifyBlock(entry: Entry): Promise<boolean> {

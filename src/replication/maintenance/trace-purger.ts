@@ -6,6 +6,7 @@
  *   find affected blocks -> rewrite them -> rebuild their index windows -> compact the old versions out of LevelDB
  *
  * - The hash chain is preserved, because entry headers do not change (`withPurgedPayload`).
+ * - A pack with an affected block is unpacked first, and packed again afterward. Only a few are unpacked at a time.
  * - A deleted trace can reappear, resent by a client or by a node that has not purged it, so the purger keeps checking.
  * - A block is listed in the on-disk purge record before it is rewritten, and stays listed until its old version is
  *   compacted away, so a purge that a crash interrupts is completed after the restart.
@@ -25,6 +26,8 @@ import type { LogCompactor } from '../../store/log/log-compactor.ts';
 import type { PurgeRecord } from '../../store/log/purge-record.ts';
 import { withPurgedPayload } from '../../store/log/entry.ts';
 import type { LogReader } from '../../store/log/log-reader.ts';
+import type { PackedLogStore } from '../../store/packs/packed-log-store.ts';
+import type { Packer } from './packer.ts';
 
 export interface TracePurgerOptions {
   readonly platform: Pick<Platform, 'clock' | 'codec' | 'executor'>;
@@ -41,6 +44,8 @@ export interface TracePurgerOptions {
     >;
   };
   readonly logReader: Pick<LogReader, 'readStoredEntry' | 'rewrite'>;
+  readonly packs: Pick<PackedLogStore, 'catalog' | 'unpack' | 'collectGarbage'>;
+  readonly packer: Pick<Packer, 'repackGaps'>;
   readonly index: Pick<TraceIndexer, 'applied' | 'purgeTraces' | 'compactDroppedWindows'>;
   readonly tombstones: TombstoneSet;
   /** The local log. Its blocks are deleted once they are replicated, so they need not be rewritten. */
@@ -134,7 +139,7 @@ export class TracePurger {
   }
 
   async #run(): Promise<void> {
-    const { tombstones, index, log, localLog, unpurgedBlocks, platform } = this.#options;
+    const { tombstones, index, log, localLog, unpurgedBlocks, platform, packs, packer } = this.#options;
     let record = (this.#record ??= (await log.compactor.readPurgeRecord()) ?? emptyPurgeRecord);
     const { newestIndex: tombstoneIndex } = tombstones;
     // After a restart, the tombstones can be ahead of the index. Until the index catches up, it may miss affected
@@ -148,14 +153,15 @@ export class TracePurger {
     const failedBlocks = new Map<LogIndex, Error>();
     for (;;) {
       const newestAtStart = tombstones.newestIndex;
-      const candidates = (await unpurgedBlocks.listBlocks())
-        .filter((block) => !failedBlocks.has(block))
-        .slice(0, limits.cleanedAtOnce);
+      const candidates = this.#selectBatch(
+        (await unpurgedBlocks.listBlocks()).filter((block) => !failedBlocks.has(block)),
+      );
       if (this.#stopped) return;
       const blocks = [...new Set([...record.blocks, ...candidates])].filter((block) => !failedBlocks.has(block));
       if (blocks.length === 0) break;
       this.#state = unpurgedState;
       record = await this.#saveRecord({ ...record, blocks: [...failedBlocks.keys(), ...blocks] });
+      const hasPackedBlock = blocks.some((block) => packs.catalog.find(block) !== null);
       await this.#purge(blocks, failedBlocks);
       if (this.#stopped) return;
       // Reset `cleanTo`, because previously purged traces may have reappeared.
@@ -163,6 +169,7 @@ export class TracePurger {
       // If more traces were deleted in the meantime, these blocks may contain them and must be checked again.
       if (tombstones.newestIndex === newestAtStart)
         for (const block of candidates) if (!failedBlocks.has(block)) unpurgedBlocks.markPurged(block);
+      if (hasPackedBlock) await packer.repackGaps();
     }
     const [failure] = failedBlocks.values();
     if (failure !== undefined) throw failure;
@@ -180,10 +187,20 @@ export class TracePurger {
       // A crash may have occurred between deleting the expired entries and compacting them.
       if (pendingRemoval.baseIndex > emptyLog.index)
         await log.compactor.compactRange(emptyLog.index, pendingRemoval.baseIndex);
+      await packs.collectGarbage();
       if (!(await localLog.compactTrimmedEntries())) return;
       record = await this.#saveRecord({ cleanTo: tombstoneIndex, sinceMs: platform.clock.nowMs(), blocks: [] });
     }
     this.#state = { cleanTo: record.cleanTo, sinceMs: record.sinceMs };
+  }
+
+  /** Returns the first blocks, up to `cleanedAtOnce` of them in up to `unpackedAtOnce` packs. */
+  #selectBatch(blocks: readonly LogIndex[]): readonly LogIndex[] {
+    const packs = new Set<object>();
+    return blocks.slice(0, limits.cleanedAtOnce).filter((block) => {
+      const pack = this.#options.packs.catalog.find(block);
+      return (pack === null ? packs : packs.add(pack)).size <= limits.unpackedAtOnce;
+    });
   }
 
   async #saveRecord(record: PurgeRecord): Promise<PurgeRecord> {
@@ -231,7 +248,10 @@ export class TracePurger {
     if (entry === null) throw new Error(`entry ${block} has not been written to disk yet`);
     const { newestIndex } = tombstones;
     const payload = await platform.executor.run(removeTraces(entry.payload, tombstones, platform.codec));
-    if (payload !== entry.payload) await logReader.rewrite(withPurgedPayload(entry, payload, newestIndex));
+    if (payload === entry.payload) return;
+    // The rewrite would also unpack, but would treat a failed read as a failed write, which stops the node.
+    await this.#options.packs.unpack(block);
+    await logReader.rewrite(withPurgedPayload(entry, payload, newestIndex));
   }
 
   stop(): void {

@@ -86,6 +86,8 @@ export class Replica {
   #lastNotifiedBase: LogIndex;
   #lastNotifiedConfiguration: LogIndex | null = null;
   #lastNotifiedFormatLevel: number;
+  /** A level that the data directory requires, although the log may not have reached it yet. */
+  #requiredFormatLevel = 0;
   readonly #caughtUpAtMs = new Map<ReplicaId, number>();
   /** Whether an iteration is scheduled but has not started. */
   #isScheduled = false;
@@ -206,6 +208,19 @@ export class Replica {
   /** Rewrites the hard state, for example because the end of the local log has advanced (rule H12). */
   saveHardState(): void {
     this.#runOrFail(() => void this.#writeHardState().catch(this.#fatal));
+  }
+
+  /**
+   * Makes the commit index durable, and keeps binaries that cannot read `level` from opening the data directory. The
+   * cluster must have committed that level.
+   */
+  async recordCommitAndFormatLevel(level: number): Promise<void> {
+    if (this.#stopped) throw new Error('the replica has stopped');
+    this.#requiredFormatLevel = level;
+    await this.#writeHardState().catch((error: unknown) => {
+      this.#fatal(error);
+      throw error;
+    });
   }
 
   /** Raises the format level on the leader. See `Raft.raiseFormatLevel`. */
@@ -432,7 +447,7 @@ export class Replica {
       own: this.#options.getLocalLogEnd() ?? state.own,
       configuration: isNewer ? committedConfiguration : recordedConfiguration,
       formatLevel: Math.max(state.formatLevel, this.#core.formatLevel),
-      formatLevelWritten: Math.max(state.formatLevelWritten, this.#core.formatLevelWritten),
+      formatLevelWritten: Math.max(state.formatLevelWritten, this.#core.formatLevelWritten, this.#requiredFormatLevel),
     });
   }
 

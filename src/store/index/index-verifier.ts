@@ -55,6 +55,8 @@ export class IndexVerifier {
   readonly #windows: StoredWindow[];
   #rebuiltWindow: IndexWindow | null = null;
   #hasStarted = false;
+  /** A block from a pack is compressed again, so its size depends on the version of zstd (rule P1). */
+  #hasRewrittenEntry = false;
   /** Entries of the current window that cannot be compared, because they are trimmed or corrupt. */
   #skippedIndexes = new Set<LogIndex>();
 
@@ -97,6 +99,7 @@ export class IndexVerifier {
     if (window === undefined) return;
     if (this.#rebuiltWindow === null || this.#rebuiltWindow.first !== window.first) this.#startWindow(window, index);
     if (entry === null || block === null) this.#skippedIndexes.add(index);
+    this.#hasRewrittenEntry ||= entry?.rewritten !== undefined;
     this.#rebuiltWindow?.add(
       index,
       entry?.hash ?? zeroHash,
@@ -121,6 +124,7 @@ export class IndexVerifier {
   #startWindow(window: StoredWindow, index: LogIndex): void {
     this.#rebuiltWindow = new IndexWindow(asIndex(window.first - 1), zeroHash);
     this.#skippedIndexes = new Set();
+    this.#hasRewrittenEntry = false;
     for (let skippedIndex = window.first; skippedIndex < index; skippedIndex = asIndex(skippedIndex + 1)) {
       this.#skippedIndexes.add(skippedIndex);
       this.#rebuiltWindow.add(skippedIndex, zeroHash, nonBlockEntry, emptyStats);
@@ -152,7 +156,7 @@ export class IndexVerifier {
     }
     if (this.#skippedIndexes.size === 0) {
       const [{ stats }, { stats: expected }] = [window, rebuiltWindow];
-      if (stats.bytes !== expected.bytes || stats.timeMs !== expected.timeMs)
+      if ((stats.bytes !== expected.bytes && !this.#hasRewrittenEntry) || stats.timeMs !== expected.timeMs)
         differences.push(
           `recorded size and time (${stats.bytes} bytes, ${stats.timeMs}) do not match the log entries (${expected.bytes} bytes, ${expected.timeMs})`,
         );

@@ -150,6 +150,11 @@ export class TraceIndexer {
     return this.#activeRebuild === null ? this.#index.windows : [];
   }
 
+  /** The last entry that the index covers on disk. */
+  get flushedIndex(): LogIndex {
+    return this.#index.flushed?.applied ?? emptyLog.index;
+  }
+
   /** Records that the log was trimmed up to `base`, which this node has already applied. */
   trimTo(base: LogIndex): void {
     this.#index.trimTo(base);

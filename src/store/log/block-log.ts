@@ -47,6 +47,7 @@ import { JournalStore } from './journal-store.ts';
 import { assertBatchExtendsChain, encodeBatch, createBatchReplacedMarkers } from './log-batch.ts';
 import { LogCompactor } from './log-compactor.ts';
 import { decodeStoredEntry, LogStorage } from './log-storage.ts';
+import type { PackedEntries } from './packed-entries.ts';
 
 /** Keeps the entries above `base` readable, even if the log is trimmed while the pin is held (rule D3). */
 export interface LogPin {
@@ -71,6 +72,8 @@ export class NotInLogError extends Error {
 
 interface BlockLogOptions {
   readonly kvStore: KeyValueStore;
+  /** The packs behind `kvStore`, if it has any. Without this option, packed entries are treated like all others. */
+  readonly packs?: PackedEntries | null;
   /**
    * The tail and commit index from the hard state. If given, corrupt committed entries become holes (see
    * `VerifiedTail`).
@@ -121,13 +124,17 @@ export class BlockLog {
 
   private constructor(options: BlockLogOptions) {
     this.#storage = new LogStorage(options.kvStore);
+    const { packs = null } = options;
+    if (packs !== null) packs.onLogWriteFailure = (cause) => this.#storage.recordWriteFailure(cause);
     this.journal = new JournalStore(this.#storage);
     this.compactor = new LogCompactor({
       storage: this.#storage,
       durableBase: () => this.durableBase,
       pins: this.#pins,
+      packs,
     });
     this.#options = {
+      packs: null,
       durableTail: null,
       verifyBytes: limits.logVerifyBytes,
       newestFormat: supportedFormatLevels.newest,
@@ -166,7 +173,11 @@ export class BlockLog {
       this.#recoveryResult = { ...emptyRecoveryResult, reason: error.message };
       return;
     }
-    this.#recoveryResult = await recoverLog(this.#storage.kvStore, { ...this.#options, base: this.#base });
+    this.#recoveryResult = await recoverLog(this.#storage.kvStore, {
+      ...this.#options,
+      base: this.#base,
+      packedEnd: this.#options.packs?.end ?? null,
+    });
     this.#lastPosition = this.#recoveryResult.verifiedEnd;
     this.#durablePosition = this.#lastPosition;
     this.#writtenIndex = this.#lastPosition.index;
@@ -444,6 +455,7 @@ export class BlockLog {
     this.#storage.assertUsable();
     this.#assertInLog(index);
     if (index > this.#writtenIndex) return null;
+    this.#options.packs?.evictPackStartingAt(index);
     const entry = await this.#readFromDisk(index);
     const reason = entry === null ? null : findHashError(entry);
     if (reason !== null) throw new CorruptEntryError(index, reason);
@@ -535,7 +547,8 @@ export class BlockLog {
    */
   async readTermRuns(): Promise<TermRun[]> {
     const base = this.#requireBase();
-    const termAt = async (index: number): Promise<Term> => (await this.read(asIndex(index))).term;
+    const termAt = async (index: number): Promise<Term> =>
+      this.#options.packs?.findTerm(asIndex(index)) ?? (await this.read(asIndex(index))).term;
     const runs = await findTermRuns(base.position.index + 1, this.#lastPosition.index, termAt);
     // Check the boundaries backward from the verified end. If a run does not chain to the previous one, the previous
     // run ends with a stale entry.

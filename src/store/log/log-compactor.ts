@@ -5,11 +5,13 @@
  *
  *   lastDeletedIndex <= durable base,  lastDeletedIndex <= the base of every pin
  */
+import type { KeyValueStore } from '../../platform/key-value.ts';
 import { asIndex, emptyLog, type LogIndex } from '../../raft/types.ts';
 import { type PurgeRecord, decodePurgeRecord, encodePurgeRecord } from './purge-record.ts';
 import { purgeKey } from './log-keys.ts';
 import { deleteAndCompact, findNextKeysToDelete, verifyRangeReadable } from './delete-steps.ts';
 import type { LogStorage } from './log-storage.ts';
+import type { PackedEntries } from './packed-entries.ts';
 import { listReplacedMarkers } from './replaced-entries.ts';
 
 export interface LogCompactorDeps {
@@ -17,17 +19,23 @@ export interface LogCompactorDeps {
   readonly durableBase: () => LogIndex;
   /** The pins of active readers. */
   readonly pins: ReadonlySet<{ readonly base: LogIndex }>;
+  readonly packs: PackedEntries | null;
 }
 
 export class LogCompactor {
   readonly #storage: LogStorage;
   readonly #getDurableBase: () => LogIndex;
   readonly #pins: LogCompactorDeps['pins'];
+  readonly #packs: PackedEntries | null;
+  /** The store without its packs. */
+  readonly #kvStore: KeyValueStore;
   /** All entries up to this index are deleted from disk. */
   #lastDeletedIndex: LogIndex = emptyLog.index;
   #hasReplacedEntries = true;
 
-  constructor({ storage, durableBase, pins }: LogCompactorDeps) {
+  constructor({ storage, durableBase, pins, packs }: LogCompactorDeps) {
+    this.#packs = packs;
+    this.#kvStore = packs?.unpackedStore ?? storage.kvStore;
     this.#storage = storage;
     this.#getDurableBase = durableBase;
     this.#pins = pins;
@@ -57,15 +65,18 @@ export class LogCompactor {
   async deleteTrimmedEntries(): Promise<number> {
     this.#storage.assertUsable();
     const lastIndex = this.#lastDeletableIndex;
-    const keys = await findNextKeysToDelete(this.#storage.kvStore, lastIndex);
-    if (keys.length === 0) this.#lastDeletedIndex = lastIndex;
+    const droppedCount = (await this.#packs?.dropThrough(lastIndex)) ?? 0;
+    const keys = await findNextKeysToDelete(this.#kvStore, lastIndex);
+    if (keys.length + droppedCount === 0) this.#lastDeletedIndex = lastIndex;
     this.#storage.assertUsable();
     try {
-      await deleteAndCompact(this.#storage.kvStore, keys);
+      await deleteAndCompact(this.#kvStore, keys);
     } catch (error) {
       throw this.#storage.recordWriteFailure(error);
     }
-    return keys.length;
+    // The packer retries and reports a failure of the pack store, which must not stop the deletion of other entries.
+    if (droppedCount > 0) await this.#packs?.collectGarbage().catch(() => undefined);
+    return keys.length + droppedCount;
   }
 
   /** Whether the old bytes of replaced entries may still be on disk; see `compactReplacedEntries`. */
@@ -87,7 +98,7 @@ export class LogCompactor {
     if (!this.#hasReplacedEntries) return;
     this.#hasReplacedEntries = false;
     try {
-      for (const { key, first, last } of await listReplacedMarkers(this.#storage.kvStore)) {
+      for (const { key, first, last } of await listReplacedMarkers(this.#kvStore)) {
         await this.compactRange(first, last);
         await this.#storage.write([{ type: 'del', key }]);
       }
@@ -98,18 +109,19 @@ export class LogCompactor {
   }
 
   /**
-   * Compacts the entries [first, last], which removes the old bytes of any that were rewritten. Rejects with
+   * Compacts the entries [first, last], which removes the old bytes of any that were rewritten, packed or unpacked. Rejects with
    * `DiskError` if those entries or their neighbors are unreadable, but the log remains usable. Safe during `flush`.
    */
   async compactRange(first: LogIndex, last: LogIndex): Promise<void> {
     this.#storage.assertUsable();
-    const keyRange = await verifyRangeReadable(this.#storage.kvStore, first, last);
+    const keyRange = await verifyRangeReadable(this.#kvStore, first, last);
     this.#storage.assertUsable();
     try {
-      await this.#storage.kvStore.compact(keyRange);
+      await this.#kvStore.compact(keyRange);
     } catch (error) {
       throw this.#storage.recordWriteFailure(error);
     }
+    await this.#packs?.collectGarbage();
   }
 
   /** Returns this node's purge progress, or null if the record is missing or corrupt. */

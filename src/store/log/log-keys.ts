@@ -5,6 +5,8 @@
 import { asIndex, type Entry, type LogIndex } from '../../raft/types.ts';
 import { getUint32, getUint64, setUint32, setUint64, toDataView } from '../record.ts';
 
+/** The prefix of the pack catalog's records. Sorts before all other keys. */
+export const packCatalogPrefix = 0x61;
 const replacedPrefix = 0x64;
 const entryPrefix = 0x65;
 const journalPrefixes = { archive: 0x6a, erase: 0x78 } as const;

@@ -12,6 +12,7 @@ import type { BaseRecord } from './base-record.ts';
 import { CorruptionError } from '../storage-errors.ts';
 import { decodeEntry, findHashError, getPosition } from './entry.ts';
 import { entriesEndKey, entryKey, parseEntryKey } from './log-keys.ts';
+import type { PackedEnd } from './packed-entries.ts';
 import { createReplacedMarker } from './replaced-entries.ts';
 import { type LogHole, type DurableTail, VerifiedTail } from './verified-tail.ts';
 
@@ -39,6 +40,7 @@ export interface LogRecoveryOptions {
   /** From the hard state. If null, any corruption in the verified range truncates the log. */
   readonly durableTail: DurableTail | null;
   readonly verifyBytes: number;
+  readonly packedEnd?: PackedEnd | null;
 }
 
 const targetReadBytes = 4 * 1024 * 1024;
@@ -49,8 +51,24 @@ const maxDeletesPerBatch = 10_000;
  * Verifies entries backward from the end of the log: the last `verifyBytes`, all entries above the hard state's commit
  * index, and another `verifyBytes` below each corrupt entry. Throws `UnsupportedFormatError`, without deleting
  * anything, if a newer version wrote an entry.
+ *
+ * Verification stops at the last pack if its entries are known to be committed. Packs were never in the log store's
+ * write-ahead log, and rebuilding their entries would make startup slow.
  */
-export async function recoverLog(
+export async function recoverLog(kvStore: KeyValueStore, options: LogRecoveryOptions): Promise<LogRecoveryResult> {
+  const { base, durableTail, packedEnd = null } = options;
+  const packedIndex = packedEnd?.position.index ?? 0;
+  if (packedEnd === null || packedIndex <= base.position.index || packedIndex > (durableTail?.commit ?? 0))
+    return recoverAbove(kvStore, options);
+  const { position, timeMs, trimIndex } = packedEnd;
+  const result = await recoverAbove(kvStore, { ...options, base: { ...base, position, timeMs } });
+  if (trimIndex <= base.position.index) return result;
+  const [pair] = await kvStore.range({ gte: entryKey(trimIndex), lt: entryKey(trimIndex + 1) });
+  const trim = pair === undefined ? null : tryDecode(trimIndex, pair[1]);
+  return trim === null || 'fault' in trim ? result : { ...result, trims: [trim, ...result.trims] };
+}
+
+async function recoverAbove(
   kvStore: KeyValueStore,
   { base, durableTail, verifyBytes }: LogRecoveryOptions,
 ): Promise<LogRecoveryResult> {

@@ -132,7 +132,7 @@ test('a deletion that has expired from the log stays in force after a restore or
   for (const node of cluster.nodes) node.crash();
   const machine = bootPlatform(cluster, first.disk);
   await cluster.scheduler.complete(
-    readRecoverySource(machine.disk, first.id).then((source) => recoverDirectory(machine, source)),
+    readRecoverySource(machine, first.id).then((source) => recoverDirectory(machine, source)),
   );
   const recovered = await startSingleNode(cluster, first.id, first.disk);
   expect(recovered.runningStore.deletions.completedDeletions).toMatchObject([{ deletion: 1, traces: 1 }]);

@@ -115,7 +115,7 @@ class RecoveryCluster extends StoreCluster {
   async recover(keptNode = this.first, ...others: readonly ClusterNode[]): Promise<ClusterNode> {
     this.crashAll();
     const read = ({ disk, id }: ClusterNode): ReturnType<typeof readRecoverySource> =>
-      this.scheduler.complete(readRecoverySource(bootPlatform(this, disk).disk, id));
+      this.scheduler.complete(readRecoverySource(bootPlatform(this, disk), id));
     const chosen = await read(keptNode);
     const sources = [chosen];
     for (const node of others) sources.push(await read(node));

@@ -36,7 +36,7 @@ function bootPlatform({ scheduler, random }: StoreCluster, node: ClusterNode, ru
 
 async function readSource(cluster: StoreCluster, node: ClusterNode): Promise<RecoverySource> {
   const platform = bootPlatform(cluster, node);
-  return cluster.scheduler.complete(readRecoverySource(platform.disk, node.id));
+  return cluster.scheduler.complete(readRecoverySource(platform, node.id));
 }
 
 /** Reads, plans and executes a recovery, as the command does with --yes. */

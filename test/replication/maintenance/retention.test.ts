@@ -62,6 +62,7 @@ class FakeLeader {
       trimIntervalMs: limits.trimEveryMs,
       clock: { monotonicMs: () => this.monotonicMs },
       index: this,
+      getSavedBytes: () => 0,
       log: this,
       replica: this,
       getTrimLimit: () => this.archivedTo,

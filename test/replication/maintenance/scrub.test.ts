@@ -13,6 +13,7 @@ import { SimulatedMachine } from '../../store/simulated-machine.ts';
 import { makeEntryAfter } from '../../store/entry-fixtures.ts';
 import { toByteKey } from '../../sim/platform/ordered-bytes.ts';
 import { type ClusterNode, scrubIntervalMs, StoreCluster } from '../../service/store-cluster.ts';
+import { noPacks } from '../../support/no-packs.ts';
 
 const traces = Array.from({ length: 12 }, (_, i) => i + 1);
 /** Long enough for one pass over this small log, and for the repair. */
@@ -103,6 +104,7 @@ test('skips entries that are trimmed during a pass, without reporting corruption
     formatLevel: 1,
   });
   const scrub = Scrubber.start({
+    ...noPacks,
     platform: machine.platform,
     log: {
       get base() {

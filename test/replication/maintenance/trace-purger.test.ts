@@ -35,6 +35,7 @@ import { encodeTestExport, type TestSpan, makeTraceId } from '../../store/export
 import { SimulatedMachine } from '../../store/simulated-machine.ts';
 import { makeEntryAfter } from '../../store/entry-fixtures.ts';
 import { findStoredKeywords } from '../../support/stored-bytes.ts';
+import { noPacks } from '../../support/no-packs.ts';
 
 const secret = 'Ada-Lovelace-4711';
 const retained = 'Charles-Babbage-12';
@@ -124,6 +125,7 @@ test.each([
   const fingerprint = computeFingerprint(makeTraceId(5));
   const purged = new Set<LogIndex>();
   const purger = new TracePurger({
+    ...noPacks,
     ...node,
     tombstones,
     localLog: { end: null, isPurgedThrough: () => true, compactTrimmedEntries: async () => true },
@@ -179,6 +181,7 @@ function createPurger(
     },
   };
   const purger = new TracePurger({
+    ...noPacks,
     ...{ platform: machine.platform, logger: silentLogger, tombstones },
     localLog: {
       end: null,

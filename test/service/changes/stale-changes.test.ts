@@ -6,6 +6,7 @@ import { silentLogger } from '../../../src/common/logger.ts';
 import { asIndex, type LogIndex } from '../../../src/raft/types.ts';
 import { ChangeService } from '../../../src/service/changes/change-service.ts';
 import { SimulatedMachine } from '../../store/simulated-machine.ts';
+import { noPacks } from '../../support/no-packs.ts';
 
 const rejectRead = (): Promise<never> => Promise.reject(new Error('unexpected read'));
 
@@ -15,6 +16,7 @@ test('does not return stale results while it rereads the log after an idle perio
   const logIndex = asIndex(1);
   let findIndex = async (): Promise<LogIndex> => logIndex;
   const filteredLog = new FilteredLog({
+    ...noPacks,
     platform,
     logReader: { read: rejectRead, readRange: rejectRead },
     getTombstones: () => null,

@@ -58,8 +58,7 @@ export const recoverCommand = defineCommand({
 /** Reads a copy, because opening a corrupt log modifies it. Rejects if the directory is in use. */
 function readDirectoryCopy(directory: string): Promise<Source> {
   return withDirectoryCopy(directory, async (path) => {
-    const { disk } = await openRealPlatform({ dataDir: path });
-    return readRecoverySource(disk, directory);
+    return readRecoverySource(await openRealPlatform({ dataDir: path }), directory);
   });
 }
 

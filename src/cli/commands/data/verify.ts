@@ -2,6 +2,7 @@
  * `quorate verify`: checks that the data of a stopped node is intact, or that the nodes of a running cluster have
  * identical data and an intact archive. It exits with code 1 if there are findings.
  */
+import { packStoreName } from '../../../store/packs/pack-store.ts';
 import { fork } from 'node:child_process';
 import { pluralize } from '../../../common/format.ts';
 import { verifySettings } from '../../../config/command-flags.ts';
@@ -85,7 +86,7 @@ async function verifyData(dataDir: string, json: boolean): Promise<void> {
 /** Verifies all checksums in the LevelDB files before LevelDB opens them. */
 async function checkFiles(path: string, bar: ProgressBar): Promise<Finding[]> {
   const findings: Finding[] = [];
-  for (const storeName of ['log', 'index', localStoreNames.log]) {
+  for (const storeName of ['log', packStoreName, 'index', localStoreNames.log]) {
     const totalBytes = await measureLevelStore(`${path}/${storeName}`);
     let checkedBytes = 0;
     const onRead = (bytes: number): void => bar.show(`${storeName} files`, (checkedBytes += bytes), totalBytes);

@@ -1,0 +1,59 @@
+/**
+ * Runs a long computation in the time that a node does not need for other work (rule F4 in docs/protocol.md). The job
+ * runs in short quanta. The time that the event loop then spends on other work is a measure of the load, and the job
+ * sleeps for a multiple of it. An idle node therefore runs the job at full speed, and a saturated one hardly at all.
+ */
+import { runQuantum } from '../../platform/executor.ts';
+import type { Platform } from '../../platform/platform.ts';
+import { Sleeper } from '../../platform/timers.ts';
+
+export interface BackgroundRunnerOptions {
+  readonly platform: Pick<Platform, 'clock' | 'executor'>;
+  /** Whether writes are queued, in which case the job waits for the longest delay. */
+  readonly isBusy: () => boolean;
+  /** Whether other work is waiting for the job, in which case it does not sleep. */
+  readonly isUrgent: () => boolean;
+}
+
+/** The job was abandoned because its runner has stopped. */
+export class StoppedError extends Error {
+  override readonly name = 'StoppedError';
+}
+
+const quantumMs = 1;
+/** Less work than this between two quanta is the overhead of an idle event loop. */
+const maxIdleTurnMs = 0.25;
+const delayFactor = 4;
+const maxDelayMs = 100;
+
+export class BackgroundRunner {
+  readonly #options: BackgroundRunnerOptions;
+  readonly #sleeper: Sleeper;
+  #isStopped = false;
+
+  constructor(options: BackgroundRunnerOptions) {
+    this.#options = options;
+    this.#sleeper = new Sleeper(options.platform.clock);
+  }
+
+  /** Calls must not overlap. Rejects with `StoppedError` after `stop`. */
+  async run<Result>(job: Iterator<void, Result, void>): Promise<Result> {
+    const { platform, isBusy, isUrgent } = this.#options;
+    const { clock, executor } = platform;
+    for (;;) {
+      if (this.#isStopped) throw new StoppedError('the node is stopping');
+      const startMs = clock.monotonicMs();
+      const { step, runTimeMs } = await executor.run(runQuantum(job, clock, quantumMs), { sliceMs: quantumMs });
+      if (step.done === true) return step.value;
+      const otherWorkMs = clock.monotonicMs() - startMs - runTimeMs;
+      if (isUrgent() || this.#isStopped) continue;
+      if (isBusy()) await this.#sleeper.sleep(maxDelayMs);
+      else if (otherWorkMs > maxIdleTurnMs) await this.#sleeper.sleep(Math.min(maxDelayMs, delayFactor * otherWorkMs));
+    }
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#sleeper.wake();
+  }
+}

@@ -1,0 +1,120 @@
+/**
+ * Packs one range of the log: reads its entries, cuts them into runs, builds a pack from each run, and installs the packs
+ * together (rule P2 in docs/protocol.md). One round holds several packs, so that the pack store gets files of a useful
+ * size and the log is compacted once for all of them.
+ */
+import { toError } from '../../common/errors.ts';
+import type { Limits } from '../../common/limits.ts';
+import type { Codec } from '../../platform/codec.ts';
+import { asIndex, type Entry, type LogIndex } from '../../raft/types.ts';
+import { BlockReader } from '../../store/blocks/block-reader.ts';
+import { NotInLogError } from '../../store/log/block-log.ts';
+import { getEntryStats } from '../../store/log/entry.ts';
+import type { LogReader } from '../../store/log/log-reader.ts';
+import { createPackInfo, type PackInfo } from '../../store/packs/pack-catalog.ts';
+import { describePack, type EntryRange } from '../../store/packs/pack-format.ts';
+import { verifyPack } from '../../store/packs/pack-verifier.ts';
+import { writePack } from '../../store/packs/pack-writer.ts';
+import type { PackCandidate, PackedLogStore } from '../../store/packs/packed-log-store.ts';
+import { CorruptEntryError } from '../../store/storage-errors.ts';
+import { type BackgroundRunner, StoppedError } from './background-runner.ts';
+
+export interface PackRoundDeps {
+  readonly codec: Codec;
+  readonly limits: Pick<Limits, 'packRawBytesTarget' | 'packEntriesMax' | 'packRoundBytes' | 'packSavingsPercentMin'>;
+  readonly logReader: Pick<LogReader, 'readStoredEntry'>;
+  readonly packs: Pick<PackedLogStore, 'beginPacking' | 'install'>;
+  readonly runner: BackgroundRunner;
+  /** Whether a block still has spans of deleted traces. The purger would unpack it again. */
+  readonly isUnpurged: (index: LogIndex) => boolean;
+}
+
+export interface PackRoundResult {
+  readonly installed: readonly PackInfo[];
+  /** The entry at which the round stopped because it cannot be packed now, or null. */
+  readonly blockedIndex: LogIndex | null;
+}
+
+/** The pack writer failed, or wrote a pack that does not reproduce its entries. */
+export class PackWriterError extends Error {
+  override readonly name = 'PackWriterError';
+}
+
+/** Unless `includesPartialRun` is set, entries at the end of the range that do not fill a pack are left for later. */
+export async function packRange(
+  range: EntryRange,
+  includesPartialRun: boolean,
+  deps: PackRoundDeps,
+): Promise<PackRoundResult> {
+  const { limits, packs } = deps;
+  packs.beginPacking(range);
+  const candidates: PackCandidate[] = [];
+  let blockedIndex: LogIndex | null = null;
+  let roundBytes = 0;
+  for (let first = range.first; first <= range.last && roundBytes < limits.packRoundBytes && blockedIndex === null;) {
+    const run = await readRun({ first, last: range.last }, deps);
+    ({ blockedIndex } = run);
+    const isWorthPacking = run.isFull || (blockedIndex === null ? includesPartialRun : run.isCorrupt);
+    if (run.entries.length === 0 || !isWorthPacking) break;
+    const candidate = await buildCandidate(run.entries, deps);
+    candidates.push(candidate);
+    roundBytes += candidate.info.entryBytes;
+    first = asIndex(candidate.info.last + 1);
+  }
+  return { installed: await packs.install(candidates), blockedIndex };
+}
+
+interface Run {
+  readonly entries: readonly Entry[];
+  readonly isFull: boolean;
+  readonly blockedIndex: LogIndex | null;
+  /** Whether the blocked entry is corrupt, which can last indefinitely. */
+  readonly isCorrupt: boolean;
+}
+
+/** Reads entries from disk until they fill a pack. Each is verified, and must chain to the previous one. */
+async function readRun(
+  { first, last }: EntryRange,
+  { codec, limits, logReader, isUnpurged }: PackRoundDeps,
+): Promise<Run> {
+  const entries: Entry[] = [];
+  let rawBytes = 0;
+  for (let index = first; index <= last; index = asIndex(index + 1)) {
+    const entry = await logReader.readStoredEntry(index).catch((error: unknown) => {
+      if (error instanceof CorruptEntryError) return 'corrupt';
+      if (error instanceof NotInLogError) return null;
+      throw error;
+    });
+    const previous = entries.at(-1);
+    const isCorrupt =
+      entry === 'corrupt' || (previous !== undefined && entry !== null && entry.previousHash !== previous.hash);
+    if (entry === null || entry === 'corrupt' || isCorrupt || isUnpurged(index))
+      return { entries, isFull: false, blockedIndex: index, isCorrupt };
+    entries.push(entry);
+    rawBytes += entry.kind === 'block' ? new BlockReader(entry.payload, codec).rawBytes : entry.payload.length;
+    if (rawBytes >= limits.packRawBytesTarget || entries.length >= limits.packEntriesMax)
+      return { entries, isFull: true, blockedIndex: null, isCorrupt: false };
+  }
+  return { entries, isFull: false, blockedIndex: null, isCorrupt: false };
+}
+
+async function buildCandidate(
+  entries: readonly Entry[],
+  { codec, limits, runner }: PackRoundDeps,
+): Promise<PackCandidate> {
+  const entryBytes = entries.reduce((sum, entry) => sum + getEntryStats(entry).bytes, 0);
+  const unsized = createPackInfo(entries, { bytes: 0, entryBytes });
+  const rejectAsWriterError = (error: unknown): never => {
+    if (error instanceof StoppedError) throw error;
+    throw new PackWriterError(`failed to write the ${describePack(unsized)}: ${toError(error).message}`, {
+      cause: error,
+    });
+  };
+  const record = await runner.run(writePack(entries, codec)).catch(rejectAsWriterError);
+  const isWorthwhile = record.length <= entryBytes * (1 - limits.packSavingsPercentMin / 100);
+  return {
+    info: isWorthwhile ? { ...unsized, bytes: record.length } : { ...unsized, state: 'skipped' },
+    record: isWorthwhile ? record : null,
+    verify: (storedRecord) => runner.run(verifyPack(storedRecord, entries, codec)).catch(rejectAsWriterError),
+  };
+}

@@ -1,0 +1,263 @@
+/**
+ * Decides when this node packs which entries (section P of docs/protocol.md). Each node packs independently, so pack
+ * boundaries differ between nodes.
+ *
+ *   base < packed entries <= min(commit index in the hard state, last entry of the flushed index)
+ *
+ * - An index window becomes eligible when its last entry is `afterMs` old. The newest eligible entries wait until they
+ *   fill half a round, or for another `afterMs`.
+ * - A gap between packs, left by a purge, a repair or a trim, is packed again at once.
+ * - A failure of the pack writer stops packing until the node restarts. Other failures are retried.
+ */
+import { toError } from '../../common/errors.ts';
+import type { Limits } from '../../common/limits.ts';
+import type { Logger } from '../../common/logger.ts';
+import { Backoff } from '../../platform/backoff.ts';
+import type { SpaceLevel } from '../../platform/disk-space.ts';
+import type { Platform } from '../../platform/platform.ts';
+import { type FormatRange, minFormatLevelForPacks } from '../../raft/format-level.ts';
+import type { Message } from '../../raft/message.ts';
+import { asIndex, emptyLog, type LogIndex } from '../../raft/types.ts';
+import type { WindowInfo } from '../../store/index/window-list.ts';
+import type { BlockLog } from '../../store/log/block-log.ts';
+import type { HardStateFile } from '../../store/log/hard-state.ts';
+import type { PackTotals } from '../../store/packs/pack-catalog.ts';
+import type { EntryRange } from '../../store/packs/pack-format.ts';
+import { mergeAdjacent } from '../../store/packs/pack-store.ts';
+import type { PackedLogStore } from '../../store/packs/packed-log-store.ts';
+import { BackgroundRunner } from './background-runner.ts';
+import { packRange, type PackRoundDeps, PackWriterError } from './pack-round.ts';
+
+export interface PackerOptions extends Pick<PackRoundDeps, 'logReader' | 'isUnpurged'> {
+  readonly platform: Pick<Platform, 'clock' | 'codec' | 'executor'>;
+  readonly logger: Logger;
+  readonly limits: Limits;
+  /** The age at which entries are packed, or null if packing is off. */
+  readonly packAfterMs: number | null;
+  readonly log: Pick<BlockLog, 'base' | 'compactor'>;
+  readonly packs: PackedLogStore;
+  readonly hardState: Pick<HardStateFile, 'state'>;
+  readonly index: { readonly windows: readonly WindowInfo[]; readonly flushedIndex: LogIndex };
+  readonly diskMonitor: { readonly level: SpaceLevel };
+  readonly formats: FormatRange;
+  /** Returns the highest format level that this node or a peer knows to be committed. */
+  readonly getClusterFormatLevel: () => number;
+  /** Makes the commit index durable, and keeps binaries that cannot read this format level from starting. */
+  readonly recordCommitAndFormatLevel: (level: number) => Promise<void>;
+  /** Whether writes are queued. */
+  readonly isBusy: () => boolean;
+  /** Whether this node is still being added to the cluster. */
+  readonly isLearner: () => boolean;
+}
+
+export interface PackingStatus extends PackTotals {
+  /** `waiting` means that the cluster's format level is too low. `failed` lasts until the node restarts. */
+  readonly state: 'off' | 'waiting' | 'on' | 'failed';
+  readonly afterMs: number | null;
+  /** The estimated size of the entries that are old enough to be packed, but are not packed yet. */
+  readonly pendingBytes: number;
+  /** The error that stopped packing, or that the last attempt ended with. Null if there is none. */
+  readonly error: string | null;
+}
+
+/** A range that is old enough to be packed. */
+interface PendingRange extends EntryRange {
+  readonly isDue: boolean;
+  readonly includesPartialRun: boolean;
+}
+
+/** How long the packer leaves out an entry that it could not pack. */
+const blockedRetryMs = 10_000;
+const maxRetryDelayMs = 60_000;
+
+export class Packer {
+  readonly #options: PackerOptions;
+  readonly #runner: BackgroundRunner;
+  readonly #backoff: Backoff;
+  #running: Promise<void> | null = null;
+  #polledAtMs = -Infinity;
+  #pendingBytes = 0;
+  /** The entries that could not be packed since `#blockedAtMs`. */
+  readonly #blockedIndexes = new Set<LogIndex>();
+  #blockedAtMs = 0;
+  #lastError: Error | null = null;
+  #waiterCount = 0;
+  #isStopped = false;
+
+  constructor(options: PackerOptions) {
+    const { platform, isBusy, isLearner, packs, diskMonitor, limits } = options;
+    this.#options = options;
+    this.#backoff = new Backoff(limits.packPollMs, maxRetryDelayMs);
+    const isUrgent = (): boolean =>
+      this.#waiterCount > 0 || packs.hasGarbageWaiters || diskMonitor.level !== 'ample' || isLearner();
+    this.#runner = new BackgroundRunner({ platform, isBusy, isUrgent });
+  }
+
+  get status(): PackingStatus {
+    const { packs, packAfterMs } = this.#options;
+    const error = this.#lastError?.message ?? null;
+    return {
+      state: this.#state,
+      afterMs: packAfterMs,
+      ...packs.catalog.totals,
+      pendingBytes: this.#pendingBytes,
+      error,
+    };
+  }
+
+  get #state(): PackingStatus['state'] {
+    if (this.#options.packAfterMs === null) return 'off';
+    if (this.#lastError instanceof PackWriterError) return 'failed';
+    const { formats, getClusterFormatLevel } = this.#options;
+    return Math.min(formats.newest, getClusterFormatLevel()) < minFormatLevelForPacks ? 'waiting' : 'on';
+  }
+
+  /**
+   * Whether to drop a message with old blocks, so that a node that is catching up packs as fast as it receives (rule P5).
+   * A voter is slowed down only when its disk is low, because the quorum may need it. The leader resends the blocks.
+   */
+  shouldDrop(message: Message): boolean {
+    const { platform, limits, packAfterMs, diskMonitor, isLearner } = this.#options;
+    if (message.type !== 'append' || packAfterMs === null || this.#running === null || this.#lastError !== null)
+      return false;
+    const isLowOnSpace = diskMonitor.level !== 'ample';
+    if (!isLowOnSpace && !isLearner()) return false;
+    if (this.#pendingBytes <= (isLowOnSpace ? limits.packRoundBytes : limits.packBacklogBytesMax)) return false;
+    const oldestMs = platform.clock.nowMs() - packAfterMs;
+    return message.entries.some(({ kind, timeMs }) => kind === 'block' && timeMs <= oldestMs);
+  }
+
+  /** Called several times per second. */
+  poll(): void {
+    const nowMs = this.#options.platform.clock.monotonicMs();
+    if (this.#isStopped || nowMs - this.#polledAtMs < this.#backoff.delayMs) return;
+    this.#polledAtMs = nowMs;
+    if (this.#running === null) void this.#start();
+    else this.#plan();
+  }
+
+  /** Resolves once the gaps between packs have been packed again, as far as that is possible now. Never rejects. */
+  async repackGaps(): Promise<void> {
+    if (this.#options.packs.catalog.last === emptyLog.index && !this.#options.packs.hasGarbage) return;
+    this.#waiterCount += 1;
+    try {
+      await this.#running;
+      if (!this.#isStopped) await (this.#running ?? this.#start());
+    } finally {
+      this.#waiterCount -= 1;
+    }
+  }
+
+  #start(): Promise<void> {
+    this.#running = this.#run()
+      .catch((error: unknown) => this.#recordFailure(toError(error)))
+      .finally(() => {
+        this.#running = null;
+      });
+    return this.#running;
+  }
+
+  async #run(): Promise<void> {
+    const { packs, diskMonitor } = this.#options;
+    while (!this.#isStopped) {
+      if (packs.hasGarbage) await packs.collectGarbage();
+      const range = this.#plan().find(({ isDue }) => isDue);
+      if (range === undefined || this.#state !== 'on' || diskMonitor.level === 'reserve') break;
+      const isGap = range.first <= packs.catalog.last;
+      if (!(await this.#pack(range))) break;
+      // A waiter needs only the gaps, and the remaining backlog can take hours.
+      if (this.#waiterCount > 0 && !isGap) break;
+    }
+    if (this.#state === 'failed') return;
+    this.#lastError = null;
+    this.#backoff.reset();
+  }
+
+  /** Returns the ranges that are old enough, in log order, and updates `#pendingBytes`. */
+  #plan(): PendingRange[] {
+    const { platform, limits, packAfterMs, log, packs, index } = this.#options;
+    this.#pendingBytes = 0;
+    if (packAfterMs === null) return [];
+    if (platform.clock.monotonicMs() - this.#blockedAtMs >= blockedRetryMs) this.#blockedIndexes.clear();
+    const { windows, flushedIndex } = index;
+    const oldestMs = platform.clock.nowMs() - packAfterMs;
+    const last = windows.findLast((window) => window.last <= flushedIndex && window.timeMs <= oldestMs)?.last ?? 0;
+    return packs.catalog.listGaps((log.base?.position.index ?? Infinity) + 1, last).flatMap((gap) => {
+      const gapWindows = windows.filter((window) => window.last >= gap.first && window.first <= gap.last);
+      const bytes = gapWindows.reduce((sum, window) => sum + estimateOverlapBytes(window, gap), 0);
+      this.#pendingBytes += bytes;
+      const isOverdue = gap.last < last || (gapWindows[0]?.timeMs ?? 0) <= oldestMs - packAfterMs;
+      const isDue = isOverdue || bytes >= limits.packRoundBytes / 2;
+      return splitAround(gap, this.#blockedIndexes).map((part) => ({
+        ...part,
+        isDue,
+        includesPartialRun: isOverdue || part.last < gap.last,
+      }));
+    });
+  }
+
+  /** Runs one round. Resolves with false if it made no progress. */
+  async #pack(range: PendingRange): Promise<boolean> {
+    const { platform, log, packs, hardState, recordCommitAndFormatLevel } = this.#options;
+    const isRecorded = (): boolean =>
+      hardState.state !== null &&
+      hardState.state.commit >= range.last &&
+      hardState.state.formatLevelWritten >= minFormatLevelForPacks;
+    if (!isRecorded()) await recordCommitAndFormatLevel(minFormatLevelForPacks);
+    const last = asIndex(Math.min(range.last, hardState.state?.commit ?? 0));
+    if (last < range.first) return false;
+    const deps = { ...this.#options, codec: platform.codec, runner: this.#runner };
+    const { installed, blockedIndex } = await packRange({ first: range.first, last }, range.includesPartialRun, deps);
+    const isCorrupt = blockedIndex !== null && !this.#options.isUnpurged(blockedIndex);
+    if (isCorrupt) {
+      if (this.#blockedIndexes.size === 0) this.#blockedAtMs = platform.clock.monotonicMs();
+      this.#blockedIndexes.add(blockedIndex);
+    }
+    for (const packed of mergeAdjacent(installed.filter(({ state }) => state === 'packed'))) {
+      // Start at the preceding unpacked entry, in case a crash kept an earlier round from compacting.
+      const skipped = packs.catalog.list(0, packed.first).findLast(({ state }) => state === 'skipped');
+      const first = Math.max(skipped?.last ?? 0, packs.catalog.listGaps(0, packed.first).at(-1)?.last ?? 0) + 1;
+      if (!this.#isStopped) await log.compactor.compactRange(asIndex(first), packed.last);
+    }
+    return installed.length > 0 || isCorrupt;
+  }
+
+  #recordFailure(error: Error): void {
+    if (this.#isStopped) return;
+    this.#backoff.nextDelayMs();
+    if (this.#lastError instanceof PackWriterError || this.#lastError?.message === error.message) return;
+    this.#lastError = error;
+    const { logger } = this.#options;
+    if (error instanceof PackWriterError)
+      logger.error(
+        { error: error.message },
+        'a pack failed verification, so packing has stopped until this node restarts; no data was lost. Check the disk, or report this as a bug',
+      );
+    else logger.warn({ error: error.message }, 'failed to pack log entries; will retry');
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#runner.stop();
+  }
+
+  /** After `stop`, resolves once no packing is in progress. */
+  async idle(): Promise<void> {
+    await this.#running;
+  }
+}
+
+/** Assumes that the entries of a window have equal sizes. */
+const estimateOverlapBytes = (window: WindowInfo, { first, last }: EntryRange): number =>
+  Math.round(
+    (window.bytes * (Math.min(last, window.last) - Math.max(first, window.first) + 1)) /
+      (window.last - window.first + 1),
+  );
+
+/** Returns the parts of a range that remain without the excluded entries. */
+function splitAround({ first, last }: EntryRange, excluded: ReadonlySet<LogIndex>): EntryRange[] {
+  const cuts = [...excluded].filter((index) => index >= first && index <= last).toSorted((a, b) => a - b);
+  return [...cuts, last + 1]
+    .map((cut, position) => ({ first: asIndex((cuts[position - 1] ?? first - 1) + 1), last: asIndex(cut - 1) }))
+    .filter((part) => part.first <= part.last);
+}

@@ -1,0 +1,34 @@
+/**
+ * What the log needs to know about its packs. Everything else reaches packed entries through the log's key-value store,
+ * which presents them as ordinary records (see packs/packed-log-store.ts).
+ */
+import type { KeyValueStore } from '../../platform/key-value.ts';
+import type { LogIndex, LogPosition, Term } from '../../raft/types.ts';
+
+/** The last packed entry. */
+export interface PackedEnd {
+  readonly position: LogPosition;
+  readonly timeMs: number;
+  /** The index of the newest packed trim entry, or 0 if there is none. */
+  readonly trimIndex: LogIndex;
+}
+
+export interface PackedEntries {
+  /** The underlying store, which has only the entries that are not packed. */
+  readonly unpackedStore: KeyValueStore;
+  /** Null if nothing is packed. */
+  readonly end: PackedEnd | null;
+  /** Handles a failed write to `unpackedStore`, and returns the error to throw (rule A5 in docs/protocol.md). */
+  onLogWriteFailure: (cause: unknown) => Error;
+  /** Returns the term of a packed entry if it is known without reading the pack. */
+  findTerm(index: LogIndex): Term | null;
+  /** Makes the next read of the pack that starts at `index` go to disk. */
+  evictPackStartingAt(index: LogIndex): void;
+  /**
+   * Drops some of the packs that have entries up to `index`, unpacking any later entries first. Resolves with the number
+   * of dropped entries, which is 0 once no such pack is left.
+   */
+  dropThrough(index: LogIndex): Promise<number>;
+  /** Once this resolves, no file contains a pack that was dropped or abandoned before the call. */
+  collectGarbage(): Promise<void>;
+}

@@ -1,0 +1,205 @@
+/**
+ * The list of a node's packs. Its records are in the `log` store, so one atomic batch can list a pack and delete its
+ * entries. Each entry is therefore in exactly one place: in a listed pack, or in the log store.
+ */
+import type { KeyValueOperation } from '../../platform/key-value.ts';
+import { asIndex, emptyLog, type Entry, type LogIndex, type LogPosition, type Term } from '../../raft/types.ts';
+import { packCatalogPrefix } from '../log/log-keys.ts';
+import type { PackedEnd } from '../log/packed-entries.ts';
+import { decodeJsonRecord, encodeJsonRecord, getUint64, setUint64, toDataView, validateFields } from '../record.ts';
+import { logIndex, oneOf, type Reader, type ReadersOf, shape, storedPosition, term, wholeNumber } from '../shape.ts';
+import type { EntryRange } from './pack-format.ts';
+
+/**
+ * - `packed`: the pack holds the entries.
+ * - `skipped`: the entries stay in the log store, because a pack would save too little.
+ * - `dropped`: the pack is no longer needed, but its bytes may still be on disk.
+ */
+const packStates = ['packed', 'skipped', 'dropped'] as const;
+
+/** The fields are serialized keys. */
+export interface PackInfo extends EntryRange {
+  readonly state: (typeof packStates)[number];
+  /** The size of the pack, and the size that its entries had in the log. */
+  readonly bytes: number;
+  readonly entryBytes: number;
+  readonly firstTerm: Term;
+  /** The position and time of the last entry. */
+  readonly end: LogPosition;
+  readonly timeMs: number;
+  /** The index of the newest trim entry, or 0 if there is none. */
+  readonly trimIndex: LogIndex;
+}
+
+const packInfo: Reader<PackInfo> = shape({
+  first: logIndex,
+  last: logIndex,
+  state: oneOf(packStates),
+  bytes: wholeNumber,
+  entryBytes: wholeNumber,
+  firstTerm: term,
+  end: storedPosition,
+  timeMs: wholeNumber,
+  trimIndex: logIndex,
+} satisfies ReadersOf<PackInfo>);
+
+/** `entries` must not be empty. */
+export function createPackInfo(
+  entries: readonly Omit<Entry, 'payload'>[],
+  sizes: Pick<PackInfo, 'bytes' | 'entryBytes'>,
+): PackInfo {
+  const [firstEntry, lastEntry] = [entries[0], entries.at(-1)] as [Entry, Entry];
+  return {
+    first: firstEntry.index,
+    last: lastEntry.index,
+    state: 'packed',
+    ...sizes,
+    firstTerm: firstEntry.term,
+    end: { index: lastEntry.index, term: lastEntry.term, hash: lastEntry.hash },
+    timeMs: lastEntry.timeMs,
+    trimIndex: entries.findLast(({ kind }) => kind === 'trim')?.index ?? emptyLog.index,
+  };
+}
+
+/** Describes a pack of which only the key is known. */
+export const createDroppedInfo = ({ first, last }: EntryRange): PackInfo => ({
+  first,
+  last,
+  state: 'dropped',
+  bytes: 0,
+  entryBytes: 0,
+  firstTerm: emptyLog.term,
+  end: emptyLog,
+  timeMs: 0,
+  trimIndex: emptyLog.index,
+});
+
+const packKeyBytes = 17;
+
+/** The key of a pack in the pack store, and of its catalog record in the log store. */
+export function packKey({ first, last }: { readonly first: number; readonly last: number }): Uint8Array {
+  const key = new Uint8Array(packKeyBytes);
+  key[0] = packCatalogPrefix;
+  setUint64(toDataView(key), 1, first);
+  setUint64(toDataView(key), 9, last);
+  return key;
+}
+
+/** Returns the keys of the packs whose first entry is in [first, last]. */
+export const toPackKeyRange = (first: number, last: number): { readonly gte: Uint8Array; readonly lt: Uint8Array } => ({
+  gte: packKey({ first, last: 0 }),
+  lt: packKey({ first: last, last: Number.MAX_SAFE_INTEGER }),
+});
+
+/** Returns null if the key is malformed. */
+export function parsePackKey(key: Uint8Array): EntryRange | null {
+  if (key.length !== packKeyBytes) return null;
+  const [first, last] = [getUint64(toDataView(key), 1), getUint64(toDataView(key), 9)];
+  return first <= last && Number.isSafeInteger(last) ? { first: asIndex(first), last: asIndex(last) } : null;
+}
+
+export const createCatalogPut = (info: PackInfo): KeyValueOperation => ({
+  type: 'put',
+  key: packKey(info),
+  value: encodeJsonRecord(info),
+});
+
+/** Throws `CorruptionError`. */
+export const decodePackInfo = (record: Uint8Array): PackInfo =>
+  validateFields(packInfo, decodeJsonRecord(record, 'pack catalog'), 'pack catalog');
+
+export const overlaps = (a: EntryRange, b: EntryRange): boolean => a.first <= b.last && b.first <= a.last;
+
+export interface PackTotals {
+  readonly packCount: number;
+  readonly bytes: number;
+  readonly entryBytes: number;
+}
+
+/** The packed and skipped ranges, which never overlap. */
+export class PackCatalog {
+  /** In log order. */
+  readonly #ranges: PackInfo[] = [];
+  readonly #totals = { packCount: 0, bytes: 0, entryBytes: 0 };
+
+  get totals(): PackTotals {
+    return { ...this.#totals };
+  }
+
+  /** The last entry that is packed or skipped, or 0. */
+  get last(): LogIndex {
+    return this.#ranges.at(-1)?.last ?? emptyLog.index;
+  }
+
+  get end(): PackedEnd | null {
+    const info = this.#ranges.findLast(({ state }) => state === 'packed');
+    if (info === undefined) return null;
+    const trimIndex = this.#ranges.findLast((range) => range.state === 'packed' && range.trimIndex > 0)?.trimIndex;
+    return { position: info.end, timeMs: info.timeMs, trimIndex: trimIndex ?? emptyLog.index };
+  }
+
+  /** Returns the pack that holds an entry, or null. */
+  find(index: number): PackInfo | null {
+    const info = this.#ranges[this.#findFirstEndingAtOrAfter(index)];
+    return info?.state === 'packed' && info.first <= index ? info : null;
+  }
+
+  /** Returns the packed and skipped ranges that overlap [first, last], in log order. */
+  list(first: number, last: number): PackInfo[] {
+    const end = this.#findFirstEndingAtOrAfter(last);
+    const includesEnd = (this.#ranges[end]?.first ?? Infinity) <= last;
+    return this.#ranges.slice(this.#findFirstEndingAtOrAfter(first), includesEnd ? end + 1 : end);
+  }
+
+  /** Returns the parts of [first, last] that are neither packed nor skipped, in log order. */
+  listGaps(first: number, last: number): EntryRange[] {
+    const gaps: EntryRange[] = [];
+    let next = first;
+    for (const info of this.list(first, last)) {
+      if (info.first > next) gaps.push({ first: asIndex(next), last: asIndex(info.first - 1) });
+      next = info.last + 1;
+    }
+    if (next <= last) gaps.push({ first: asIndex(next), last: asIndex(last) });
+    return gaps;
+  }
+
+  /** Estimates how much less space the entries [first, last] take than they would without packs. */
+  estimateSavedBytes({ first, last }: EntryRange): number {
+    let savedBytes = 0;
+    for (const info of this.list(first, last)) {
+      const fraction = (Math.min(last, info.last) - Math.max(first, info.first) + 1) / (info.last - info.first + 1);
+      if (info.state === 'packed') savedBytes += fraction * (info.entryBytes - info.bytes);
+    }
+    return Math.floor(savedBytes);
+  }
+
+  /** The range must not overlap a listed one. */
+  add(info: PackInfo): void {
+    this.#ranges.splice(this.#findFirstEndingAtOrAfter(info.first), 0, info);
+    this.#addToTotals(info, 1);
+  }
+
+  remove(info: PackInfo): void {
+    const position = this.#findFirstEndingAtOrAfter(info.first);
+    if (this.#ranges[position] !== info) return;
+    this.#ranges.splice(position, 1);
+    this.#addToTotals(info, -1);
+  }
+
+  #addToTotals({ state, bytes, entryBytes }: PackInfo, sign: 1 | -1): void {
+    if (state !== 'packed') return;
+    this.#totals.packCount += sign;
+    this.#totals.bytes += sign * bytes;
+    this.#totals.entryBytes += sign * entryBytes;
+  }
+
+  #findFirstEndingAtOrAfter(index: number): number {
+    let [low, high] = [0, this.#ranges.length];
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if ((this.#ranges[middle] as PackInfo).last < index) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+}

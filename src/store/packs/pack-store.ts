@@ -1,0 +1,148 @@
+/**
+ * The key-value store that holds the bytes of the packs, with a cache of open packs. It is separate from the log's
+ * store, because two growing key ranges would make LevelDB's files overlap.
+ */
+import { limits } from '../../common/limits.ts';
+import { KiB } from '../../common/units.ts';
+import type { KeyValueStore } from '../../platform/key-value.ts';
+import type { Platform } from '../../platform/platform.ts';
+import { type Limiter, unlimited } from '../../platform/semaphore.ts';
+import type { Entry, LogIndex } from '../../raft/types.ts';
+import { CorruptionError } from '../storage-errors.ts';
+import { EntryRebuilder } from './entry-rebuilder.ts';
+import { packKey, parsePackKey, toPackKeyRange } from './pack-catalog.ts';
+import { describePack, type EntryRange } from './pack-format.ts';
+import { Pack } from './pack.ts';
+
+export const packStoreName = 'log-packs';
+
+/** Bounds the number of cached packs, because each one also has objects that `memoryBytes` does not count. */
+const minCachedPackBytes = 256 * KiB;
+
+export class PackStore {
+  readonly #kvStore: KeyValueStore;
+  readonly #platform: Pick<Platform, 'codec' | 'executor'>;
+  /** Keyed by the catalog's object, and ordered from least to most recently used. */
+  readonly #cache = new Map<EntryRange, Pack>();
+  readonly #pendingReads = new Map<EntryRange, Promise<Pack>>();
+  #idleRebuilder: EntryRebuilder | null = null;
+  /** The number of packs that were read from disk since startup. */
+  readCount = 0;
+
+  constructor(kvStore: KeyValueStore, platform: Pick<Platform, 'codec' | 'executor'>) {
+    this.#kvStore = kvStore;
+    this.#platform = platform;
+  }
+
+  /** Returns a pack from the cache, or else reads it through `limiter`. Rejects like `read`. */
+  async open(range: EntryRange, limiter: Limiter = unlimited): Promise<Pack> {
+    return this.#takeCached(range) ?? limiter(async () => this.#takeCached(range) ?? this.#readOnce(range));
+  }
+
+  #takeCached(range: EntryRange): Pack | undefined {
+    const pack = this.#cache.get(range);
+    if (pack === undefined) return undefined;
+    this.#cache.delete(range);
+    this.#cache.set(range, pack);
+    return pack;
+  }
+
+  async #readOnce(range: EntryRange): Promise<Pack> {
+    const pendingRead = this.#pendingReads.get(range);
+    if (pendingRead !== undefined) return pendingRead;
+    const read = this.read(range);
+    this.#pendingReads.set(range, read);
+    try {
+      const pack = await read;
+      this.#makeRoom();
+      if (this.#pendingReads.get(range) === read) this.#cache.set(range, pack);
+      return pack;
+    } finally {
+      this.#pendingReads.delete(range);
+    }
+  }
+
+  /** Packs grow while they are read, so their sizes are summed again before each insertion. */
+  #makeRoom(): void {
+    const getWeight = ({ memoryBytes }: Pack): number => Math.max(minCachedPackBytes, memoryBytes);
+    let bytes = 0;
+    for (const pack of this.#cache.values()) bytes += getWeight(pack);
+    for (const [range, pack] of this.#cache) {
+      if (bytes <= limits.packCacheBytesMax) return;
+      this.#cache.delete(range);
+      bytes -= getWeight(pack);
+    }
+  }
+
+  evict(range: EntryRange): void {
+    this.#cache.delete(range);
+    this.#pendingReads.delete(range);
+  }
+
+  /** Bypasses the cache. Rejects with `CorruptionError` if the pack is missing or corrupt, or with `DiskError`. */
+  async read(range: EntryRange): Promise<Pack> {
+    const pack = new Pack(await this.readRecord(range), this.#platform.codec);
+    if (pack.first !== range.first || pack.last !== range.last)
+      throw new CorruptionError(describePack(range), `found the ${describePack(pack)} in its place`);
+    return pack;
+  }
+
+  async readRecord(range: EntryRange): Promise<Uint8Array> {
+    this.readCount += 1;
+    const record = await this.#kvStore.get(packKey(range));
+    if (record === undefined) throw new CorruptionError(describePack(range), 'record is missing');
+    return record;
+  }
+
+  /** Rebuilds the entries [first, last] of a pack. Rejects with `CorruptionError`. */
+  async rebuild(pack: Pack, first: LogIndex, last: LogIndex): Promise<Entry[]> {
+    const { codec, executor } = this.#platform;
+    const rebuilder = this.#idleRebuilder ?? new EntryRebuilder(codec);
+    this.#idleRebuilder = null;
+    const entries = await executor.run(rebuilder.rebuildRange(pack, first, last));
+    this.#idleRebuilder = rebuilder;
+    return entries;
+  }
+
+  /** Lists the stored packs whose first entry is in [first, last], whether or not the catalog has them. */
+  async list(first: number, last: number): Promise<EntryRange[]> {
+    const keys = await this.#kvStore.keys(toPackKeyRange(first, last));
+    return keys.flatMap((key) => parsePackKey(key) ?? []);
+  }
+
+  /** Writes and syncs packs, which must be in log order. They leave the memtable, so later reads come from a file. */
+  async write(packs: readonly { readonly range: EntryRange; readonly record: Uint8Array }[]): Promise<void> {
+    const operations = packs.map(({ range, record }) => ({ type: 'put', key: packKey(range), value: record }) as const);
+    await this.#kvStore.batch(operations, { sync: true });
+    await this.#compact(packs.map(({ range }) => range));
+  }
+
+  /** Deletes packs, which must be in log order, and removes their bytes from all files. */
+  async erase(ranges: readonly EntryRange[]): Promise<void> {
+    await this.#kvStore.batch(
+      ranges.map((range) => ({ type: 'del', key: packKey(range) })),
+      { sync: true },
+    );
+    await this.#compact(ranges);
+  }
+
+  /** Compacts each group of adjacent packs separately, so that the packs between the groups are not rewritten. */
+  async #compact(ranges: readonly EntryRange[]): Promise<void> {
+    for (const { first, last } of mergeAdjacent(ranges)) await this.#kvStore.compact(toPackKeyRange(first, last));
+  }
+
+  close(): Promise<void> {
+    return this.#kvStore.close();
+  }
+}
+
+/** `ranges` must be ordered by their first entry. */
+export function mergeAdjacent(ranges: readonly EntryRange[]): EntryRange[] {
+  const merged: { first: LogIndex; last: LogIndex }[] = [];
+  for (const { first, last } of ranges) {
+    const previous = merged.at(-1);
+    if (previous === undefined || first > previous.last + 1) merged.push({ first, last });
+    else if (last > previous.last) previous.last = last;
+  }
+  return merged;
+}

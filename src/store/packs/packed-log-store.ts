@@ -1,0 +1,378 @@
+/**
+ * The log's key-value store with its packs (rules P1 to P4 in docs/protocol.md). Packed entries appear as ordinary
+ * records, so recovery, repair, truncation and the offline tools work on them unchanged:
+ *
+ * - Reading a packed entry rebuilds it.
+ * - Writing or deleting a packed entry first moves all entries of its pack back to the log store. Packs are immutable.
+ * - A corrupt pack reads as unreadable entries. The first repair of one of them drops the pack, and the others are then
+ *   missing until they are repaired too.
+ *
+ * Every move between the two stores is one synced batch in the log store, which also updates the catalog. A pack's bytes
+ * are written before that batch, and erased after it.
+ */
+import { limits } from '../../common/limits.ts';
+import { DiskError } from '../../platform/disk-error.ts';
+import type { KeyValueOperation, KeyValueRange, KeyValueStore } from '../../platform/key-value.ts';
+import type { Platform } from '../../platform/platform.ts';
+import { type Limiter, createMutex } from '../../platform/semaphore.ts';
+import { asIndex, type LogIndex, type Term } from '../../raft/types.ts';
+import { encodeEntry } from '../log/entry.ts';
+import { entriesEndKey, entryKey, parseEntryKey } from '../log/log-keys.ts';
+import type { PackedEnd, PackedEntries } from '../log/packed-entries.ts';
+import { ignoreCorruption, isCorruption, loadCatalog, type LoadedCatalog } from './catalog-loader.ts';
+import { createCatalogPut, overlaps, type PackCatalog, type PackInfo, packKey } from './pack-catalog.ts';
+import { describePack, type EntryRange } from './pack-format.ts';
+import { PackStore, packStoreName } from './pack-store.ts';
+import type { Pack } from './pack.ts';
+
+/** A pack that has been built, but has not replaced its entries yet. */
+export interface PackCandidate {
+  readonly info: PackInfo;
+  /** Null if the entries are to be recorded as skipped. */
+  readonly record: Uint8Array | null;
+  /** Rejects unless the bytes that were read back reproduce the entries. */
+  readonly verify: (storedRecord: Uint8Array) => Promise<void>;
+}
+
+type PackPlatform = Pick<Platform, 'disk' | 'codec' | 'executor'>;
+
+export class PackedLogStore implements KeyValueStore, PackedEntries {
+  readonly unpackedStore: KeyValueStore;
+  readonly packStore: PackStore;
+  readonly catalog: PackCatalog;
+  onLogWriteFailure = (cause: unknown): Error => (cause instanceof Error ? cause : new Error(String(cause)));
+  /** The dropped packs whose bytes may still be on disk. */
+  #garbage: PackInfo[];
+  /** Serializes the changes of the catalog, and the writes that touch packs. */
+  readonly #withCatalogLock = createMutex();
+  /** Serializes the writes to the pack store. It is acquired before the catalog lock. */
+  readonly #withPackStoreLock = createMutex();
+  #garbageWaiterCount = 0;
+  #dropCount = 0;
+  /** The ranges of the writes in progress. */
+  readonly #activeWrites = new Set<EntryRange>();
+  /** Between `beginPacking` and the end of `install`: the watched range, and its parts that were written meanwhile. */
+  #watch: { readonly range: EntryRange; readonly written: EntryRange[] } | null = null;
+
+  private constructor(unpackedStore: KeyValueStore, packStore: PackStore, { catalog, garbage }: LoadedCatalog) {
+    this.unpackedStore = unpackedStore;
+    this.packStore = packStore;
+    this.catalog = catalog;
+    this.#garbage = [...garbage];
+  }
+
+  /** Opens the log store first, because its lock keeps out a second process. Rejects with `DiskError`. */
+  static async open(platform: PackPlatform): Promise<PackedLogStore> {
+    const logStore = await platform.disk.openKeyValue('log');
+    let packStore: PackStore | null = null;
+    try {
+      packStore = new PackStore(await platform.disk.openKeyValue(packStoreName), platform);
+      const loaded = await loadCatalog(logStore, packStore);
+      if (loaded.changedRecords.length > 0)
+        await logStore.batch(loaded.changedRecords.map(createCatalogPut), { sync: true });
+      return new PackedLogStore(logStore, packStore, loaded);
+    } catch (error) {
+      await Promise.allSettled([packStore?.close(), logStore.close()]);
+      throw error;
+    }
+  }
+
+  get end(): PackedEnd | null {
+    return this.catalog.end;
+  }
+
+  findTerm(index: LogIndex): Term | null {
+    const info = this.catalog.find(index);
+    return info !== null && info.firstTerm === info.end.term ? info.firstTerm : null;
+  }
+
+  evictPackStartingAt(index: LogIndex): void {
+    const info = this.catalog.find(index);
+    if (info?.first === index) this.packStore.evict(info);
+  }
+
+  /**
+   * Opens the pack that holds an entry. Resolves with null if there is none, or if it cannot be read. The caller then
+   * reads the entry instead, which reports the problem and starts a repair.
+   */
+  async openPack(index: LogIndex, limiter?: Limiter): Promise<Pack | null> {
+    const info = this.catalog.find(index);
+    if (info === null) return null;
+    return this.packStore
+      .open(info, limiter)
+      .catch((error: unknown) => (error instanceof DiskError ? null : ignoreCorruption(null)(error)));
+  }
+
+  async get(key: Uint8Array): Promise<Uint8Array | undefined> {
+    const index = parseEntryKey(key);
+    if (index === null) return this.unpackedStore.get(key);
+    // The entry can move between the stores during the read.
+    for (;;) {
+      const [info, dropCount] = [this.catalog.find(index), this.#dropCount];
+      const hasMoved = (): boolean => info !== this.catalog.find(index) || dropCount !== this.#dropCount;
+      try {
+        const record = await (info === null ? this.unpackedStore.get(key) : this.#rebuildRecord(info, asIndex(index)));
+        if (record !== undefined || !hasMoved()) return record;
+      } catch (error) {
+        if (info === null || !isCorruption(error)) throw error;
+        if (!hasMoved())
+          throw new DiskError('damaged', `its ${describePack(info)} is unreadable: ${error.message}`, error);
+      }
+    }
+  }
+
+  async #rebuildRecord(info: PackInfo, index: LogIndex): Promise<Uint8Array | undefined> {
+    const [entry] = await this.packStore.rebuild(await this.packStore.open(info), index, index);
+    return entry && encodeEntry(entry);
+  }
+
+  async getMany(keys: readonly Uint8Array[]): Promise<(Uint8Array | undefined)[]> {
+    const records = [];
+    for (const key of keys) records.push(await this.get(key));
+    return records;
+  }
+
+  /** Omits the entries of a corrupt pack. Must not run while entries are being packed. */
+  async range(options: KeyValueRange): Promise<[key: Uint8Array, value: Uint8Array][]> {
+    if (this.#listPackedKeys({ ...options, limit: 1 }).length === 0) return this.unpackedStore.range(options);
+    const { reverse = false, limit = Infinity } = options;
+    const pairs: [key: Uint8Array, value: Uint8Array][] = [];
+    for (let remaining = options; pairs.length < limit;) {
+      const keys = await this.keys({ ...remaining, limit: limit - pairs.length });
+      for (const key of keys) {
+        const value = await this.get(key).catch(ignoreCorruption(undefined));
+        if (value !== undefined) pairs.push([key, value]);
+      }
+      const lastKey = keys.at(-1);
+      if (lastKey === undefined) break;
+      remaining = reverse ? { ...remaining, lt: lastKey } : { ...remaining, gte: Uint8Array.of(...lastKey, 0) };
+    }
+    return pairs;
+  }
+
+  /** Must not run on entry keys while entries are being packed. */
+  async keys({ limit = Infinity, ...range }: KeyValueRange): Promise<Uint8Array[]> {
+    const options = limit === Infinity ? range : { ...range, limit };
+    const unpackedKeys = await this.unpackedStore.keys(options);
+    const packedKeys = this.#listPackedKeys(options);
+    if (packedKeys.length === 0) return unpackedKeys;
+    const sign = range.reverse === true ? -1 : 1;
+    return [...unpackedKeys.filter((key) => this.catalog.find(parseEntryKey(key) ?? 0) === null), ...packedKeys]
+      .toSorted((a, b) => sign * Buffer.compare(a, b))
+      .slice(0, limit);
+  }
+
+  #listPackedKeys({ gte, lt, reverse = false, limit = Infinity }: KeyValueRange): Uint8Array[] {
+    const keys: Uint8Array[] = [];
+    if (Buffer.compare(gte, entriesEndKey) >= 0 || Buffer.compare(lt, entryKey(0)) <= 0) return keys;
+    const toBound = (key: Uint8Array, fallback: number): number => parseEntryKey(key.subarray(0, 9)) ?? fallback;
+    const [lowest, highest] = [toBound(gte, 0), toBound(lt, Infinity)];
+    const packs = this.catalog.list(lowest, highest).filter(({ state }) => state === 'packed');
+    for (const info of reverse ? packs.toReversed() : packs) {
+      const [first, last] = [Math.max(info.first, lowest), Math.min(info.last, highest)];
+      for (let offset = 0; offset <= last - first; offset += 1) {
+        const key = entryKey(reverse ? last - offset : first + offset);
+        if (Buffer.compare(key, gte) >= 0 && Buffer.compare(key, lt) < 0) keys.push(key);
+        if (keys.length >= limit) return keys;
+      }
+    }
+    return keys;
+  }
+
+  async batch(operations: readonly KeyValueOperation[], options: { readonly sync: boolean }): Promise<void> {
+    const written = findEntryRange(operations);
+    if (written === null) return this.unpackedStore.batch(operations, options);
+    this.#activeWrites.add(written);
+    this.#recordWrite(written);
+    try {
+      // A pack is listed before its batch is durable, so this also queues behind such a batch.
+      if (written.first > this.catalog.last) await this.unpackedStore.batch(operations, options);
+      else await this.#withCatalogLock(() => this.#writeOverPacks(operations, written));
+    } finally {
+      this.#activeWrites.delete(written);
+    }
+  }
+
+  async #writeOverPacks(operations: readonly KeyValueOperation[], written: EntryRange): Promise<void> {
+    const indexes = new Set(operations.map(({ key }) => parseEntryKey(key) ?? 0));
+    const packs = new Set([...indexes].flatMap((index) => this.catalog.find(index) ?? []));
+    const unpacking: KeyValueOperation[][] = [];
+    for (const info of packs) {
+      const remainingIndexes = listIndexes(info).filter((index) => !indexes.has(index));
+      unpacking.push(await this.#prepareUnpacking(info, remainingIndexes).catch(ignoreCorruption([])));
+    }
+    // A truncation also ends the skipped ranges that it reaches.
+    const isTruncation = operations.some(({ type, key }) => type === 'del' && parseEntryKey(key) === written.last);
+    const skipped = this.catalog.list(written.first, written.last).filter(({ state }) => state === 'skipped');
+    await this.#drop([...packs, ...(isTruncation ? skipped : [])], [...unpacking.flat(), ...operations]);
+  }
+
+  /** Returns the writes that put entries of a pack into the log store. `indexes` must be in ascending order. */
+  async #prepareUnpacking(info: PackInfo, indexes: readonly LogIndex[]): Promise<KeyValueOperation[]> {
+    const [first, last] = [indexes[0], indexes.at(-1)];
+    if (first === undefined || last === undefined) return [];
+    const entries = await this.packStore.rebuild(await this.packStore.open(info), first, last);
+    const wanted = new Set(indexes);
+    return entries
+      .filter(({ index }) => wanted.has(index))
+      .map((entry) => ({ type: 'put', key: entryKey(entry.index), value: encodeEntry(entry) }));
+  }
+
+  /** Removes ranges from the catalog, in one batch with `operations`. Requires the catalog lock. */
+  async #drop(ranges: readonly PackInfo[], operations: readonly KeyValueOperation[]): Promise<void> {
+    const dropped = ranges.map((info): PackInfo => ({ ...info, state: 'dropped' }));
+    await this.#writeLog([...dropped.map(createCatalogPut), ...operations]);
+    for (const info of ranges) {
+      this.catalog.remove(info);
+      this.packStore.evict(info);
+    }
+    this.#dropCount += ranges.length;
+    this.#garbage.push(...dropped);
+  }
+
+  async #writeLog(operations: readonly KeyValueOperation[]): Promise<void> {
+    try {
+      await this.unpackedStore.batch(operations, { sync: true });
+    } catch (error) {
+      throw this.onLogWriteFailure(error);
+    }
+  }
+
+  /** Moves the entries of the pack that holds `index`, if any, to the log store. Rejects if the pack is unreadable. */
+  unpack(index: LogIndex): Promise<void> {
+    return this.#withCatalogLock(async () => {
+      const info = this.catalog.find(index);
+      if (info !== null) await this.#drop([info], await this.#prepareUnpacking(info, listIndexes(info)));
+    });
+  }
+
+  dropThrough(index: LogIndex): Promise<number> {
+    this.#recordWrite({ first: asIndex(0), last: index });
+    return this.#withCatalogLock(async () => {
+      const ranges = this.catalog.list(0, index).filter(({ state, last }) => state === 'packed' || last <= index);
+      let bytes = 0;
+      const expired = ranges.filter(
+        (info) => info.last <= index && (bytes += info.bytes) - info.bytes < limits.trimStepBytes,
+      );
+      const [straddling] = ranges;
+      if (expired.length > 0) await this.#drop(expired, []);
+      else if (straddling === undefined) return 0;
+      else {
+        const remainingIndexes = listIndexes(straddling).filter((entryIndex) => entryIndex > index);
+        await this.#drop(
+          [straddling],
+          await this.#prepareUnpacking(straddling, remainingIndexes).catch(ignoreCorruption([])),
+        );
+        return index - straddling.first + 1;
+      }
+      return expired.reduce((sum, { first, last }) => sum + last - first + 1, 0);
+    });
+  }
+
+  get hasGarbage(): boolean {
+    return this.#garbage.length > 0;
+  }
+
+  /** Whether a caller of `collectGarbage` may be waiting for `install`, which should then not yield to other work. */
+  get hasGarbageWaiters(): boolean {
+    return this.#garbageWaiterCount > 0;
+  }
+
+  async collectGarbage(): Promise<void> {
+    this.#garbageWaiterCount += 1;
+    try {
+      await this.#withPackStoreLock(() => this.#eraseGarbage());
+    } finally {
+      this.#garbageWaiterCount -= 1;
+    }
+  }
+
+  async #eraseGarbage(): Promise<void> {
+    const garbage = this.#garbage.toSorted((a, b) => a.first - b.first);
+    if (garbage.length === 0) return;
+    await this.packStore.erase(garbage);
+    await this.#writeLog(garbage.map((info) => ({ type: 'del', key: packKey(info) })));
+    this.#garbage = this.#garbage.filter((info) => !garbage.includes(info));
+  }
+
+  /** Call this before reading the entries to pack. `install` rejects candidates whose entries change afterward. */
+  beginPacking(range: EntryRange): void {
+    this.#watch = { range, written: [...this.#activeWrites] };
+  }
+
+  #recordWrite(range: EntryRange): void {
+    if (this.#watch !== null && overlaps(this.#watch.range, range)) this.#watch.written.push(range);
+  }
+
+  #isStale({ info }: PackCandidate): boolean {
+    return this.#watch === null || this.#watch.written.some((range) => overlaps(range, info));
+  }
+
+  /**
+   * Writes the candidates, which must be in log order. Each then replaces its entries once it has been read back and
+   * verified (rule P2). Resolves with the installed ranges. Rejects with the first error, without losing any entry.
+   */
+  install(candidates: readonly PackCandidate[]): Promise<PackInfo[]> {
+    return this.#withPackStoreLock(async () => {
+      // A dropped pack can have the key of a new one.
+      await this.#eraseGarbage();
+      const current = candidates.filter((candidate) => !this.#isStale(candidate));
+      const installed: PackInfo[] = [];
+      try {
+        const packs = current.flatMap(({ info, record }) => (record === null ? [] : [{ range: info, record }]));
+        if (packs.length > 0) await this.packStore.write(packs);
+        for (const candidate of current) {
+          if (candidate.record !== null) await candidate.verify(await this.packStore.readRecord(candidate.info));
+          if (await this.#withCatalogLock(() => this.#commit(candidate))) installed.push(candidate.info);
+        }
+        return installed;
+      } finally {
+        this.#watch = null;
+        const abandoned = current.filter(({ info, record }) => record !== null && !installed.includes(info));
+        const dropped = abandoned.map(({ info }): PackInfo => ({ ...info, state: 'dropped' }));
+        this.#garbage.push(...dropped);
+        if (dropped.length > 0) await this.#writeLog(dropped.map(createCatalogPut));
+      }
+    });
+  }
+
+  async #commit(candidate: PackCandidate): Promise<boolean> {
+    if (this.#isStale(candidate)) return false;
+    const { info } = candidate;
+    const deletions = info.state === 'packed' ? listIndexes(info) : [];
+    // The pack is durable, so readers can use it before the batch deletes the entries.
+    this.catalog.add(info);
+    await this.#writeLog([
+      createCatalogPut(info),
+      ...deletions.map((index) => ({ type: 'del', key: entryKey(index) }) as const),
+    ]);
+    return true;
+  }
+
+  compact(range: { readonly gte: Uint8Array; readonly lt: Uint8Array }): Promise<void> {
+    return this.unpackedStore.compact(range);
+  }
+
+  async close(): Promise<void> {
+    try {
+      await this.packStore.close();
+    } finally {
+      await this.unpackedStore.close();
+    }
+  }
+}
+
+const listIndexes = ({ first, last }: EntryRange): LogIndex[] =>
+  Array.from({ length: last - first + 1 }, (_, offset) => asIndex(first + offset));
+
+/** Returns the smallest range that includes all entries that the operations write or delete, or null if there are none. */
+function findEntryRange(operations: readonly KeyValueOperation[]): EntryRange | null {
+  let [first, last] = [Infinity, -1];
+  for (const { key } of operations) {
+    const index = parseEntryKey(key);
+    if (index === null) continue;
+    first = Math.min(first, index);
+    last = Math.max(last, index);
+  }
+  return last < 0 ? null : { first: asIndex(first), last: asIndex(last) };
+}

@@ -1,0 +1,12 @@
+/** Stands in for the packs and the packer of a node that has packed nothing. */
+import { PackCatalog } from '../../src/store/packs/pack-catalog.ts';
+
+export const noPacks = {
+  packs: {
+    catalog: new PackCatalog(),
+    openPack: async (): Promise<null> => null,
+    unpack: async (): Promise<void> => undefined,
+    collectGarbage: async (): Promise<void> => undefined,
+  },
+  packer: { repackGaps: async (): Promise<void> => undefined },
+};
