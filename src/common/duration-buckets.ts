@@ -14,6 +14,13 @@ export const fineBucketCount = 1_024;
 export function toFineBucket(ns: number): number {
   if (ns <= 1) return 0;
   const value = ns - 1;
+  // The fast path covers whole durations from 17 ns to 4.29 s.
+  if (value >>> 0 === value && value >= 1 << subBucketBits) {
+    const leadingBit = 31 - Math.clz32(value);
+    return (
+      ((leadingBit + 1) << subBucketBits) | ((value >>> (leadingBit - subBucketBits)) & ((1 << subBucketBits) - 1))
+    );
+  }
   const octave = Math.floor(Math.log2(value));
   // `Math.log2` rounds up for values just below a power of two.
   const exponent = 2 ** octave > value ? octave - 1 : octave;

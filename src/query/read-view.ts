@@ -25,6 +25,8 @@ import { RollupAccumulator } from '../store/index/rollup-accumulator.ts';
 import type { SearchableWindow } from '../store/index/searchable-window.ts';
 import type { WindowRollups } from '../store/index/window-rollups.ts';
 import { WindowSummary } from '../store/index/window-summary.ts';
+import type { EntryRange } from '../store/packs/pack-format.ts';
+import type { Pack } from '../store/packs/pack.ts';
 import type { SpanCondition } from './language/query.ts';
 import { getStartUpperBound, type TimeRangeNs } from './time-range.ts';
 import type { Visibility } from './visibility.ts';
@@ -72,11 +74,21 @@ export interface TraceIdPage {
   readonly searchedToNs: bigint | null;
 }
 
+/** Direct access to the packed part of a log. */
+export interface PackSource {
+  /** Returns the range of the pack that holds an entry, as the same object for all its entries. Null if there is none. */
+  readonly find: (index: LogIndex) => EntryRange | null;
+  /** Resolves with null if the entry must be read as an entry, for example because its pack has deleted traces. */
+  readonly open: (index: LogIndex) => Promise<Pack | null>;
+}
+
 export interface LogBlockSource {
   /** The name of the log, which is unique within the view. */
   readonly log: string;
-  /** Resolves with null if the entry has expired. */
+  /** Resolves with null if the entry has expired. This is slow for a packed entry, so prefer `openBlock`. */
   readonly read: (index: LogIndex) => Promise<Entry | null>;
+  /** Absent if the log is never packed. */
+  readonly packs?: PackSource | undefined;
 }
 
 export interface BlockAddress {
@@ -130,6 +142,7 @@ export interface PinnedLog {
   readonly lastIndex: LogIndex;
   /** Reads an entry without its deleted traces. Resolves with null if it has expired. */
   readonly read: (index: LogIndex) => Promise<Entry | null>;
+  readonly packs?: PackSource;
   readonly lookup: (fingerprint: Fingerprint) => Promise<readonly LogIndex[]>;
   /** Lists the blocks that still hold deleted traces on disk. */
   readonly listUnpurgedBlocks?: () => Promise<readonly LogIndex[]>;
@@ -168,8 +181,8 @@ export function createReadView(options: ReadViewOptions): ReadView {
     async findBlocks(traceId) {
       const fingerprint = computeFingerprint(traceId);
       const blocks: BlockAddress[] = [];
-      for (const { name, read, lookup, afterIndex, lastIndex } of logs) {
-        const source = { log: name, read };
+      for (const { name, read, packs, lookup, afterIndex, lastIndex } of logs) {
+        const source = { log: name, read, packs };
         for (const index of await lookup(fingerprint))
           if (index > afterIndex && index <= lastIndex) blocks.push({ source, index });
       }
@@ -177,8 +190,6 @@ export function createReadView(options: ReadViewOptions): ReadView {
     },
   };
 }
-
-type EntryRange = Pick<ViewWindow, 'first' | 'last'>;
 
 const isCovered = ({ first, last }: EntryRange, { afterIndex, lastIndex }: PinnedLog): boolean =>
   first <= lastIndex && last > afterIndex;
@@ -190,6 +201,7 @@ const includesAnyBlock = ({ first, last }: EntryRange, blocks: readonly LogIndex
 class PruningWindow implements ScanWindow {
   readonly log: string;
   readonly read: LogBlockSource['read'];
+  readonly packs: PackSource | undefined;
   readonly first: LogIndex;
   readonly last: LogIndex;
   readonly bytes: number;
@@ -203,6 +215,7 @@ class PruningWindow implements ScanWindow {
   constructor(log: PinnedLog, window: SearchableWindow, boundNs: bigint, limiter: Limiter) {
     this.log = log.name;
     this.read = log.read;
+    this.packs = log.packs;
     this.first = asIndex(Math.max(window.first, log.afterIndex + 1));
     this.last = asIndex(Math.min(window.last, log.lastIndex));
     this.bytes = window.stats.bytes;
@@ -255,6 +268,7 @@ async function listRollupWindows(log: PinnedLog, time: TimeRangeNs, options: Rea
       const window: RollupWindow = {
         log: log.name,
         read: log.read,
+        packs: log.packs,
         first: asIndex(Math.max(indexWindow.first, log.afterIndex + 1)),
         last: indexWindow.last,
         bytes: indexWindow.stats.bytes,

@@ -30,6 +30,8 @@ import { BlockReader } from '../store/blocks/block-reader.ts';
 import { type Fingerprint, computeFingerprint } from '../store/blocks/fingerprint.ts';
 import { CorruptEntryError, CorruptionError } from '../store/storage-errors.ts';
 import { type BlockLog, NotInLogError } from '../store/log/block-log.ts';
+import { Pack } from '../store/packs/pack.ts';
+import { PackedBlock } from '../store/packs/packed-block.ts';
 
 /** Limits on one page. A page always covers at least one block. */
 export interface LookupBudget {
@@ -41,6 +43,8 @@ export interface LookupBudget {
 /** A log and its index. */
 export interface LogSource {
   readonly log: Pick<BlockLog, 'read' | 'pin'>;
+  /** Opens the pack that holds a block. Resolves with null if the block must be read from `log`. */
+  readonly openPack?: (index: LogIndex) => Promise<Pack | null>;
   readonly index: { readonly lookup: (fingerprint: Fingerprint) => Promise<LogIndex[]> };
 }
 
@@ -187,12 +191,12 @@ async function lookUpAfterBase(
 
 /** A block that may hold the trace. */
 interface LookupBlock extends PageCursor {
-  readonly read: () => Promise<Entry>;
+  readonly read: () => Promise<Entry | Pack>;
 }
 
 /** Returns the candidates in one log that follow `afterIndex` and are not covered by earlier pages. */
 async function findCandidateBlocks(
-  { index, log, origin }: LogSource & Pick<PageCursor, 'origin'>,
+  { index, log, openPack, origin }: LogSource & Pick<PageCursor, 'origin'>,
   fingerprint: Fingerprint,
   { after, afterIndex }: { readonly after: PageCursor | null; readonly afterIndex: LogIndex },
 ): Promise<LookupBlock[]> {
@@ -200,7 +204,11 @@ async function findCandidateBlocks(
   const indexes = await index.lookup(fingerprint);
   return indexes
     .filter((blockIndex) => blockIndex > startAfter)
-    .map((blockIndex) => ({ origin, index: blockIndex, read: () => log.read(blockIndex) }));
+    .map((blockIndex) => ({
+      origin,
+      index: blockIndex,
+      read: async () => (await openPack?.(blockIndex)) ?? log.read(blockIndex),
+    }));
 }
 
 interface LookupPlan {
@@ -259,26 +267,29 @@ class TraceLookup {
     const { request, options } = this.#plan;
     if (!request.visibility.isRestricted) return this.#isAtEnd;
     while (!this.#isAtEnd)
-      for (const { payload } of await this.#readBatch()) {
-        if (await options.executor.run(this.#collectSpans(payload))) return false;
+      for (const source of await this.#readBatch()) {
+        if (await options.executor.run(this.#collectSpans(source))) return false;
         this.#visitedBlockCount += 1;
       }
     return true;
   }
 
   /** Reads the next batch of blocks. Cached blocks need no I/O. */
-  async #readBatch(): Promise<Entry[]> {
+  async #readBatch(): Promise<(Entry | Pack)[]> {
     const { blocks, options } = this.#plan;
     const remainingBlockCount = Math.max(1, options.budget.maxBlocks - this.#budgetedBlockCount);
     const end = Math.min(blocks.length, this.#visitedBlockCount + Math.min(remainingBlockCount, maxBatchBlocks));
-    const entries: Entry[] = [];
+    const entries: (Entry | Pack)[] = [];
     let bytes = 0;
     for (let index = this.#visitedBlockCount; index < end && bytes < maxBatchBytes; index += readConcurrency) {
       const loadedEntries = await Promise.all(
         blocks.slice(index, Math.min(index + readConcurrency, end)).map((block) => block.read()),
       );
       entries.push(...loadedEntries);
-      bytes += loadedEntries.reduce((sum, { payload }) => sum + payload.length, 0);
+      bytes += loadedEntries.reduce(
+        (sum, source) => sum + (source instanceof Pack ? source.sizes.bytes : source.payload.length),
+        0,
+      );
     }
     return entries;
   }
@@ -287,11 +298,11 @@ class TraceLookup {
    * Decodes the blocks of a batch until the budget runs out, yielding after each frame. Returns the merged trace once
    * no more blocks are needed, and null otherwise.
    */
-  *#processBatch(batch: readonly Entry[]): Generator<void, Uint8Array | null, void> {
+  *#processBatch(batch: readonly (Entry | Pack)[]): Generator<void, Uint8Array | null, void> {
     const { request, blocks } = this.#plan;
-    for (const { payload } of batch) {
+    for (const source of batch) {
       if (this.#isFull) break;
-      const hasSpans = yield* this.#collectSpans(payload);
+      const hasSpans = yield* this.#collectSpans(source);
       if (hasSpans || !request.visibility.isRestricted) {
         this.#lastBlock = blocks[this.#visitedBlockCount] ?? null;
         this.#budgetedBlockCount += 1;
@@ -305,14 +316,17 @@ class TraceLookup {
   }
 
   /**
-   * Collects the spans in a block that the client may read, and returns whether there were any. Hidden spans use no
+   * Collects the spans in the next block that the client may read, and returns whether there were any. Hidden spans use no
    * budget.
    */
-  *#collectSpans(payload: Uint8Array): Generator<void, boolean, void> {
-    const { request, options } = this.#plan;
+  *#collectSpans(source: Entry | Pack): Generator<void, boolean, void> {
+    const { request, options, blocks } = this.#plan;
     const collected = this.#collectedSpans;
     const countBefore = collected.length;
-    const block = new BlockReader(payload, options.codec);
+    const { index } = blocks[this.#visitedBlockCount] as LookupBlock;
+    const block =
+      source instanceof Pack ? PackedBlock.open(source, index) : new BlockReader(source.payload, options.codec);
+    if (block === null) throw new CorruptionError(`entry ${index}`, 'the index lists it as a block');
     yield* visitTraceSpans(block, request, ({ scope, bytes, fields }) => collected.addCopy(scope, bytes, fields));
     return collected.length > countBefore;
   }

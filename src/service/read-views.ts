@@ -195,7 +195,7 @@ function pinLogs(
 }
 
 function pinRaftLog(
-  { log, filteredLog }: NodeContext,
+  { log, packs, filteredLog }: NodeContext,
   { group, deadlineMs }: ReadContext,
   { limiter, unpurgedBlocks, releaseCallbacks }: PinOptions,
 ): PinnedLog {
@@ -216,6 +216,7 @@ function pinRaftLog(
         throw error;
       }
     },
+    packs: { find: (index) => packs.catalog.find(index), open: (index) => filteredLog.openPack(index, limiter) },
     lookup: (fingerprint) => group.index.lookup(fingerprint, limiter),
     listUnpurgedBlocks: async () => unpurgedBlocks?.raft ?? group.unpurgedBlocks.listBlocksForReads(),
   };

@@ -11,7 +11,7 @@ import type { RankedSummary } from '../../query/search/search.ts';
 import { computeSpanKey } from '../../query/scan/block-spans.ts';
 import type { TimeRangeNs } from '../../query/time-range.ts';
 import type { TraceSummary } from '../../query/filter/trace-matcher.ts';
-import type { SpanSlice } from '../../query/scan/trace-spans.ts';
+import type { SpanSlice } from '../../query/scan/span-slice.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
 import { searchUnpaged, type UnpagedSearchResult } from '../query/unpaged-search.ts';
 import { buildServiceCondition } from './service-names.ts';

@@ -23,7 +23,7 @@ import { formatQuery } from '../../query/language/format-query.ts';
 import { everySpan, type SpanCondition, type TraceCondition } from '../../query/language/query.ts';
 import { createReadView, type TraceIdPage } from '../../query/read-view.ts';
 import type { TimeSteps } from '../../query/scan/time-steps.ts';
-import type { SpanSlice } from '../../query/scan/trace-spans.ts';
+import type { SpanSlice } from '../../query/scan/span-slice.ts';
 import { type RankedSummary, search, type SearchOptions } from '../../query/search/search.ts';
 import { sampleTraces, type TraceSample } from '../../query/search/trace-sample.ts';
 import type { TimeRangeNs } from '../../query/time-range.ts';

@@ -2,7 +2,7 @@
  * Runs an aggregation over the spans that meet a condition, using the cheapest source that can produce the result:
  *
  * - Rollups, if labels and duration buckets decide the condition. Only partial minutes and unlabeled spans are scanned.
- * - A full scan, if the candidate blocks have at most `countedSpansMax` spans.
+ * - A full scan, if it costs no more than scanning `countedSpansMax` unpacked spans.
  * - A sample otherwise.
  *
  * A span counts in the minute of its start (rule S5 in docs/protocol.md), so a chart and a search of the same range
@@ -22,14 +22,15 @@ import { compilePruner } from '../filter/pruning.ts';
 import { RollupFilter } from '../filter/rollup-filter.ts';
 import { longServiceCondition } from '../language/long-service.ts';
 import type { ReadView, RollupWindow, ViewWindow } from '../read-view.ts';
-import type { SpanVisitor } from '../scan/block-scan.ts';
-import type { CandidateBlock } from '../scan/candidate-blocks.ts';
+import { type CandidateBlock, groupBlocks } from '../scan/candidate-blocks.ts';
+import type { BatchVisitor } from '../scan/pack-scan.ts';
 import { readBlockRollups, getRollupSource, visitRollups } from '../scan/rollups.ts';
-import { planSample, type Sample } from '../scan/sample.ts';
-import { scanConcurrency, SpanScan, type SpanSelection } from '../scan/span-scan.ts';
+import { planSample, type Sample, type SampleRound } from '../scan/sample.ts';
+import { SpanScan, type SpanSelection } from '../scan/span-scan.ts';
 import { MinuteCoverage, type TimeSteps } from '../scan/time-steps.ts';
 import { WholeHours } from '../scan/whole-hours.ts';
-import { toCountBounds, countResent, countResentByScan, SpanDeduplicator } from './resent-spans.ts';
+import { DistinctScan } from './distinct-scan.ts';
+import { toCountBounds, countResent, countResentByScan } from './resent-spans.ts';
 import { ScannedRollups } from './scanned-rollups.ts';
 
 /** Accumulates one kind of result. It receives only spans that the client may see. */
@@ -57,6 +58,8 @@ export interface Aggregator<Result> {
   addUnlabeled?(row: Rollup): boolean | void;
   /** `fields` describes the span in `bytes`. Without this method, scanned spans are converted to rollups. */
   addSpan?(scope: BlockScope, bytes: Buffer, fields: SpanFields): void;
+  /** Adds packed spans many times faster than `addSpan`, which it requires. */
+  readonly batchVisitor?: BatchVisitor | null;
   /** Returns the result as if each span had been added `scale` times. */
   result(scale: number): Result;
 }
@@ -97,8 +100,8 @@ export async function aggregate<Result extends object>(
     if (aggregator.hasMore !== true || aggregator.addSpan === undefined) return rollupResult;
   }
   const scan = new SpanScan(view, request.condition, request.time);
-  const { blocks, estimatedSpanCount } = await scan.plan(windows);
-  const canScanAll = estimatedSpanCount <= limits.countedSpansMax;
+  const { blocks, estimatedSpanCount, batchCost } = await scan.plan(windows);
+  const canScanAll = (aggregator.batchVisitor == null ? estimatedSpanCount : batchCost) <= limits.countedSpansMax;
   // Rollups that lack some names are still more accurate than a sample.
   if (!canScanAll) return rollupResult ?? scanSample(view, scan, blocks, estimatedSpanCount, createAggregator());
   const scanResult = await scanAll(view, scan, blocks, createAggregator(), onProgress);
@@ -149,8 +152,10 @@ export async function addRollups(
   };
   const addSpans = async (scan: SpanScan, blocks: readonly CandidateBlock[]): Promise<void> => {
     const scannedRollups = aggregator.addSpan === undefined ? new ScannedRollups(Infinity) : null;
-    await scan.visit(blocks, (...span) =>
-      scannedRollups === null ? aggregator.addSpan?.(...span) : scannedRollups.add(...span),
+    await scan.visit(
+      blocks,
+      (...span) => (scannedRollups === null ? aggregator.addSpan?.(...span) : scannedRollups.add(...span)),
+      { batchVisitor: aggregator.batchVisitor ?? null },
     );
     if (scannedRollups !== null) await view.executor.run(addBatch(scannedRollups, null));
   };
@@ -208,11 +213,12 @@ function countResentInRollups(
   });
 }
 
-const createDeduplicatingVisitor =
-  (deduplicator: SpanDeduplicator, aggregator: Aggregator<unknown>): SpanVisitor =>
-  (scope, bytes, fields) => {
-    if (deduplicator.isNew(scope, bytes, fields)) aggregator.addSpan?.(scope, bytes, fields);
-  };
+const createDistinctScan = (scan: SpanScan, aggregator: Aggregator<unknown>): DistinctScan =>
+  new DistinctScan(
+    scan,
+    (scope, bytes, fields) => aggregator.addSpan?.(scope, bytes, fields),
+    aggregator.batchVisitor ?? null,
+  );
 
 /** Scans the newest blocks first, so that the newest steps are complete if the scan times out. */
 async function scanAll<Result extends object>(
@@ -222,32 +228,31 @@ async function scanAll<Result extends object>(
   aggregator: Aggregator<Result>,
   onProgress?: (partial: Aggregated<Result>) => void,
 ): Promise<Aggregated<Result>> {
-  const blocks = candidates.toSorted((a, b) => Number(b.boundNs - a.boundNs));
-  const deduplicator = new SpanDeduplicator(limits.countedSpansToldApart);
+  const groups = groupBlocks(candidates.toSorted((a, b) => Number(b.boundNs - a.boundNs)));
+  const distinctScan = createDistinctScan(scan, aggregator);
   const deadlineMs = clock.monotonicMs() + limits.searchStreamMs;
   let nextProgressMs = clock.monotonicMs() + limits.searchWorkMs;
-  let scannedBlockCount = 0;
+  let scannedGroupCount = 0;
   const buildPartialResult = (): Aggregated<Result> => {
-    const nextBlock = blocks[scannedBlockCount];
+    const nextBlock = groups[scannedGroupCount]?.[0];
     const uncountedWindows =
       nextBlock === undefined
         ? []
         : [{ times: { near: { min: 0, max: Number(nextBlock.boundNs / nsPerMs) }, far: emptyTimeRange } }];
     return { ...aggregator.result(1), counted: 'all', sample: null, uncountedWindows };
   };
-  while (scannedBlockCount < blocks.length && (scannedBlockCount === 0 || clock.monotonicMs() < deadlineMs)) {
-    await scan.visit(
-      blocks.slice(scannedBlockCount, scannedBlockCount + scanConcurrency),
-      createDeduplicatingVisitor(deduplicator, aggregator),
-    );
-    scannedBlockCount = Math.min(scannedBlockCount + scanConcurrency, blocks.length);
-    if (scannedBlockCount === blocks.length || clock.monotonicMs() < nextProgressMs) continue;
+  while (scannedGroupCount < groups.length && (scannedGroupCount === 0 || clock.monotonicMs() < deadlineMs)) {
+    await distinctScan.visit(groups[scannedGroupCount] ?? []);
+    scannedGroupCount += 1;
+    if (scannedGroupCount === groups.length || clock.monotonicMs() < nextProgressMs) continue;
     onProgress?.(buildPartialResult());
     nextProgressMs = clock.monotonicMs() + limits.searchWorkMs;
   }
   // The deduplicator has dropped the resent spans, unless it overflowed or their first copy is in another cell.
-  const mayCountTwice = ({ block, original }: ResentSpans): boolean => deduplicator.isFull || block === original;
-  const resentCount = await countResentByScan(scan, blocks.slice(0, scannedBlockCount), { filter: mayCountTwice });
+  const mayCountTwice = ({ block, original }: ResentSpans): boolean => distinctScan.isFull || block === original;
+  const resentCount = await countResentByScan(scan, groups.slice(0, scannedGroupCount).flat(), {
+    filter: mayCountTwice,
+  });
   return { ...buildPartialResult(), counted: toCountBounds(aggregator.spanCount, resentCount) };
 }
 
@@ -263,12 +268,19 @@ async function scanSample<Result extends object>(
   aggregator: Aggregator<Result>,
 ): Promise<Aggregated<Result>> {
   const deadlineMs = clock.monotonicMs() + limits.searchStreamMs;
-  const visit = createDeduplicatingVisitor(new SpanDeduplicator(limits.countedSpansToldApart), aggregator);
+  const distinctScan = createDistinctScan(scan, aggregator);
   let sampledFraction = 0;
   let estimatedResult = aggregator.result(1);
   const isPastDeadline = (): boolean => sampledFraction > 0 && clock.monotonicMs() >= deadlineMs;
+  const scanRound = async (round: SampleRound): Promise<boolean> => {
+    for (const group of groupBlocks(round.blocks)) {
+      if (isPastDeadline()) return false;
+      await distinctScan.visit(group);
+    }
+    return true;
+  };
   for (const round of planSample(blocks, estimatedSpanCount)) {
-    if (!(await scan.visit(round.blocks, visit, isPastDeadline))) break;
+    if (!(await scanRound(round))) break;
     ({ sampledFraction } = round);
     estimatedResult = aggregator.result(1 / sampledFraction);
   }

@@ -13,7 +13,7 @@ import type { CountAccuracy } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
 import { minuteMs, nsPerMs } from '../../common/units.ts';
 import { statusCode as statusCodes } from '../../otlp/constants.ts';
-import type { SpanFields } from '../../otlp/span-fields.ts';
+import { type SpanFields, statusTag } from '../../otlp/span-fields.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import type { RollupLabels, Rollup } from '../../store/blocks/rollups.ts';
 import { toDurationHistogram, countRollupSpans, sumCounts } from '../counts.ts';
@@ -21,6 +21,8 @@ import { getPrimarySpanCondition } from '../language/query-rewrites.ts';
 import type { GroupKey } from '../language/group-key.ts';
 import type { TraceCondition } from '../language/query.ts';
 import type { ReadView } from '../read-view.ts';
+import type { BatchVisitor } from '../scan/pack-scan.ts';
+import type { SpanTimes } from '../scan/span-times.ts';
 import { findStepIndex, type TimeSteps } from '../scan/time-steps.ts';
 import { aggregate, type Aggregated, type Aggregator } from './aggregate.ts';
 import {
@@ -39,6 +41,8 @@ import {
   mergeSummarisedFrom,
   type RollupCoverage,
 } from './merge.ts';
+import { DurationCounter } from './duration-counter.ts';
+import { labelProjection } from './scanned-rollups.ts';
 
 export interface SpanSeries {
   /** One count per step. */
@@ -112,6 +116,34 @@ class SeriesAccumulator {
     this.#durations.add(durations);
   }
 
+  /** Returns the number of spans that start in one of the steps. The others are ignored. */
+  addTimes(times: SpanTimes, steps: TimeSteps, isError: boolean): number {
+    const countBefore = this.spanCount;
+    const durations = new DurationCounter();
+    // Consecutive spans usually start in the same step.
+    let [runStep, runLength] = [-1, 0];
+    const endRun = (): void => {
+      if (runLength === 0) return;
+      this.spanCount += runLength;
+      increment(this.#calls, runStep, runLength);
+      if (isError) increment(this.#errors, runStep, runLength);
+    };
+    for (let span = 0; span < times.length; span += 1) {
+      const step = findStepIndex(steps, times.getStartMs(span));
+      if (step < 0) continue;
+      if (step !== runStep) {
+        endRun();
+        runStep = step;
+        runLength = 0;
+      }
+      runLength += 1;
+      durations.add(times.getDurationNs(span));
+    }
+    endRun();
+    this.#durations.add(durations.finish());
+    return this.spanCount - countBefore;
+  }
+
   merge(other: SeriesAccumulator): void {
     this.spanCount += other.spanCount;
     this.#durations.add(other.#durations);
@@ -132,6 +164,11 @@ function increment(counts: Map<number, number>, step: number, spanCount: number)
   counts.set(step, (counts.get(step) ?? 0) + spanCount);
 }
 
+function hasSpanInSteps(times: SpanTimes, steps: TimeSteps): boolean {
+  for (let span = 0; span < times.length; span += 1) if (findStepIndex(steps, times.getStartMs(span)) >= 0) return true;
+  return false;
+}
+
 export class GroupAggregator implements Aggregator<SpanGroups> {
   readonly #request: GroupRequest;
   readonly #reader: GroupValueReader;
@@ -144,12 +181,22 @@ export class GroupAggregator implements Aggregator<SpanGroups> {
   >();
   readonly #otherSpans = new SeriesAccumulator();
   readonly #spansWithoutAttribute = new SeriesAccumulator();
+  readonly batchVisitor: BatchVisitor;
   hasMore = false;
   spanCount = 0;
 
   constructor(request: GroupRequest) {
     this.#request = request;
     this.#reader = createGroupValueReader(request.key);
+    const { key, steps } = request;
+    this.batchVisitor = {
+      projection: 'field' in key ? labelProjection : { fieldTags: [statusTag], attributeKeys: [key.attribute] },
+      addBatch: (scope, bytes, fields, times) => {
+        if (!hasSpanInSteps(times, steps)) return;
+        const accumulator = this.#getAccumulator(this.#reader.read(scope, bytes, fields));
+        this.spanCount += accumulator.addTimes(times, steps, fields.statusCode === statusCodes.error);
+      },
+    };
   }
 
   addRollup(labels: RollupLabels, row: Rollup): void {

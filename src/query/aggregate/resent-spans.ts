@@ -3,13 +3,10 @@
  * copies with `SpanDeduplicator`. Where that is impossible, `countResent` gives an upper bound on their number.
  */
 import type { CountAccuracy } from '../../common/api-types.ts';
-import type { SpanFields } from '../../otlp/span-fields.ts';
 import type { LogIndex } from '../../raft/types.ts';
-import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import type { ResentSpans } from '../../store/index/recent-exports.ts';
 import { sumCounts } from '../counts.ts';
 import type { ReadView, ViewWindow } from '../read-view.ts';
-import { computeSpanKey } from '../scan/block-spans.ts';
 import type { CandidateBlock } from '../scan/candidate-blocks.ts';
 import { SpanScan, type SpanSelection } from '../scan/span-scan.ts';
 
@@ -79,42 +76,4 @@ export async function countResentSpans({ condition, time }: SpanSelection, view:
   for (const window of view.windows(time))
     if (window.resentSpans.length > 0) blocks.push(...(await scan.findCandidates(window)));
   return countResentByScan(scan, blocks, { maxBlocks: Infinity });
-}
-
-export class SpanDeduplicator {
-  readonly #capacity: number;
-  readonly #seenSpanKeys = new Set<string>();
-  readonly #scopeChecksums = new WeakMap<BlockScope, number>();
-
-  /** Spans beyond the first `capacity` are not recorded, so their duplicates go undetected. */
-  constructor(capacity: number) {
-    this.#capacity = capacity;
-  }
-
-  /** Whether some duplicates may have gone undetected. */
-  get isFull(): boolean {
-    return this.#seenSpanKeys.size >= this.#capacity;
-  }
-
-  /** `fields` must already have been read from the span in `bytes`. */
-  isNew(scope: BlockScope, bytes: Uint8Array, { start, end, traceIdOffset, spanIdOffset }: SpanFields): boolean {
-    let scopeChecksum = this.#scopeChecksums.get(scope);
-    if (scopeChecksum === undefined) {
-      const { resourceBytes, scopeBytes } = scope;
-      scopeChecksum = sumBytes(resourceBytes, 0, resourceBytes.length) + sumBytes(scopeBytes, 0, scopeBytes.length);
-      this.#scopeChecksums.set(scope, scopeChecksum);
-    }
-    // Both sides of a call can share a span ID, so compare the content too. A byte sum ignores the order of attributes.
-    const content = `${end - start} ${sumBytes(bytes, start, end)} ${scopeChecksum}`;
-    const key = `${computeSpanKey(bytes, traceIdOffset, spanIdOffset)} ${content}`;
-    if (this.#seenSpanKeys.has(key)) return false;
-    if (this.#seenSpanKeys.size < this.#capacity) this.#seenSpanKeys.add(key);
-    return true;
-  }
-}
-
-function sumBytes(bytes: Uint8Array, start: number, end: number): number {
-  let sum = 0;
-  for (let offset = start; offset < end; offset += 1) sum += bytes[offset] as number;
-  return sum;
 }

@@ -4,10 +4,20 @@
  */
 import { nsPerMinute, nsPerUsNumber } from '../../common/units.ts';
 import { readPeerAddress } from '../../otlp/peer-address.ts';
-import { getResourceAttributes, readServiceName, readServiceVersion, type SpanFields } from '../../otlp/span-fields.ts';
+import { addressKeys } from '../../otlp/address-keys.ts';
+import {
+  getResourceAttributes,
+  kindTag,
+  nameTag,
+  readServiceName,
+  readServiceVersion,
+  type SpanFields,
+  statusTag,
+} from '../../otlp/span-fields.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { toFineBucket, type RollupLabels, type Rollup, type Rollups } from '../../store/blocks/rollups.ts';
 import { maxNameBytes } from '../../store/blocks/summary-constants.ts';
+import type { SpanProjection } from '../../store/packs/span-classes.ts';
 import { decodeUtf8Range } from '../filter/string-predicates.ts';
 
 /** An upper bound on the series index, which is packed into one key with the minute. */
@@ -26,6 +36,9 @@ interface ServiceVersion {
   readonly service: string | null;
   readonly version: string | null;
 }
+
+/** The parts of a span that determine its labels, except for whether it is a root. */
+export const labelProjection: SpanProjection = { fieldTags: [nameTag, kindTag, statusTag], attributeKeys: addressKeys };
 
 export class ScannedRollups implements Rollups {
   readonly labels: (RollupLabels | null)[] = [];

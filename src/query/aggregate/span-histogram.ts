@@ -3,7 +3,7 @@ import { toCoarseBucket } from '../../common/duration-buckets.ts';
 import type { CountAccuracy } from '../../common/api-types.ts';
 import { minuteMs, nsPerMs } from '../../common/units.ts';
 import { statusCode as statusCodes } from '../../otlp/constants.ts';
-import { SpanFields } from '../../otlp/span-fields.ts';
+import { SpanFields, statusTag } from '../../otlp/span-fields.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import type { RollupLabels, Rollup } from '../../store/blocks/rollups.ts';
 import { getDurationBucket } from '../../store/blocks/summarizer.ts';
@@ -12,10 +12,10 @@ import { compileSpanCondition, type SpanMatcher } from '../filter/span-matcher.t
 import { getPrimarySpanCondition } from '../language/query-rewrites.ts';
 import type { TraceCondition } from '../language/query.ts';
 import type { ReadView } from '../read-view.ts';
-import type { SpanVisitor } from '../scan/block-scan.ts';
+import type { SpanVisitor, SpanSlice } from '../scan/span-slice.ts';
+import type { BatchVisitor } from '../scan/pack-scan.ts';
 import type { Sample } from '../scan/sample.ts';
 import { findStepIndex, type TimeSteps } from '../scan/time-steps.ts';
-import type { SpanSlice } from '../scan/trace-spans.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 import { aggregate, type Aggregated, type Aggregator } from './aggregate.ts';
 import { addBucketCounts, addCounts, mergeCountAccuracy, mergeOptionalSamples, mergeProgress } from './merge.ts';
@@ -55,6 +55,17 @@ export class HistogramAggregator implements Aggregator<HistogramCounts> {
     const step = findStepIndex(this.#steps, Number(startNs / nsPerMs));
     if (step >= 0) this.#add(step, getDurationBucket(durationNs), statusCode === statusCodes.error, 1);
   }
+
+  readonly batchVisitor: BatchVisitor = {
+    projection: { fieldTags: [statusTag] },
+    addBatch: (_, __, { statusCode }, times) => {
+      for (let span = 0; span < times.length; span += 1) {
+        const step = findStepIndex(this.#steps, times.getStartMs(span));
+        if (step >= 0)
+          this.#add(step, getDurationBucket(times.getDurationNs(span)), statusCode === statusCodes.error, 1);
+      }
+    },
+  };
 
   #add(step: number, bucket: number, isError: boolean, spanCount: number): void {
     this.spanCount += spanCount;

@@ -9,8 +9,7 @@ import type { MapEdge } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
 import { nsPerMinute } from '../../common/units.ts';
 import { BoundedCache } from '../../platform/bounded-cache.ts';
-import type { Entry } from '../../raft/types.ts';
-import type { BlockReader } from '../../store/blocks/block-reader.ts';
+import type { OpenBlock } from '../scan/block-cache.ts';
 import { addRollups } from '../aggregate/aggregate.ts';
 import { addCounts, mergeByKey } from '../aggregate/merge.ts';
 import { sumCounts } from '../counts.ts';
@@ -131,8 +130,8 @@ class CallGraphSample implements BlockVisitor {
     return task;
   }
 
-  add(block: BlockReader, role: BlockRole, { timeMs }: Entry): Iterator<void, void, void> {
-    return this.#builder.add(block, role, timeMs);
+  add(block: OpenBlock, role: BlockRole): Iterator<void, void, void> {
+    return this.#builder.add(block, role, block.timeMs);
   }
 
   finishRun(): void {

@@ -8,7 +8,7 @@ import type { MapEdge, MapNode } from '../../common/api-types.ts';
 import { readPeerAddress } from '../../otlp/peer-address.ts';
 import { spanIdBytes, statusCode as statusCodes } from '../../otlp/constants.ts';
 import { type AttributeRanges, readServiceName, SpanFields } from '../../otlp/span-fields.ts';
-import type { BlockReader } from '../../store/blocks/block-reader.ts';
+import type { SpanBlock } from '../../store/blocks/block-reader.ts';
 import { getCanonicalType, valueTypes } from '../../store/blocks/canonical-value.ts';
 import type { Fingerprint } from '../../store/blocks/fingerprint.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
@@ -17,7 +17,7 @@ import { addToBucket } from '../counts.ts';
 import { hasBytesAt, decodeUtf8Range } from '../filter/string-predicates.ts';
 import type { BlockRole } from '../scan/block-runs.ts';
 import { computeSpanKey, type StoredSpan, visitSelectedTraces } from '../scan/block-spans.ts';
-import type { SpanSlice } from '../scan/trace-spans.ts';
+import type { SpanSlice } from '../scan/span-slice.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 import type { Visibility } from '../visibility.ts';
 import { type SampledSeries, SampledSpans, type SpanWeights } from './span-weights.ts';
@@ -92,7 +92,7 @@ export class CallGraphBuilder {
   }
 
   /** Adds the spans of a block. `timeMs` is the timestamp of its entry. */
-  *add(block: BlockReader, role: BlockRole, timeMs: number): Generator<void, void, void> {
+  *add(block: SpanBlock, role: BlockRole, timeMs: number): Generator<void, void, void> {
     const previousSpanCount = this.spanCount;
     const serviceByScope = new Map<BlockScope, string>();
     const isSampled = (fingerprint: Fingerprint): boolean =>

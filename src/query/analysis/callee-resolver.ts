@@ -10,7 +10,7 @@ import type { Clock } from '../../platform/clock.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { compileSpanCondition, type SpanMatcher } from '../filter/span-matcher.ts';
 import type { SpanCondition } from '../language/query.ts';
-import type { SpanSlice } from '../scan/trace-spans.ts';
+import type { SpanSlice } from '../scan/span-slice.ts';
 import { search, type SearchOptions } from '../search/search.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 import type { Visibility } from '../visibility.ts';

@@ -5,7 +5,7 @@ import { compileSpanCondition, type SpanMatcher } from '../filter/span-matcher.t
 import { decodeUtf8Range } from '../filter/string-predicates.ts';
 import { getPrimarySpanCondition, narrowQuery } from '../language/query-rewrites.ts';
 import type { SpanCondition, TraceCondition } from '../language/query.ts';
-import type { SpanSlice } from '../scan/trace-spans.ts';
+import type { SpanSlice } from '../scan/span-slice.ts';
 import type { SearchOptions } from '../search/search.ts';
 import { sampleTraces, type TraceSample } from '../search/trace-sample.ts';
 import type { TimeRangeNs } from '../time-range.ts';

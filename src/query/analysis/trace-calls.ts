@@ -15,7 +15,7 @@ import { SpanFields } from '../../otlp/span-fields.ts';
 import { walkTree } from '../../otlp/span-tree.ts';
 import { compileSpanCondition } from '../filter/span-matcher.ts';
 import { buildCallCondition, usageReportCondition } from '../language/agent-keywords.ts';
-import type { SpanSlice } from '../scan/trace-spans.ts';
+import type { SpanSlice } from '../scan/span-slice.ts';
 import { decodeShortFields } from '../traceql/span-decoder.ts';
 import { replaceLongValue, mergeUsage } from './usage-accumulator.ts';
 

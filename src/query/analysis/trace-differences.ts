@@ -20,7 +20,7 @@ import { decodeUtf8Range } from '../filter/string-predicates.ts';
 import { isErrorIndicator } from '../language/error-indicators.ts';
 import { formatQuery } from '../language/format-query.ts';
 import type { SpanCondition } from '../language/query.ts';
-import type { SpanSlice } from '../scan/trace-spans.ts';
+import type { SpanSlice } from '../scan/span-slice.ts';
 import { computeSignedLikelihoodRoot } from './likelihood-ratio.ts';
 import { type OperationSpans, type Side, SpanRates } from './span-rates.ts';
 

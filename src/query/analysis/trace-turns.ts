@@ -17,7 +17,7 @@ import {
   priceCall,
   toCallSpan,
 } from './trace-calls.ts';
-import type { SpanSlice } from '../scan/trace-spans.ts';
+import type { SpanSlice } from '../scan/span-slice.ts';
 import { decodeShortFields, decodeStoredSpan } from '../traceql/span-decoder.ts';
 
 const spansPerYield = 64;

@@ -1,14 +1,22 @@
 /**
  * Implements each kind of leaf condition in one place: how it is formatted, how it prunes blocks by their summaries,
- * and how it matches a stored span. format-query.ts, pruning.ts and span-matcher.ts handle the boolean operators.
+ * and how it matches a stored span or the columns of a pack. format-query.ts, pruning.ts and span-matcher.ts handle the boolean operators.
  */
 import { addressKeys, canHavePeerAddress } from '../../otlp/address-keys.ts';
 import { readPeerAddress } from '../../otlp/peer-address.ts';
 import { containsMessageText } from '../../otlp/agents/message-search.ts';
 import { decodeResourceAndScope, decodeSpanMessage } from '../../otlp/read-trace.ts';
 import { resourceSpans, scopeSpans, span } from '../../otlp/schema.ts';
-import { type AttributeRanges, readServiceVersion, type SpanFields } from '../../otlp/span-fields.ts';
+import {
+  type AttributeRanges,
+  kindTag,
+  nameTag,
+  readServiceVersion,
+  type SpanFields,
+  statusTag,
+} from '../../otlp/span-fields.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
+import type { SpanProjection } from '../../store/packs/span-classes.ts';
 import { AttributeMatcher } from './attribute-matcher.ts';
 import { formatAttributeTest, formatQueryDuration, formatStringTest } from '../language/format-value.ts';
 import { compilePattern } from '../language/pattern.ts';
@@ -36,6 +44,7 @@ interface ConditionHandler {
   /** Also adds the value filter shards that the predicate needs to `shards`. */
   readonly compileForSummary: (shards: Set<number>) => SummaryPredicate;
   readonly compileForSpan: () => ScopePredicate;
+  readonly columnAccess: ColumnAccess;
   /**
    * The relative cost of testing a span: 0 compares a number, 1 compares a string, and 2 iterates over the attributes.
    */
@@ -43,6 +52,17 @@ interface ConditionHandler {
   /** Bytes that every matching span contains, either itself or in its resource or scope, if any are known. */
   readonly requiredSubstring?: Buffer | null;
 }
+
+/** What a condition reads in a pack, besides the scope. pack-selector.ts tests it there. */
+export type ColumnAccess =
+  | { readonly kind: 'scope' }
+  | { readonly kind: 'row'; readonly field: 'times' | 'parent' | 'trace' }
+  /** The fields of the projection decide together. */
+  | { readonly kind: 'projection'; readonly projection: SpanProjection }
+  /** A span matches if one of its attributes with this key does. A null key selects all attributes. */
+  | { readonly kind: 'attribute'; readonly key: string | null }
+  /** A span can match only if one of its fields does. */
+  | { readonly kind: 'any-field' };
 
 /** Partially evaluates a condition for a scope. Returns a boolean if the scope decides it for all of its spans. */
 export type ScopePredicate = (scope: ScopeFields) => boolean | ResidualPredicate;
@@ -78,6 +98,7 @@ export const conditionKinds: {
       const predicate = compileStringTest(test);
       return ({ service }) => predicate(service, 0, service.length);
     },
+    columnAccess: { kind: 'scope' },
     cost: 0,
   }),
   operation: ({ test }) => ({
@@ -94,6 +115,7 @@ export const conditionKinds: {
         predicate(bytes, nameOffset, nameOffset + nameLength),
       );
     },
+    columnAccess: { kind: 'projection', projection: { fieldTags: [nameTag] } },
     cost: 1,
   }),
   version: ({ test }) => ({
@@ -108,6 +130,7 @@ export const conditionKinds: {
         return predicate(version, 0, version.length);
       };
     },
+    columnAccess: { kind: 'scope' },
     cost: 0,
   }),
   to: ({ test }) => ({
@@ -122,6 +145,7 @@ export const conditionKinds: {
         return predicate(address, 0, address.length);
       });
     },
+    columnAccess: { kind: 'projection', projection: { fieldTags: [kindTag], attributeKeys: addressKeys } },
     cost: 2,
   }),
   'span-kind': ({ value }) => ({
@@ -129,6 +153,7 @@ export const conditionKinds: {
     compileForSummary: () =>
       toSummaryPredicate(({ labels }) => (labels === null ? maybe : compareCode(labels.kind, value, 7))),
     compileForSpan: () => toScopePredicate((_, { kind }) => kind === value),
+    columnAccess: { kind: 'projection', projection: { fieldTags: [kindTag] } },
     cost: 0,
   }),
   status: ({ value }) => ({
@@ -136,6 +161,7 @@ export const conditionKinds: {
     compileForSummary: () =>
       toSummaryPredicate(({ labels }) => (labels === null ? maybe : compareCode(labels.status, value, 3))),
     compileForSpan: () => toScopePredicate((_, { statusCode }) => statusCode === value),
+    columnAccess: { kind: 'projection', projection: { fieldTags: [statusTag] } },
     cost: 0,
   }),
   'trace-id': ({ id }) => ({
@@ -146,6 +172,7 @@ export const conditionKinds: {
       const idBytes = Buffer.from(id, 'hex');
       return toScopePredicate((bytes, { traceIdOffset }) => hasBytesAt(idBytes, bytes, traceIdOffset));
     },
+    columnAccess: { kind: 'row', field: 'trace' },
     cost: 0,
   }),
   text: ({ text, speaker }) => {
@@ -169,6 +196,7 @@ export const conditionKinds: {
             (fullTextMatcher.matches(resourceSpans, resourceBytes, 0, resourceBytes.length) ||
               fullTextMatcher.matches(scopeSpans, scopeBytes, 0, scopeBytes.length))) ||
           residualPredicate,
+      columnAccess: { kind: 'any-field' },
       cost: 2,
       requiredSubstring,
     };
@@ -177,6 +205,7 @@ export const conditionKinds: {
     format: () => 'root',
     compileForSummary: () => toSummaryPredicate(({ labels }) => (labels === null ? maybe : labels.isRoot ? yes : no)),
     compileForSpan: () => toScopePredicate((bytes, fields) => fields.isRoot(bytes)),
+    columnAccess: { kind: 'row', field: 'parent' },
     cost: 0,
   }),
   duration: ({ operator, ns }) => ({
@@ -199,6 +228,7 @@ export const conditionKinds: {
       const low = Number(ns & 0xffff_ffffn);
       return toScopePredicate((_, fields) => applyComparison(compareDuration(fields, high, low), operator, 0));
     },
+    columnAccess: { kind: 'row', field: 'times' },
     cost: 0,
   }),
   attribute: ({ key, test }) => ({
@@ -214,6 +244,7 @@ export const conditionKinds: {
       return ({ resourceBytes, resource, scopeBytes, scope }) =>
         predicate.matches(resourceBytes, resource) || predicate.matches(scopeBytes, scope) || residualPredicate;
     },
+    columnAccess: { kind: 'attribute', key },
     cost: 2,
     // A getter, so that formatting a condition does not compile its pattern.
     get requiredSubstring() {

@@ -3,7 +3,7 @@ import { statusCode } from '../../otlp/constants.ts';
 import { readServiceName, SpanFields } from '../../otlp/span-fields.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import type { TraceCondition } from '../language/query.ts';
-import type { SpanSlice } from '../scan/trace-spans.ts';
+import type { SpanSlice } from '../scan/span-slice.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 import { compileSpanCondition, type ScopeMatcher, type SpanMatcher } from './span-matcher.ts';
 import { decodeUtf8Range } from './string-predicates.ts';

@@ -8,6 +8,7 @@
 import type { Speaker } from '../../otlp/agents/message-search.ts';
 import type { SpanFields } from '../../otlp/span-fields.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
+import type { SpanProjection } from '../../store/packs/span-classes.ts';
 
 export interface Query {
   readonly traces: TraceCondition;
@@ -44,6 +45,8 @@ export type SpanCondition =
       readonly passes: SpanPredicate;
       /** A byte sequence that every span accepted by `passes` contains, either itself or in its resource or scope. */
       readonly requiredSubstring?: Buffer | null;
+      /** The parts of a span that `passes` reads, if they are known. */
+      readonly projection?: SpanProjection;
     };
 
 export const everySpan: SpanCondition = { kind: 'and', operands: [] };

@@ -1,94 +1,85 @@
 /**
- * An LRU cache of the blocks that a search has opened, with their decompressed frames. Reading a trace that the scan
- * found usually needs the same blocks again.
+ * Opens blocks for reading, whether or not they are packed, and caches those of a search with their matching frames.
+ * Reading a trace that the scan found usually needs the same frames again.
  */
 import type { Codec } from '../../platform/codec.ts';
 import type { Entry, LogIndex } from '../../raft/types.ts';
 import { BlockReader } from '../../store/blocks/block-reader.ts';
+import { PackedBlock } from '../../store/packs/packed-block.ts';
 import type { LogBlockSource } from '../read-view.ts';
-import type { CandidateBlock } from './candidate-blocks.ts';
 
-/** Measured after decompression. */
 const maxCachedBytes = 16 * 1024 * 1024;
-const allFrames = 0xff;
 
-type Frame = ReturnType<BlockReader['frame']>;
+export type Frame = ReturnType<BlockReader['frame']>;
 
-export class OpenBlock {
-  readonly reader: BlockReader;
-  readonly #isRewritten: boolean;
-  readonly #frames: (Frame | undefined)[] = [];
-  /** The total size of the decompressed frames. */
-  decompressedBytes = 0;
+/** A block that is stored as a log entry. */
+export class EntryBlock extends BlockReader {
+  /** The timestamp of the entry. */
+  readonly timeMs: number;
+  /** Whether deleted traces may have been removed, which renumbers the frames. */
+  readonly isRewritten: boolean;
+  /** The size of the entry and of the retained frames. */
+  memoryBytes: number;
+  readonly #retainedFrames: (Frame | undefined)[] = [];
 
-  constructor({ payload, rewritten }: Entry, codec: Codec) {
-    this.reader = new BlockReader(payload, codec);
-    this.#isRewritten = rewritten !== undefined;
+  constructor({ payload, timeMs, rewritten }: Entry, codec: Codec) {
+    super(payload, codec);
+    this.timeMs = timeMs;
+    this.isRewritten = rewritten !== undefined;
+    this.memoryBytes = payload.length;
   }
 
-  /**
-   * Returns the frames to scan. Removing deleted traces renumbers the frames of a block, so the mask of a summary that
-   * was read earlier does not apply to a rewritten block.
-   */
-  getFrameMask({ frameMask, sampleMask = allFrames }: CandidateBlock): number {
-    return this.#isRewritten ? sampleMask : frameMask;
+  /** Without `scratch`, the frame is retained. */
+  override frame(frameNumber: number, scratch?: Uint8Array): Frame {
+    const retainedFrame = this.#retainedFrames[frameNumber];
+    if (retainedFrame !== undefined) return retainedFrame;
+    if (scratch === undefined) return this.#retain(frameNumber, super.frame(frameNumber));
+    // The last frame also holds the scopes, so it is decompressed into a buffer of its own anyway.
+    return super.frame(frameNumber, frameNumber === this.frameCount - 1 ? undefined : scratch);
   }
 
-  frame(frameNumber: number): Frame {
-    return this.#frames[frameNumber] ?? this.#cacheFrame(frameNumber, this.reader.frame(frameNumber));
+  /** Retains a frame that may be in a scratch buffer. */
+  retainCopy(frameNumber: number, { raw, end }: Frame): void {
+    if (this.#retainedFrames[frameNumber] === undefined) this.#retain(frameNumber, { raw: raw.slice(), end });
   }
 
-  /**
-   * Returns the frames selected by `frameMask` whose spans may contain `substring`, either themselves or in the data
-   * that the block's spans share. A null `substring` excludes nothing. Frames are decompressed into `scratch`, and
-   * cached only if they contain the substring.
-   */
-  *findFrames(substring: Buffer | null, frameMask: number, scratch: Uint8Array): Generator<void, number[], void> {
-    const { reader } = this;
-    const requestedFrames = Array.from({ length: reader.frameCount }, (_, frameNumber) => frameNumber).filter(
-      (frameNumber) => (frameMask & (1 << (frameNumber & 7))) !== 0,
-    );
-    if (substring === null || requestedFrames.length === 0) return requestedFrames;
-    const matchingFrames = new Set<number>();
-    // Start with the last frame, because it also holds the shared resources and scopes.
-    for (const frameNumber of new Set([reader.frameCount - 1, ...requestedFrames])) {
-      const { raw, end } = this.#frames[frameNumber] ?? reader.frame(frameNumber, scratch);
-      const offset = Buffer.from(raw.buffer, raw.byteOffset, raw.length).lastIndexOf(substring);
-      if (offset >= 0 && offset + substring.length > end) return requestedFrames;
-      if (offset >= 0) {
-        matchingFrames.add(frameNumber);
-        if (this.#frames[frameNumber] === undefined) this.#cacheFrame(frameNumber, { raw: raw.slice(), end });
-      }
-      yield;
-    }
-    return requestedFrames.filter((frameNumber) => matchingFrames.has(frameNumber));
-  }
-
-  #cacheFrame(frameNumber: number, frame: Frame): Frame {
-    this.#frames[frameNumber] = frame;
-    this.decompressedBytes += frame.raw.length;
+  #retain(frameNumber: number, frame: Frame): Frame {
+    this.#retainedFrames[frameNumber] = frame;
+    this.memoryBytes += frame.raw.length;
     return frame;
   }
 }
 
+export type OpenBlock = EntryBlock | PackedBlock;
+
+/** Resolves with null if the entry has expired or is not a block. */
+export async function openBlock(
+  { read, packs }: Pick<LogBlockSource, 'read' | 'packs'>,
+  index: LogIndex,
+  codec: Codec,
+): Promise<OpenBlock | null> {
+  const pack = packs?.find(index) == null ? null : await packs.open(index);
+  if (pack !== null) return PackedBlock.open(pack, index);
+  const entry = await read(index);
+  return entry?.kind === 'block' ? new EntryBlock(entry, codec) : null;
+}
+
+/** An LRU cache. It omits packed blocks, because the node caches their packs. */
 export class OpenBlockCache {
   readonly #codec: Codec;
   /** Ordered from least to most recently used. */
-  readonly #blocks = new Map<string, OpenBlock>();
+  readonly #blocks = new Map<string, EntryBlock>();
 
   constructor(codec: Codec) {
     this.#codec = codec;
   }
 
-  /** Resolves with null if the entry has expired or is not a block. */
-  async open({ log, read }: LogBlockSource, index: LogIndex): Promise<OpenBlock | null> {
-    const key = `${log} ${index}`;
-    let block = this.#blocks.get(key);
-    if (block === undefined) {
-      const entry = await read(index);
-      if (entry?.kind !== 'block') return null;
-      block = new OpenBlock(entry, this.#codec);
-    } else this.#blocks.delete(key);
+  /** See `openBlock`. */
+  async open(source: LogBlockSource, index: LogIndex): Promise<OpenBlock | null> {
+    const key = `${source.log} ${index}`;
+    const block = this.#blocks.get(key) ?? (await openBlock(source, index, this.#codec));
+    if (!(block instanceof EntryBlock)) return block;
+    this.#blocks.delete(key);
     this.#blocks.set(key, block);
     this.#evict();
     return block;
@@ -97,11 +88,14 @@ export class OpenBlockCache {
   /** Evicts the least recently used blocks. They remain valid for callers that still hold them. */
   #evict(): void {
     let bytes = 0;
-    for (const block of this.#blocks.values()) bytes += block.decompressedBytes;
+    for (const block of this.#blocks.values()) bytes += Math.max(minBlockBytes, block.memoryBytes);
     for (const [key, block] of this.#blocks) {
       if (bytes <= maxCachedBytes) return;
       this.#blocks.delete(key);
-      bytes -= block.decompressedBytes;
+      bytes -= Math.max(minBlockBytes, block.memoryBytes);
     }
   }
 }
+
+/** Bounds the number of cached blocks, which each eviction iterates over. */
+const minBlockBytes = 16 * 1024;

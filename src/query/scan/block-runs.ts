@@ -3,10 +3,10 @@
  * The selection depends only on log indexes, not on window boundaries or the clock. All nodes therefore select the same
  * runs, and the selection is stable while the log grows.
  */
-import { asIndex, type Entry, type LogIndex } from '../../raft/types.ts';
-import { BlockReader } from '../../store/blocks/block-reader.ts';
+import { asIndex, type LogIndex } from '../../raft/types.ts';
 import { sumCounts } from '../counts.ts';
 import type { RollupWindow, ScanPlatform } from '../read-view.ts';
+import { type OpenBlock, openBlock } from './block-cache.ts';
 
 /**
  * The role of a block: part of a full scan (`all`), in the middle of a sampled run (`sample`), or at either end of one
@@ -61,7 +61,7 @@ const floorPowerOfTwo = (value: number): number => 2 ** Math.max(0, Math.floor(M
 export interface BlockVisitor {
   /** After a failed read, the next `visitBlockRuns` resumes at this position. */
   visitedBlockCount: number;
-  add(block: BlockReader, role: BlockRole, entry: Entry): Iterator<void, void, void>;
+  add(block: OpenBlock, role: BlockRole): Iterator<void, void, void>;
   finishRun(): void;
 }
 
@@ -74,11 +74,11 @@ export async function visitBlockRuns(
 ): Promise<void> {
   while (visitor.visitedBlockCount < blocks.length) {
     const batch = blocks.slice(visitor.visitedBlockCount, visitor.visitedBlockCount + readConcurrency);
-    const entries = await Promise.all(batch.map(({ window, index }) => window.read(index)));
+    const openBlocks = await Promise.all(batch.map(({ window, index }) => openBlock(window, index, codec)));
     for (const [position, { role, runStartIndex }] of batch.entries()) {
-      const entry = entries[position];
+      const block = openBlocks[position] ?? null;
       visitor.visitedBlockCount += 1;
-      if (entry?.kind === 'block') await executor.run(visitor.add(new BlockReader(entry.payload, codec), role, entry));
+      if (block !== null) await executor.run(visitor.add(block, role));
       const isStopping = shouldStop();
       if (runStartIndex !== blocks[visitor.visitedBlockCount]?.runStartIndex || (isStopping && role === 'all')) {
         visitor.finishRun();

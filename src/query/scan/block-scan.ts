@@ -1,59 +1,101 @@
-/** Scans the bytes of a block for the spans that meet a condition and start in a time range. */
+/** Scans a block for the spans that meet a condition and start in a time range. */
 import { limits } from '../../common/limits.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { SpanCursor } from '../../store/blocks/span-cursor.ts';
+import { PackedBlock } from '../../store/packs/packed-block.ts';
 import { SubstringFinder } from '../filter/substring-finder.ts';
 import { compileSpanCondition, type ScopeMatcher, type SpanMatcher } from '../filter/span-matcher.ts';
 import type { SpanCondition } from '../language/query.ts';
 import type { TimeRangeNs } from '../time-range.ts';
-import type { OpenBlock } from './block-cache.ts';
-
-/** `fields` describes the span in `bytes`, and is overwritten after the call. */
-export type SpanVisitor = (scope: BlockScope, bytes: Buffer, fields: SpanFields) => void;
+import type { EntryBlock, Frame, OpenBlock } from './block-cache.ts';
+import { allFrames, type CandidateBlock } from './candidate-blocks.ts';
+import { PackScan } from './pack-scan.ts';
+import type { SpanVisitor } from './span-slice.ts';
 
 const spansPerYield = 32;
 
+/** Reuses its buffers, so its jobs must not overlap. */
 export class BlockScan {
+  readonly #condition: SpanCondition;
   readonly #matcher: SpanMatcher;
   readonly #time: TimeRangeNs;
+  readonly #retainsFrames: boolean;
   readonly #fields = new SpanFields();
-  /** The buffer for decompressing frames that are only searched for the required substring. */
   readonly #scratch = new Uint8Array(limits.frameRawBytesTarget + 1);
+  #packScan: PackScan | null = null;
 
-  /** Throws a PatternError if the condition has an invalid or oversized pattern. */
-  constructor(condition: SpanCondition, time: TimeRangeNs) {
+  /**
+   * With `retainsFrames`, a block keeps its frames that have a match. Throws a PatternError if the condition has an
+   * invalid or oversized pattern.
+   */
+  constructor(condition: SpanCondition, time: TimeRangeNs, { retainsFrames = false } = {}) {
+    this.#condition = condition;
     this.#matcher = compileSpanCondition(condition);
     this.#time = time;
+    this.#retainsFrames = retainsFrames;
   }
 
-  /** `frameMask` selects the frames to scan. See `CandidateFrames`. */
-  *scan(block: OpenBlock, frameMask: number, visit: SpanVisitor): Generator<void, void, void> {
-    const frameNumbers = yield* block.findFrames(this.#matcher.requiredSubstring, frameMask, this.#scratch);
-    if (frameNumbers.length === 0) return;
-    const { scopes } = block.reader;
+  get packScan(): PackScan {
+    return (this.#packScan ??= new PackScan(this.#condition, this.#matcher, this.#time));
+  }
+
+  scan(
+    block: OpenBlock,
+    { frameMask, sampleMask = allFrames }: Pick<CandidateBlock, 'frameMask' | 'sampleMask'>,
+    visit: SpanVisitor,
+  ): Generator<void, void, void> {
+    // The mask of a summary that was read before a block was rewritten does not apply to the new frames.
+    if (block instanceof PackedBlock) return this.packScan.scan(block.pack, [{ block, frameMask: sampleMask }], visit);
+    return this.#scanEntry(block, block.isRewritten ? sampleMask : frameMask, visit);
+  }
+
+  *#scanEntry(block: EntryBlock, frameMask: number, visit: SpanVisitor): Generator<void, void, void> {
     const matchers: ScopeMatcher[] = [];
-    const fields = this.#fields;
-    const { fromNs, toNs } = this.#time;
-    let spanCount = 0;
-    for (const frameNumber of frameNumbers) {
-      const { raw, end } = block.frame(frameNumber);
-      const bytes = Buffer.from(raw.buffer, raw.byteOffset, raw.length);
-      const substringFinder = new SubstringFinder(bytes);
-      for (const cursor = new SpanCursor(raw, 0, end); cursor.next();) {
-        spanCount += 1;
-        if (spanCount % spansPerYield === 0) yield;
-        const scope = scopes[cursor.scope] as BlockScope;
-        const matcher = (matchers[cursor.scope] ??= this.#matcher.forScope(scope));
-        if (matcher.verdict === 'none') continue;
-        if (matcher.requiredSubstring !== null && !substringFinder.contains(matcher.requiredSubstring, cursor))
-          continue;
-        fields.read(bytes, cursor.start, cursor.end);
-        if (matcher.verdict === 'some' && !matcher.matches(bytes, fields)) continue;
-        const startNs = fields.startNs;
-        if (startNs >= fromNs && startNs <= toNs) visit(scope, bytes, fields);
+    let { requiredSubstring } = this.#matcher;
+    if (requiredSubstring !== null) {
+      // The last frame ends with the resources and scopes, which can supply the substring for any span.
+      const { raw, end } = block.frame(block.frameCount - 1, this.#scratch);
+      if (toBuffer(raw).includes(requiredSubstring, end)) requiredSubstring = null;
+    }
+    for (let frameNumber = 0; frameNumber < block.frameCount; frameNumber += 1) {
+      if ((frameMask & (1 << (frameNumber & 7))) === 0) continue;
+      const frame = block.frame(frameNumber, this.#scratch);
+      if (requiredSubstring === null || toBuffer(frame.raw).includes(requiredSubstring)) {
+        const hasMatch = yield* this.#scanFrame(frame, block.scopes, matchers, visit);
+        if (hasMatch && this.#retainsFrames) block.retainCopy(frameNumber, frame);
       }
       yield;
     }
   }
+
+  /** `matchers` caches the matcher of each scope. Returns whether any span was visited. */
+  *#scanFrame(
+    { raw, end }: Frame,
+    scopes: readonly BlockScope[],
+    matchers: ScopeMatcher[],
+    visit: SpanVisitor,
+  ): Generator<void, boolean, void> {
+    const fields = this.#fields;
+    const { fromNs, toNs } = this.#time;
+    const bytes = toBuffer(raw);
+    const substringFinder = new SubstringFinder(bytes);
+    let hasMatch = false;
+    for (let spanNumber = 1, cursor = new SpanCursor(raw, 0, end); cursor.next(); spanNumber += 1) {
+      if (spanNumber % spansPerYield === 0) yield;
+      const scope = scopes[cursor.scope] as BlockScope;
+      const matcher = (matchers[cursor.scope] ??= this.#matcher.forScope(scope));
+      if (matcher.verdict === 'none') continue;
+      if (matcher.requiredSubstring !== null && !substringFinder.contains(matcher.requiredSubstring, cursor)) continue;
+      fields.read(bytes, cursor.start, cursor.end);
+      if (matcher.verdict === 'some' && !matcher.matches(bytes, fields)) continue;
+      const { startNs } = fields;
+      if (startNs < fromNs || startNs > toNs) continue;
+      hasMatch = true;
+      visit(scope, bytes, fields);
+    }
+    return hasMatch;
+  }
 }
+
+const toBuffer = ({ buffer, byteOffset, length }: Uint8Array): Buffer => Buffer.from(buffer, byteOffset, length);

@@ -3,7 +3,7 @@
  * describes the layout.
  */
 import { SpanFields } from '../../otlp/span-fields.ts';
-import type { BlockReader, SliceRange } from '../../store/blocks/block-reader.ts';
+import type { SliceRange, SpanBlock } from '../../store/blocks/block-reader.ts';
 import { type Fingerprint, computeFingerprint } from '../../store/blocks/fingerprint.ts';
 import { type BlockScope, getScope } from '../../store/blocks/scope-table.ts';
 import { SpanCursor } from '../../store/blocks/span-cursor.ts';
@@ -24,7 +24,7 @@ const spansPerYield = 16;
  * `scratch` is given. Throws a `CorruptionError` or a `WireError`.
  */
 export function visitBlockSpans(
-  block: BlockReader,
+  block: SpanBlock,
   visibility: Visibility,
   visit: (span: StoredSpan) => void,
   scratch?: Uint8Array,
@@ -34,7 +34,7 @@ export function visitBlockSpans(
 
 /** Like `visitBlockSpans`, for the traces whose fingerprint `isSelected` accepts. */
 export function visitSelectedTraces(
-  block: BlockReader,
+  block: SpanBlock,
   visibility: Visibility,
   isSelected: (fingerprint: Fingerprint) => boolean,
   visit: (span: StoredSpan) => void,
@@ -47,7 +47,7 @@ export function visitSelectedTraces(
 
 /** Like `visitBlockSpans`, for all spans in the given frames, regardless of visibility. */
 export function visitFrameSpans(
-  block: BlockReader,
+  block: SpanBlock,
   frames: readonly number[],
   visit: (span: StoredSpan) => void,
 ): Generator<void, void, void> {
@@ -57,16 +57,13 @@ export function visitFrameSpans(
   return visitSlices(slices(), Visibility.all, visit);
 }
 
-/**
- * Like `visitBlockSpans`, for the spans of one trace. `frameSource` can supply frames that are already decompressed.
- */
+/** Like `visitBlockSpans`, for the spans of one trace. */
 export function visitTraceSpans(
-  block: BlockReader,
+  block: SpanBlock,
   { traceId, visibility }: { readonly traceId: Uint8Array; readonly visibility: Visibility },
   visit: (span: StoredSpan) => void,
-  frameSource?: Pick<BlockReader, 'frame'>,
 ): Generator<void, void, void> {
-  return visitSlices(block.traceSlices(computeFingerprint(traceId), frameSource), visibility, (span) => {
+  return visitSlices(block.traceSlices(computeFingerprint(traceId)), visibility, (span) => {
     const offset = span.fields.traceIdOffset;
     // Two traces can share a fingerprint.
     for (let byte = 0; byte < traceId.length; byte += 1) if (span.bytes[offset + byte] !== traceId[byte]) return;
@@ -97,9 +94,14 @@ function* visitSlices(
 }
 
 /** Hashes a trace ID and a span ID into 53 bits. About one sample in a million contains a collision. */
-export function computeSpanKey(bytes: Uint8Array, traceIdOffset: number, spanIdOffset: number): number {
-  const high = readWord(bytes, spanIdOffset) ^ Math.imul(readWord(bytes, traceIdOffset + 8), 0x85ebca6b);
-  const low = readWord(bytes, spanIdOffset + 4) ^ Math.imul(readWord(bytes, traceIdOffset + 12), 0x9e3779b1);
+export function computeSpanKey(
+  bytes: Uint8Array,
+  traceIdOffset: number,
+  spanIdOffset: number,
+  spanIdSource = bytes,
+): number {
+  const high = readWord(spanIdSource, spanIdOffset) ^ Math.imul(readWord(bytes, traceIdOffset + 8), 0x85ebca6b);
+  const low = readWord(spanIdSource, spanIdOffset + 4) ^ Math.imul(readWord(bytes, traceIdOffset + 12), 0x9e3779b1);
   return (high & 0x1f_ffff) * 2 ** 32 + (low >>> 0);
 }
 

@@ -1,9 +1,13 @@
-/** Finds the blocks of an index window that survive pruning. */
+/** Finds the blocks of an index window that survive pruning, and groups them for reading. */
 import type { Executor } from '../../platform/executor.ts';
 import type { LogIndex } from '../../raft/types.ts';
+import type { EntryRange } from '../../store/packs/pack-format.ts';
 import type { Pruner } from '../filter/pruning.ts';
 import type { ViewWindow } from '../read-view.ts';
 import { getStartUpperBound, type TimeRangeNs } from '../time-range.ts';
+
+/** The frame mask that selects all frames. */
+export const allFrames = 0xff;
 
 export interface CandidateBlock {
   readonly window: ViewWindow;
@@ -39,4 +43,30 @@ export async function findCandidateBlocks(
       candidates.push({ window, index, frameMask, boundNs });
   }
   return candidates;
+}
+
+/** The number of blocks that are read concurrently. */
+export const scanConcurrency = 4;
+
+/** Returns the pack that holds a block, or null. */
+export const findPack = ({ window, index }: CandidateBlock): EntryRange | null => window.packs?.find(index) ?? null;
+
+/**
+ * Splits blocks into the groups that a scan reads at once: all blocks of one pack, or `scanConcurrency` unpacked blocks
+ * that are adjacent in the list. Groups are in the order of their first blocks.
+ */
+export function groupBlocks(blocks: readonly CandidateBlock[]): CandidateBlock[][] {
+  const groups: CandidateBlock[][] = [];
+  const groupsByPack = new Map<EntryRange | null, CandidateBlock[]>();
+  for (const block of blocks) {
+    const pack = findPack(block);
+    let group = groupsByPack.get(pack);
+    if (group === undefined || (pack === null && (group.length === scanConcurrency || group !== groups.at(-1)))) {
+      group = [];
+      groups.push(group);
+      groupsByPack.set(pack, group);
+    }
+    group.push(block);
+  }
+  return groups;
 }

@@ -3,14 +3,13 @@
  * spread evenly. A sample that is truncated by the deadline is therefore smaller, but not biased.
  */
 import { limits } from '../../common/limits.ts';
-import type { Entry } from '../../raft/types.ts';
-import { BlockReader } from '../../store/blocks/block-reader.ts';
 import type { BlockAddress, ReadView } from '../read-view.ts';
 import type { TimeRangeNs } from '../time-range.ts';
+import { type OpenBlock, openBlock } from './block-cache.ts';
 import { type StoredSpan, visitBlockSpans } from './block-spans.ts';
 import type { CandidateBlock } from './candidate-blocks.ts';
 import { SpanScan, type SpanSelection } from './span-scan.ts';
-import type { SpanSlice } from './trace-spans.ts';
+import { copySpan, type SpanSlice } from './span-slice.ts';
 
 /** The number of blocks that were sampled, and the number that were eligible. */
 export interface Sample {
@@ -70,14 +69,14 @@ export async function sampleBlocks(
   let cpuTimeMs = 0;
   const shouldStop = (visitedCount: number): boolean =>
     (cpuTimeMs >= limits.sampleWorkMs && visitedCount >= minSampledBlocks) || clock.monotonicMs() >= deadlineMs;
-  const visitBlock = function* ({ payload, timeMs }: Entry): Generator<void, void, void> {
+  const visitBlock = function* (block: OpenBlock): Generator<void, void, void> {
     const spans: BlockSpans = (visitSpan) =>
-      visitBlockSpans(new BlockReader(payload, codec), visibility, (span) => {
+      visitBlockSpans(block, visibility, (span) => {
         const { startNs } = span.fields;
         if (startNs >= fromNs && startNs <= toNs) visitSpan(span);
       });
     // Each step is timed separately, so that other jobs do not use up the budget.
-    for (const job = visit(spans, timeMs); ; yield) {
+    for (const job = visit(spans, block.timeMs); ; yield) {
       const startMs = clock.monotonicMs();
       const { done } = job.next();
       cpuTimeMs += clock.monotonicMs() - startMs;
@@ -85,8 +84,8 @@ export async function sampleBlocks(
     }
   };
   const visitedCount = await visitSpread(blocks, limits.sampleBlocksMax, shouldStop, async ({ source, index }) => {
-    const entry = await source.read(index);
-    if (entry?.kind === 'block') await executor.run(visitBlock(entry));
+    const block = await openBlock(source, index, codec);
+    if (block !== null) await executor.run(visitBlock(block));
   });
   return { blocks: visitedCount, of: blocks.length };
 }
@@ -119,7 +118,7 @@ export async function sampleSpans(
   const shouldStop = (): boolean => sampledSpanCount >= maxSpans || isPastDeadline();
   const visitedBlockCount = await visitSpread(blocks, blocks.length, shouldStop, async (block) => {
     const matches: SpanSlice[] = [];
-    await scan.visit([block], (scope, bytes, { start, end }) => matches.push({ scope, bytes, start, end }));
+    await scan.visit([block], (...span) => matches.push(copySpan(...span)));
     const count = Math.min(matches.length, maxSpansPerBlock);
     for (let index = 0; index < count; index += 1)
       visit(matches[Math.floor((index * matches.length) / count)] as SpanSlice, matches.length / count);

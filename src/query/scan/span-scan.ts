@@ -1,25 +1,52 @@
 /** Scans blocks for the visible spans that meet a condition and start in a time range. A resent span appears twice. */
 import { limits } from '../../common/limits.ts';
+import type { Pack } from '../../store/packs/pack.ts';
+import { PackedBlock } from '../../store/packs/packed-block.ts';
 import { sumCounts } from '../counts.ts';
+import { isDecidedByColumns } from '../filter/pack-selector.ts';
 import { compilePruner, type Pruner } from '../filter/pruning.ts';
 import type { SpanCondition } from '../language/query.ts';
 import type { ReadView, RollupWindow, ScanWindow, ViewWindow } from '../read-view.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 import { BestFirstQueue, type BoundedItem } from './best-first-queue.ts';
-import { BlockScan, type SpanVisitor } from './block-scan.ts';
-import { type CandidateBlock, findCandidateBlocks } from './candidate-blocks.ts';
-import { OpenBlock } from './block-cache.ts';
+import { BlockScan } from './block-scan.ts';
+import {
+  allFrames,
+  type CandidateBlock,
+  findCandidateBlocks,
+  findPack,
+  groupBlocks,
+  scanConcurrency,
+} from './candidate-blocks.ts';
+import { openBlock } from './block-cache.ts';
+import type { BatchVisitor, PackedFrames } from './pack-scan.ts';
+import type { SpanVisitor } from './span-slice.ts';
 
-/** The number of blocks that are read concurrently. */
-export const scanConcurrency = 4;
 /** The size of a small span in a block, which gives an upper bound on the number of spans in a window. */
 const bytesPerSpan = 50;
+/** How many times faster packed spans are scanned if neither the condition nor the visitor needs whole spans. */
+const batchSpeedup = 12;
+
+export interface VisitOptions {
+  /** Receives packed spans in place of the span visitor, where the columns decide the condition. */
+  readonly batchVisitor?: BatchVisitor | null;
+  /** See `PackedFrames.canBatch`. */
+  readonly canBatch?: (spanKey: number, block: CandidateBlock) => boolean;
+}
+
+export interface ScanPlan {
+  readonly blocks: CandidateBlock[];
+  readonly estimatedSpanCount: number;
+  /** The cost of a scan with a batch visitor, as a number of unpacked spans. */
+  readonly batchCost: number;
+}
 
 export class SpanScan {
   readonly #view: ReadView;
   readonly #time: TimeRangeNs;
   readonly #pruner: Pruner;
   readonly #blockScan: BlockScan;
+  readonly #isDecidedByColumns: boolean;
 
   /** Throws a PatternError if the condition has an invalid or oversized pattern. */
   constructor(view: ReadView, condition: SpanCondition, time: TimeRangeNs) {
@@ -28,6 +55,7 @@ export class SpanScan {
     this.#time = time;
     this.#pruner = compilePruner(visibleCondition);
     this.#blockScan = new BlockScan(visibleCondition, time);
+    this.#isDecidedByColumns = isDecidedByColumns(visibleCondition);
   }
 
   /** Returns the blocks of a window that the index cannot rule out. */
@@ -36,9 +64,7 @@ export class SpanScan {
   }
 
   /** Returns the candidates of all windows, and estimates the scan's cost as the number of spans in them. */
-  async plan(
-    windows: readonly RollupWindow[],
-  ): Promise<{ readonly blocks: CandidateBlock[]; readonly estimatedSpanCount: number }> {
+  async plan(windows: readonly RollupWindow[]): Promise<ScanPlan> {
     const blocks: CandidateBlock[] = [];
     const candidateWindows: { readonly window: RollupWindow; readonly candidateFraction: number }[] = [];
     for (const window of windows) {
@@ -52,28 +78,62 @@ export class SpanScan {
     const maxSpanCount = sumCounts(
       candidateWindows.map(({ window, candidateFraction }) => (candidateFraction * window.bytes) / bytesPerSpan),
     );
-    if (maxSpanCount <= limits.countedSpansMax) return { blocks, estimatedSpanCount: maxSpanCount };
+    if (maxSpanCount <= limits.countedSpansMax)
+      return { blocks, estimatedSpanCount: maxSpanCount, batchCost: maxSpanCount };
     let estimatedSpanCount = 0;
     for (const { window, candidateFraction } of candidateWindows)
       estimatedSpanCount += (await estimateSpanCount(window)) * candidateFraction;
-    return { blocks, estimatedSpanCount };
+    const packedFraction = this.#isDecidedByColumns
+      ? blocks.filter((block) => findPack(block) !== null).length / blocks.length
+      : 0;
+    return {
+      blocks,
+      estimatedSpanCount,
+      batchCost: estimatedSpanCount * (1 - packedFraction + packedFraction / batchSpeedup),
+    };
   }
 
-  /** Resolves with false if `shouldStop` ended the scan before the last block. */
-  async visit(blocks: readonly CandidateBlock[], visitSpan: SpanVisitor, shouldStop?: () => boolean): Promise<boolean> {
+  /** Visits the blocks in the order of `groupBlocks`. Calls must not overlap. */
+  async visit(blocks: readonly CandidateBlock[], visitSpan: SpanVisitor, options: VisitOptions = {}): Promise<void> {
+    for (const group of groupBlocks(blocks)) {
+      const [firstBlock] = group as [CandidateBlock];
+      const pack =
+        findPack(firstBlock) === null ? null : ((await firstBlock.window.packs?.open(firstBlock.index)) ?? null);
+      // Packing may have changed since the blocks were grouped.
+      const isInPack = ({ index }: CandidateBlock): boolean =>
+        pack !== null && index >= pack.first && index <= pack.last;
+      if (pack !== null) await this.#visitPack(pack, group.filter(isInPack), visitSpan, options);
+      await this.#visitBlocks(
+        group.filter((block) => !isInPack(block)),
+        visitSpan,
+      );
+    }
+  }
+
+  #visitPack(
+    pack: Pack,
+    blocks: readonly CandidateBlock[],
+    visitSpan: SpanVisitor,
+    { batchVisitor, canBatch }: VisitOptions,
+  ): Promise<void> {
+    const targets = blocks.flatMap((candidate): PackedFrames[] => {
+      const block = PackedBlock.open(pack, candidate.index);
+      if (block === null) return [];
+      const frameMask = candidate.sampleMask ?? allFrames;
+      return [{ block, frameMask, canBatch: canBatch && ((spanKey) => canBatch(spanKey, candidate)) }];
+    });
+    return this.#view.executor.run(this.#blockScan.packScan.scan(pack, targets, visitSpan, batchVisitor));
+  }
+
+  async #visitBlocks(blocks: readonly CandidateBlock[], visitSpan: SpanVisitor): Promise<void> {
     const { codec, executor } = this.#view;
     for (let offset = 0; offset < blocks.length; offset += scanConcurrency) {
-      if (shouldStop?.() === true) return false;
       const batch = blocks.slice(offset, offset + scanConcurrency);
-      const entries = await Promise.all(batch.map(({ window, index }) => window.read(index)));
-      for (const [position, candidate] of batch.entries()) {
-        const entry = entries[position];
-        if (entry?.kind !== 'block') continue;
-        const block = new OpenBlock(entry, codec);
-        await executor.run(this.#blockScan.scan(block, block.getFrameMask(candidate), visitSpan));
-      }
+      const openBlocks = await Promise.all(batch.map(({ window, index }) => openBlock(window, index, codec)));
+      for (const [position, block] of openBlocks.entries())
+        if (block !== null)
+          await executor.run(this.#blockScan.scan(block, batch[position] as CandidateBlock, visitSpan));
     }
-    return true;
   }
 }
 
@@ -90,33 +150,45 @@ export interface SpanSelection {
   readonly time: TimeRangeNs;
 }
 
+/** One step of `scanSpans`: a window to expand, or blocks to scan. */
+type ScanItem = BoundedItem & ({ readonly window: ScanWindow } | { readonly blocks: readonly CandidateBlock[] });
+
 /**
  * Scans the newest blocks first, until the view's deadline or until `isDone`, which is called after each batch of
  * blocks, returns true. A window's summary is read only when the scan reaches it. After a timeout, all spans that start
- * after `searchedToNs` have been visited. Otherwise `searchedToNs` is null.
+ * after `searchedToNs` have been visited. Otherwise `searchedToNs` is null. With a `batchVisitor`, each pack is scanned
+ * as a whole.
  */
 export async function scanSpans(
-  { condition, time }: SpanSelection,
+  { condition, time, batchVisitor = null }: SpanSelection & Pick<VisitOptions, 'batchVisitor'>,
   view: ReadView,
   visitSpan: SpanVisitor,
   isDone: () => boolean = () => false,
 ): Promise<{ readonly searchedToNs: bigint | null }> {
   const scan = new SpanScan(view, condition, time);
-  const queue = new BestFirstQueue<BoundedItem & { readonly item: ScanWindow | CandidateBlock }>();
-  const enqueue = (item: ScanWindow | CandidateBlock): void =>
-    queue.push({ boundNs: item.boundNs, tieBreaker: '', item });
-  for (const window of view.windows(time)) enqueue(window);
-  for (let top = queue.pop()?.item; top !== undefined; top = queue.pop()?.item) {
+  const queue = new BestFirstQueue<ScanItem>();
+  for (const window of view.windows(time)) queue.push({ boundNs: window.boundNs, tieBreaker: '', window });
+  for (let top = queue.pop(); top !== undefined; top = queue.pop()) {
     if (view.clock.monotonicMs() >= view.deadlineMs)
       return { searchedToNs: view.visibility.roundProgress(top.boundNs) };
-    if (!('frameMask' in top)) {
-      for (const block of await scan.findCandidates(top)) enqueue(block);
+    if ('window' in top) {
+      const candidates = await scan.findCandidates(top.window);
+      for (const blocks of Map.groupBy(candidates, (block) => (batchVisitor && findPack(block)) ?? block).values()) {
+        const boundNs = blocks.reduce((highest, block) => (block.boundNs > highest ? block.boundNs : highest), 0n);
+        queue.push({ boundNs, tieBreaker: '', blocks });
+      }
       continue;
     }
-    const batch = [top];
-    while (batch.length < scanConcurrency && queue.first !== undefined && 'frameMask' in queue.first.item)
-      batch.push(queue.pop()?.item as CandidateBlock);
-    await scan.visit(batch, visitSpan);
+    const batch = [...top.blocks];
+    for (
+      let next = queue.first;
+      batch.length < scanConcurrency && next !== undefined && 'blocks' in next;
+      next = queue.first
+    ) {
+      batch.push(...next.blocks);
+      queue.pop();
+    }
+    await scan.visit(batch, visitSpan, { batchVisitor });
     if (isDone()) break;
   }
   return { searchedToNs: null };

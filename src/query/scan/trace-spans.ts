@@ -4,21 +4,13 @@
 import { SpanCollection } from '../../otlp/span-collection.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import { collectSpans, groupByScope } from '../../otlp/trace-merge.ts';
-import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { getUint32 } from '../../store/record.ts';
 import type { ReadView } from '../read-view.ts';
 import type { Visibility } from '../visibility.ts';
 import { type StoredSpan, visitTraceSpans } from './block-spans.ts';
 import type { OpenBlock, OpenBlockCache } from './block-cache.ts';
-import { scanConcurrency } from './span-scan.ts';
-
-/** A span in its stored encoding. The protobuf message is bytes[start, end). */
-export interface SpanSlice {
-  readonly scope: BlockScope;
-  readonly bytes: Buffer;
-  readonly start: number;
-  readonly end: number;
-}
+import { scanConcurrency } from './candidate-blocks.ts';
+import type { SpanSlice } from './span-slice.ts';
 
 const spansPerYield = 256;
 
@@ -58,7 +50,7 @@ function* extractFromBlocks(
     spanIdHashes.add(((high >>> 12) ^ (high & 0xfff)) * 2 ** 32 + getUint32(bytes, spanIdOffset + 4));
     spans.push({ scope, bytes, start, end });
   };
-  for (const block of blocks) yield* visitTraceSpans(block.reader, { traceId, visibility }, collect, block);
+  for (const block of blocks) yield* visitTraceSpans(block, { traceId, visibility }, collect);
   if (spanIdHashes.size === spans.length) return spans;
   // Spans with the same ID may be resent copies. Only the merge that lookups use can distinguish them.
   const collection = new SpanCollection();

@@ -10,7 +10,7 @@ import { compileSpanCondition } from '../filter/span-matcher.ts';
 import { decodeUtf8Range } from '../filter/string-predicates.ts';
 import { getPrimarySpanCondition } from '../language/query-rewrites.ts';
 import type { TraceCondition } from '../language/query.ts';
-import type { SpanSlice } from '../scan/trace-spans.ts';
+import type { SpanSlice } from '../scan/span-slice.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 import { createSpanColumnReader } from './trace-columns.ts';
 

@@ -2,7 +2,7 @@
 import { SpanFields } from '../../otlp/span-fields.ts';
 import { compileSpanCondition } from '../filter/span-matcher.ts';
 import { getPrimarySpanCondition } from '../language/query-rewrites.ts';
-import type { SpanSlice } from '../scan/trace-spans.ts';
+import type { SpanSlice } from '../scan/span-slice.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 import { type RankedSummary, search, type SearchOptions, type SearchRequest } from './search.ts';
 

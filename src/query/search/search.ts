@@ -20,7 +20,8 @@ import { BestFirstQueue } from '../scan/best-first-queue.ts';
 import { BlockScan } from '../scan/block-scan.ts';
 import { type CandidateBlock, findCandidateBlocks } from '../scan/candidate-blocks.ts';
 import { type OpenBlock, OpenBlockCache } from '../scan/block-cache.ts';
-import { type SpanSlice, readTraceSpans } from '../scan/trace-spans.ts';
+import { readTraceSpans } from '../scan/trace-spans.ts';
+import type { SpanSlice } from '../scan/span-slice.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 import { findCheapestPredicate, restoreDrivingPredicate, type DrivingPredicate, ensureRanked } from './ranking.ts';
 
@@ -208,7 +209,7 @@ class SearchRun {
         : { ids: [], residual: drivingPredicate.spans };
     const spans = residual ?? noSpan;
     this.#pruner = compilePruner(spans);
-    this.#blockScan = new BlockScan(spans, this.#scanTime);
+    this.#blockScan = new BlockScan(spans, this.#scanTime, { retainsFrames: true });
     this.#traceMatcher = new TraceMatcher(condition, time);
     this.#blockCache = new OpenBlockCache(options.codec);
     for (const id of ids) this.#addTrace(Buffer.from(id, 'hex').toString('latin1'), this.#scanTime.toNs);
@@ -329,13 +330,13 @@ class SearchRun {
 
   *#scanBlocks(items: readonly BlockItem[], blocks: readonly (OpenBlock | null)[]): Generator<void, void, void> {
     for (const [index, block] of blocks.entries())
-      if (block !== null) yield* this.#scanBlock(block, block.getFrameMask((items[index] as BlockItem).block));
+      if (block !== null) yield* this.#scanBlock(block, (items[index] as BlockItem).block);
   }
 
-  *#scanBlock(block: OpenBlock, frameMask: number): Generator<void, void, void> {
+  *#scanBlock(block: OpenBlock, candidate: CandidateBlock): Generator<void, void, void> {
     const newestNsByTrace = new Map<string, bigint>();
     let id = '';
-    yield* this.#blockScan.scan(block, frameMask, (_, bytes, { traceIdOffset, startNs }) => {
+    yield* this.#blockScan.scan(block, candidate, (_, bytes, { traceIdOffset, startNs }) => {
       // The spans of a trace are adjacent, so most of them can reuse the previous ID.
       if (!hasTraceIdAt(id, bytes, traceIdOffset))
         id = bytes.toString('latin1', traceIdOffset, traceIdOffset + traceIdBytes);

@@ -3,7 +3,7 @@ import { SpanFields } from '../../otlp/span-fields.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { parseGroupKey } from '../language/group-key.ts';
 import { type GroupValueReader, createGroupValueReader } from '../aggregate/group-values.ts';
-import type { SpanSlice } from '../scan/trace-spans.ts';
+import type { SpanSlice } from '../scan/span-slice.ts';
 
 /** The distinct values of each column, in span order. Columns without values are omitted. */
 export type ValuesByColumn = Readonly<Record<string, readonly string[]>>;

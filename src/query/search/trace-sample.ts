@@ -3,7 +3,7 @@ import { nsPerMs } from '../../common/units.ts';
 import type { TraceCondition } from '../language/query.ts';
 import type { ReadView } from '../read-view.ts';
 import { computeSpreadOrder } from '../scan/sample.ts';
-import type { SpanSlice } from '../scan/trace-spans.ts';
+import type { SpanSlice } from '../scan/span-slice.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 import { search, type SearchOptions, type SearchPosition } from './search.ts';
 

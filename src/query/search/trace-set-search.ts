@@ -23,9 +23,10 @@ import { everySpan, type SpanCondition, type TraceCondition } from '../language/
 import { splitByTraceIds } from '../language/trace-id-conditions.ts';
 import type { ReadView } from '../read-view.ts';
 import { OpenBlockCache } from '../scan/block-cache.ts';
-import type { SpanVisitor } from '../scan/block-scan.ts';
-import { scanConcurrency, SpanScan, type SpanSelection } from '../scan/span-scan.ts';
-import { readTraceSpans, type SpanSlice } from '../scan/trace-spans.ts';
+import type { SpanVisitor, SpanSlice } from '../scan/span-slice.ts';
+import { SpanScan, type SpanSelection } from '../scan/span-scan.ts';
+import { scanConcurrency } from '../scan/candidate-blocks.ts';
+import { readTraceSpans } from '../scan/trace-spans.ts';
 import { allTime, type TimeRangeNs } from '../time-range.ts';
 import { DuplicateSpanFilter } from './duplicate-span-filter.ts';
 import { ensureRanked, restoreDrivingPredicate } from './ranking.ts';

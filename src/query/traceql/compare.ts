@@ -10,7 +10,7 @@ import { limits } from '../../common/limits.ts';
 import type { DecodedSpan } from '../../otlp/read-trace.ts';
 import type { SpanCondition } from '../language/query.ts';
 import { sampleSpans } from '../scan/sample.ts';
-import type { SpanSlice } from '../scan/trace-spans.ts';
+import type { SpanSlice } from '../scan/span-slice.ts';
 import type { SearchOptions } from '../search/search.ts';
 import { sampleTraces, type TraceSample } from '../search/trace-sample.ts';
 import type { TimeRangeNs } from '../time-range.ts';

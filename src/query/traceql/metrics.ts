@@ -12,12 +12,14 @@ import { compilePruner, type Pruner } from '../filter/pruning.ts';
 import { spanKinds, statuses } from '../language/keywords.ts';
 import type { SpanCondition } from '../language/query.ts';
 import type { ReadView } from '../read-view.ts';
+import type { BatchVisitor } from '../scan/pack-scan.ts';
 import { sampleSpans } from '../scan/sample.ts';
 import { scanSpans } from '../scan/span-scan.ts';
 import type { TimeSteps } from '../scan/time-steps.ts';
 import type { SearchOptions } from '../search/search.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 import { type EvalContext, evaluateExpression, createContextExpander } from './evaluate.ts';
+import { toProjection } from './field-projection.ts';
 import { type SearchProgress, searchTraces } from './find-traces.ts';
 import type { TypedAttribute } from './pipeline.ts';
 import { type SampleGrid, getLastSampleNs, MetricSeries } from './series.ts';
@@ -71,7 +73,9 @@ export async function measureSpans(
   const { searchedToNs } =
     condition === null
       ? await scanTraces(stage, time, view, aggregator.addDecodedSpan)
-      : await scanSpans({ condition, time }, view, (scope, bytes, fields) => aggregator.addSpan(scope, bytes, fields));
+      : await scanSpans({ condition, time, batchVisitor: aggregator.batchVisitor }, view, (scope, bytes, fields) =>
+          aggregator.addSpan(scope, bytes, fields),
+        );
   return { series: aggregator.result(), searchedToNs };
 }
 
@@ -132,23 +136,31 @@ async function scanTraces(
   }
 }
 
-function createSpanAdder(
-  { measuredField, groupByFields, isExtrapolated }: Metric,
-  series: MetricSeries,
-): (context: EvalContext, sampleWeight?: number) => void {
+/** What one span contributes to a metric, apart from its start time. */
+interface Measurement {
+  readonly value: number;
+  readonly labels: readonly TypedAttribute[];
+  readonly weight: number;
+}
+
+/** The returned function gives null for a span without a numeric value. */
+function createSpanMeasurer({
+  measuredField,
+  groupByFields,
+  isExtrapolated,
+}: Metric): (context: EvalContext) => Measurement | null {
   const fields = groupByFields.map((field) => ({
     field,
     name: formatLabelName(field),
     expand: createContextExpander([field]),
   }));
   const expandMeasured = measuredField === null ? null : createContextExpander([measuredField]);
-  return (context, sampleWeight = 1) => {
+  return (context) => {
     let value = 0;
     if (measuredField !== null && expandMeasured !== null) {
       const [expanded = context] = expandMeasured(context);
       const fieldValue = evaluateExpression(measuredField, expanded);
-      // Skip spans without a numeric value.
-      if (typeof fieldValue !== 'bigint' && typeof fieldValue !== 'number') return;
+      if (typeof fieldValue !== 'bigint' && typeof fieldValue !== 'number') return null;
       value = Number(fieldValue);
     }
     const labels = fields.map(({ field, name, expand }): TypedAttribute => {
@@ -157,8 +169,21 @@ function createSpanAdder(
         .find((candidate) => candidate !== undefined);
       return { name, value: fieldValue, type: field.type };
     });
-    const weight = isExtrapolated ? sampleWeight * computeAdjustedCount(context.span.traceState) : sampleWeight;
-    series.add(context.span.startTimeUnixNano, value, labels, weight);
+    return { value, labels, weight: isExtrapolated ? computeAdjustedCount(context.span.traceState) : 1 };
+  };
+}
+
+function createSpanAdder(metric: Metric, series: MetricSeries): (context: EvalContext, sampleWeight?: number) => void {
+  const measure = createSpanMeasurer(metric);
+  return (context, sampleWeight = 1) => {
+    const measurement = measure(context);
+    if (measurement === null) return;
+    series.add(
+      context.span.startTimeUnixNano,
+      measurement.value,
+      measurement.labels,
+      sampleWeight * measurement.weight,
+    );
   };
 }
 
@@ -177,6 +202,7 @@ export class MetricAggregator implements Aggregator<MetricSeries> {
   readonly #pruner: Pruner | null;
   readonly #labels: readonly { readonly field: TraceqlField; readonly read: ReturnType<typeof createLabelReader> }[];
   readonly addDecodedSpan: (context: EvalContext) => void;
+  readonly batchVisitor: BatchVisitor | null;
   spanCount = 0;
 
   constructor(stage: Stage, metric: Metric, grid: SampleGrid) {
@@ -184,6 +210,7 @@ export class MetricAggregator implements Aggregator<MetricSeries> {
     this.#metric = metric;
     this.#series = new MetricSeries(metric, grid);
     this.addDecodedSpan = createSpanAdder(metric, this.#series);
+    this.batchVisitor = this.#createBatchVisitor();
     this.#needsOnlyTimes =
       !isExtrapolated && groupByFields.length === 0 && (measuredField === null || isDuration(measuredField));
     this.#labels = groupByFields.map((field) => ({ field, read: createLabelReader(field) }));
@@ -196,6 +223,31 @@ export class MetricAggregator implements Aggregator<MetricSeries> {
     const isInRollups = isCount && !isExtrapolated && this.#labels.every(({ read }) => read !== null);
     const condition = isInRollups && stage.kind === 'filter' ? toExactCondition(stage.expression) : null;
     this.#pruner = condition && compilePruner(condition);
+  }
+
+  /** Returns null if the metric reads more than durations and a projection. */
+  #createBatchVisitor(): BatchVisitor | null {
+    const { measuredField, groupByFields, isExtrapolated } = this.#metric;
+    const measuresDuration = measuredField !== null && isDuration(measuredField);
+    const fields = measuredField === null || measuresDuration ? groupByFields : [measuredField, ...groupByFields];
+    const projection = toProjection(fields, { readsTraceState: isExtrapolated });
+    if (projection === null) return null;
+    const measure = createSpanMeasurer(measuresDuration ? { ...this.#metric, measuredField: null } : this.#metric);
+    return {
+      projection,
+      addBatch: (scope, bytes, { start, end }, times) => {
+        this.spanCount += times.length;
+        const span = decodeStoredSpan({ scope, bytes, start, end });
+        const measurement = measure({ span, treeSpan: null, event: null, link: null });
+        if (measurement !== null)
+          this.#series.addBatch(
+            times,
+            measuresDuration ? null : measurement.value,
+            measurement.labels,
+            measurement.weight,
+          );
+      },
+    };
   }
 
   get usesRollups(): boolean {

@@ -3,8 +3,10 @@
  * reported in seconds, and counted in buckets whose bounds are powers of two in nanoseconds.
  */
 import { limits } from '../../common/limits.ts';
+import { nsPerMs } from '../../common/units.ts';
 import { toCoarseBucket, type Rollup } from '../../store/blocks/rollups.ts';
 import { getDurationBucket } from '../../store/blocks/summarizer.ts';
+import type { SpanTimes } from '../scan/span-times.ts';
 import { compareScalars } from './arithmetic.ts';
 import type { TypedAttribute } from './pipeline.ts';
 import type { SeriesFilter, Metric } from './ast.ts';
@@ -28,6 +30,15 @@ export function findSampleIndex({ firstNs, stepNs, count, afterNs }: SampleGrid,
   if (startNs <= afterNs) return null;
   const index = Number((startNs - firstNs + stepNs - 1n) / stepNs);
   return index < 0 || index >= count ? null : index;
+}
+
+/** Returns the first and last millisecond in which every start time has the same sample as `startNs`. */
+function findWholeMilliseconds(grid: SampleGrid, startNs: bigint): [firstMs: number, lastMs: number] {
+  const index = findSampleIndex(grid, startNs);
+  if (index === null) return [Infinity, -Infinity];
+  const endNs = grid.firstNs + BigInt(index) * grid.stepNs;
+  const afterNs = endNs - grid.stepNs > grid.afterNs ? endNs - grid.stepNs : grid.afterNs;
+  return [Number(afterNs / nsPerMs) + 1, Number(endNs / nsPerMs) - 1];
 }
 
 export interface TimeSeries {
@@ -107,6 +118,23 @@ export class MetricSeries {
   add(startNs: bigint, value: number, labels: readonly TypedAttribute[], weight = 1): void {
     const step = this.#getStep(startNs, labels);
     if (step !== undefined) addToStep(step, getDurationBucket(Math.ceil(value)), value, weight);
+  }
+
+  /** Like `add`, for spans with the same labels. If `value` is null, each span's duration is measured. */
+  addBatch(times: SpanTimes, value: number | null, labels: readonly TypedAttribute[], weight: number): void {
+    let step: StepAccumulator | undefined;
+    // The milliseconds that lie entirely within `step`. Consecutive spans usually start in the same step.
+    let [firstMs, lastMs] = [Infinity, -Infinity];
+    for (let span = 0; span < times.length; span += 1) {
+      const startMs = times.getStartMs(span);
+      if (startMs < firstMs || startMs > lastMs) {
+        const startNs = times.getStartNs(span);
+        step = this.#getStep(startNs, labels);
+        [firstMs, lastMs] = findWholeMilliseconds(this.#grid, startNs);
+      }
+      const measured = value ?? times.getDurationNs(span);
+      if (step !== undefined) addToStep(step, getDurationBucket(Math.ceil(measured)), measured, weight);
+    }
   }
 
   /** Scales the counts up from a sample that covers `sampledFraction` of the spans, and rounds them. */

@@ -5,7 +5,7 @@
 import { SpanFields } from '../../otlp/span-fields.ts';
 import { readServiceName } from '../../otlp/span-fields.ts';
 import { decodeUtf8Range } from '../filter/string-predicates.ts';
-import type { SpanSlice } from '../scan/trace-spans.ts';
+import type { SpanSlice } from '../scan/span-slice.ts';
 
 export interface TraceIntrinsics {
   readonly startNs: bigint;

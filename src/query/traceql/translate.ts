@@ -28,6 +28,7 @@ import {
   isTraceLevelField,
   type Stage,
 } from './ast.ts';
+import { toProjection } from './field-projection.ts';
 
 const noSpan: SpanCondition = { kind: 'or', operands: [] };
 
@@ -75,8 +76,10 @@ function withResidualPredicate(pruningCondition: SpanCondition, expression: Expr
   const predicate = compileExpressionPredicate(expression);
   const testDecodedSpan = (scope: BlockScope, bytes: Uint8Array, fields: SpanFields): boolean =>
     predicate(decodeStoredSpan({ scope, bytes, start: fields.start, end: fields.end }), null);
+  const projection = toProjection(listFields(expression));
   return {
     kind: 'checked',
+    ...(projection && { projection }),
     operands: pruningCondition,
     passes: compileSpanAttributePredicate(expression) ?? testDecodedSpan,
     requiredSubstring: findLinkedId(expression) ?? findPatternSubstring(expression),

@@ -21,7 +21,7 @@ import { TraceSpanFeeder } from '../../query/aggregate/span-histogram.ts';
 import { hasOnlySpanConditions } from '../../query/language/query-rewrites.ts';
 import type { TraceCondition } from '../../query/language/query.ts';
 import { createStepsWithin } from '../../query/scan/time-steps.ts';
-import type { SpanSlice } from '../../query/scan/trace-spans.ts';
+import type { SpanSlice } from '../../query/scan/span-slice.ts';
 import { type TimeRangeNs, toTimeRangeNs } from '../../query/time-range.ts';
 import type { SearchService } from '../searches.ts';
 import type { StatisticsService } from '../statistics.ts';

@@ -115,16 +115,10 @@ export class BlockReader {
     return false;
   }
 
-  /**
-   * Yields the slices with this fingerprint. Frames are decompressed lazily through `frameSource`, which may cache
-   * them.
-   */
-  *traceSlices(
-    fingerprint: Fingerprint,
-    frameSource: Pick<BlockReader, 'frame'> = this,
-  ): Generator<SliceRange, void, void> {
+  /** Yields the slices with this fingerprint, decompressing their frames lazily. */
+  *traceSlices(fingerprint: Fingerprint): Generator<SliceRange, void, void> {
     for (const { frame, start, end } of this.#findSlices(fingerprint))
-      yield { raw: frameSource.frame(frame).raw, start, end, scopes: this.scopes };
+      yield { raw: this.frame(frame).raw, start, end, scopes: this.scopes };
   }
 
   /** Returns an array because a generator is slower at scanning the thousands of slices in a block. */

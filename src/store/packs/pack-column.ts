@@ -1,11 +1,12 @@
 /** One column of a pack. Its codes and its dictionary are decoded on first use. */
-import { keyTag, textTag, valueTag } from '../../otlp/span-fields.ts';
+import { eventsTag, keyTag, textTag, valueTag } from '../../otlp/span-fields.ts';
 import { measureVarint, VarintReader } from '../varint.ts';
 import type { FieldBuffer } from './field-buffer.ts';
 import {
   binaryStream,
   codesStream,
   columnsStream,
+  eventLevel,
   fieldLayout,
   firstValueCode,
   formCount,
@@ -122,25 +123,25 @@ export class PackColumn {
     return numbers;
   }
 
-  /** The concatenated values that are stored as they are, without tags or lengths in an attribute column. */
-  get texts(): Uint8Array {
+  get #texts(): Uint8Array {
     return this.#streams.read(textsStream, this.#starts.texts, this.#sizes.texts);
   }
 
-  /** The concatenated hex strings and UUIDs, with two digits in each byte. They are not in `texts`. */
-  get binary(): Uint8Array {
+  get #binary(): Uint8Array {
     return this.#streams.read(binaryStream, this.#starts.binary, this.#sizes.binary);
   }
 
-  get hasBinaryValues(): boolean {
-    return this.#sizes.binary > 0;
+  /** Returns false if neither the key nor any value contains these bytes. It searches the whole dictionary at once. */
+  mayContain(substring: Buffer): boolean {
+    if ((this.key !== null && includes(this.key, substring)) || includes(this.#texts, substring)) return true;
+    return this.#sizes.binary > 0 && toBinaryForms(substring).some((form) => includes(this.#binary, form));
   }
 
   #decodeDictionary(): Dictionary {
     const reader = new VarintReader(this.#streams.read(lengthsStream, this.#starts.lengths, this.#sizes.lengths));
     const words = reader.readUint32Array(this.valueCount);
     const offsets = new Uint32Array(words.length);
-    const { texts, binary } = this;
+    const [texts, binary] = [this.#texts, this.#binary];
     let [textEnd, binaryEnd] = [0, 0];
     for (let number = 0; number < words.length; number += 1) {
       const word = words[number] as number;
@@ -177,6 +178,28 @@ export class PackColumn {
     else putHex(dictionary.binary, offset, { length, isUuid: form === uuidForm }, target);
     if (key !== null && this.layout === valueFirstLayout) putKey(key, target);
   }
+
+  /** Appends a span message that has only this value. */
+  writePartialSpan(number: number, target: FieldBuffer): void {
+    if (this.level !== eventLevel) {
+      this.writeField(number, target);
+      return;
+    }
+    target.reserve(1);
+    target.putByte(eventsTag);
+    const start = target.beginMessage(1);
+    this.writeField(number, target);
+    target.endMessage(start, 1);
+  }
+}
+
+const includes = (bytes: Uint8Array, substring: Buffer): boolean =>
+  bytes.length >= substring.length && Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).includes(substring);
+
+/** Returns the whole bytes that a substring of a hex string or UUID becomes if it starts at an even or an odd digit. */
+function toBinaryForms(substring: Buffer): Buffer[] {
+  const digits = substring.toString('latin1').replaceAll('-', '');
+  return /^[0-9a-f]*$/.test(digits) ? [Buffer.from(digits, 'hex'), Buffer.from(digits.slice(1), 'hex')] : [];
 }
 
 function putKey(key: Uint8Array, target: FieldBuffer): void {

@@ -4,7 +4,7 @@ import { bytesField, fixed64Field, messageField, varintField } from '../../../cl
 import { encodeAttribute } from '../../../cluster/sample/span-fields.ts';
 import { DifferenceAnalyzer } from '../../../src/query/analysis/trace-differences.ts';
 import { formatQuery } from '../../../src/query/language/format-query.ts';
-import type { SpanSlice } from '../../../src/query/scan/trace-spans.ts';
+import type { SpanSlice } from '../../../src/query/scan/span-slice.ts';
 import type { BlockScope } from '../../../src/store/blocks/scope-table.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 

@@ -1,0 +1,89 @@
+/**
+ * Recognizes the copies of spans that are stored twice because their export was resent (rule C4 in docs/protocol.md). Two
+ * spans are copies if their IDs and a checksum of their content are equal. The IDs alone do not suffice, because both
+ * sides of a call can share a span ID.
+ *
+ * A batch from a pack has no content, so its spans are recorded by their IDs and their block. The content is read only
+ * if the same IDs appear again.
+ */
+import type { SpanFields } from '../../otlp/span-fields.ts';
+import { type Fingerprint, FingerprintTable, mix32 } from '../../store/blocks/fingerprint.ts';
+import type { BlockScope } from '../../store/blocks/scope-table.ts';
+import { computeSpanKey } from '../scan/block-spans.ts';
+import type { CandidateBlock } from '../scan/candidate-blocks.ts';
+
+export class SpanDeduplicator {
+  readonly #capacity: number;
+  readonly #spanKeys = new FingerprintTable();
+  /** Per span key: the checksum of the first span with that key, or its block if the checksum is not known yet. */
+  readonly #firstSpans: (number | CandidateBlock)[] = [];
+  /** The keys and checksums of the spans that share their key with a different span. */
+  readonly #otherSpans = new Set<string>();
+  readonly #scopeChecksums = new WeakMap<BlockScope, number>();
+
+  /** Spans beyond the first `capacity` are not recorded, so their duplicates go undetected. */
+  constructor(capacity: number) {
+    this.#capacity = capacity;
+  }
+
+  /** Whether some duplicates may have gone undetected. */
+  get isFull(): boolean {
+    return this.#spanKeys.size + this.#otherSpans.size >= this.#capacity;
+  }
+
+  /** `fields` must already have been read from the span in `bytes`, and `findUnreadBlock` must be null for it. */
+  isNew(scope: BlockScope, bytes: Uint8Array, fields: SpanFields): boolean {
+    const key = getSpanKey(bytes, fields);
+    const id = this.#spanKeys.find(key);
+    if (id < 0) {
+      if (!this.isFull) this.#firstSpans[this.#spanKeys.add(key)] = this.#computeChecksum(scope, bytes, fields);
+      return true;
+    }
+    const checksum = this.#computeChecksum(scope, bytes, fields);
+    if (checksum === this.#firstSpans[id] || this.#otherSpans.has(`${key} ${checksum}`)) return false;
+    if (!this.isFull) this.#otherSpans.add(`${key} ${checksum}`);
+    return true;
+  }
+
+  /** Records a span of `block` by its key alone. Returns false, without recording it, if the key is already known. */
+  tryAddKey(spanKey: number, block: CandidateBlock): boolean {
+    if (this.#spanKeys.find(spanKey as Fingerprint) >= 0) return false;
+    if (!this.isFull) this.#firstSpans[this.#spanKeys.add(spanKey as Fingerprint)] = block;
+    return true;
+  }
+
+  /** Returns the block that must be passed to `addContent` before this span can be compared, or null. */
+  findUnreadBlock(bytes: Uint8Array, fields: SpanFields): CandidateBlock | null {
+    const id = this.#spanKeys.find(getSpanKey(bytes, fields));
+    const firstSpan = id < 0 ? null : this.#firstSpans[id];
+    return typeof firstSpan === 'object' ? firstSpan : null;
+  }
+
+  /** Supplies the content of a span that `tryAddKey` may have recorded. Call it for the block's spans in order. */
+  addContent(block: CandidateBlock, scope: BlockScope, bytes: Uint8Array, fields: SpanFields): void {
+    const id = this.#spanKeys.find(getSpanKey(bytes, fields));
+    if (id >= 0 && this.#firstSpans[id] === block) this.#firstSpans[id] = this.#computeChecksum(scope, bytes, fields);
+  }
+
+  /** Returns 53 bits. Sums of bytes ignore the order of attributes. */
+  #computeChecksum(scope: BlockScope, bytes: Uint8Array, { start, end }: SpanFields): number {
+    let scopeSum = this.#scopeChecksums.get(scope);
+    if (scopeSum === undefined) {
+      const { resourceBytes, scopeBytes } = scope;
+      scopeSum = sumBytes(resourceBytes, 0, resourceBytes.length) + sumBytes(scopeBytes, 0, scopeBytes.length);
+      this.#scopeChecksums.set(scope, scopeSum);
+    }
+    const spanSum = sumBytes(bytes, start, end);
+    const high = mix32(mix32(mix32(end - start) ^ spanSum) ^ scopeSum);
+    return high * 2 ** 21 + (mix32(mix32(mix32(scopeSum) ^ (end - start)) ^ spanSum) >>> 11);
+  }
+}
+
+const getSpanKey = (bytes: Uint8Array, { traceIdOffset, spanIdOffset }: SpanFields): Fingerprint =>
+  computeSpanKey(bytes, traceIdOffset, spanIdOffset) as Fingerprint;
+
+function sumBytes(bytes: Uint8Array, start: number, end: number): number {
+  let sum = 0;
+  for (let offset = start; offset < end; offset += 1) sum += bytes[offset] as number;
+  return sum;
+}
