@@ -25,6 +25,7 @@ import { RollupAccumulator } from '../store/index/rollup-accumulator.ts';
 import type { SearchableWindow } from '../store/index/searchable-window.ts';
 import type { WindowRollups } from '../store/index/window-rollups.ts';
 import { WindowSummary } from '../store/index/window-summary.ts';
+import type { Arena } from '../store/packs/arena.ts';
 import type { EntryRange } from '../store/packs/pack-format.ts';
 import type { Pack } from '../store/packs/pack.ts';
 import type { SpanCondition } from './language/query.ts';
@@ -78,8 +79,8 @@ export interface TraceIdPage {
 export interface PackSource {
   /** Returns the range of the pack that holds an entry, as the same object for all its entries. Null if there is none. */
   readonly find: (index: LogIndex) => EntryRange | null;
-  /** Resolves with null if the entry must be read as an entry, for example because its pack has deleted traces. */
-  readonly open: (index: LogIndex) => Promise<Pack | null>;
+  /** Resolves with null if the entry must be read as an entry, for example because its pack has deleted traces. See `OpenPackOptions` for `arena`. */
+  readonly open: (index: LogIndex, arena?: Arena) => Promise<Pack | null>;
 }
 
 export interface LogBlockSource {

@@ -11,6 +11,7 @@ import type { Limiter } from '../platform/semaphore.ts';
 import { withPurgedPayload } from '../store/log/entry.ts';
 import type { LogReader } from '../store/log/log-reader.ts';
 import type { Pack } from '../store/packs/pack.ts';
+import type { OpenPackOptions } from '../store/packs/pack-store.ts';
 import type { PackedLogStore } from '../store/packs/packed-log-store.ts';
 import type { Fingerprint } from '../store/blocks/fingerprint.ts';
 import type { Platform } from '../platform/platform.ts';
@@ -50,8 +51,8 @@ export class FilteredLog {
    * Opens the pack that holds an entry. Resolves with null if there is none, if it is unreadable, or if it may contain a
    * deleted trace. The caller must then `read` the entry.
    */
-  async openPack(index: LogIndex, limiter?: Limiter): Promise<Pack | null> {
-    const pack = await this.#options.packs.openPack(index, limiter);
+  async openPack(index: LogIndex, options?: OpenPackOptions): Promise<Pack | null> {
+    const pack = await this.#options.packs.openPack(index, options);
     const { tombstones } = this;
     if (pack === null || tombstones === null || this.#cleanPacks.get(pack) === tombstones.newestIndex) return pack;
     if (pack.fingerprints.some((fingerprint) => tombstones.hasFingerprint(fingerprint as Fingerprint))) return null;

@@ -216,7 +216,10 @@ function pinRaftLog(
         throw error;
       }
     },
-    packs: { find: (index) => packs.catalog.find(index), open: (index) => filteredLog.openPack(index, limiter) },
+    packs: {
+      find: (index) => packs.catalog.find(index),
+      open: (index, arena) => filteredLog.openPack(index, { limiter, arena }),
+    },
     lookup: (fingerprint) => group.index.lookup(fingerprint, limiter),
     listUnpurgedBlocks: async () => unpurgedBlocks?.raft ?? group.unpurgedBlocks.listBlocksForReads(),
   };

@@ -272,7 +272,7 @@ export class TraceStore {
         {
           ...platform,
           log: { read: (block) => traceLog.read(block, deadlineMs, limiter), pin: () => log.pin() },
-          openPack: (block) => traceLog.openPack(block, limiter),
+          openPack: (block) => traceLog.openPack(block, { limiter }),
           index: { lookup: (fingerprint) => group.index.lookup(fingerprint, limiter) },
           getLocalSource: () => (consistency === 'linearizable' ? null : getLocalSource(group, limiter)),
           largeLookupSemaphore: this.#largeLookupSemaphore,

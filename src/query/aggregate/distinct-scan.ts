@@ -38,10 +38,7 @@ export class DistinctScan {
       else if (deferredSpans.has(unreadBlock)) deferredSpans.get(unreadBlock)?.push(copySpan(scope, bytes, fields));
       else deferredSpans.set(unreadBlock, [copySpan(scope, bytes, fields)]);
     };
-    await this.#scan.visit(blocks, visitSpan, {
-      batchVisitor: this.#batchVisitor,
-      canBatch: (spanKey, block) => deduplicator.tryAddKey(spanKey, block),
-    });
+    await this.#scan.visit(blocks, visitSpan, { batchVisitor: this.#batchVisitor, spanKeys: deduplicator });
     const fields = new SpanFields();
     for (const [block, spans] of deferredSpans) {
       await this.#scan.visit([block], (...span) => deduplicator.addContent(block, ...span));

@@ -7,23 +7,26 @@ const bucketCounts = new Uint32Array(fineBucketCount);
 
 /** Counters share one array, so a counter must be finished before another is used. */
 export class DurationCounter {
-  readonly #buckets: number[] = [];
+  #firstBucket = fineBucketCount;
+  #lastBucket = -1;
   #longestNs = 0;
 
   add(durationNs: number): void {
     const bucket = toFineBucket(durationNs);
-    const count = bucketCounts[bucket] as number;
-    if (count === 0) this.#buckets.push(bucket);
-    bucketCounts[bucket] = count + 1;
+    bucketCounts[bucket] = (bucketCounts[bucket] as number) + 1;
+    this.#firstBucket = Math.min(this.#firstBucket, bucket);
+    this.#lastBucket = Math.max(this.#lastBucket, bucket);
     if (durationNs > this.#longestNs) this.#longestNs = durationNs;
   }
 
   finish(): DurationHistogram {
-    const buckets = Uint16Array.from(this.#buckets).toSorted();
-    const counts = new Uint32Array(buckets.length);
-    for (let index = 0; index < buckets.length; index += 1) {
-      counts[index] = bucketCounts[buckets[index] as number] as number;
-      bucketCounts[buckets[index] as number] = 0;
+    const buckets: number[] = [];
+    const counts: number[] = [];
+    for (let bucket = this.#firstBucket; bucket <= this.#lastBucket; bucket += 1) {
+      if (bucketCounts[bucket] === 0) continue;
+      buckets.push(bucket);
+      counts.push(bucketCounts[bucket] as number);
+      bucketCounts[bucket] = 0;
     }
     return { longestNs: this.#longestNs, buckets, counts };
   }

@@ -7,14 +7,16 @@
  * if the same IDs appear again.
  */
 import type { SpanFields } from '../../otlp/span-fields.ts';
-import { type Fingerprint, FingerprintTable, mix32 } from '../../store/blocks/fingerprint.ts';
+import { mix32 } from '../../store/blocks/fingerprint.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { computeSpanKey } from '../scan/block-spans.ts';
 import type { CandidateBlock } from '../scan/candidate-blocks.ts';
+import type { SpanKeyRecorder } from '../scan/pack-scan.ts';
+import { SpanKeyTable } from './span-key-table.ts';
 
-export class SpanDeduplicator {
+export class SpanDeduplicator implements SpanKeyRecorder {
   readonly #capacity: number;
-  readonly #spanKeys = new FingerprintTable();
+  readonly #spanKeys = new SpanKeyTable();
   /** Per span key: the checksum of the first span with that key, or its block if the checksum is not known yet. */
   readonly #firstSpans: (number | CandidateBlock)[] = [];
   /** The keys and checksums of the spans that share their key with a different span. */
@@ -33,10 +35,10 @@ export class SpanDeduplicator {
 
   /** `fields` must already have been read from the span in `bytes`, and `findUnreadBlock` must be null for it. */
   isNew(scope: BlockScope, bytes: Uint8Array, fields: SpanFields): boolean {
-    const key = getSpanKey(bytes, fields);
-    const id = this.#spanKeys.find(key);
+    const key = computeSpanKey(bytes, fields.traceIdOffset, fields.spanIdOffset);
+    const id = this.#spanKeys.find(getHighWord(key), key | 0);
     if (id < 0) {
-      if (!this.isFull) this.#firstSpans[this.#spanKeys.add(key)] = this.#computeChecksum(scope, bytes, fields);
+      if (!this.isFull) this.#add(getHighWord(key), key | 0, this.#computeChecksum(scope, bytes, fields));
       return true;
     }
     const checksum = this.#computeChecksum(scope, bytes, fields);
@@ -46,22 +48,32 @@ export class SpanDeduplicator {
   }
 
   /** Records a span of `block` by its key alone. Returns false, without recording it, if the key is already known. */
-  tryAddKey(spanKey: number, block: CandidateBlock): boolean {
-    if (this.#spanKeys.find(spanKey as Fingerprint) >= 0) return false;
-    if (!this.isFull) this.#firstSpans[this.#spanKeys.add(spanKey as Fingerprint)] = block;
+  tryAddKey(high: number, low: number, block: CandidateBlock): boolean {
+    if (this.#spanKeys.find(high, low) >= 0) return false;
+    if (!this.isFull) this.#add(high, low, block);
     return true;
+  }
+
+  #add(high: number, low: number, firstSpan: number | CandidateBlock): void {
+    this.#spanKeys.add(high, low);
+    this.#firstSpans.push(firstSpan);
+  }
+
+  #findId(bytes: Uint8Array, { traceIdOffset, spanIdOffset }: SpanFields): number {
+    const key = computeSpanKey(bytes, traceIdOffset, spanIdOffset);
+    return this.#spanKeys.find(getHighWord(key), key | 0);
   }
 
   /** Returns the block that must be passed to `addContent` before this span can be compared, or null. */
   findUnreadBlock(bytes: Uint8Array, fields: SpanFields): CandidateBlock | null {
-    const id = this.#spanKeys.find(getSpanKey(bytes, fields));
+    const id = this.#findId(bytes, fields);
     const firstSpan = id < 0 ? null : this.#firstSpans[id];
     return typeof firstSpan === 'object' ? firstSpan : null;
   }
 
   /** Supplies the content of a span that `tryAddKey` may have recorded. Call it for the block's spans in order. */
   addContent(block: CandidateBlock, scope: BlockScope, bytes: Uint8Array, fields: SpanFields): void {
-    const id = this.#spanKeys.find(getSpanKey(bytes, fields));
+    const id = this.#findId(bytes, fields);
     if (id >= 0 && this.#firstSpans[id] === block) this.#firstSpans[id] = this.#computeChecksum(scope, bytes, fields);
   }
 
@@ -79,8 +91,7 @@ export class SpanDeduplicator {
   }
 }
 
-const getSpanKey = (bytes: Uint8Array, { traceIdOffset, spanIdOffset }: SpanFields): Fingerprint =>
-  computeSpanKey(bytes, traceIdOffset, spanIdOffset) as Fingerprint;
+const getHighWord = (spanKey: number): number => (spanKey / 2 ** 32) | 0;
 
 function sumBytes(bytes: Uint8Array, start: number, end: number): number {
   let sum = 0;

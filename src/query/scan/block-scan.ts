@@ -1,6 +1,7 @@
 /** Scans a block for the spans that meet a condition and start in a time range. */
 import { limits } from '../../common/limits.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
+import type { Executor } from '../../platform/executor.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { SpanCursor } from '../../store/blocks/span-cursor.ts';
 import { PackedBlock } from '../../store/packs/packed-block.ts';
@@ -9,7 +10,7 @@ import { compileSpanCondition, type ScopeMatcher, type SpanMatcher } from '../fi
 import type { SpanCondition } from '../language/query.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 import type { EntryBlock, Frame, OpenBlock } from './block-cache.ts';
-import { allFrames, type CandidateBlock } from './candidate-blocks.ts';
+import { allFrames, type CandidateBlock, findPack } from './candidate-blocks.ts';
 import { PackScan } from './pack-scan.ts';
 import type { SpanVisitor } from './span-slice.ts';
 
@@ -40,14 +41,22 @@ export class BlockScan {
     return (this.#packScan ??= new PackScan(this.#condition, this.#matcher, this.#time));
   }
 
-  scan(
-    block: OpenBlock,
-    { frameMask, sampleMask = allFrames }: Pick<CandidateBlock, 'frameMask' | 'sampleMask'>,
-    visit: SpanVisitor,
-  ): Generator<void, void, void> {
+  /** Returns the blocks that are not in a pack without matches. */
+  async dropUnmatchedPacks(
+    blocks: readonly CandidateBlock[],
+    executor: Pick<Executor, 'run'>,
+  ): Promise<CandidateBlock[]> {
+    const remainingBlocks: CandidateBlock[] = [];
+    for (const block of blocks)
+      if (findPack(block) === null || (await this.packScan.mayMatch(block, executor))) remainingBlocks.push(block);
+    return remainingBlocks;
+  }
+
+  /** `block` must be the opened `candidate`. */
+  scan(block: OpenBlock, candidate: CandidateBlock, visit: SpanVisitor): Generator<void, void, void> {
+    if (block instanceof PackedBlock) return this.packScan.scan(block.pack, [candidate], visit);
     // The mask of a summary that was read before a block was rewritten does not apply to the new frames.
-    if (block instanceof PackedBlock) return this.packScan.scan(block.pack, [{ block, frameMask: sampleMask }], visit);
-    return this.#scanEntry(block, block.isRewritten ? sampleMask : frameMask, visit);
+    return this.#scanEntry(block, block.isRewritten ? (candidate.sampleMask ?? allFrames) : candidate.frameMask, visit);
   }
 
   *#scanEntry(block: EntryBlock, frameMask: number, visit: SpanVisitor): Generator<void, void, void> {

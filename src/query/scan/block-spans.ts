@@ -94,16 +94,18 @@ function* visitSlices(
 }
 
 /** Hashes a trace ID and a span ID into 53 bits. About one sample in a million contains a collision. */
-export function computeSpanKey(
-  bytes: Uint8Array,
-  traceIdOffset: number,
-  spanIdOffset: number,
-  spanIdSource = bytes,
-): number {
-  const high = readWord(spanIdSource, spanIdOffset) ^ Math.imul(readWord(bytes, traceIdOffset + 8), 0x85ebca6b);
-  const low = readWord(spanIdSource, spanIdOffset + 4) ^ Math.imul(readWord(bytes, traceIdOffset + 12), 0x9e3779b1);
-  return (high & 0x1f_ffff) * 2 ** 32 + (low >>> 0);
+export function computeSpanKey(bytes: Uint8Array, traceIdOffset: number, spanIdOffset: number): number {
+  const high = computeKeyHigh(readWord(bytes, spanIdOffset), readWord(bytes, traceIdOffset + 8));
+  return high * 2 ** 32 + (computeKeyLow(readWord(bytes, spanIdOffset + 4), readWord(bytes, traceIdOffset + 12)) >>> 0);
 }
+
+/** The high 21 bits of a span key, from the first big-endian word of the span ID and the third of the trace ID. */
+export const computeKeyHigh = (spanWord: number, traceWord: number): number =>
+  (spanWord ^ Math.imul(traceWord, 0x85ebca6b)) & 0x1f_ffff;
+
+/** The low 32 bits of a span key, from the last big-endian word of each ID. */
+export const computeKeyLow = (spanWord: number, traceWord: number): number =>
+  spanWord ^ Math.imul(traceWord, 0x9e3779b1);
 
 function readWord(bytes: Uint8Array, offset: number): number {
   return (

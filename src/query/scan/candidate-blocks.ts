@@ -1,6 +1,7 @@
 /** Finds the blocks of an index window that survive pruning, and groups them for reading. */
 import type { Executor } from '../../platform/executor.ts';
 import type { LogIndex } from '../../raft/types.ts';
+import { filterShardCount } from '../../store/blocks/value-filter.ts';
 import type { EntryRange } from '../../store/packs/pack-format.ts';
 import type { Pruner } from '../filter/pruning.ts';
 import type { ViewWindow } from '../read-view.ts';
@@ -29,13 +30,18 @@ export async function findCandidateBlocks(
 ): Promise<CandidateBlock[]> {
   const summary = await window.summary();
   if (summary === null) return [];
-  const { filterShards } = pruner;
+  // A condition that needs every shard, such as `*=value`, passes so many blocks that hardly any pack is ruled out.
+  const isPacked = window.packs?.find(window.first) != null && window.packs.find(window.last) !== null;
+  const skipsFilters = isPacked && pruner.filterShards.length === filterShardCount;
+  const filterShards = skipsFilters ? [] : pruner.filterShards;
   if (filterShards.length > 0 && !(await executor.run(pruner.hasCandidates(summary)))) return [];
   const shards = await Promise.all(filterShards.map((shard) => window.filterShard(shard)));
   if (shards.includes(null)) return [];
   const filters = new Map(filterShards.map((shard, position) => [shard, shards[position] as Uint8Array]));
   const candidates: CandidateBlock[] = [];
-  for (const { block, frameMask } of await executor.run(pruner.findCandidates(summary, filters))) {
+  for (const { block, frameMask } of await executor.run(
+    pruner.findCandidates(summary, skipsFilters ? null : filters),
+  )) {
     const { index } = block;
     const boundNs = getStartUpperBound(block, time);
     // The summary of a window in memory keeps growing after the view is opened.

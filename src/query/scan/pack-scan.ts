@@ -6,18 +6,22 @@
 import { KiB } from '../../common/units.ts';
 import { spanIdBytes, traceIdBytes } from '../../otlp/constants.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
+import type { Executor } from '../../platform/executor.ts';
 import { type BlockScope, getScope } from '../../store/blocks/scope-table.ts';
+import { Arena } from '../../store/packs/arena.ts';
+import type { EntryRange } from '../../store/packs/pack-format.ts';
 import { FieldBuffer } from '../../store/packs/field-buffer.ts';
 import type { Pack } from '../../store/packs/pack.ts';
-import type { PackedBlock, RowRange } from '../../store/packs/packed-block.ts';
+import { PackedBlock, type RowRange } from '../../store/packs/packed-block.ts';
 import { noClass, SpanClasses, type SpanProjection } from '../../store/packs/span-classes.ts';
+import { toDataView } from '../../store/record.ts';
 import { compilePackSelector, type PackSelector } from '../filter/pack-selector.ts';
 import { no, type SlotVerdicts, yes } from '../filter/slot-verdicts.ts';
 import type { ScopeMatcher, SpanMatcher } from '../filter/span-matcher.ts';
 import type { SpanCondition } from '../language/query.ts';
 import type { TimeRangeNs } from '../time-range.ts';
-import { computeSpanKey } from './block-spans.ts';
-import { allFrames } from './candidate-blocks.ts';
+import { computeKeyHigh, computeKeyLow } from './block-spans.ts';
+import { type CandidateBlock, findPack } from './candidate-blocks.ts';
 import type { SpanVisitor } from './span-slice.ts';
 import { SpanTimes } from './span-times.ts';
 
@@ -28,12 +32,18 @@ export interface BatchVisitor {
   addBatch(scope: BlockScope, bytes: Buffer, fields: SpanFields, times: SpanTimes): void;
 }
 
-/** The frames of a block whose number modulo 8 is a bit of `frameMask`. */
-export interface PackedFrames {
-  readonly block: PackedBlock;
-  readonly frameMask: number;
-  /** Returns false if the span with this key (`computeSpanKey`) must be visited individually instead of in a batch. */
-  readonly canBatch?: ((spanKey: number) => boolean) | undefined;
+export interface SpanKeyRecorder {
+  /**
+   * Receives the two words of a span's key (see `computeSpanKey`) before the span joins a batch. Returns false if it must
+   * be visited individually instead.
+   */
+  tryAddKey(high: number, low: number, block: CandidateBlock): boolean;
+}
+
+export interface BatchOptions {
+  /** Receives packed spans in place of the span visitor, where the columns decide the condition. */
+  readonly batchVisitor?: BatchVisitor | null;
+  readonly spanKeys?: SpanKeyRecorder;
 }
 
 interface PackState {
@@ -45,7 +55,12 @@ interface PackState {
 /** The rows that await their batch. */
 interface BatchRows {
   readonly slotClasses: Int32Array;
+  readonly spanKeys: SpanKeyRecorder | null;
+  readonly traceIds: DataView;
+  readonly spanIds: DataView;
   readonly rows: Int32Array;
+  /** The class of each row in `rows`. */
+  readonly classes: Int32Array;
   length: number;
 }
 
@@ -53,6 +68,7 @@ const spansPerYield = 32;
 /** Bounds the buffer for assembled spans. */
 const maxBufferBytes = 32 * KiB;
 
+/** Reuses its buffers, so calls must not overlap. */
 export class PackScan {
   readonly #select: PackSelector;
   readonly #matcher: SpanMatcher;
@@ -60,6 +76,8 @@ export class PackScan {
   /** The bounds of the time range, as high and low words. */
   readonly #bounds: Uint32Array;
   readonly #states = new WeakMap<Pack, PackState>();
+  readonly #mayMatchByPack = new Map<EntryRange, boolean>();
+  readonly #arena = new Arena();
   readonly #fields = new SpanFields();
   readonly #buffer = new FieldBuffer(maxBufferBytes);
   /** A view of `#buffer` that is replaced whenever the buffer is reused, because decoders cache by identity. */
@@ -76,33 +94,48 @@ export class PackScan {
     this.#bounds = Uint32Array.from((isEmpty ? [1n, 0n] : [clamp(time.fromNs), clamp(time.toNs)]).flatMap(toWords));
   }
 
-  /** All `targets` must be in `pack`. Spans are visited in log order within each block, and batches come last. */
+  /** Opens the pack of a block without caching it. It is valid until the next call of this method or of `mayMatch`. */
+  async openOnce({ window, index }: CandidateBlock): Promise<Pack | null> {
+    return (await window.packs?.open(index, this.#arena)) ?? null;
+  }
+
+  /** Resolves with false if the block is in a pack in which no span matches. Each pack is tested once. */
+  async mayMatch(block: CandidateBlock, executor: Pick<Executor, 'run'>): Promise<boolean> {
+    const range = findPack(block);
+    if (range === null) return true;
+    let result = this.#mayMatchByPack.get(range);
+    if (result === undefined) {
+      const pack = await this.openOnce(block);
+      const isSamePack = pack?.first === range.first && pack.last === range.last;
+      result = !isSamePack || (await executor.run(this.#getState(pack))).verdicts !== no;
+      this.#mayMatchByPack.set(range, result);
+    }
+    return result;
+  }
+
+  *#getState(pack: Pack): Generator<void, PackState, void> {
+    const state = this.#states.get(pack) ?? { verdicts: yield* this.#select(pack), matchers: [] };
+    this.#states.set(pack, state);
+    return state;
+  }
+
+  /** All `blocks` must be in `pack`. Spans are visited in log order within each block, and batches come last. */
   *scan(
     pack: Pack,
-    targets: readonly PackedFrames[],
+    blocks: readonly CandidateBlock[],
     visit: SpanVisitor,
-    batchVisitor: BatchVisitor | null = null,
+    { batchVisitor = null, spanKeys }: BatchOptions = {},
   ): Generator<void, void, void> {
-    let state = this.#states.get(pack);
-    if (state === undefined) {
-      state = { verdicts: yield* this.#select(pack), matchers: [] };
-      this.#states.set(pack, state);
-    }
+    const state = yield* this.#getState(pack);
     if (state.verdicts === no) return;
     const classes = batchVisitor && new SpanClasses(pack, batchVisitor.projection, true);
-    const batchRows = classes && {
-      slotClasses: classes.slotClasses,
-      rows: new Int32Array(pack.rows.rowCount),
-      length: 0,
-    };
+    const batchRows = classes && createBatchRows(pack, classes, spanKeys ?? null);
     let spanCount = 0;
-    for (const target of targets) {
-      for (const { start, end } of listRowRanges(target))
-        for (
-          let row = start;
-          (row = this.#findRowToAssemble(target, state, { start: row, end }, batchRows)) < end;
-          row += 1
-        ) {
+    for (const block of blocks) {
+      for (const { start, end } of listRowRanges(pack, block))
+        for (let row = start; ; row += 1) {
+          row = this.#findRowToAssemble(pack, block, state.verdicts, row, end, batchRows);
+          if (row === end) break;
           this.#visitRow(pack, state, row, visit);
           spanCount += 1;
           if (spanCount % spansPerYield === 0) yield;
@@ -110,18 +143,19 @@ export class PackScan {
       yield;
     }
     if (batchVisitor !== null && classes !== null && batchRows !== null)
-      yield* this.#visitBatches(pack, classes, batchRows, batchVisitor);
+      yield* visitBatches(pack, classes, batchRows, batchVisitor);
   }
 
   /** Skips the rows that cannot match, and collects those that go into batches. Returns `end` if no other row is left. */
   #findRowToAssemble(
-    { block: { pack }, canBatch }: PackedFrames,
-    { verdicts }: PackState,
-    { start, end }: RowRange,
+    pack: Pack,
+    block: CandidateBlock,
+    verdicts: SlotVerdicts,
+    start: number,
+    end: number,
     batchRows: BatchRows | null,
   ): number {
     const { rowSlot, rowShape, rowTrace, startTimes } = pack.rows;
-    const ids = batchRows === null || canBatch === undefined ? null : { traces: pack.traceIds, spans: pack.spanIds };
     const bounds = this.#bounds;
     const [fromHigh, fromLow] = [bounds[0] as number, bounds[1] as number];
     const [toHigh, toLow] = [bounds[2] as number, bounds[3] as number];
@@ -142,10 +176,16 @@ export class PackScan {
         continue;
       }
       if (batchRows === null || verdict !== yes || batchRows.slotClasses[slot] === noClass) return row;
-      const traceOffset = traceIdBytes * (rowTrace[row] as number);
-      if (ids !== null && canBatch?.(computeSpanKey(ids.traces, traceOffset, spanIdBytes * row, ids.spans)) === false)
-        return row;
+      const { spanKeys, spanIds, traceIds } = batchRows;
+      if (spanKeys !== null) {
+        const spanId = spanIdBytes * row;
+        const traceId = traceIdBytes * (rowTrace[row] as number);
+        const keyHigh = computeKeyHigh(spanIds.getInt32(spanId), traceIds.getInt32(traceId + 8));
+        const keyLow = computeKeyLow(spanIds.getInt32(spanId + 4), traceIds.getInt32(traceId + 12));
+        if (!spanKeys.tryAddKey(keyHigh, keyLow, block)) return row;
+      }
       batchRows.rows[batchRows.length] = row;
+      batchRows.classes[batchRows.length] = batchRows.slotClasses[slot] as number;
       batchRows.length += 1;
     }
     return end;
@@ -169,47 +209,61 @@ export class PackScan {
     const { startNs } = fields;
     if (startNs >= this.#time.fromNs && startNs <= this.#time.toNs) visit(scope, this.#spanBytes, fields);
   }
-
-  /** Groups the collected rows by class with a counting sort. */
-  *#visitBatches(
-    pack: Pack,
-    classes: SpanClasses,
-    batchRows: BatchRows,
-    visitor: BatchVisitor,
-  ): Generator<void, void, void> {
-    const { sortedRows, classEnds } = sortByClass(pack, batchRows, classes.classCount);
-    const fields = new SpanFields();
-    for (let spanClass = 0, start = 0; spanClass < classEnds.length; spanClass += 1) {
-      const end = classEnds[spanClass] as number;
-      if (end === start) continue;
-      const sample = classes.createSample(spanClass);
-      fields.read(sample.bytes, sample.start, sample.end);
-      const times = new SpanTimes(pack.rows, sortedRows.subarray(start, end));
-      visitor.addBatch(getScope(pack.scopes, sample.scopeNumber), sample.bytes, fields, times);
-      start = end;
-      if (spanClass % 8 === 0) yield;
-    }
-  }
 }
 
 const maxNs = 2n ** 64n - 1n;
 
-function listRowRanges({ block, frameMask }: PackedFrames): RowRange[] {
-  if (frameMask === allFrames) return [block.getRows()];
+/** The columns are more selective than a block's frame mask, so only the mask of a sample applies. */
+function listRowRanges(pack: Pack, { index, sampleMask }: CandidateBlock): RowRange[] {
+  const block = PackedBlock.open(pack, index);
+  if (block === null || sampleMask === undefined) return block === null ? [] : [block.getRows()];
   const frames = Array.from({ length: block.frameCount }, (_, frame) => frame);
   return frames
-    .filter((frame) => (frameMask & (1 << (frame & 7))) !== 0)
+    .filter((frame) => (sampleMask & (1 << (frame & 7))) !== 0)
     .map((frame) => block.getRows(frame, frame + 1));
 }
 
+const createBatchRows = (pack: Pack, { slotClasses }: SpanClasses, spanKeys: SpanKeyRecorder | null): BatchRows => ({
+  slotClasses,
+  spanKeys,
+  traceIds: toDataView(pack.traceIds),
+  spanIds: toDataView(pack.spanIds),
+  rows: new Int32Array(slotClasses.length),
+  classes: new Int32Array(slotClasses.length),
+  length: 0,
+});
+
+const batchesPerYield = 8;
+
+function* visitBatches(
+  pack: Pack,
+  classes: SpanClasses,
+  batchRows: BatchRows,
+  visitor: BatchVisitor,
+): Generator<void, void, void> {
+  const { sortedRows, classEnds } = sortByClass(batchRows, classes.classCount);
+  const fields = new SpanFields();
+  for (let spanClass = 0, start = 0, batchCount = 0; spanClass < classEnds.length; spanClass += 1) {
+    const end = classEnds[spanClass] as number;
+    if (end === start) continue;
+    const sample = classes.createSample(spanClass);
+    fields.read(sample.bytes, sample.start, sample.end);
+    const times = new SpanTimes(pack.rows, sortedRows.subarray(start, end));
+    visitor.addBatch(getScope(pack.scopes, sample.scopeNumber), sample.bytes, fields, times);
+    start = end;
+    batchCount += 1;
+    if (batchCount % batchesPerYield === 0) yield;
+  }
+}
+
+/** A counting sort. */
 function sortByClass(
-  { rows: { rowSlot } }: Pack,
-  { slotClasses, rows, length }: BatchRows,
+  { rows, classes, length }: BatchRows,
   classCount: number,
 ): { readonly sortedRows: Int32Array; readonly classEnds: Int32Array } {
   const positions = new Int32Array(classCount);
   for (let index = 0; index < length; index += 1) {
-    const spanClass = slotClasses[rowSlot[rows[index] as number] as number] as number;
+    const spanClass = classes[index] as number;
     positions[spanClass] = (positions[spanClass] as number) + 1;
   }
   for (let spanClass = 0, start = 0; spanClass < classCount; spanClass += 1) {
@@ -219,9 +273,8 @@ function sortByClass(
   }
   const sortedRows = new Int32Array(length);
   for (let index = 0; index < length; index += 1) {
-    const row = rows[index] as number;
-    const spanClass = slotClasses[rowSlot[row] as number] as number;
-    sortedRows[positions[spanClass] as number] = row;
+    const spanClass = classes[index] as number;
+    sortedRows[positions[spanClass] as number] = rows[index] as number;
     positions[spanClass] = (positions[spanClass] as number) + 1;
   }
   return { sortedRows, classEnds: positions };

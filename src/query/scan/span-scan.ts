@@ -1,7 +1,6 @@
 /** Scans blocks for the visible spans that meet a condition and start in a time range. A resent span appears twice. */
 import { limits } from '../../common/limits.ts';
 import type { Pack } from '../../store/packs/pack.ts';
-import { PackedBlock } from '../../store/packs/packed-block.ts';
 import { sumCounts } from '../counts.ts';
 import { isDecidedByColumns } from '../filter/pack-selector.ts';
 import { compilePruner, type Pruner } from '../filter/pruning.ts';
@@ -11,7 +10,6 @@ import type { TimeRangeNs } from '../time-range.ts';
 import { BestFirstQueue, type BoundedItem } from './best-first-queue.ts';
 import { BlockScan } from './block-scan.ts';
 import {
-  allFrames,
   type CandidateBlock,
   findCandidateBlocks,
   findPack,
@@ -19,20 +17,13 @@ import {
   scanConcurrency,
 } from './candidate-blocks.ts';
 import { openBlock } from './block-cache.ts';
-import type { BatchVisitor, PackedFrames } from './pack-scan.ts';
+import type { BatchOptions } from './pack-scan.ts';
 import type { SpanVisitor } from './span-slice.ts';
 
 /** The size of a small span in a block, which gives an upper bound on the number of spans in a window. */
 const bytesPerSpan = 50;
 /** How many times faster packed spans are scanned if neither the condition nor the visitor needs whole spans. */
 const batchSpeedup = 12;
-
-export interface VisitOptions {
-  /** Receives packed spans in place of the span visitor, where the columns decide the condition. */
-  readonly batchVisitor?: BatchVisitor | null;
-  /** See `PackedFrames.canBatch`. */
-  readonly canBatch?: (spanKey: number, block: CandidateBlock) => boolean;
-}
 
 export interface ScanPlan {
   readonly blocks: CandidateBlock[];
@@ -94,15 +85,19 @@ export class SpanScan {
   }
 
   /** Visits the blocks in the order of `groupBlocks`. Calls must not overlap. */
-  async visit(blocks: readonly CandidateBlock[], visitSpan: SpanVisitor, options: VisitOptions = {}): Promise<void> {
-    for (const group of groupBlocks(blocks)) {
-      const [firstBlock] = group as [CandidateBlock];
-      const pack =
-        findPack(firstBlock) === null ? null : ((await firstBlock.window.packs?.open(firstBlock.index)) ?? null);
+  async visit(blocks: readonly CandidateBlock[], visitSpan: SpanVisitor, options: BatchOptions = {}): Promise<void> {
+    const { executor } = this.#view;
+    // A scan in batches gets all blocks of a pack at once. Other scans return to a pack, so they use the cache.
+    const isInBatches = options.batchVisitor != null;
+    for (const group of groupBlocks(
+      isInBatches ? blocks : await this.#blockScan.dropUnmatchedPacks(blocks, executor),
+    )) {
+      const pack = await this.#openPack(group[0] as CandidateBlock, isInBatches);
       // Packing may have changed since the blocks were grouped.
       const isInPack = ({ index }: CandidateBlock): boolean =>
         pack !== null && index >= pack.first && index <= pack.last;
-      if (pack !== null) await this.#visitPack(pack, group.filter(isInPack), visitSpan, options);
+      if (pack !== null)
+        await executor.run(this.#blockScan.packScan.scan(pack, group.filter(isInPack), visitSpan, options));
       await this.#visitBlocks(
         group.filter((block) => !isInPack(block)),
         visitSpan,
@@ -110,19 +105,11 @@ export class SpanScan {
     }
   }
 
-  #visitPack(
-    pack: Pack,
-    blocks: readonly CandidateBlock[],
-    visitSpan: SpanVisitor,
-    { batchVisitor, canBatch }: VisitOptions,
-  ): Promise<void> {
-    const targets = blocks.flatMap((candidate): PackedFrames[] => {
-      const block = PackedBlock.open(pack, candidate.index);
-      if (block === null) return [];
-      const frameMask = candidate.sampleMask ?? allFrames;
-      return [{ block, frameMask, canBatch: canBatch && ((spanKey) => canBatch(spanKey, candidate)) }];
-    });
-    return this.#view.executor.run(this.#blockScan.packScan.scan(pack, targets, visitSpan, batchVisitor));
+  async #openPack(block: CandidateBlock, isNeededOnce: boolean): Promise<Pack | null> {
+    if (findPack(block) === null) return null;
+    return isNeededOnce
+      ? this.#blockScan.packScan.openOnce(block)
+      : ((await block.window.packs?.open(block.index)) ?? null);
   }
 
   async #visitBlocks(blocks: readonly CandidateBlock[], visitSpan: SpanVisitor): Promise<void> {
@@ -160,7 +147,7 @@ type ScanItem = BoundedItem & ({ readonly window: ScanWindow } | { readonly bloc
  * as a whole.
  */
 export async function scanSpans(
-  { condition, time, batchVisitor = null }: SpanSelection & Pick<VisitOptions, 'batchVisitor'>,
+  { condition, time, batchVisitor = null }: SpanSelection & Pick<BatchOptions, 'batchVisitor'>,
   view: ReadView,
   visitSpan: SpanVisitor,
   isDone: () => boolean = () => false,

@@ -324,13 +324,21 @@ class SearchRun {
   }
 
   async #expandBlocks(items: readonly BlockItem[]): Promise<void> {
-    const blocks = await Promise.all(items.map(({ block }) => this.#blockCache.open(block.window, block.index)));
-    await this.#options.executor.run(this.#scanBlocks(items, blocks));
+    const { executor } = this.#options;
+    const candidates = await this.#blockScan.dropUnmatchedPacks(
+      items.map(({ block }) => block),
+      executor,
+    );
+    const blocks = await Promise.all(candidates.map(({ window, index }) => this.#blockCache.open(window, index)));
+    if (blocks.length > 0) await executor.run(this.#scanBlocks(candidates, blocks));
   }
 
-  *#scanBlocks(items: readonly BlockItem[], blocks: readonly (OpenBlock | null)[]): Generator<void, void, void> {
+  *#scanBlocks(
+    candidates: readonly CandidateBlock[],
+    blocks: readonly (OpenBlock | null)[],
+  ): Generator<void, void, void> {
     for (const [index, block] of blocks.entries())
-      if (block !== null) yield* this.#scanBlock(block, (items[index] as BlockItem).block);
+      if (block !== null) yield* this.#scanBlock(block, candidates[index] as CandidateBlock);
   }
 
   *#scanBlock(block: OpenBlock, candidate: CandidateBlock): Generator<void, void, void> {

@@ -34,6 +34,7 @@ import { asIndex, type LogIndex } from '../../raft/types.ts';
 import { checksumBytes, verifyChecksum, writeChecksum } from '../record.ts';
 import { CorruptionError, UnsupportedFormatError } from '../storage-errors.ts';
 import { ByteWriter, VarintReader } from '../varint.ts';
+import { allocateOnHeap, type Allocator } from './arena.ts';
 import { spanStreamCount } from './pack-constants.ts';
 
 const formatVersion = 1;
@@ -103,14 +104,15 @@ export class PackStreams implements EntryRange {
   readonly last: LogIndex;
   /** The size of the pack, and the size that its entries had in the log. */
   readonly sizes: { readonly bytes: number; readonly entryBytes: number };
-  /** The size of the record and of the chunks that have been decompressed. */
+  /** The size of the record and of everything that was allocated for it. */
   memoryBytes: number;
   readonly #codec: Codec;
+  readonly #allocate: Allocator;
   readonly #chunks: Chunk[][] = [];
   readonly #storedChunks: Uint8Array;
 
   /** Verifies the checksum. Also throws `UnsupportedFormatError`. */
-  constructor(record: Uint8Array, codec: Codec) {
+  constructor(record: Uint8Array, codec: Codec, allocate: Allocator) {
     const reader = new VarintReader(verifyChecksum(record, 'pack'));
     const version = reader.readByte();
     if (version > formatVersion) throw new UnsupportedFormatError('pack', `pack format ${version}`);
@@ -119,6 +121,7 @@ export class PackStreams implements EntryRange {
     this.sizes = { bytes: record.length, entryBytes: reader.readVarint() };
     this.memoryBytes = record.length;
     this.#codec = codec;
+    this.#allocate = allocate;
     let storedStart = 0;
     for (let streamCount = reader.readVarint(); streamCount > 0 && reader.isValid; streamCount -= 1) {
       const chunks: Chunk[] = [];
@@ -134,6 +137,12 @@ export class PackStreams implements EntryRange {
     if (!reader.isValid || !reader.isAtEnd) this.throwCorrupt('chunk sizes do not match the pack size');
   }
 
+  /** Returns memory for a decoded part of the pack. */
+  allocate(bytes: number, allocator = this.#allocate): Uint8Array<ArrayBuffer> {
+    this.memoryBytes += bytes;
+    return allocator(bytes);
+  }
+
   /** Returns the uncompressed size of a stream. */
   getLength(stream: number): number {
     const chunk = this.#chunks[stream]?.at(-1);
@@ -146,10 +155,12 @@ export class PackStreams implements EntryRange {
     const chunk = this.#chunks[stream]?.findLast((candidate) => candidate.start <= start);
     if (chunk === undefined || start + length > chunk.start + chunk.rawBytes)
       this.throwCorrupt(`stream ${stream} is too short`);
-    if (chunk.raw === null) {
-      chunk.raw = this.#decompress(chunk);
-      if (chunk.storedBytes < chunk.rawBytes) this.memoryBytes += chunk.rawBytes;
-    }
+    // Readers of scopes retain them, so they must not be in an arena. The codec needs one spare byte.
+    const allocate = stream === scopesStream ? allocateOnHeap : this.#allocate;
+    chunk.raw ??= this.#decompress(
+      chunk,
+      chunk.storedBytes === chunk.rawBytes ? undefined : this.allocate(chunk.rawBytes + 1, allocate),
+    );
     return chunk.raw.subarray(start - chunk.start, start - chunk.start + length);
   }
 

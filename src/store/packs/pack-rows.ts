@@ -97,10 +97,9 @@ function decode<Result>(
   const { wasm } = instance;
   const copyOutput: CopyOutput = () => {
     const start = wasm.outputStart.value;
-    const output = Buffer.allocUnsafeSlow(wasm.outputEnd.value - start);
+    const output = streams.allocate(wasm.outputEnd.value - start);
     output.set(instance.getBytes(start, output.length));
-    streams.memoryBytes += output.length;
-    return (name, length) => new Int32Array(output.buffer, wasm[name].value - start, length);
+    return (name, length) => new Int32Array(output.buffer, output.byteOffset + wasm[name].value - start, length);
   };
   for (const stream of inputs) {
     const length = streams.getLength(stream);

@@ -2,28 +2,32 @@
  * The key-value store that holds the bytes of the packs, with a cache of open packs. It is separate from the log's
  * store, because two growing key ranges would make LevelDB's files overlap.
  */
-import { limits } from '../../common/limits.ts';
-import { KiB } from '../../common/units.ts';
 import type { KeyValueStore } from '../../platform/key-value.ts';
 import type { Platform } from '../../platform/platform.ts';
 import { type Limiter, unlimited } from '../../platform/semaphore.ts';
 import type { Entry, LogIndex } from '../../raft/types.ts';
 import { CorruptionError } from '../storage-errors.ts';
+import type { Arena } from './arena.ts';
 import { EntryRebuilder } from './entry-rebuilder.ts';
+import { PackCache } from './pack-cache.ts';
 import { packKey, parsePackKey, toPackKeyRange } from './pack-catalog.ts';
 import { describePack, type EntryRange } from './pack-format.ts';
 import { Pack } from './pack.ts';
 
 export const packStoreName = 'log-packs';
 
-/** Bounds the number of cached packs, because each one also has objects that `memoryBytes` does not count. */
-const minCachedPackBytes = 256 * KiB;
+export interface OpenPackOptions {
+  /** Limits the disk read. */
+  readonly limiter?: Limiter | undefined;
+  /** For a reader that needs the pack only once. A pack that is not cached is then decoded into the arena. */
+  readonly arena?: Arena | undefined;
+}
 
 export class PackStore {
   readonly #kvStore: KeyValueStore;
   readonly #platform: Pick<Platform, 'codec' | 'executor'>;
-  /** Keyed by the catalog's object, and ordered from least to most recently used. */
-  readonly #cache = new Map<EntryRange, Pack>();
+  /** Keyed by the catalog's objects. */
+  readonly #cache = new PackCache();
   readonly #pendingReads = new Map<EntryRange, Promise<Pack>>();
   #idleRebuilder: EntryRebuilder | null = null;
   /** The number of packs that were read from disk since startup. */
@@ -34,17 +38,10 @@ export class PackStore {
     this.#platform = platform;
   }
 
-  /** Returns a pack from the cache, or else reads it through `limiter`. Rejects like `read`. */
-  async open(range: EntryRange, limiter: Limiter = unlimited): Promise<Pack> {
-    return this.#takeCached(range) ?? limiter(async () => this.#takeCached(range) ?? this.#readOnce(range));
-  }
-
-  #takeCached(range: EntryRange): Pack | undefined {
-    const pack = this.#cache.get(range);
-    if (pack === undefined) return undefined;
-    this.#cache.delete(range);
-    this.#cache.set(range, pack);
-    return pack;
+  /** Returns a pack from the cache, or else reads it. Rejects like `read`. */
+  async open(range: EntryRange, { limiter = unlimited, arena }: OpenPackOptions = {}): Promise<Pack> {
+    const load = async (): Promise<Pack> => (arena === undefined ? this.#readOnce(range) : this.read(range, arena));
+    return this.#cache.get(range) ?? limiter(async () => this.#cache.get(range) ?? load());
   }
 
   async #readOnce(range: EntryRange): Promise<Pack> {
@@ -54,23 +51,10 @@ export class PackStore {
     this.#pendingReads.set(range, read);
     try {
       const pack = await read;
-      this.#makeRoom();
-      if (this.#pendingReads.get(range) === read) this.#cache.set(range, pack);
+      if (this.#pendingReads.get(range) === read) this.#cache.add(range, pack);
       return pack;
     } finally {
       this.#pendingReads.delete(range);
-    }
-  }
-
-  /** Packs grow while they are read, so their sizes are summed again before each insertion. */
-  #makeRoom(): void {
-    const getWeight = ({ memoryBytes }: Pack): number => Math.max(minCachedPackBytes, memoryBytes);
-    let bytes = 0;
-    for (const pack of this.#cache.values()) bytes += getWeight(pack);
-    for (const [range, pack] of this.#cache) {
-      if (bytes <= limits.packCacheBytesMax) return;
-      this.#cache.delete(range);
-      bytes -= getWeight(pack);
     }
   }
 
@@ -80,8 +64,8 @@ export class PackStore {
   }
 
   /** Bypasses the cache. Rejects with `CorruptionError` if the pack is missing or corrupt, or with `DiskError`. */
-  async read(range: EntryRange): Promise<Pack> {
-    const pack = new Pack(await this.readRecord(range), this.#platform.codec);
+  async read(range: EntryRange, arena?: Arena): Promise<Pack> {
+    const pack = new Pack(await this.readRecord(range), this.#platform.codec, arena);
     if (pack.first !== range.first || pack.last !== range.last)
       throw new CorruptionError(describePack(range), `found the ${describePack(pack)} in its place`);
     return pack;

@@ -10,6 +10,7 @@ import { decodeScopes } from '../blocks/frame-writer.ts';
 import type { BlockScope } from '../blocks/scope-table.ts';
 import { toDataView } from '../record.ts';
 import { VarintReader } from '../varint.ts';
+import { allocateOnHeap, type Arena } from './arena.ts';
 import { type FrameTable, readEntryTable, readFrameTable, type TableEntry } from './entry-table.ts';
 import { PackColumn } from './pack-column.ts';
 import { firstColumnStep, spanIdsStream, traceIdsStream, verbatimLevel } from './pack-constants.ts';
@@ -33,9 +34,13 @@ export class Pack implements EntryRange, PackColumns {
   #fingerprints: Float64Array | null = null;
   #assembler: SpanAssembler | null = null;
 
-  /** Verifies the checksum. Also throws `UnsupportedFormatError`. */
-  constructor(record: Uint8Array, codec: Codec) {
-    this.#streams = new PackStreams(record, codec);
+  /**
+   * Verifies the checksum. Also throws `UnsupportedFormatError`. With an arena, which this resets, the pack is valid only
+   * until the arena's next use, except for its `scopes`.
+   */
+  constructor(record: Uint8Array, codec: Codec, arena?: Arena) {
+    arena?.reset();
+    this.#streams = new PackStreams(record, codec, arena?.allocate ?? allocateOnHeap);
     this.first = this.#streams.first;
     this.last = this.#streams.last;
   }

@@ -14,7 +14,7 @@ import { limits } from '../../common/limits.ts';
 import { DiskError } from '../../platform/disk-error.ts';
 import type { KeyValueOperation, KeyValueRange, KeyValueStore } from '../../platform/key-value.ts';
 import type { Platform } from '../../platform/platform.ts';
-import { type Limiter, createMutex } from '../../platform/semaphore.ts';
+import { createMutex } from '../../platform/semaphore.ts';
 import { asIndex, type LogIndex, type Term } from '../../raft/types.ts';
 import { encodeEntry } from '../log/entry.ts';
 import { entriesEndKey, entryKey, parseEntryKey } from '../log/log-keys.ts';
@@ -22,7 +22,7 @@ import type { PackedEnd, PackedEntries } from '../log/packed-entries.ts';
 import { ignoreCorruption, isCorruption, loadCatalog, type LoadedCatalog } from './catalog-loader.ts';
 import { createCatalogPut, overlaps, type PackCatalog, type PackInfo, packKey } from './pack-catalog.ts';
 import { describePack, type EntryRange } from './pack-format.ts';
-import { PackStore, packStoreName } from './pack-store.ts';
+import { type OpenPackOptions, PackStore, packStoreName } from './pack-store.ts';
 import type { Pack } from './pack.ts';
 
 /** A pack that has been built, but has not replaced its entries yet. */
@@ -95,11 +95,11 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
    * Opens the pack that holds an entry. Resolves with null if there is none, or if it cannot be read. The caller then
    * reads the entry instead, which reports the problem and starts a repair.
    */
-  async openPack(index: LogIndex, limiter?: Limiter): Promise<Pack | null> {
+  async openPack(index: LogIndex, options?: OpenPackOptions): Promise<Pack | null> {
     const info = this.catalog.find(index);
     if (info === null) return null;
     return this.packStore
-      .open(info, limiter)
+      .open(info, options)
       .catch((error: unknown) => (error instanceof DiskError ? null : ignoreCorruption(null)(error)));
   }
 
