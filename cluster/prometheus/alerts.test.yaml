@@ -216,6 +216,18 @@ tests:
           - labels: ALERTS{alertname="QuorateDiskDamages", alertstate="firing", severity="warning", job="quorate", instance="n1"}
             value: 1
 
+  - name: QuoratePackingFailed
+    interval: 1m
+    input_series:
+      - { series: 'quorate_packing_failed{job="quorate", instance="n1"}', values: '0x4 1 0x3 1x9' }
+    promql_expr_test:
+      - { expr: 'ALERTS{alertstate="firing"}', eval_time: 14m }
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 15m
+        exp_samples:
+          - labels: ALERTS{alertname="QuoratePackingFailed", alertstate="firing", severity="warning", job="quorate", instance="n1"}
+            value: 1
+
   - name: QuorateClockWrong
     interval: 1m
     input_series:

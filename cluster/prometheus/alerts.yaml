@@ -122,6 +122,14 @@ groups:
           summary: The node at {{ $labels.instance }} found corrupt data on its disk
           description: The data is repaired automatically, but the disk may be failing.
 
+      - alert: QuoratePackingFailed
+        expr: quorate_packing_failed == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The node at {{ $labels.instance }} cannot pack its spans
+          description: No data is lost, but unpacked spans take more disk space and are slower to search.
+
       - alert: QuorateClockWrong
         expr: quorate_clock_alarm == 1
         for: 5m

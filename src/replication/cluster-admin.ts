@@ -24,6 +24,7 @@ import {
   type UnreplicatedSpans,
 } from './transport/transport.ts';
 import { getRetentionStatus } from './maintenance/expiry.ts';
+import type { PackingStatus } from './maintenance/packer.ts';
 import type { ScrubStatus } from './maintenance/scrub.ts';
 import type { SpaceStatus } from './maintenance/disk-space-monitor.ts';
 import type { RaftNode } from './raft-node.ts';
@@ -88,6 +89,16 @@ export class ClusterAdmin {
   /** The scrub's progress since startup, or null until the cluster is bootstrapped. */
   get scrubStatus(): ScrubStatus | null {
     return this.#node.group?.scrubber.status ?? null;
+  }
+
+  /** The progress of packing on this node, or null until the cluster is bootstrapped. */
+  get packingStatus(): PackingStatus | null {
+    return this.#node.group?.packer.status ?? null;
+  }
+
+  /** The number of packs that were read from disk since startup. */
+  get packReadCount(): number {
+    return this.#node.context.packs.packStore.readCount;
   }
 
   get health(): HealthStatus {

@@ -481,6 +481,7 @@ describe('monitoring', () => {
       queues: { exports: 0, blocks: 0, logBytes: 0 },
       eventLoopDelayP99Ms: expect.any(Number),
       lastHandOver: null,
+      packing: { state: 'on', afterMs: 300_000, packCount: 0, pendingBytes: 0, error: null },
     });
     const metrics = await (await fetch(`${url}/metrics`)).text();
     const readSeries = (series: string): number =>
@@ -489,6 +490,7 @@ describe('monitoring', () => {
       expect(readSeries(series), series).toBeGreaterThan(0);
     for (const series of ['disk_space_level', 'exports_queued', 'log_staged_bytes'])
       expect(readSeries(series), series).toBeGreaterThanOrEqual(0);
+    for (const series of ['packs', 'packing_failed']) expect(readSeries(series), series).toBe(0);
     expect(metrics).toMatch(/^quorate_member_match_index\{member="n1"\} [1-9]/m);
     expect(metrics).toMatch(/^quorate_last_hand_over_timestamp_seconds\{why="slow disk"\} 0$/m);
   });

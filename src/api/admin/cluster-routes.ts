@@ -63,6 +63,7 @@ export async function clusterRoutes(
         atMs: Math.round(clock.nowMs() - (clock.monotonicMs() - lastTransfer.atMs)),
       },
       retention,
+      packing: cluster.packingStatus,
       clockAlarm,
       archive: archive.status,
     };

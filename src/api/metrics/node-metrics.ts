@@ -1,6 +1,6 @@
 /**
- * The metrics of a node, other than request metrics: disk space, log writes, retention, replication and repairs (rules
- * A5, E3, F4 and G3 in docs/protocol.md).
+ * The metrics of a node, other than request metrics: disk space, log writes, retention, packing, replication and repairs
+ * (rules A5, E3, F4 and G3 in docs/protocol.md).
  */
 import { spaceLevels } from '../../platform/disk-space.ts';
 import { transferReasons } from '../../replication/transport/transport.ts';
@@ -57,7 +57,7 @@ export function registerNodeMetrics({ archive, clock, cluster, loopDelay, metric
   metrics.registerAll({
     quorate_log_writes_total: ['Total number of synced log writes.', () => cluster.health.logWriteCount],
     quorate_exports_queued: [
-      'Number of exports waiting to be packed into a log block.',
+      'Number of exports waiting to be added to a log block.',
       () => cluster.health.queues.exports,
     ],
     quorate_blocks_in_flight: [
@@ -92,6 +92,24 @@ export function registerNodeMetrics({ archive, clock, cluster, loopDelay, metric
     quorate_log_trimmed_timestamp_seconds: [
       'Unix time at which the newest expired log entry was written. 0 if no entry has expired.',
       () => (cluster.status.retention.trimmedToMs ?? 0) / 1_000,
+    ],
+    quorate_packs: ['Number of packs on this node.', () => cluster.packingStatus?.packCount ?? 0],
+    quorate_packed_bytes: ['Size of the packs on this node in bytes.', () => cluster.packingStatus?.bytes ?? 0],
+    quorate_packed_entry_bytes: [
+      'Size that the packed log entries had before they were packed, in bytes.',
+      () => cluster.packingStatus?.entryBytes ?? 0,
+    ],
+    quorate_packing_pending_bytes: [
+      'Estimated bytes of log entries that are older than --pack-after, but are not packed yet.',
+      () => cluster.packingStatus?.pendingBytes ?? 0,
+    ],
+    quorate_packing_failed: [
+      '1 if packing has stopped because a pack failed verification, or if its last attempt failed. Run `quorate cluster status` for details.',
+      () => (cluster.packingStatus?.error == null ? 0 : 1),
+    ],
+    quorate_pack_reads_total: [
+      'Total number of packs read from disk, by queries and by background work.',
+      () => cluster.packReadCount,
     ],
     quorate_archive_lag_seconds: [
       'Time by which the next archive file is overdue, in seconds. 0 if no file is due. Reported only by the leader.',

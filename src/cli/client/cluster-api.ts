@@ -3,6 +3,7 @@ import type { ArchiveStatus } from '../../archive/archive-status.ts';
 import type { HealthStatus } from '../../replication/cluster-admin.ts';
 import type { MemberStatus } from '../../replication/membership/status.ts';
 import type { RetentionStatus } from '../../replication/maintenance/expiry.ts';
+import type { PackingStatus } from '../../replication/maintenance/packer.ts';
 import { CommandError } from '../command.ts';
 import { fetchJson } from './fetch-json.ts';
 
@@ -34,6 +35,7 @@ export interface ClusterStatus extends Partial<Pick<HealthStatus, 'disk' | 'logW
   /** The last leadership transfer. `atMs` is wall-clock time. */
   readonly lastHandOver?: (Readonly<Record<'from' | 'to' | 'why', string>> & { readonly atMs: number }) | null;
   readonly retention?: RetentionStatus;
+  readonly packing?: PackingStatus | null;
   readonly clockAlarm?: string | null;
   readonly archive?: ArchiveStatus | null;
 }

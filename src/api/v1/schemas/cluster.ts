@@ -158,6 +158,26 @@ export const clusterStatus = modeStatus.extend(
       ),
       'The retention settings of this node, and what has expired.',
     ],
+    packing: [
+      schemaFor<NonNullable<Cluster['packingStatus']>>()(
+        object({
+          state: [
+            z.enum(['off', 'waiting', 'on', 'failed']),
+            'Whether this node writes packs. It is `waiting` until the format level allows packs, and `failed` from a failed verification until it restarts.',
+          ],
+          afterMs: [
+            number.nullable(),
+            'The age at which entries are packed in milliseconds, or null if packing is off.',
+          ],
+          packCount: [integer, 'The number of packs.'],
+          bytes: [integer, 'The size of the packs.'],
+          entryBytes: [integer, 'The size that their entries had before they were packed.'],
+          pendingBytes: [integer, 'The estimated size of the entries that are old enough, but are not packed yet.'],
+          error: [string.nullable(), 'Why packing has stopped or its last attempt failed, or null.'],
+        }),
+      ).nullable(),
+      'The progress of packing on this node, or null until it has joined a cluster.',
+    ],
     clockAlarm: [string.nullable(), 'A problem with the clocks and its remedy, or null.'],
     archive: [optionalArchiveStatus, 'The status of the archive, or null if there is none.'],
   }).shape,

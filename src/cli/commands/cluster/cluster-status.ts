@@ -9,6 +9,7 @@ import { defineCommand } from '../../command.ts';
 import { ApiRequestError } from '../../client/fetch-json.ts';
 import { wasSessionWithheld } from '../../client/credentials.ts';
 import { formatTable } from '../../output/table.ts';
+import { formatPacking } from './packing-status.ts';
 import { formatUnreplicated } from './unreplicated.ts';
 import { getManualPagePath } from '../../../common/program-files.ts';
 
@@ -22,6 +23,11 @@ const columnLegend = `Columns:
   LOOP      event loop delay (p99)
   EXPORTS   exports waiting to be stored
   BLOCKS    blocks waiting for a quorum
+  PACKING   age at which the node packs its spans (--pack-after), or why it does not
+  SIZE      size of the node's packs
+  ORIGINAL  size of the same data before it was packed
+  PENDING   data that is old enough, but is not packed yet
+  DONE      share of the data that is old enough and has been packed
 See ${getManualPagePath('health')} for details.`;
 
 export const clusterStatusCommand = defineCommand({
@@ -139,13 +145,15 @@ function renderStatus(status: ClusterStatus, reports: ReadonlyMap<string, Cluste
       ? ''
       : `\n\nlast leadership transfer: ${lastTransfer.from} to ${lastTransfer.to}, ${new Date(lastTransfer.atMs).toISOString()} (${lastTransfer.why})`;
   const health = renderHealth(status.members, reports);
+  const packing = formatPacking(status.members.map(({ id }) => ({ id, packing: reports.get(id)?.packing ?? null })));
+  const packingSection = packing === null ? '' : `\n\n${packing}`;
   const unreplicated = renderUnreplicated(status);
   const retention = renderRetention(status.id, reports);
   const archive = mergeArchiveStatus(status, [...reports.values()]);
   const archiveSection =
     archive === null ? '' : `\n\n${formatArchiveStatus(archive)}${describeArchiveSettingsMismatch(reports)}`;
   const details = `${unreplicated}${formatVersions(status.members)}${retention}${archiveSection}${transfer}${applicants.join('')}`;
-  return `${headline}, ${perspective}${jointSuffix}\n\n${table}\n\n${health}${details}`;
+  return `${headline}, ${perspective}${jointSuffix}\n\n${table}\n\n${health}${packingSection}${details}`;
 }
 
 const healthHeader = ['ID', 'HTTP', 'TERM', 'WRITE', 'WAIT', 'FREE', 'LOOP', 'EXPORTS', 'BLOCKS'];
