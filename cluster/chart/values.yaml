@@ -9,6 +9,8 @@ settings:
   # Expires the oldest spans before the volume below fills up.
   retention: 7d
   retention-bytes: 40GB
+  # To turn packing off, keep the quotes: Helm reads an unquoted off as false.
+  # pack-after: 'off'
 
 # The name of a Secret with files for the settings, such as `auth: /secret/auth.json`.
 secret: ''

@@ -266,6 +266,14 @@ const redactionSettings = {
   },
 } as const satisfies Settings;
 
+function parsePackAfter(text: string): number | 'off' | InvalidValue {
+  if (/^off$/i.test(text)) return 'off';
+  const ageMs = parseDurationMs(text);
+  return ageMs instanceof InvalidValue
+    ? new InvalidValue('is not valid. Use an age from 1s to 36500d, such as 5m, or use off to turn packing off')
+    : ageMs;
+}
+
 const storageSettings = {
   retention: {
     placeholder: 'AGE',
@@ -283,7 +291,7 @@ const storageSettings = {
     placeholder: 'AGE|off',
     description:
       'Age at which this node rewrites spans as packs, which take about a third of the space and are faster to search. With off, the node writes no new packs, but still reads existing ones.',
-    parse: (text: string) => (/^off$/i.test(text) ? 'off' : parseDurationMs(text)),
+    parse: parsePackAfter,
     default: '5m',
   },
   archive: {

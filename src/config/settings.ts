@@ -242,6 +242,8 @@ function jsonToSettingText(value: unknown, placeholder: string): string | null |
   const isBoolean = placeholder === '';
   if (typeof value === 'string') return normalizeValue(value);
   if (typeof value === 'number') return String(value);
+  // A setting that accepts `off` is on by default, so treating false as unset would do the opposite of what was meant.
+  if (typeof value === 'boolean' && placeholder.endsWith('|off')) return String(value);
   if (value === null || (value === false && !isBoolean)) return null;
   if (typeof value === 'boolean') return isBoolean ? String(value) : undefined;
   const parts = Array.isArray(value)

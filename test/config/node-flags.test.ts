@@ -244,6 +244,31 @@ describe('retention', () => {
   });
 });
 
+describe('packing', () => {
+  const listSources = (value: string | number | boolean): Inputs[] => [
+    { flags: { ...requiredFlags, 'pack-after': String(value) } },
+    { flags: requiredFlags, environment: { QUORATE_PACK_AFTER: String(value) } },
+    { flags: { ...requiredFlags, config: '/c.json' }, file: { 'pack-after': value } },
+  ];
+
+  it('packs after five minutes by default, as the help states', () => {
+    expect(config({ flags: requiredFlags }).packAfterMs).toBe(300_000);
+    expect(nodeSettings['pack-after'].default).toBe('5m');
+  });
+
+  it.each([
+    ['1h', 3_600_000],
+    ['off', null],
+    ['OFF', null],
+  ])('accepts %s as a flag, as a variable and in a file', (text, packAfterMs) => {
+    for (const inputs of listSources(text)) expect(config(inputs).packAfterMs).toBe(packAfterMs);
+  });
+
+  it.each(['never', 0, '0s', false, true])('rejects %s from every source, and suggests off', (value) => {
+    for (const inputs of listSources(value)) expect(readError(inputs)).toMatch(/^--pack-after: .* use off /);
+  });
+});
+
 describe('free space', () => {
   const gibibyte = 1024 ** 3;
 

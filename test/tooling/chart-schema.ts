@@ -19,8 +19,13 @@ const stringSchema = { type: 'string' };
 const booleanSchema = { type: 'boolean' };
 const listSchema = { type: 'array', items: { type: 'object' } };
 const stringMapSchema = { type: 'object', additionalProperties: stringSchema };
+const anyFlagSchema = { type: ['string', 'number', 'boolean'] };
+/** Helm reads an unquoted `off` as false. Rejecting it here keeps the pods from failing at startup. */
+const packAfterSchema = { ...stringSchema, description: "An age such as 5m, or 'off' in quotes." };
 const flagsSchema = (names: readonly string[]): object =>
-  objectSchema(Object.fromEntries(names.map((name) => [name, { type: ['string', 'number', 'boolean'] }])));
+  objectSchema(
+    Object.fromEntries(names.map((name) => [name, name === 'pack-after' ? packAfterSchema : anyFlagSchema])),
+  );
 
 export function renderChartSchema(): string {
   const schema = {
