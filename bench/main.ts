@@ -13,6 +13,7 @@ import { getEtcdVersion } from './harness/etcd-cluster.ts';
 import { getCommit, getMachineInfo } from './harness/measure.ts';
 import { Testbed } from './harness/testbed.ts';
 import { spansPerBatch } from './load/load-messages.ts';
+import { measurePacks, packsParts, parsePacksFlags } from './packs/packs.ts';
 import { renderReport } from './report.ts';
 import { type BenchResult, type FailoverResult, type Section, sections } from './result.ts';
 import { spansPerBlock } from './search/search-store.ts';
@@ -39,7 +40,10 @@ const usage = `make bench ROUNDS=5 SECONDS=10 ONLY=load,matrix, or node bench/ma
   --seconds 10      length of each phase; of those of the load matrix half of that
   --only PARTS      of ${sections.join(',')}; the default is all
   --spans 2000000   at least so many are stored before anything is looked up or restarted; 10000000 for searches and the archive.
-                    Half of them are deleted
+                    Half of them are deleted. 1000000 for packs
+  --parts PARTS     the parts of the packs section to run, of ${packsParts.join(',')}; the default is all
+  --recording FILE  a recording for the packs section to store instead of generated spans (see bench/README.md)
+  --baseline DIR    another checkout for the packs section to compare with; the default is this one with packing off
   --kills 10        leaders to kill
   --nodes 3
   --dir DIR         where the data goes (default: the temp directory); must be on the disk to be measured.
@@ -52,6 +56,9 @@ const { values } = parseArgs({
     seconds: { type: 'string', default: '10' },
     only: { type: 'string', default: sections.join() },
     spans: { type: 'string' },
+    parts: { type: 'string', default: packsParts.join() },
+    recording: { type: 'string' },
+    baseline: { type: 'string' },
     kills: { type: 'string', default: '10' },
     nodes: { type: 'string', default: '3' },
     dir: { type: 'string' },
@@ -73,6 +80,7 @@ const selectedSections = values.only
   .split(',')
   .map((name) => sections.find((section) => section === name) ?? rejectUnknownSection(name));
 const isSelected = (section: Section): boolean => selectedSections.includes(section);
+const packsSettings = parsePacksFlags(values);
 const startedAt = new Date().toISOString();
 const etcdVersion = isSelected('load') ? getEtcdVersion() : undefined;
 if (isSelected('ui') && isBrowserMissing())
@@ -108,6 +116,10 @@ async function measure(testbed: Testbed): Promise<BenchResult> {
   const archive = isSelected('archive') ? await measureArchive(directory, largeStoreSpans) : undefined;
   if (archive !== undefined && selectedSections.length === 1)
     return { ...conditions, nodes: 0, bytesPerSpan: archive.otlpBytesPerSpan, spansPerBatch: spansPerBlock, archive };
+  const packsOptions = { ...options, spans: spans ?? 1_000_000 };
+  const packs = isSelected('packs') ? await measurePacks(testbed, packsSettings, packsOptions) : undefined;
+  if (packs !== undefined && selectedSections.length === 1)
+    return { ...conditions, nodes: nodeCount, bytesPerSpan: packs.bytesPerSpan, spansPerBatch, packs };
   const besideArchive = isSelected('beside-archive') ? await measureBesideArchive(testbed, options) : undefined;
   const traceCount = Math.min(limits.deletionTracesMax, Math.ceil(options.spans / 2));
   const deletion = isSelected('deletion') ? await measureDeletion(testbed, traceCount) : undefined;
@@ -127,6 +139,7 @@ async function measure(testbed: Testbed): Promise<BenchResult> {
     archive,
     besideArchive,
     deletion,
+    packs,
     load: isSelected('load') ? await compareWithEtcd(testbed, quorate, options) : undefined,
     storage: isSelected('storage') ? await measureStorage(quorate, options) : undefined,
     matrix: isSelected('matrix') ? await measureMatrix(quorate, Math.ceil(seconds / 2)) : undefined,

@@ -4,6 +4,7 @@ import type { Phase } from './harness/phases.ts';
 import { summarizeLatency, summarizeRounds, type RoundStats } from './harness/statistics.ts';
 import { formatFigure, formatVerdict, formatTable } from './harness/table.ts';
 import { etcdValueBytes } from './load/sender.ts';
+import { renderPacks } from './packs/packs.ts';
 import type { BenchResult } from './result.ts';
 import { renderSearches } from './search/searches.ts';
 import { renderArchive } from './sections/archive.ts';
@@ -36,6 +37,7 @@ export function renderReport(result: BenchResult): string {
   if (result.archive !== undefined) lines.push('', ...renderArchive(result.archive));
   if (result.besideArchive !== undefined) lines.push('', ...renderBesideArchive(result.besideArchive));
   if (result.deletion !== undefined) lines.push('', ...renderDeletion(result.deletion));
+  if (result.packs !== undefined) lines.push('', ...renderPacks(result.packs));
   lines.push('', ...renderAnomalies(result));
   return lines.join('\n');
 }

@@ -1,6 +1,7 @@
 /** The result of a benchmark run, as written to the JSON file. Sections that were not selected are absent. */
 import type { MachineInfo } from './harness/measure.ts';
 import type { Phase } from './harness/phases.ts';
+import type { PacksResult } from './packs/packs.ts';
 import type { SearchesResult } from './search/searches.ts';
 import type { ArchiveResult } from './sections/archive.ts';
 import type { BadSearchResult } from './sections/bad-search.ts';
@@ -37,6 +38,7 @@ export const sections = [
   'archive',
   'beside-archive',
   'deletion',
+  'packs',
 ] as const;
 export type Section = (typeof sections)[number];
 
@@ -83,4 +85,5 @@ export interface BenchResult {
   /** Slowdown caused by archiving. */
   readonly besideArchive?: BesideArchiveResult | undefined;
   readonly deletion?: DeletionResult | undefined;
+  readonly packs?: PacksResult | undefined;
 }

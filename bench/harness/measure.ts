@@ -1,6 +1,6 @@
 /** Reads resource usage from the kernel: CPU time, memory, and bytes stored and written. Linux only. */
 import { execFile, execFileSync } from 'node:child_process';
-import { readdirSync, readFileSync, statfsSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, statfsSync, statSync, writeFileSync } from 'node:fs';
 import { cpus, loadavg, release, totalmem } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -47,6 +47,13 @@ export function measureStoredBytes(directory: string): { readonly total: number;
     }
   }
   return { total, ballast };
+}
+
+/** Returns the size of the tables and write-ahead logs of a LevelDB store, or 0 if the store does not exist. */
+export function measureLevelBytes(directory: string, namePattern = /\.(ldb|log)$/): number {
+  return (existsSync(directory) ? readdirSync(directory) : [])
+    .filter((name) => namePattern.test(name))
+    .reduce((sum, name) => sum + (statSync(join(directory, name), { throwIfNoEntry: false })?.size ?? 0), 0);
 }
 
 /** Bytes that a process has written to disk since it started, including those of deleted files. */

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { createNodeIds, LocalCluster, type LocalClusterOptions } from '../../cluster/local-cluster.ts';
 import { LocalGateway } from '../../cluster/local-gateway.ts';
 import { allocatePort } from '../../cluster/local-ports.ts';
+import { currentProgramPath } from '../../cluster/local-process.ts';
 import type { Credentials } from '../load/load-messages.ts';
 import { exitWithUsageError } from './command-line.ts';
 import { QuorateUnderTest } from './system-under-test.ts';
@@ -15,6 +16,12 @@ export interface TestbedOptions {
   /** A directory on the disk to be measured. */
   readonly parentDirectory: string;
   readonly nodeCount: number;
+}
+
+interface ClusterOverrides {
+  readonly nodeCount?: number;
+  /** The executable to start instead of this checkout. */
+  readonly program?: string;
 }
 
 export class Testbed {
@@ -65,20 +72,46 @@ export class Testbed {
     return createNodeIds(this.#options.nodeCount);
   }
 
-  /** Starts a new cluster in the subdirectory `name`, and waits until its nodes are ready. */
-  async startCluster(environment: Environment = {}, name = 'quorate'): Promise<LocalCluster> {
-    const cluster = await LocalCluster.prepare({ nodes: this.nodeIds, data: join(this.directory, name), environment });
+  /**
+   * Starts a new cluster in the subdirectory `name`, and waits until its nodes are ready. Packing is off unless
+   * `environment` turns it on, because the backlog of one phase would be packed during the next. A version without packs
+   * ignores the variable.
+   */
+  async startCluster(
+    environment: Environment = {},
+    name = 'quorate',
+    { nodeCount = this.#options.nodeCount, program = currentProgramPath }: ClusterOverrides = {},
+  ): Promise<LocalCluster> {
+    const cluster = await LocalCluster.prepare({
+      nodes: nodeCount,
+      data: join(this.directory, name),
+      environment: (id) => ({
+        QUORATE_PACK_AFTER: 'off',
+        ...(typeof environment === 'function' ? environment(id) : environment),
+      }),
+    });
+    for (const node of cluster.nodes) node.program = program;
     this.#clusters.push(cluster);
     await cluster.startAll();
     return cluster;
   }
 
+  /** Stops a cluster and deletes its data, so that its name can be used again. */
+  async removeCluster(cluster: LocalCluster): Promise<void> {
+    await cluster.stop();
+    for (const { data } of cluster.nodes) rmSync(data, { recursive: true, force: true });
+  }
+
   /** Starts a new cluster with a load generator. */
   async startQuorate(
     environment: Environment = {},
-    { name, credentials }: { readonly name?: string; readonly credentials?: Credentials } = {},
+    {
+      name,
+      credentials,
+      ...overrides
+    }: ClusterOverrides & { readonly name?: string; readonly credentials?: Credentials } = {},
   ): Promise<QuorateUnderTest> {
-    const system = new QuorateUnderTest(await this.startCluster(environment, name), credentials);
+    const system = new QuorateUnderTest(await this.startCluster(environment, name, overrides), credentials);
     this.#systems.push(system);
     return system;
   }

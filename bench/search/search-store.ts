@@ -25,8 +25,9 @@ export interface SearchStore {
   readonly storedMs: number;
 }
 
+/** Packing is off, because it would start in the middle of the measurements. The `packs` section measures packed data. */
 export const prepareSearchCluster = (directory: string): Promise<LocalCluster> =>
-  LocalCluster.prepare({ nodes: 1, data: directory });
+  LocalCluster.prepare({ nodes: 1, data: directory, environment: { QUORATE_PACK_AFTER: 'off' } });
 
 /** Fills the store and stops the node. Reuses a complete store that already exists in `directory`. */
 export async function fillSearchStore(directory: string, spans: number): Promise<SearchStore> {

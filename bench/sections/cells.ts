@@ -40,7 +40,7 @@ const reloadWaitMs = 1_500;
 
 export async function measureCells(directory: string, { rounds, seconds }: RunOptions): Promise<CellsResult> {
   const file = join(directory, 'cells.json');
-  const environment = { QUORATE_LOG_LEVEL: 'warn' };
+  const environment = { QUORATE_PACK_AFTER: 'off', QUORATE_LOG_LEVEL: 'warn' };
   const clusters: LocalCluster[] = [];
   const generator = new LoadGenerator();
   let gateway: LocalGateway | undefined;

@@ -1,0 +1,81 @@
+/** The `packs` section: disk space, query speed and ingest cost with packs, compared with a baseline without them. */
+import { existsSync } from 'node:fs';
+import { basename, resolve } from 'node:path';
+import { currentProgramPath } from '../../cluster/local-process.ts';
+import { exitWithUsageError, logProgress } from '../harness/command-line.ts';
+import type { RunOptions } from '../harness/phases.ts';
+import type { Testbed } from '../harness/testbed.ts';
+import { loadSpans } from './dataset.ts';
+import { type IngestRun, measureIngest, renderIngest } from './ingest.ts';
+import { measureQueries, type QueriesResult, renderQueries } from './queries.ts';
+import { measureSizes, renderSizes, type SizeRow } from './size.ts';
+
+export const packsParts = ['size', 'queries', 'ingest'] as const;
+
+export interface PacksSettings {
+  readonly parts: readonly string[];
+  /** Null for the project's generator. */
+  readonly recording: string | null;
+  /** The executable to compare with. It runs with packing off. */
+  readonly baselineProgram: string;
+}
+
+export interface PacksResult {
+  readonly dataset: string;
+  readonly baseline: string;
+  readonly bytesPerSpan: number;
+  readonly sizes?: readonly SizeRow[] | undefined;
+  readonly queries?: QueriesResult | undefined;
+  readonly ingest?: readonly IngestRun[] | undefined;
+}
+
+/** Exits with a usage error if a flag is invalid. */
+export function parsePacksFlags(flags: { parts: string; recording?: string; baseline?: string }): PacksSettings {
+  const { recording = null, baseline } = flags;
+  const parts = flags.parts.split(',');
+  if (!parts.every((part) => packsParts.some((known) => known === part)))
+    exitWithUsageError(`--parts must be a comma-separated list of ${packsParts.join(', ')}, not ${flags.parts}.`);
+  if (recording !== null && !existsSync(recording)) exitWithUsageError(`--recording: ${recording} does not exist.`);
+  const baselineProgram = baseline === undefined ? currentProgramPath : resolve(baseline, 'bin/quorate');
+  if (!existsSync(baselineProgram))
+    exitWithUsageError(`--baseline must be a checkout or an unpacked release, but ${baselineProgram} does not exist.`);
+  return { parts, recording, baselineProgram };
+}
+
+export async function measurePacks(
+  testbed: Testbed,
+  { parts, recording, baselineProgram }: PacksSettings,
+  options: RunOptions & { readonly spans: number },
+): Promise<PacksResult> {
+  const dataset = loadSpans(recording, options.spans);
+  // Each part is printed as soon as it finishes, so that a failure in a later part does not lose it.
+  const runPart = async <Result>(
+    part: (typeof packsParts)[number],
+    measure: () => Promise<Result>,
+    render: (result: Result) => string[],
+  ): Promise<Result | undefined> => {
+    if (!parts.includes(part)) return undefined;
+    const result = await measure();
+    logProgress(render(result).join('\n'));
+    return result;
+  };
+  return {
+    dataset: recording === null ? 'the generator' : basename(recording),
+    baseline: baselineProgram === currentProgramPath ? 'this checkout with packing off' : baselineProgram,
+    bytesPerSpan: dataset.reduce((sum, { bytes }) => sum + bytes.length, 0) / dataset.length,
+    sizes: await runPart('size', () => measureSizes(testbed, dataset, baselineProgram), renderSizes),
+    queries: await runPart(
+      'queries',
+      () => measureQueries(testbed, dataset, { ...options, baselineProgram }),
+      renderQueries,
+    ),
+    ingest: await runPart('ingest', () => measureIngest(testbed, baselineProgram, options), renderIngest),
+  };
+}
+
+export const renderPacks = ({ dataset, baseline, sizes, queries, ingest }: PacksResult): string[] => [
+  `Packs, with spans from ${dataset}. The baseline is ${baseline}.`,
+  ...(sizes === undefined ? [] : ['', ...renderSizes(sizes)]),
+  ...(queries === undefined ? [] : ['', ...renderQueries(queries)]),
+  ...(ingest === undefined ? [] : ['', ...renderIngest(ingest)]),
+];
