@@ -16,6 +16,8 @@ export interface Configuration {
   readonly redactsAttributes: boolean;
   readonly redactsPrompts: boolean;
   readonly hasAuth: boolean;
+  /** `--pack-after`. With `1s`, preload.ts also makes packs tiny. */
+  readonly packAfter: '1s' | '5m' | 'off';
 }
 
 interface Option {
@@ -35,6 +37,7 @@ const defaults: Configuration = {
   redactsAttributes: false,
   redactsPrompts: false,
   hasAuth: false,
+  packAfter: '5m',
 };
 
 const hasArchive = (configuration: Configuration): boolean => configuration.hasArchive;
@@ -77,6 +80,11 @@ export const dimensions: Readonly<Record<string, Readonly<Record<string, Option>
     none: { weight: 3, overrides: {} },
     tokens: { weight: 2, overrides: { hasAuth: true } },
   },
+  packing: {
+    eager: { weight: 8, overrides: { packAfter: '1s' } },
+    default: { weight: 1, overrides: {} },
+    off: { weight: 1, overrides: { packAfter: 'off' } },
+  },
 };
 
 /** Returns a configuration, and its options as `dimension=option`. */
@@ -106,6 +114,7 @@ export function toEnvironment(configuration: Configuration, paths: NodePaths): R
   const keep = Object.entries(keepDays).map(([service, days]) => `${service}=${days}d`);
   return {
     QUORATE_MODE: mode,
+    QUORATE_PACK_AFTER: configuration.packAfter,
     ...(configuration.hasArchive && { QUORATE_ARCHIVE: paths.archive, QUORATE_DUCKDB: paths.duckdb }),
     ...(configuration.hasProofs && { QUORATE_ARCHIVE_PROOFS: 'true' }),
     ...(retentionHours < Infinity && { QUORATE_RETENTION: `${retentionHours * 60}m` }),

@@ -10,6 +10,7 @@ import {
 } from './operations/deletion.ts';
 import { backUp, recover, restore } from './operations/disaster.ts';
 import { crash, corruptArchiveFile, killNode, repairFile, restartNode } from './operations/faults.ts';
+import { corruptPack, packCell } from './operations/packs.ts';
 import {
   attemptUnauthorized,
   expire,
@@ -34,6 +35,7 @@ const hasArchive = ({ configuration }: Context): boolean => configuration.hasArc
 const hasProofs = ({ configuration }: Context): boolean => configuration.hasProofs;
 const hasAuth = ({ configuration }: Context): boolean => configuration.hasAuth;
 const isAp = ({ configuration }: Context): boolean => configuration.mode === 'ap';
+const packsEagerly = ({ configuration }: Context): boolean => configuration.packAfter === '1s';
 const hasCells = ({ deployment }: Context): boolean => deployment.cells.length > 1;
 const hasReplicas = ({ deployment }: Context): boolean => deployment.nodes.length > deployment.cells.length;
 const isAllUp = ({ deployment }: Context): boolean => deployment.nodes.every(isRunning);
@@ -52,6 +54,7 @@ const not =
 export const operations = {
   export: { weight: 10, run: exportSpans },
   expire: { weight: 14, run: expire },
+  pack: { weight: 6, requires: [packsEagerly, isAllUp], run: packCell },
   hold: { weight: 10, requires: [canHold], run: hold },
   release: { weight: 6, requires: [hasHolds], run: release },
   'search-archive': { weight: 3, requires: [hasArchived], run: searchArchive },
@@ -72,5 +75,6 @@ export const operations = {
   'kill-node': { weight: 6, requires: [hasReplicas, isAllUp], run: killNode },
   'restart-node': { weight: 10, requires: [not(isAllUp)], run: restartNode },
   'flip-bit': { weight: 6, requires: [hasArchived, not(isCorrupt)], run: corruptArchiveFile },
+  'flip-pack-bit': { weight: 5, requires: [packsEagerly, isAllUp], run: corruptPack },
   'repair-file': { weight: 10, requires: [isCorrupt], run: repairFile },
 } satisfies Record<string, Operation>;

@@ -4,8 +4,8 @@
  *
  * - The wall clock is ahead by CLOCK_OFFSET_MS. The parent sends a new offset over the IPC channel, and the process
  *   echoes it once it applies.
- * - Only limits that throttle or delay work are overridden. Nothing here affects what is stored, served, deleted or
- *   expired at a given time.
+ * - Only limits that throttle, delay or batch work are overridden. Nothing here affects which spans are stored, served,
+ *   deleted or expired at a given time.
  */
 import { flushCompileCache, registerHooks } from 'node:module';
 import type { Limits } from '../../src/common/limits.ts';
@@ -24,6 +24,13 @@ const overrides: Partial<Record<keyof Limits, number>> = {
   archiveSearchMs: 60_000,
   cellPatienceMs: 14_000,
   memberAnswerMs: 14_000,
+  // A sequence stores only a few spans, which would neither complete an index window nor be worth packing.
+  ...(process.env['QUORATE_PACK_AFTER'] === '1s' && {
+    indexFlushEntries: 6,
+    packEntriesMax: 4,
+    packPollMs: 200,
+    packSavingsPercentMin: -1e6,
+  }),
 };
 
 registerHooks({

@@ -15,6 +15,7 @@ import { Deployment, type Programs } from './deployment.ts';
 import { Model } from './model.ts';
 import { type Operation, operations } from './operations.ts';
 import { repairFile, restartNode } from './operations/faults.ts';
+import { checkPacking } from './operations/packs.ts';
 import { waitForArchivingAndExpiry, skipTime } from './operations/traces.ts';
 import { pickWeighted } from './weighted.ts';
 
@@ -46,6 +47,7 @@ async function finish(context: Context): Promise<void> {
   const { deployment } = context;
   await restartNode(context);
   await repairFile(context);
+  await checkPacking(context);
   await skipTime(context, 3);
   await waitForArchivingAndExpiry(context);
   await waitUntil(context, async () => {

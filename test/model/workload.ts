@@ -27,7 +27,8 @@ export const drawTraceId = (random: SeededRandom, number: number): string =>
 export const formatTrace = (traceId: string): string => `t${Number(traceId.slice(0, 3))}`;
 
 export function drawSpan(random: SeededRandom, traceId: string): Span {
-  const marker = drawWord(random);
+  // A pack stores a hex value as bytes, not as text.
+  const marker = random.below(3) === 0 ? `ab${drawHex(random, 15)}` : drawWord(random);
   const span = { traceId, spanId: drawHex(random, 8), service: random.pick(services), marker };
   if (random.below(6) === 0) {
     const call = { 'gen_ai.operation.name': 'chat', 'gen_ai.request.model': 'model-1' };

@@ -1,8 +1,14 @@
-/** Searches a node's data directory, both raw and decompressed, to verify that data has been physically removed. */
+/** Searches a node's data directory, raw, decompressed and unpacked, to verify that data has been physically removed. */
 import { readdirSync, readFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { constants, zstdDecompressSync } from 'node:zlib';
 import { Level } from 'level';
+import { runSync } from '../../src/platform/executor.ts';
+import { realCodec } from '../../src/platform/real/codec.ts';
+import { EntryRebuilder } from '../../src/store/packs/entry-rebuilder.ts';
+import { packStoreName } from '../../src/store/packs/pack-store.ts';
+import { Pack } from '../../src/store/packs/pack.ts';
+import { listLevelValues, stripRecordHeaders } from './level-values.ts';
 
 const zstdMagic = Buffer.from('28b52ffd', 'hex');
 
@@ -17,22 +23,11 @@ function* decompressFrames(bytes: Buffer): Generator<Buffer, void, void> {
     }
 }
 
-/**
- * Strips the record headers from a LevelDB write-ahead log, because they split large values. Each fragment has one
- * header, and no fragment crosses a 32 KiB block boundary.
- */
-function stripRecordHeaders(log: Buffer): Buffer {
-  const [blockBytes, headerBytes] = [32_768, 7];
-  const fragments: Buffer[] = [];
-  for (let blockStart = 0; blockStart < log.length; blockStart += blockBytes) {
-    const end = Math.min(blockStart + blockBytes, log.length);
-    for (let offset = blockStart; offset + headerBytes < end;) {
-      const nextOffset = offset + headerBytes + log.readUInt16LE(offset + 4);
-      fragments.push(log.subarray(offset + headerBytes, Math.min(nextOffset, end)));
-      offset = nextOffset;
-    }
-  }
-  return Buffer.concat(fragments);
+/** Rebuilds the payloads of a pack's entries. Searching the pack itself would miss hex values, which it stores as bytes. */
+function unpackPayloads(record: Buffer): Buffer[] {
+  const pack = new Pack(record, realCodec);
+  const entries = runSync(new EntryRebuilder(realCodec).rebuildRange(pack, pack.first, pack.last));
+  return entries.map(({ payload }) => Buffer.from(payload));
 }
 
 /**
@@ -52,9 +47,15 @@ export async function findStoredKeywords(
   for (const entry of readdirSync(dataDir, { recursive: true, withFileTypes: true })) {
     if (!entry.isFile()) continue;
     const file = join(entry.parentPath, entry.name);
-    if (openDatabases && entry.name === 'CURRENT') databaseDirs.add(dirname(file));
+    const isPackFile = basename(entry.parentPath) === packStoreName;
+    if (openDatabases && entry.name === 'CURRENT' && !isPackFile) databaseDirs.add(dirname(file));
     const bytes = readFileSync(file);
-    for (const content of entry.name.endsWith('.log') ? [bytes, stripRecordHeaders(bytes)] : [bytes]) {
+    const contents = [
+      bytes,
+      ...(entry.name.endsWith('.log') ? [stripRecordHeaders(bytes)] : []),
+      ...(isPackFile ? listLevelValues(entry.name, bytes).flatMap(unpackPayloads) : []),
+    ];
+    for (const content of contents) {
       search(content);
       for (const raw of decompressFrames(content)) search(raw);
     }

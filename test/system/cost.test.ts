@@ -1,15 +1,20 @@
 /**
  * The disk cost of an export, in bytes and syncs. It is counted rather than timed, so machine load does not affect it.
- * `make bench` measures timing; this test fails if exports write more bytes or stop sharing syncs.
+ * `make bench` measures timing; this test fails if exports write more bytes or stop sharing syncs, or if packs grow
+ * or a lookup reads more of them.
  */
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeAll, expect, test } from 'vitest';
-import { measureStoredBytes, readWrittenBytes } from '../../bench/harness/measure.ts';
+import { measureLevelBytes, measureStoredBytes, readWrittenBytes } from '../../bench/harness/measure.ts';
 import { LocalCluster } from '../../cluster/local-cluster.ts';
 import type { LocalNode } from '../../cluster/local-node.ts';
 import { limits } from '../../src/common/limits.ts';
+import { packStoreName } from '../../src/store/packs/pack-store.ts';
+import { startTestCluster } from '../support/fixtures.ts';
+import { fetchMetric } from '../support/metrics.ts';
+import { packLog } from '../support/node-packing.ts';
 import { readKernelSyncs, buildStraceCommand } from '../support/strace.ts';
 import { OtlpWorkload } from '../support/otlp-workload.ts';
 import { eventually, waitForLeader, QuorateClient } from '../support/quorate-client.ts';
@@ -119,4 +124,31 @@ test('stores about a quarter of the OTLP bytes, and writes less than half', () =
     expect(written).toBeLessThan(0.45);
   }
   for (const { written } of concurrentCosts) expect(written).toBeLessThan(0.35);
+});
+
+test('packs store an eighth of the OTLP bytes, and a lookup reads only the pack that holds its trace', async () => {
+  // The scrub would read packs too.
+  const settings = { QUORATE_SCRUB_BYTES_PER_SECOND: '0' };
+  const cluster = await startTestCluster({ nodes: 1, extendDeadlines: true, settings });
+  const [node, client] = [cluster.node('n1'), cluster.client('n1')];
+  const workload = new OtlpWorkload({ seed: 5, batches: exports, spansPerBatch: 512, startMs: 1_750_000_000_000 });
+  for (let index = 0; index < exports; index += 1)
+    expect(await client.export(workload.body(index))).toMatchObject({ outcome: 'ok' });
+  const { packCount } = await packLog(node);
+  expect(packCount).toBeGreaterThan(2);
+
+  const countPackReads = async (traceId: string, isStored: boolean): Promise<number> => {
+    const before = await fetchMetric(node.http, 'quorate_pack_reads_total');
+    expect((await client.fetchSpanIds(traceId)).length > 0).toBe(isStored);
+    return (await fetchMetric(node.http, 'quorate_pack_reads_total')) - before;
+  };
+  expect(await countPackReads('f'.repeat(32), false)).toBe(0);
+  const { traceId } = workload.ids(0, 0);
+  expect(await countPackReads(traceId, true)).toBe(1);
+  // The pack stays open.
+  expect(await countPackReads(traceId, true)).toBe(0);
+
+  expect(await node.stop()).toBe('exit code 0');
+  const storeBytes = ['log', packStoreName, 'index'].map((store) => measureLevelBytes(join(node.data, store)));
+  expect(storeBytes.reduce((sum, bytes) => sum + bytes) / (exports * workload.averageBytes)).toBeLessThan(0.125);
 });

@@ -1,17 +1,20 @@
 /**
- * `kill -9` at random moments while a node trims, archives, removes deleted traces, flushes its index and catches up. After each kill,
- * `verify --data` must pass and the node must start without reporting damage. test/cli/offline/crash-points.test.ts covers every point of
- * these jobs on a simulated disk; this test adds real LevelDB files and the archive.
+ * `kill -9` at random moments while a node trims, archives, packs, removes deleted traces, flushes its index and catches up. After
+ * each kill, `verify --data` must pass and the node must start without reporting damage. test/cli/offline/crash-points.test.ts covers
+ * every point of these jobs on a simulated disk; this test adds real LevelDB files and the archive.
  */
-import { rmSync } from 'node:fs';
+import { cpSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, test } from 'vitest';
+import { measureLevelBytes } from '../../bench/harness/measure.ts';
 import type { LocalNode } from '../../cluster/local-node.ts';
+import { packStoreName } from '../../src/store/packs/pack-store.ts';
 import { runCli } from '../cli/run-quorate.ts';
 import type { TestCluster } from '../support/cluster.ts';
 import { startTestCluster, createTestDirectory } from '../support/fixtures.ts';
-import { createSmallExport } from '../support/otlp-workload.ts';
+import { fetchPackingStatus, stopForPacking, waitUntilPacked } from '../support/node-packing.ts';
+import { createSmallExport, OtlpWorkload } from '../support/otlp-workload.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { hangTimeoutMs } from '../support/timeouts.ts';
@@ -116,3 +119,43 @@ test.each([
     await expect.poll(verifyCluster, { timeout: hangTimeoutMs }).toMatchObject({ code: 0 });
   },
 );
+
+test('verify passes after a kill in each step of packing, and the node then packs every span', async () => {
+  const cluster = await startTestCluster({ nodes: 1, extendDeadlines: true });
+  const [node, client] = [cluster.node('n1'), cluster.client('n1')];
+  // Enough for three packs, which are written together and then replace their entries one at a time.
+  const batches = 64;
+  const workload = new OtlpWorkload({ seed: 3, batches, spansPerBatch: 512, startMs: Date.now() });
+  for (let index = 0; index < batches; index += 1)
+    expect(await client.export(workload.body(index))).toMatchObject({ outcome: 'ok' });
+  const fetchSample = async (): Promise<string[][]> => {
+    const traces: string[][] = [];
+    for (let index = 0; index < batches; index += 1)
+      traces.push(await client.fetchSpanIds(workload.ids(index, 0).traceId));
+    return traces;
+  };
+  const expected = await fetchSample();
+  await stopForPacking(node);
+  const unpackedCopy = createTestDirectory('crash-packing');
+  cpSync(node.data, unpackedCopy, { recursive: true, filter: (path) => !path.includes('ballast') });
+
+  const packDirectory = join(node.data, packStoreName);
+  const steps: Record<string, () => Promise<boolean>> = {
+    'the packs to be written': async () => measureLevelBytes(packDirectory) > 0,
+    'the packs to be read back': async () => measureLevelBytes(packDirectory, /\.ldb$/) > 0,
+    'a pack to replace its entries': async () =>
+      (await node.isReady()) && (await fetchPackingStatus(node)).packCount > 0,
+  };
+  for (const [step, hasReached] of Object.entries(steps)) {
+    rmSync(node.data, { recursive: true });
+    cpSync(unpackedCopy, node.data, { recursive: true });
+    node.spawn();
+    await eventually(step, hasReached, { intervalMs: 5 });
+    await killAndVerify(node);
+    await node.start();
+    await waitUntilPacked(node);
+    expect(await fetchSample(), `killed after waiting for ${step}`).toEqual(expected);
+    await node.kill('SIGKILL');
+  }
+  expect(await runCli(['verify', '--data', node.data])).toMatchObject({ code: 0 });
+});

@@ -10,7 +10,7 @@ import type { ModelSpan } from '../model.ts';
 import { deleteById } from './deletion.ts';
 import { waitForArchivingAndExpiry, skipTime } from './traces.ts';
 
-/** Kills every node of a cell while it archives, expires or deletes. A crash must not look like corruption. */
+/** Kills every node of a cell while it archives, expires, packs or deletes. A crash must not look like corruption. */
 export async function crash(context: Context): Promise<void> {
   const { deployment, random } = context;
   const { name, nodes } = random.pick(deployment.cells);
