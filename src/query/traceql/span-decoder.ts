@@ -14,11 +14,17 @@ export interface EncodedSpan {
 }
 
 /** A one-entry cache: the filter and the projection often decode the same span in succession. */
-let lastDecoded: { readonly bytes: Uint8Array; readonly start: number; readonly span: DecodedSpan } | null = null;
+let lastDecoded: (EncodedSpan & { readonly span: DecodedSpan }) | null = null;
 
 export function decodeStoredSpan({ scope, bytes, start, end }: EncodedSpan): DecodedSpan {
-  if (lastDecoded !== null && lastDecoded.bytes === bytes && lastDecoded.start === start) return lastDecoded.span;
-  lastDecoded = { bytes, start, span: decodeSpanMessage(decodeScopeCached(scope), bytes, start, end) };
+  // The offset alone does not identify a span, because a partial span from a pack can be empty.
+  if (
+    lastDecoded?.bytes !== bytes ||
+    lastDecoded.start !== start ||
+    lastDecoded.end !== end ||
+    lastDecoded.scope !== scope
+  )
+    lastDecoded = { scope, bytes, start, end, span: decodeSpanMessage(decodeScopeCached(scope), bytes, start, end) };
   return lastDecoded.span;
 }
 
