@@ -2,12 +2,13 @@
  * Measures what background packing costs ingest. Each variant gets a new cluster in each round, and receives the load
  * generator's spans: first at peak load, which builds up a backlog, and then at half of the baseline's peak.
  */
+import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { currentProgramPath } from '../../cluster/local-process.ts';
 import { hourMs } from '../../src/common/units.ts';
 import { fetchPackingStatus } from '../../test/support/node-packing.ts';
 import { eventually } from '../../test/support/quorate-client.ts';
-import { readCpuUs, readMemoryMiB } from '../harness/measure.ts';
+import { measureLevelBytes, readCpuUs, readMemoryMiB } from '../harness/measure.ts';
 import { type Phase, runPhase, type RunOptions } from '../harness/phases.ts';
 import { summarizeRounds } from '../harness/statistics.ts';
 import type { QuorateUnderTest } from '../harness/system-under-test.ts';
@@ -27,6 +28,8 @@ export interface IngestRun {
   readonly fixedRate: Phase;
   /** The size of the entries that each node packed during the fixed-rate phase, on average. */
   readonly packedBytesAtFixedRate: number;
+  /** The share of the log that was packed in the end. The entries of the open index window are never eligible. */
+  readonly packedShare: number;
   /** The CPU time of all nodes, from the start of the load until they had packed their backlog. */
   readonly totalCpuUsPerSpan: number;
   /** The peak of any node over the same period. */
@@ -87,7 +90,10 @@ async function runVariant(
   };
   await eventually('the backlog to be packed', isDrained, { timeoutMs: hourMs, intervalMs: 250 });
   const totalCpuUsPerSpan = (sumCpuUs() - startCpuUs) / quorate.acked.spans;
-  return { variant: name, peak, fixedRate, packedBytesAtFixedRate, totalCpuUsPerSpan, memoryMiB };
+  const packedBytes = await fetchPackedBytes();
+  const unpackedBytes = measureLevelBytes(join(cluster.node('n1').data, 'log'));
+  const packedShare = packedBytes / (packedBytes + unpackedBytes);
+  return { variant: name, peak, fixedRate, packedBytesAtFixedRate, packedShare, totalCpuUsPerSpan, memoryMiB };
 }
 
 const countAnomalies = ({ elections, load }: Phase): number =>
@@ -100,7 +106,8 @@ const measures: Readonly<Record<string, (run: IngestRun) => number>> = {
   'ack p50 ms at that rate': ({ fixedRate }) => fixedRate.load.ack.p50,
   'ack p99 ms at that rate': ({ fixedRate }) => fixedRate.load.ack.p99,
   'MB packed per node meanwhile': ({ packedBytesAtFixedRate }) => packedBytesAtFixedRate / 1e6,
-  'CPU us/span overall, until all is packed': ({ totalCpuUsPerSpan }) => totalCpuUsPerSpan,
+  'CPU us/span overall, including the backlog': ({ totalCpuUsPerSpan }) => totalCpuUsPerSpan,
+  '% of the log packed by then': ({ packedShare }) => 100 * packedShare,
   'peak memory of a node, MiB': ({ memoryMiB }) => memoryMiB,
   'elections, errors and skipped exports': ({ peak, fixedRate }) => countAnomalies(peak) + countAnomalies(fixedRate),
 };
