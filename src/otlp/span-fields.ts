@@ -180,6 +180,14 @@ export class SpanFields {
       case kindTag:
         this.kind = reader.readUint32() | 0;
         return reader.offset;
+      case startTimeTag:
+        this.startLow = reader.readFixed32();
+        this.startHigh = reader.readFixed32();
+        return reader.offset;
+      case endTimeTag:
+        this.endLow = reader.readFixed32();
+        this.endHigh = reader.readFixed32();
+        return reader.offset;
       case attributesTag:
         this.#enterValue();
         this.attributes.add(reader.offset, reader.end);
@@ -313,10 +321,10 @@ function findLastField(reader: WireReader, targetTag: number): Uint8Array {
 function readStringValue(reader: WireReader): Uint8Array {
   let text = noBytes;
   while (reader.offset < reader.end) {
-    const tag = reader.readTag();
     const { offset } = reader;
+    const tag = reader.readTag();
     reader.skip(tag);
-    if (tag === textTag) text = findLastField(new WireReader(reader.bytes, offset - 1, reader.offset), textTag);
+    if (tag === textTag) text = findLastField(new WireReader(reader.bytes, offset, reader.offset), textTag);
     else if (tag >>> 3 <= lastValueField) text = noBytes;
   }
   return text;

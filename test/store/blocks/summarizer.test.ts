@@ -1,10 +1,15 @@
 /** A summary is the same regardless of which component computes it (invariant Q2). */
 import { expect, test } from 'vitest';
+import { limits } from '../../../src/common/limits.ts';
+import { readServiceName, SpanFields } from '../../../src/otlp/span-fields.ts';
+import { walkExportSync } from '../../../src/otlp/walk.ts';
+import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
 import { BlockReader } from '../../../src/store/blocks/block-reader.ts';
 import { encodeSummary } from '../../../src/store/blocks/block-summary.ts';
 import { Summarizer } from '../../../src/store/blocks/summarizer.ts';
 import { RandomLog } from '../../query/random-log.ts';
 import { simCodec } from '../../sim/platform/codec.ts';
+import { bytesField, fixed64Field, messageField, varintField } from '../../support/protobuf-writer.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 
 test('the builder and the index compute identical summaries', () => {
@@ -26,4 +31,29 @@ test('the builder and the index compute identical summaries', () => {
   }
   expect(compared).toBeGreaterThan(20);
   expect(formats.size).toBe(2);
+});
+
+/** Encodes the one-byte tag of a field in two bytes, which protobuf allows. */
+const padTag = (field: Buffer): Buffer => Buffer.concat([Buffer.of(field.readUInt8(0) | 0x80, 0), field.subarray(1)]);
+
+test.each(['service', 'kind', 'start', 'end'])('an overlong tag in the %s field does not change a span', (padded) => {
+  const read = (encode: (name: string, field: Buffer) => Buffer): unknown => {
+    const value = messageField(2, [encode('service', bytesField(1, 'cart'))]);
+    const resource = messageField(1, [messageField(1, [bytesField(1, 'service.name'), value])]);
+    const span = Buffer.concat([
+      bytesField(1, Buffer.alloc(16, 1)),
+      bytesField(2, Buffer.alloc(8, 1)),
+      encode('kind', varintField(6, 3)),
+      encode('start', fixed64Field(7, 1_800_000_000_000_000_000n)),
+      encode('end', fixed64Field(8, 1_800_000_000_123_456_789n)),
+    ]);
+    const request = messageField(1, [resource, messageField(2, [bytesField(2, span)])]);
+    const builder = new BlockBuilder({ codec: simCodec, bootId: '0'.repeat(32) });
+    builder.add(request, walkExportSync(request, limits));
+    const { table } = new BlockReader(builder.seal(1, 0).payload, simCodec).summarize(new Summarizer(), 1.8e12);
+    const fields = new SpanFields();
+    fields.read(span, 0, span.length);
+    return [Buffer.from(table), Buffer.from(readServiceName(resource)), fields.kind, fields.startNs, fields.endNs];
+  };
+  expect(read((name, field) => (name === padded ? padTag(field) : field))).toEqual(read((_, field) => field));
 });

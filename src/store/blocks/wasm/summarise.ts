@@ -175,13 +175,13 @@ function addSpan(start: usize, end: usize, scope: Scope): void {
       else if (tag === linksTag) addAttributes(value, field, linkAttributesTag, service);
       else if (tag === statusTag) status = readStatusCode(value, field, status);
     } else if (tag === startTimeTag) {
-      startNs = load<u64>(field + 1);
-      field += 9;
+      field = skipTag(field) + 8;
+      startNs = load<u64>(field - 8);
     } else if (tag === endTimeTag) {
-      endNs = load<u64>(field + 1);
-      field += 9;
+      field = skipTag(field) + 8;
+      endNs = load<u64>(field - 8);
     } else if (tag === kindTag) {
-      kind = <u32>readVarint(field + 1);
+      kind = <u32>readVarint(skipTag(field));
       field = cursor;
       isCall = hasRollups && canHaveAddress(kind);
       // Fields can be in any order, and the kind determines which attributes are addresses, so rescan the earlier
@@ -196,6 +196,14 @@ function addSpan(start: usize, end: usize, scope: Scope): void {
   spans += 1;
   recordStartTime(startNs);
   countSpan(scope, nameStart, nameEnd, kind, status, isRoot, startNs, endNs > startNs ? endNs - startNs : 0);
+}
+
+/** Returns the address of a field's value. Even a small tag can take several bytes. */
+@inline
+function skipTag(field: usize): usize {
+  let address = field;
+  while (load<u8>(address) >= 0x80) address += 1;
+  return address + 1;
 }
 
 /** Finds the called address in the span fields in [start, end). `kind` is 0 if the span cannot have one. */
