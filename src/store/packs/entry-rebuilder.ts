@@ -2,7 +2,7 @@
  * Rebuilds the log entries of a pack (rule P1 in docs/protocol.md). A block is assembled, compressed and summarized
  * again, and must then match the payload hash of its entry. Another version of zstd can compress the same frames
  * differently. Such a block is accepted if its uncompressed frames match their checksum, and gets the rewrite mark of
- * rule J7.
+ * rule J7. So does a block whose stored summary did not match its spans.
  */
 import { limits } from '../../common/limits.ts';
 import type { Codec } from '../../platform/codec.ts';

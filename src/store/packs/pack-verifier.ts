@@ -2,27 +2,44 @@
  * Checks that a pack can replace its entries (rule P2 in docs/protocol.md). All nodes run the same writer, so a bug in it
  * would otherwise destroy every copy of the data. Both ways of reading a pack are compared with the original entries:
  *
- * - Reconstruction: each rebuilt entry must equal the original, apart from differences in compression.
+ * - Reconstruction: each rebuilt entry must equal the original, apart from differences in compression. The only other
+ *   exception is a summary that did not match its spans in the first place.
  * - The direct path: it shares the assembly of spans with reconstruction. In addition, the values that scans take from
- *   the rows must be those of the spans, and lookups must find exactly the rows of each trace.
+ *   the rows must be those of the spans, each column must describe its values correctly, and lookups must find exactly
+ *   the rows of each trace.
  */
 import { isDeepStrictEqual } from 'node:util';
+import { KiB } from '../../common/units.ts';
 import { spanIdBytes, traceIdBytes } from '../../otlp/constants.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import type { Codec } from '../../platform/codec.ts';
+import { crc32 } from '../../platform/digest.ts';
 import type { Entry } from '../../raft/types.ts';
 import { headerOffsets } from '../blocks/block-format.ts';
 import { BlockReader, type SliceRange, type SpanBlock } from '../blocks/block-reader.ts';
+import type { BlockSummary } from '../blocks/block-summary.ts';
 import type { Fingerprint } from '../blocks/fingerprint.ts';
 import { getScope } from '../blocks/scope-table.ts';
 import { SpanCursor } from '../blocks/span-cursor.ts';
+import { Summarizer } from '../blocks/summarizer.ts';
 import { checksumBytes, toDataView } from '../record.ts';
 import { EntryRebuilder, type FrameListener } from './entry-rebuilder.ts';
+import { FieldBuffer } from './field-buffer.ts';
+import {
+  eventEndStep,
+  eventLevel,
+  eventStartStep,
+  firstColumnStep,
+  scopeLevel,
+  spanLevel,
+  verbatimLevel,
+} from './pack-constants.ts';
 import { Pack } from './pack.ts';
 import { PackedBlock } from './packed-block.ts';
 
 /** Every Nth block also serves a complete lookup, which costs as much as rebuilding a small block. */
 const lookupInterval = 16;
+const checksPerYield = 256;
 
 /** Yields after each frame. Throws, usually a `CorruptionError`, unless the pack reproduces exactly these entries. */
 export function* verifyPack(record: Uint8Array, entries: readonly Entry[], codec: Codec): Generator<void, void, void> {
@@ -33,7 +50,15 @@ export function* verifyPack(record: Uint8Array, entries: readonly Entry[], codec
   const checkRows = createRowChecker(pack);
   yield;
   for (const [position, original] of entries.entries()) {
-    const rebuilt = yield* rebuilder.rebuild(pack, original.index, checkRows);
+    let contentChecksum = 0;
+    const rebuilt = yield* rebuilder.rebuild(pack, original.index, (frame) => {
+      checkRows(frame);
+      contentChecksum = crc32(frame.raw, contentChecksum);
+    });
+    // The rebuilder needs this checksum only after zstd has changed, when the original is long gone.
+    const tableEntry = (yield* pack.readEntryTable())[position];
+    if (tableEntry !== undefined && 'block' in tableEntry && tableEntry.block.contentChecksum !== contentChecksum)
+      pack.throwCorrupt(`entry ${original.index} has the wrong content checksum`);
     if (!(yield* isSameEntry(rebuilt, original, codec)))
       pack.throwCorrupt(`entry ${original.index} differs from the original`);
     const block = PackedBlock.open(pack, original.index);
@@ -42,6 +67,8 @@ export function* verifyPack(record: Uint8Array, entries: readonly Entry[], codec
     if (block !== null && position % lookupInterval === 0) checkLookup(block, new BlockReader(original.payload, codec));
   }
   checkTraceIndex(pack);
+  yield* checkColumnLevels(pack);
+  yield* checkColumnTags(pack);
 }
 
 function* isSameEntry(rebuilt: Entry, original: Entry, codec: Codec): Generator<void, boolean, void> {
@@ -53,13 +80,12 @@ function* isSameEntry(rebuilt: Entry, original: Entry, codec: Codec): Generator<
   return original.kind === 'block' && (yield* hasSameContent(rebuilt.payload, original.payload, codec));
 }
 
-/** Whether two blocks differ only in how they are compressed. */
+/** Whether the rebuilt block `left` differs from `right` only in how it is compressed, or by a corrected summary. */
 function* hasSameContent(left: Uint8Array, right: Uint8Array, codec: Codec): Generator<void, boolean, void> {
   const describe = (payload: Uint8Array, reader: BlockReader): unknown => ({
     header: Buffer.from(payload.subarray(checksumBytes, headerOffsets.directoryBytes)),
     fingerprints: [...reader.fingerprints()],
     sections: reader.otherSections.map(([tag, bytes]) => [tag, Buffer.from(bytes)]),
-    summary: describeSummary(reader),
     frameCount: reader.frameCount,
   });
   const [leftReader, rightReader] = [new BlockReader(left, codec), new BlockReader(right, codec)];
@@ -70,10 +96,16 @@ function* hasSameContent(left: Uint8Array, right: Uint8Array, codec: Codec): Gen
     if (!isDeepStrictEqual(getSliceEnds(leftReader), getSliceEnds(rightReader))) return false;
     yield;
   }
-  return true;
+  const [rebuiltSummary, storedSummary] = [describeSummary(leftReader.storedSummary), rightReader.storedSummary];
+  if (isDeepStrictEqual(rebuiltSummary, describeSummary(storedSummary))) return true;
+  if (storedSummary === null) return false;
+  // Releases before 0.9.0 summarized some unusual encodings wrongly. Such a block must not stop packing on every node.
+  const { blockTimeMs, format } = storedSummary;
+  const correctSummary = yield* rightReader.summarizeIncrementally(new Summarizer(), blockTimeMs, format);
+  return isDeepStrictEqual(rebuiltSummary, describeSummary(correctSummary));
 }
 
-const describeSummary = ({ storedSummary: summary }: BlockReader): unknown =>
+const describeSummary = (summary: BlockSummary | null): unknown =>
   summary && [summary.format, Buffer.from(summary.table), summary.filter.salt, Buffer.from(summary.filter.bytes)];
 
 const isEqual = (left: Uint8Array, right: Uint8Array): boolean => Buffer.compare(left, right) === 0;
@@ -127,6 +159,38 @@ function checkTraceIndex(pack: Pack): void {
     }
   }
   if (!isCorrect) pack.throwCorrupt('trace index does not match the rows');
+}
+
+/** Queries select columns by their level and tag, which the assembly of spans does not always use. */
+function* checkColumnLevels(pack: Pack): Generator<void, void, void> {
+  const { shapeCount, shapeFirstStep, steps } = pack.shapes;
+  for (let shape = 0; shape < shapeCount; shape += 1) {
+    const shapeSteps = steps.subarray(shapeFirstStep[shape], shapeFirstStep[shape + 1]);
+    // A span that was split has at least its scope and two IDs.
+    const outerLevel = shapeSteps.length === 2 ? verbatimLevel : spanLevel;
+    let level = scopeLevel;
+    for (const step of shapeSteps) {
+      if (step >= firstColumnStep && pack.columns[step - firstColumnStep]?.level !== level)
+        pack.throwCorrupt(`column ${step - firstColumnStep} has the wrong level`);
+      if (step === eventStartStep) level = eventLevel;
+      else if (step === eventEndStep || level === scopeLevel) level = outerLevel;
+    }
+    if (shape % checksPerYield === 0) yield;
+  }
+}
+
+function* checkColumnTags(pack: Pack): Generator<void, void, void> {
+  const field = new FieldBuffer(KiB);
+  for (const [position, column] of pack.columns.entries()) {
+    if (column.key !== null) continue;
+    const hasTags = column.level === spanLevel || column.level === eventLevel;
+    for (let number = 0; number < column.valueCount; number += 1) {
+      field.length = 0;
+      if (hasTags) column.writeField(number, field);
+      if (column.tag !== (hasTags ? field.bytes[0] : 0)) pack.throwCorrupt(`column ${position} has the wrong tag`);
+      if (number % checksPerYield === checksPerYield - 1) yield;
+    }
+  }
 }
 
 function checkLookup(block: PackedBlock, original: BlockReader): void {
