@@ -18,8 +18,10 @@ import { type EntryRange, PackStreams, scopesStream } from './pack-format.ts';
 import { decodeRows, decodeShapes, type PackRows, type PackShapes } from './pack-rows.ts';
 import { type PackColumns, SpanAssembler } from './span-assembler.ts';
 
-/** The approximate size of a decoded `TableEntry`. */
+// The approximate heap sizes of a decoded `TableEntry`, a `PackColumn` with its dictionary, and a `BlockScope`.
 const tableEntryBytes = 700;
+const columnBytes = 1_000;
+const scopeBytes = 250;
 
 export class Pack implements EntryRange, PackColumns {
   readonly first: LogIndex;
@@ -51,8 +53,11 @@ export class Pack implements EntryRange, PackColumns {
 
   /** An estimate that grows as parts are decoded. */
   get memoryBytes(): number {
-    const entryTableBytes = tableEntryBytes * (this.#entryTable?.length ?? 0);
-    return this.#streams.memoryBytes + (this.#assembler?.memoryBytes ?? 0) + entryTableBytes;
+    const objectBytes =
+      tableEntryBytes * (this.#entryTable?.length ?? 0) +
+      columnBytes * (this.#columns?.length ?? 0) +
+      scopeBytes * (this.#scopes?.length ?? 0);
+    return this.#streams.memoryBytes + (this.#assembler?.memoryBytes ?? 0) + objectBytes;
   }
 
   get frameTable(): FrameTable {
@@ -115,8 +120,8 @@ export class Pack implements EntryRange, PackColumns {
     return step >= firstColumnStep && this.columns[step - firstColumnStep]?.level === verbatimLevel;
   }
 
-  /** Returns the rows of all traces with this fingerprint, in ascending order. */
-  findRows(fingerprint: Fingerprint): number[] {
+  /** Returns the rows in [start, end) of all traces with this fingerprint, in ascending order. */
+  findRows(fingerprint: Fingerprint, { start, end }: { readonly start: number; readonly end: number }): number[] {
     const { fingerprints } = this;
     const rows: number[] = [];
     for (
@@ -125,7 +130,8 @@ export class Pack implements EntryRange, PackColumns {
       trace = fingerprints.indexOf(fingerprint, trace + 1)
     ) {
       const { traceFirstRow, rowsByTrace } = this.rows;
-      for (const row of rowsByTrace.subarray(traceFirstRow[trace], traceFirstRow[trace + 1])) rows.push(row);
+      for (const row of rowsByTrace.subarray(traceFirstRow[trace], traceFirstRow[trace + 1]))
+        if (row >= start && row < end) rows.push(row);
     }
     return rows.toSorted((a, b) => a - b);
   }

@@ -103,7 +103,7 @@ export class PackedBlock implements SpanBlock {
 
   /** Assembles only the spans of the trace. Yields one slice per frame. */
   *traceSlices(fingerprint: Fingerprint): Generator<SliceRange, void, void> {
-    const rows = this.pack.findRows(fingerprint);
+    const rows = this.pack.findRows(fingerprint, this.getRows());
     for (let frame = 0; frame < this.frameCount; frame += 1) {
       const { start, end } = this.getRows(frame, frame + 1);
       const frameRows = rows.filter((row) => row >= start && row < end);
