@@ -214,7 +214,10 @@ export class MetricSeries {
     // Report zeros rather than no series if nothing matched.
     if (this.#series.size === 0 && groupLabels.length === 0 && (kind === 'rate' || kind === 'count_over_time'))
       this.#series.set('', { labels: [], steps: [] });
-    let series = [...this.#series.values()].flatMap((accumulator) => this.#finalize(accumulator));
+    // The order of insertion depends on which entries a node has packed.
+    let series = [...this.#series]
+      .toSorted(([a], [b]) => (a < b ? -1 : 1))
+      .flatMap(([, accumulator]) => this.#finalize(accumulator));
     if (fromNs !== null)
       series = series.map(({ labels, samples }) => ({
         labels,
