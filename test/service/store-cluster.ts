@@ -2,6 +2,8 @@
  * A test cluster of three nodes on simulated machines. The network is reliable, so that tests can inject one fault at a
  * time.
  */
+import { limits } from '../../src/common/limits.ts';
+import type { Codec } from '../../src/platform/codec.ts';
 import { type FormatRange, supportedFormatLevels } from '../../src/raft/format-level.ts';
 import { asNodeId, type Mode, type NodeId } from '../../src/raft/types.ts';
 import { entryKey } from '../../src/store/log/log-keys.ts';
@@ -11,6 +13,7 @@ import type { Transport } from '../../src/replication/transport/transport.ts';
 import { ObservedTransport } from '../sim/links.ts';
 import { MessageLinks } from '../sim/message-links.ts';
 import { ClockSkew } from '../sim/platform/clock.ts';
+import { simCodec } from '../sim/platform/codec.ts';
 import { SimDiskState } from '../sim/platform/disk-state.ts';
 import { toByteKey } from '../sim/platform/ordered-bytes.ts';
 import { bootSimPlatform, type SimPlatform } from '../sim/platform/platform.ts';
@@ -38,12 +41,15 @@ export class ClusterNode {
   store: TraceStore | null = null;
   failure: Error | null = null;
   /**
-   * The format levels that the node's binary supports. This field, `mode`, `archive`, `address` and `members` take
-   * effect at the next start.
+   * The format levels that the node's binary supports. This field and those through `members` take effect at the next
+   * start.
    */
   formats: FormatRange = supportedFormatLevels;
   /** The `--mode` flag. */
   mode: Mode | null = null;
+  /** The `--pack-after` flag. */
+  packAfterMs: number | null = limits.packAfterMs;
+  codec: Codec = simCodec;
   /** The `--archive` flag. If undefined, the cluster's archive is used. */
   archive: StoreOptions['archive'];
   /** The address on which the node listens for peers. */
@@ -83,7 +89,7 @@ export class ClusterNode {
       this.logFields.push(fields);
     };
     this.store = await TraceStore.open({
-      platform,
+      platform: { ...platform, codec: this.codec },
       transport: new ObservedTransport(connect(this, platform), platform.process, {
         onSend: (from, to, message) => {
           this.#cluster.sentMessages.push(`${from}>${to} ${message.kind}`);
@@ -115,6 +121,7 @@ export class ClusterNode {
       ...(this.#cluster.retention === undefined ? {} : { retention: this.#cluster.retention }),
       archive: (this.archive === undefined ? this.#cluster.archive : this.archive) ?? null,
       formats: this.formats,
+      packAfterMs: this.packAfterMs,
       fatal: (error) => (this.failure = error),
     });
   }

@@ -1,0 +1,72 @@
+/** Helpers for simulated clusters whose nodes pack their logs within seconds. */
+import { verifyDirectory } from '../../src/cli/offline/verify-directory.ts';
+import type { PackingStatus } from '../../src/replication/maintenance/packer.ts';
+import { bootPlatform } from '../cli/offline/simulated-recovery.ts';
+import { type ClusterNode, StoreCluster, type StoreClusterOptions } from './store-cluster.ts';
+
+export const packAfterMs = 500;
+
+/** `configure` is called for each node before it starts. */
+export async function startPackingCluster(
+  options: Partial<StoreClusterOptions> = {},
+  configure: (node: ClusterNode) => void = () => undefined,
+): Promise<StoreCluster> {
+  // Verify almost none of the log at startup, which would load the entries into memory.
+  const cluster = new StoreCluster({
+    logVerifyBytes: 1,
+    ...options,
+    tuning: { packEntriesMax: 8, packPollMs: 100, packSavingsPercentMin: -1_000, ...options.tuning },
+  });
+  for (const node of cluster.nodes) {
+    node.packAfterMs = packAfterMs;
+    configure(node);
+  }
+  await cluster.start(...cluster.nodes);
+  await cluster.waitUntilCaughtUp();
+  return cluster;
+}
+
+export function getPackingStatus({ id, runningStore }: ClusterNode): PackingStatus {
+  const { packingStatus } = runningStore.cluster;
+  if (packingStatus === null) throw new Error(`${id} has no log`);
+  return packingStatus;
+}
+
+export const getAppliedIndex = (node: ClusterNode): number => node.runningStore.cluster.replicaStatus?.applied ?? 0;
+
+/** Runs until none of the entries that the nodes have applied remains in their log stores. */
+export async function waitUntilPacked(cluster: StoreCluster, ...nodes: readonly ClusterNode[]): Promise<void> {
+  await cluster.waitUntilCaughtUp();
+  for (const node of nodes)
+    for (let index = getAppliedIndex(node); index > 0; index -= 1)
+      if (node.readEntryFromDisk(index) !== undefined)
+        await cluster.runUntil(() => node.readEntryFromDisk(index) === undefined);
+}
+
+/** Stops a node, applies `change`, and starts the node again. */
+export async function restartNode(
+  cluster: StoreCluster,
+  node: ClusterNode,
+  change: Partial<Pick<ClusterNode, 'packAfterMs' | 'codec' | 'formats'>> = {},
+): Promise<void> {
+  await cluster.scheduler.complete(node.stop());
+  Object.assign(node, change);
+  await cluster.start(node);
+  await cluster.waitUntilCaughtUp();
+}
+
+/** Returns the findings of `quorate verify` for a stopped node, and the number of blocks that it checked. */
+export async function verifyNode(
+  cluster: StoreCluster,
+  { disk, codec }: ClusterNode,
+): Promise<{ readonly findings: readonly string[]; readonly blocks: number }> {
+  const findings: string[] = [];
+  const { blocks } = await cluster.scheduler.complete(
+    verifyDirectory({
+      disk: bootPlatform(cluster, disk).disk,
+      codec,
+      onFinding: ({ part, where, what }) => findings.push(`${part}, ${where}: ${what}`),
+    }),
+  );
+  return { findings, blocks };
+}
