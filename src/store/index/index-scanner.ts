@@ -28,8 +28,9 @@ export class IndexScanner {
     this.#executor = executor;
   }
 
-  /** Reads all postings of a window on disk. */
-  async readPostings(window: StoredWindow): Promise<readonly Posting[]> {
+  /** Reads all postings of a window on disk. Resolves with null if it has been dropped, because its keys may be gone. */
+  async readPostings(window: StoredWindow): Promise<readonly Posting[] | null> {
+    if (!this.#windows.isCurrent(window)) return null;
     const buckets = Array.from({ length: postingBucketCount }, (_, bucket) => bucket).filter((bucketNumber) =>
       window.hasBucket(bucketNumber),
     );

@@ -317,6 +317,7 @@ export class TraceIndexer {
       for (const window of this.#index.updater.findWindows(blocks)) {
         if (this.#isStopped) throw this.#createNotReadyError();
         const postings = await this.#index.scanner.readPostings(window);
+        if (postings === null) continue;
         const base = this.#base.index;
         const windowInfo = { first: window.first, last: window.last, ...window.stats };
         const rebuiltWindow = await rebuildWindow(windowInfo, { platform, entries, base, postings, isDeleted }).catch(

@@ -141,6 +141,7 @@ describe('log base (invariant X11)', () => {
     readonly entries: Entry[];
     readonly messages: string[] = [];
     base: LogPosition = emptyLog;
+    afterRead = async (): Promise<void> => undefined;
     /** Whether the base has yet to reach the disk. */
     isBaseStaged = false;
     /** A range of entries that this node never received. */
@@ -189,6 +190,7 @@ describe('log base (invariant X11)', () => {
               const [from, to] = this.missingRange;
               if (first <= this.base.index || (from <= first && first <= to))
                 throw new NotInLogError(`entry ${first} is trimmed`);
+              await this.afterRead();
               return this.entries.slice(first - 1, Math.min(last, first + 3));
             },
           },
@@ -306,6 +308,28 @@ describe('log base (invariant X11)', () => {
     expect(await log.lookUpAll(indexer)).toEqual(log.listEntriesUpTo(30));
     await expect(indexer.digest(asIndex(5), asIndex(30))).rejects.toMatchObject({ code: 'not-ready' });
     expect((await log.machine.wait(indexer.digest(asIndex(20), asIndex(30)))).pairCount).toBe(10);
+    expect(log.messages).toEqual([]);
+  });
+
+  test('a purge skips a window that a trim drops while an earlier window is being rebuilt', async () => {
+    const log = new TrimmedLog(30);
+    const indexer = await log.open();
+    log.apply(indexer, 30);
+    await log.machine.wait(indexer.maybeFlush());
+    const [reached, resumed] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+    log.afterRead = () => {
+      reached.resolve();
+      return resumed.promise;
+    };
+    const purge = indexer.purgeTraces([1, 2].map(asIndex), () => false);
+    await log.machine.wait(reached.promise);
+    log.base = log.positionAt(28);
+    indexer.trimTo(log.base.index);
+    await log.machine.wait(indexer.maybeFlush());
+    await log.machine.runEvents(1_000);
+    expect(indexer.hasDeletedThrough(asIndex(2))).toBe(true);
+    resumed.resolve();
+    expect((await log.machine.wait(purge)).size).toBe(0);
     expect(log.messages).toEqual([]);
   });
 
