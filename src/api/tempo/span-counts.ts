@@ -3,6 +3,7 @@ import { limits } from '../../common/limits.ts';
 import { nsPerMinute, nsPerMs } from '../../common/units.ts';
 import { countResentSpans } from '../../query/aggregate/resent-spans.ts';
 import {
+  estimateMeasureBytes,
   estimateScanBytes,
   type BaseMetric,
   type MetricResult,
@@ -44,8 +45,8 @@ export type CountSpans = (metric: BaseMetric, getGrid: (isByMinute: boolean) => 
 
 /**
  * Returns a function that counts spans. It scans all spans if the range holds little data, or if rollups cannot
- * evaluate the metric. Otherwise it uses the per-minute rollups or, for steps shorter than a minute, estimates from a
- * sample.
+ * evaluate the metric. Otherwise it uses the per-minute rollups. For steps shorter than a minute, it scans all spans if
+ * the deadline allows, and otherwise estimates from a sample.
  */
 export const createSpanCounter = (reads: Pick<NodeReadApi, 'searches' | 'statistics'>): CountSpans => {
   const countSpans = createBaseCounter(reads);
@@ -65,6 +66,9 @@ export const createSpanCounter = (reads: Pick<NodeReadApi, 'searches' | 'statist
     return { ...counts, repeated: resentSpanCount };
   };
 };
+
+/** If the alternative is a sample rather than rollups, a scan may cost this many times `countedBytesMax`. */
+const sampleAvoidanceFactor = 4;
 
 /** Like `createSpanCounter`, but the returned function does not check for resent spans. */
 const createBaseCounter =
@@ -90,6 +94,19 @@ const createBaseCounter =
       return { ...exactScan, ...exactScan.measured, isByMinute: false, wholeFromNs: exactScan.measured.searchedToNs };
     const condition = grid.stepNs < nsPerMinute ? getMetricSpanCondition(spans, metric) : null;
     if (usesRollups && condition !== null) {
+      const maxBytes = sampleAvoidanceFactor * limits.countedBytesMax;
+      const { measured, ...scanFreshness } = await searches.withSearchView(
+        limits.searchStreamMs - limits.sampleMs,
+        null,
+        async (view) => ({
+          measured:
+            estimateMeasureBytes(spans, metric, grid, view) > maxBytes
+              ? null
+              : await measureSpans(spans, metric, grid, view),
+        }),
+      );
+      if (measured?.searchedToNs === null)
+        return { ...scanFreshness, ...measured, isByMinute: false, wholeFromNs: null };
       const { sampled: sampledResult, ...freshness } = await searches.withSearchView(limits.sampleMs, null, (view) =>
         sampleMetric(condition, metric, grid, view),
       );

@@ -1,5 +1,6 @@
 /** Scans blocks for the visible spans that meet a condition and start in a time range. A resent span appears twice. */
 import { limits } from '../../common/limits.ts';
+import { asIndex } from '../../raft/types.ts';
 import type { Pack } from '../../store/packs/pack.ts';
 import { sumCounts } from '../counts.ts';
 import { isDecidedByColumns } from '../filter/pack-selector.ts';
@@ -122,6 +123,19 @@ export class SpanScan {
           await executor.run(this.#blockScan.scan(block, batch[position] as CandidateBlock, visitSpan));
     }
   }
+}
+
+/**
+ * Estimates the cost of a scan in batches, as a size of unpacked blocks. Unlike `SpanScan.plan`, it reads no index, and
+ * assumes that every block is a candidate.
+ */
+export function estimateBatchScanBytes(windows: readonly ViewWindow[], packSpeedup = batchSpeedup): number {
+  let totalBytes = 0;
+  for (const { first, last, bytes, packs } of windows) {
+    const probes = [first, asIndex(Math.floor((first + last) / 2)), last];
+    for (const index of probes) totalBytes += bytes / probes.length / (packs?.find(index) == null ? 1 : packSpeedup);
+  }
+  return totalBytes;
 }
 
 async function estimateSpanCount(window: RollupWindow): Promise<number> {

@@ -8,13 +8,14 @@ import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import type { RollupLabels, Rollup } from '../../store/blocks/rollups.ts';
 import type { Aggregator } from '../aggregate/aggregate.ts';
 import { sumCounts } from '../counts.ts';
+import { isDecidedByColumns } from '../filter/pack-selector.ts';
 import { compilePruner, type Pruner } from '../filter/pruning.ts';
 import { spanKinds, statuses } from '../language/keywords.ts';
 import type { SpanCondition } from '../language/query.ts';
 import type { ReadView } from '../read-view.ts';
 import type { BatchVisitor } from '../scan/pack-scan.ts';
 import { sampleSpans } from '../scan/sample.ts';
-import { scanSpans } from '../scan/span-scan.ts';
+import { estimateBatchScanBytes, scanSpans } from '../scan/span-scan.ts';
 import type { TimeSteps } from '../scan/time-steps.ts';
 import type { SearchOptions } from '../search/search.ts';
 import type { TimeRangeNs } from '../time-range.ts';
@@ -77,6 +78,17 @@ export async function measureSpans(
           aggregator.addSpan(scope, bytes, fields),
         );
   return { series: aggregator.result(), searchedToNs };
+}
+
+/** Estimates the cost of `measureSpans`, as a size of unpacked blocks. */
+export function estimateMeasureBytes(stage: Stage, metric: Metric, grid: SampleGrid, view: ReadView): number {
+  const time = getGridTimeRange(grid);
+  const condition = getMetricSpanCondition(stage, metric);
+  const isInBatches =
+    condition !== null &&
+    isDecidedByColumns(condition) &&
+    new MetricAggregator(stage, metric, grid).batchVisitor !== null;
+  return isInBatches ? estimateBatchScanBytes(view.windows(time)) : estimateScanBytes(time, view);
 }
 
 const maxSampledSpansPerBlock = 256;

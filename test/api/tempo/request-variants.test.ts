@@ -333,6 +333,9 @@ test('estimates sub-minute steps if there are too many spans, and marks the resp
     const body = JSON.stringify({ resourceSpans: [{ resource, scopeSpans: [{ spans: manySpans }] }] });
     await fetch(`${busyNode.url}/v1/traces`, { method: 'POST', headers: { 'content-type': 'application/json' }, body });
     expect(await count('10s')).toEqual([null, 2, 1_000]);
+    // The spans exceed this limit, but not by enough to justify a sample.
+    Object.assign(limits, { countedBytesMax: 8_192 });
+    expect(await count('10s')).toEqual([null, 2, 1_000]);
     Object.assign(limits, { countedBytesMax: 1 });
     const [partial, series, total] = await count('10s');
     expect([partial, series]).toEqual(['sample', 2]);
