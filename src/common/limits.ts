@@ -80,7 +80,7 @@ export const limits = {
   tempoTraceBytesMax: 32 * MiB,
   /** Maximum number of spans in a Grafana search response: the trace limit multiplied by the spans per trace. */
   tempoSpansMax: 100_000,
-  /** Maximum total size of the log blocks that a Grafana metrics query scans for an exact result; larger queries use per-minute rollups where possible. */
+  /** Maximum total size of the log blocks that a Grafana metrics query scans for an exact result; larger queries use per-minute rollups where possible. A query with a step shorter than a minute scans up to four times as much before it uses a sample. */
   countedBytesMax: 8 * MiB,
   /** Maximum number of `--service-graph` series, applied separately to operations and to service-to-service edges. Additional operations are combined under `other`. */
   serviceGraphSeriesMax: 2_000,
@@ -130,6 +130,8 @@ export const limits = {
   comparedTracesMax: 60,
   /** Maximum number of spans that the TraceQL `compare()` function examines on each side. */
   comparedSpansMax: 2_000,
+  /** Maximum total size of the log blocks that the service map reads for exact counts. Packed blocks count as a sixth of their original size. */
+  joinedBytesMax: 24 * MiB,
   /** Size of the run of adjacent blocks in which the service map searches for a span's parent. */
   sampleRunBytes: 2 * MiB,
   /** Maximum size of JSON that is converted on the main thread. Larger documents go to a worker thread. */

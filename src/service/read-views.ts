@@ -6,6 +6,7 @@ import { limits } from '../common/limits.ts';
 import { type Limiter, Semaphore } from '../platform/semaphore.ts';
 import { CalleeResolver } from '../query/analysis/callee-resolver.ts';
 import { CallGraphSampler } from '../query/analysis/call-graph-sampler.ts';
+import { CallGraphScanner } from '../query/analysis/call-graph-scan.ts';
 import { createReadView, type PinnedLog, type ReadView, RebuiltWindowCache } from '../query/read-view.ts';
 import { QueryThrottle } from '../query/scan/throttle.ts';
 import type { Visibility } from '../query/visibility.ts';
@@ -26,6 +27,7 @@ export class ReadResources {
   /** Limits archive searches separately, because each one runs DuckDB. */
   readonly archiveSearchSemaphore: Semaphore;
   readonly throttle: QueryThrottle;
+  readonly callGraphScanner = new CallGraphScanner();
   /** Returns the caches, which are discarded after each deletion. */
   readonly getCaches: () => {
     readonly calleeResolver: CalleeResolver;

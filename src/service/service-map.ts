@@ -10,6 +10,7 @@ import type { SampledCallGraph } from '../query/analysis/call-graph-sampler.ts';
 import {
   type Neighborhood,
   findDependencies,
+  hasExactBackends,
   type MapDependency,
   type ResolvedDependency,
   buildServiceMap,
@@ -57,7 +58,7 @@ export async function readServiceMap(
   ]);
   const { sample, firstMs, ...unaddressedGraph } = result;
   const { resolved, isTruncated } = await resolveCallees(
-    findDependencies(rates.series),
+    findDependencies(rates.series, unaddressedGraph.backends),
     hourlySteps,
     sources,
     consistency,
@@ -69,7 +70,7 @@ export async function readServiceMap(
 
 /**
  * Finds the services behind the address of each edge. A search must wait for a permit, so none is started if all
- * callees are cached.
+ * callees are known from the call graph or cached.
  */
 async function resolveCallees(
   dependencies: readonly MapDependency[],
@@ -85,7 +86,9 @@ async function resolveCallees(
       dependency,
       dependencyKey,
       calls: { spans, hours: activeHours },
-      callees: calleeResolver.getCached(dependencyKey, activeHours, visibility),
+      callees: hasExactBackends(dependency)
+        ? dependency.backends
+        : calleeResolver.getCached(dependencyKey, activeHours, visibility),
     };
   });
   const getResolved = (): ResolvedDependency[] =>

@@ -130,16 +130,22 @@ export class StatisticsService {
     return readServiceMap(sources, consistency, time, neighborhood);
   }
 
-  /** Finds the calls whose client spans have no peer address. If there are many spans, uses a deterministic sample. */
+  /**
+   * Finds the calls whose client spans have no peer address, and the services behind each address. If there are too many
+   * spans for the deadline, uses a deterministic sample.
+   */
   findUnaddressedCalls(
     consistency: Consistency | null,
     time: TimeRangeNs,
   ): Promise<AggregationResult<SampledCallGraph>> {
     const { node, resources } = this.#views;
-    return this.#read(consistency, (view) => {
-      // Half of the time is reserved for weighting the sample.
-      const shouldStopSampling = (): boolean =>
-        view.clock.monotonicMs() >= view.deadlineMs - node.context.limits.readDeadlineMs / 2;
+    return this.#read(consistency, async (view) => {
+      const { readDeadlineMs } = node.context.limits;
+      // Half of the time is reserved for weighting the sample, and a tenth for reading it.
+      const scanView = { ...this.#withThrottle(view), deadlineMs: view.deadlineMs - 0.6 * readDeadlineMs };
+      const exactGraph = await resources.callGraphScanner.scan(scanView, time);
+      if (exactGraph !== null) return exactGraph;
+      const shouldStopSampling = (): boolean => view.clock.monotonicMs() >= view.deadlineMs - readDeadlineMs / 2;
       return resources.getCaches().callGraphSampler.sample(view, time, shouldStopSampling);
     });
   }

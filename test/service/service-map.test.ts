@@ -125,3 +125,25 @@ test('counts all calls, is identical on every node and on every request, and has
     expect([query, counts.reduce((sum, stepCount) => sum + stepCount, 0)]).toEqual([query, count]);
   }
 });
+
+test('counts the calls and errors of each service behind a shared address exactly', async () => {
+  const cluster = new StoreCluster({ logVerifyBytes: 1e6 });
+  await cluster.start(...cluster.nodes);
+  await cluster.waitUntilCaughtUp();
+  const [n1] = cluster.nodes;
+  const exports = Array.from({ length: 200 }, (_, index) => {
+    const callee = index === 100 ? 'canary' : index % 4 === 1 ? 'failing' : 'healthy';
+    const startNs = time.fromNs + BigInt(index) * 1_000_000n;
+    return createExport({ from: 'web', address: 'proxy', callee, isFailed: callee === 'failing', startNs }, index);
+  });
+  await cluster.scheduler.complete(n1.runningStore.write(Buffer.concat(exports)));
+  const map = await fetchMap(cluster, n1);
+  expect(Object.fromEntries(getEdgeCounts(map.edges))).toEqual({
+    'web > proxy': [200, 50],
+    'proxy > healthy': [149, 0],
+    'proxy > failing': [50, 50],
+    'proxy > canary': [1, 0],
+  });
+  expect(map.edges.filter(({ about }) => about === true)).toEqual([]);
+  expect(map.sample).toEqual({ spans: 400, of: 400 });
+});

@@ -1,7 +1,7 @@
 /**
- * Finds the calls whose callers record no address. If there are many spans, a sample shows which services call which,
- * and the rollups give each sampled span its weight. The sample does not depend on the exact time range, so it is
- * cached.
+ * Estimates the call graph of a time range that is too large for call-graph-scan.ts. A sample shows which services call
+ * which, and the rollups give each sampled span its weight. The sample does not depend on the exact time range, so it
+ * is cached.
  */
 import { fromPowerOfTwoBuckets, mergeDurations, scaleHistogram } from '../../common/duration-histogram.ts';
 import { QuorateError } from '../../common/errors.ts';
@@ -26,7 +26,7 @@ import { createDefaultSteps } from '../scan/time-steps.ts';
 import { allTime, type TimeRangeNs } from '../time-range.ts';
 import type { Visibility } from '../visibility.ts';
 import { type CallGraph, CallGraphBuilder } from './call-graph.ts';
-import { SpanWeights } from './span-weights.ts';
+import { SampledSpans, SpanWeights } from './span-weights.ts';
 
 export interface SampledCallGraph extends CallGraph {
   /** The number of spans that were read, and the estimated total. */
@@ -53,8 +53,8 @@ export class CallGraphSampler {
   async sample(view: ReadView, time: TimeRangeNs, shouldStop: () => boolean = () => false): Promise<SampledCallGraph> {
     const windows = await view.rollupWindows(time);
     const blocks = selectBlockRuns(windows, this.#runBytes);
-    const applyWeights = async (builder: CallGraphBuilder): Promise<SampledCallGraph> => {
-      const weights = new SpanWeights(builder.sampledSpans, time);
+    const applyWeights = async (builder: CallGraphBuilder, sampledSpans: SampledSpans): Promise<SampledCallGraph> => {
+      const weights = new SpanWeights(sampledSpans, time);
       // Extend the range to whole minutes. The weights prorate the partial minutes, so their spans need not be scanned.
       const wholeMinutes = {
         fromNs: time.fromNs - (time.fromNs % nsPerMinute),
@@ -75,8 +75,8 @@ export class CallGraphSampler {
     };
     if (blocks.some(({ role }) => role !== 'all')) return this.#useCachedSample(blocks, view, shouldStop, applyWeights);
     const sample = new CallGraphSample(view.visibility, time);
-    return sample.extend(blocks, view, shouldStop, async (builder) => {
-      if (sample.visitedBlockCount < blocks.length) return applyWeights(builder);
+    return sample.extend(blocks, view, shouldStop, async (builder, sampledSpans) => {
+      if (sample.visitedBlockCount < blocks.length) return applyWeights(builder, sampledSpans);
       return {
         ...builder.result(),
         sample: { spans: builder.spanCount, of: builder.spanCount },
@@ -104,15 +104,16 @@ export class CallGraphSampler {
   }
 }
 
-type SampleConsumer = (builder: CallGraphBuilder) => Promise<SampledCallGraph>;
+type SampleConsumer = (builder: CallGraphBuilder, sampledSpans: SampledSpans) => Promise<SampledCallGraph>;
 
 class CallGraphSample implements BlockVisitor {
   visitedBlockCount = 0;
+  readonly #sampledSpans = new SampledSpans();
   readonly #builder: CallGraphBuilder;
   #queueTail: Promise<unknown> = Promise.resolve();
 
   constructor(visibility: Visibility, time: TimeRangeNs) {
-    this.#builder = new CallGraphBuilder(visibility, time);
+    this.#builder = new CallGraphBuilder(visibility, time, { sampledSpans: this.#sampledSpans });
   }
 
   /** Reads the remaining `blocks`, which must be the same on every call. Calls are serialized, including `consume`. */
@@ -124,18 +125,18 @@ class CallGraphSample implements BlockVisitor {
   ): Promise<SampledCallGraph> {
     const task = this.#queueTail.then(async () => {
       await visitBlockRuns(blocks, platform, this, shouldStop);
-      return consume(this.#builder);
+      return consume(this.#builder, this.#sampledSpans);
     });
     this.#queueTail = task.catch(() => undefined);
     return task;
   }
 
   add(block: OpenBlock, role: BlockRole): Iterator<void, void, void> {
-    return this.#builder.add(block, role, block.timeMs);
+    return this.#builder.add(block, role);
   }
 
-  finishRun(): void {
-    this.#builder.joinWithParents();
+  finishRun(): Iterator<void, void, void> {
+    return this.#builder.join();
   }
 }
 
@@ -159,7 +160,7 @@ export function estimateColocationProbability(spanCounts: readonly (readonly num
 /**
  * Merges the call graphs of several cells. A cell finds a call between two services only if it has the spans of both,
  * so those counts are divided by `colocationProbability` and marked as estimates (`about`). Calls to databases and
- * message brokers need only one span, and are not scaled.
+ * message brokers need only one span, and are not scaled. Backends are then estimates too, and only their ratios count.
  */
 export function mergeCallGraphs(results: readonly SampledCallGraph[], colocationProbability: number): SampledCallGraph {
   const nodes = mergeByKey(
@@ -173,6 +174,7 @@ export function mergeCallGraphs(results: readonly SampledCallGraph[], colocation
     ({ from, to }) => `${from}\0${to}`,
     (a, b) => ({
       ...a,
+      ...b,
       calls: a.calls + b.calls,
       errors: a.errors + b.errors,
       durations: addCounts(a.durations, b.durations),
@@ -191,9 +193,14 @@ export function mergeCallGraphs(results: readonly SampledCallGraph[], colocation
     };
   });
   const firstTimesMs = results.flatMap(({ firstMs }) => firstMs ?? []);
+  // Cells before version 0.9.0 report no backends.
+  const hasAllBackends = colocationProbability === 1 && results.every(({ backends }) => backends !== undefined);
   return {
     nodes,
     edges: edges.toSorted((a, b) => b.calls - a.calls),
+    backends: results
+      .flatMap(({ backends = [] }) => backends)
+      .map((backend) => (hasAllBackends ? backend : { ...backend, about: true })),
     sample: {
       spans: sumCounts(results.map(({ sample }) => sample.spans)),
       of: sumCounts(results.map(({ sample }) => sample.of)),

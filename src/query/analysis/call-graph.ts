@@ -1,58 +1,89 @@
 /**
- * Derives calls between services, and to databases and message brokers, from spans whose caller records no address. No
- * index covers these calls, so each span is joined with its parent, which is nearly always in an adjacent block. Calls
- * with an address come from rollups instead (service-map-builder.ts).
+ * Joins spans with their parents, to derive the calls that no index covers: calls between services, and to databases and
+ * message brokers, whose caller records no address, and the services that handled the calls to each address. The totals
+ * of each address come from rollups instead (service-map-builder.ts).
  */
+import { toCoarseBucket } from '../../common/duration-buckets.ts';
 import { HistogramAccumulator, scaleHistogram, toSingleValueHistogram } from '../../common/duration-histogram.ts';
 import type { MapEdge, MapNode } from '../../common/api-types.ts';
+import { addressKeys, canHavePeerAddress } from '../../otlp/address-keys.ts';
 import { readPeerAddress } from '../../otlp/peer-address.ts';
-import { spanIdBytes, statusCode as statusCodes } from '../../otlp/constants.ts';
-import { type AttributeRanges, readServiceName, SpanFields } from '../../otlp/span-fields.ts';
-import type { SpanBlock } from '../../store/blocks/block-reader.ts';
+import { spanIdBytes, spanKind, statusCode as statusCodes, traceIdBytes } from '../../otlp/constants.ts';
+import { type AttributeRanges, kindTag, readServiceName, SpanFields, statusTag } from '../../otlp/span-fields.ts';
+import { asIndex } from '../../raft/types.ts';
 import { getCanonicalType, valueTypes } from '../../store/blocks/canonical-value.ts';
-import type { Fingerprint } from '../../store/blocks/fingerprint.ts';
-import type { BlockScope } from '../../store/blocks/scope-table.ts';
-import { getDurationBucket } from '../../store/blocks/summarizer.ts';
+import { computeFingerprintAt, type Fingerprint } from '../../store/blocks/fingerprint.ts';
+import { type BlockScope, getScope } from '../../store/blocks/scope-table.ts';
+import { FieldBuffer } from '../../store/packs/field-buffer.ts';
+import type { EntryRange } from '../../store/packs/pack-format.ts';
+import type { Pack } from '../../store/packs/pack.ts';
+import { PackedBlock, type RowRange } from '../../store/packs/packed-block.ts';
+import { noClass, SpanClasses, type SpanProjection } from '../../store/packs/span-classes.ts';
+import { toDataView } from '../../store/record.ts';
 import { addToBucket } from '../counts.ts';
 import { hasBytesAt, decodeUtf8Range } from '../filter/string-predicates.ts';
+import { spanKinds } from '../language/keywords.ts';
+import type { OpenBlock } from '../scan/block-cache.ts';
 import type { BlockRole } from '../scan/block-runs.ts';
-import { computeSpanKey, type StoredSpan, visitSelectedTraces } from '../scan/block-spans.ts';
+import { type StoredSpan, visitSelectedTraces } from '../scan/block-spans.ts';
 import type { SpanSlice } from '../scan/span-slice.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 import type { Visibility } from '../visibility.ts';
-import { type SampledSeries, SampledSpans, type SpanWeights } from './span-weights.ts';
+import { type JoinRole, type JoinVisitor, SpanJoin } from './span-join.ts';
+import type { SampledSeries, SampledSpans, SpanWeights } from './span-weights.ts';
 
-/** The properties of a span that an edge aggregates. */
-interface Call {
+export type CallMetrics = Pick<MapEdge, 'about' | 'calls' | 'errors' | 'durations' | 'fineDurations'>;
+
+/** The service or system that handled a call to an address. */
+export interface Callee {
+  /** Null if no span of another service descends from the call. */
+  readonly service: string | null;
+  /** The database or messaging system, as recorded by the caller. */
+  readonly database: string | null;
+  readonly broker: string | null;
+}
+
+/** The calls of one service to one address that had the same callee. The metrics are those of the caller's spans. */
+export interface BackendCalls extends Callee, CallMetrics {
+  readonly caller: string;
+  /** The kind of the caller's spans. */
+  readonly kind: string;
+  readonly address: string;
+}
+
+export interface CallGraph {
+  readonly nodes: readonly MapNode[];
+  readonly edges: readonly MapEdge[];
+  /** Absent if the callees of addresses are unknown. */
+  readonly backends?: readonly BackendCalls[];
+}
+
+/** Everything that the graph needs from a span, apart from its IDs and times. */
+interface SpanRole extends JoinRole, Omit<Callee, 'service'> {
+  readonly kind: number;
   readonly isError: boolean;
-  readonly durationNs: number;
+  /** Empty if the spans have none. */
+  readonly address: string;
+  /** Null unless the spans are sampled. */
+  readonly series: SampledSeries | null;
+  /** The system that the spans call or consume from, if they have no address. */
+  readonly system: MapNode | null;
+  spanCount: number;
+  /** The durations of the spans that another service called, by the role of the caller. */
+  readonly byCaller: Map<SpanRole, HistogramAccumulator>;
+  /** The durations of the spans, by the service that handled them. Empty unless they have an address or a system. */
+  readonly byCallee: Map<string | null, HistogramAccumulator>;
 }
 
-interface CallerSpan {
-  readonly service: string;
-  readonly series: SampledSeries;
+/** Calls that have the same status and the same sampling weight. */
+interface CallGroup {
+  readonly isError: boolean;
+  readonly weight: number;
+  readonly durations: HistogramAccumulator;
 }
 
-interface ChildSpan extends Call, CallerSpan {
-  /** The `computeSpanKey` of the parent. */
-  readonly parentKey: number;
-  /** The span's own key if it is a server or consumer span. Some clients use one span ID for both sides of a call. */
-  readonly serverKey: number | null;
-}
-
-/** Accumulates the calls between spans of the same series. */
-interface EdgeAccumulator {
-  readonly from: string;
-  readonly to: string;
-  readonly series: readonly SampledSeries[];
-  calls: number;
-  errors: number;
-  readonly durations: number[];
-  readonly fineDurations: HistogramAccumulator;
-}
-
-const spanKindCodes = { server: 2, client: 3, producer: 4, consumer: 5 } as const;
 const spansPerYield = 64;
+const rowsPerYield = 1_024;
 /**
  * A sample includes every fourth trace of its blocks. Including all traces of fewer blocks would leave more parents
  * outside the sample.
@@ -63,50 +94,55 @@ export const systemKeys = {
   database: [Buffer.from('db.system.name'), Buffer.from('db.system')],
   messaging: [Buffer.from('messaging.system')],
 } as const;
+const roleProjection: SpanProjection = {
+  fieldTags: [kindTag, statusTag],
+  attributeKeys: [...addressKeys, ...Object.values(systemKeys).flat().map(String)],
+};
 
-export interface CallGraph {
-  readonly nodes: readonly MapNode[];
-  readonly edges: readonly MapEdge[];
+export interface CallGraphOptions {
+  /** Records the spans of a sample, which `SpanWeights` needs. Packs must then be added block by block. */
+  readonly sampledSpans?: SampledSpans;
+  /** Returns the first segment at which `join` may treat a trace as complete. By default, every trace is. */
+  readonly getLastSegment?: (trace: Fingerprint) => number;
 }
 
 export class CallGraphBuilder {
-  /** The number of spans read that start in the time range. */
+  /** The number of distinct spans joined that start in the time range. */
   spanCount = 0;
   /** The timestamp of the first block that contains a span in the time range. */
   firstMs: number | null = null;
-  readonly sampledSpans = new SampledSpans();
+  /** The number of roles and histograms, which determines the memory use together with `waitingSpanCount`. */
+  counterCount = 0;
   readonly #visibility: Visibility;
   readonly #time: TimeRangeNs;
-  readonly #nodeKinds = new Map<string, MapNode['kind']>();
-  readonly #edges = new Map<string, EdgeAccumulator>();
-  /** The spans added since the last `joinWithParents`. */
-  readonly #spansByKey = new Map<number, CallerSpan>();
-  /** The keys of the spans in `#spansByKey` that have a peer address. */
-  readonly #keysWithAddress = new Set<number>();
-  #children: ChildSpan[] = [];
+  readonly #sampledSpans: SampledSpans | null;
+  readonly #getLastSegment: (trace: Fingerprint) => number;
+  readonly #services = new WeakMap<BlockScope, string>();
+  readonly #roles: SpanRole[] = [];
+  readonly #rolesByKey = new Map<string, SpanRole>();
+  readonly #join = new SpanJoin(this.#roles);
+  /** A view of the buffer of the previous span, which the next span usually shares. */
+  #spanView: { readonly bytes: Buffer; readonly view: DataView } | null = null;
 
   /** Counts the visible spans that start in `time`. */
-  constructor(visibility: Visibility, time: TimeRangeNs) {
+  constructor(visibility: Visibility, time: TimeRangeNs, { sampledSpans, getLastSegment }: CallGraphOptions = {}) {
     this.#visibility = visibility;
     this.#time = time;
+    this.#sampledSpans = sampledSpans ?? null;
+    this.#getLastSegment = getLastSegment ?? (() => 0);
   }
 
-  /** Adds the spans of a block. `timeMs` is the timestamp of its entry. */
-  *add(block: SpanBlock, role: BlockRole, timeMs: number): Generator<void, void, void> {
-    const previousSpanCount = this.spanCount;
-    const serviceByScope = new Map<BlockScope, string>();
+  /** The number of spans that have been added, but not joined. */
+  get waitingSpanCount(): number {
+    return this.#join.size;
+  }
+
+  *add(block: OpenBlock, role: BlockRole): Generator<void, void, void> {
     const isSampled = (fingerprint: Fingerprint): boolean =>
       role === 'all' || fingerprint % traceSamplingInterval === 0;
     yield* visitSelectedTraces(block, this.#visibility, isSampled, (span) => {
-      let service = serviceByScope.get(span.scope);
-      if (service === undefined) {
-        const name = readServiceName(span.scope.resourceBytes);
-        service = decodeUtf8Range(name, 0, name.length);
-        serviceByScope.set(span.scope, service);
-      }
-      this.#addSpan(span, service, role !== 'margin');
+      if (this.#addSpan(span, role !== 'margin')) this.#recordBlockTime(block.timeMs);
     });
-    if (this.spanCount > previousSpanCount) this.firstMs = Math.min(this.firstMs ?? timeMs, timeMs);
   }
 
   /** Adds and joins the spans of a whole trace. */
@@ -115,129 +151,247 @@ export class CallGraphBuilder {
     for (const [index, { scope, bytes, start, end }] of spans.entries()) {
       if (index % spansPerYield === 0) yield;
       fields.read(bytes, start, end);
-      this.#addSpan({ bytes, fields, scope }, Buffer.from(readServiceName(scope.resourceBytes)).toString(), true);
+      this.#addSpan({ bytes, fields, scope }, true);
     }
-    this.joinWithParents();
+    yield* this.join();
   }
 
-  /** If `isCounted` is false, the span serves only as a possible parent. */
-  #addSpan({ bytes, fields }: StoredSpan, service: string, isCounted: boolean): void {
-    const { traceIdOffset, spanIdOffset, parentSpanIdOffset, parentSpanIdLength, kind, statusCode, attributes } =
-      fields;
-    const key = computeSpanKey(bytes, traceIdOffset, spanIdOffset);
-    const series = this.sampledSpans.getSeries(service, bytes, fields);
-    this.#spansByKey.set(key, { service, series });
-    const hasAddress = readPeerAddress(bytes, fields).length > 0;
-    if (hasAddress) this.#keysWithAddress.add(key);
-    if (!isCounted) return;
-    const { startNs } = fields;
-    if (startNs < this.#time.fromNs || startNs > this.#time.toNs) return;
+  /** Returns whether the span is counted, which requires `mayCount` and a start in the time range. */
+  #addSpan(span: StoredSpan, mayCount: boolean): boolean {
+    const { bytes, fields } = span;
+    const { traceIdOffset, spanIdOffset, parentSpanIdOffset, parentSpanIdLength, startNs } = fields;
+    if (this.#spanView?.bytes !== bytes) this.#spanView = { bytes, view: toDataView(bytes) };
+    const { view } = this.#spanView;
+    const isCounted = mayCount && startNs >= this.#time.fromNs && startNs <= this.#time.toNs;
+    this.#join.setTrace(bytes, traceIdOffset, this.#getLastSegment(computeFingerprintAt(view, traceIdOffset)));
+    this.#join.add(view, spanIdOffset, parentSpanIdLength === spanIdBytes ? parentSpanIdOffset : spanIdOffset);
+    this.#join.describe(this.#getRole(span), Number(startNs & 0xffff_ffffn), fields.durationNs, isCounted);
+    return isCounted;
+  }
+
+  /** Adds the blocks in `range` from the columns of their pack. Only verbatim spans are assembled. */
+  *addPack(pack: Pack, { first, last }: EntryRange): Generator<void, void, void> {
+    const addRows = this.#createRowAdder(pack);
+    for (let index = first, rowCount = 0; index <= last; index = asIndex(index + 1)) {
+      const block = PackedBlock.open(pack, index);
+      if (block === null) continue;
+      const rows = block.getRows();
+      if (addRows(rows)) this.#recordBlockTime(block.timeMs);
+      rowCount += rows.end - rows.start;
+      if (rowCount < rowsPerYield) continue;
+      rowCount = 0;
+      yield;
+    }
+  }
+
+  /** The returned function reports whether any of the rows is counted. */
+  #createRowAdder(pack: Pack): (rows: RowRange) => boolean {
+    const { rowSlot, rowTrace, rowParent, startTimes, endTimes } = pack.rows;
+    const classes = new SpanClasses(pack, roleProjection, true);
+    const { slotClasses } = classes;
+    const traceIds = Buffer.from(pack.traceIds.buffer, pack.traceIds.byteOffset, pack.traceIds.length);
+    const spanIds = toDataView(pack.spanIds);
+    const { fingerprints } = pack;
+    const [fromHigh, fromLow] = toWords(this.#time.fromNs);
+    const [toHigh, toLow] = toWords(this.#time.toNs);
+    const fields = new SpanFields();
+    /** Null for a class that is hidden from the client. */
+    const classRoles = Array.from<SpanRole | null | undefined>({ length: classes.classCount });
+    const readClassRole = (spanClass: number): SpanRole | null => {
+      const { scopeNumber, bytes, start, end } = classes.createSample(spanClass);
+      const scope = getScope(pack.scopes, scopeNumber);
+      fields.read(bytes, start, end);
+      return this.#visibility.allowsScope(scope) ? this.#getRole({ scope, bytes, fields }) : null;
+    };
+    const addVerbatimRow = (row: number): boolean => {
+      const scope = getScope(pack.scopes, pack.assembler.getScopeNumber(row));
+      const buffer = new FieldBuffer(256);
+      pack.assembler.writeSpan(row, buffer);
+      fields.read(buffer.bytes, 0, buffer.length);
+      return this.#visibility.allowsScope(scope) && this.#addSpan({ scope, bytes: buffer.bytes, fields }, true);
+    };
+    return ({ start, end }) => {
+      let hasCounted = false;
+      for (let row = start, trace = -1; row < end; row += 1) {
+        const spanClass = slotClasses[rowSlot[row] as number] as number;
+        if (spanClass === noClass) {
+          hasCounted = addVerbatimRow(row) || hasCounted;
+          trace = -1;
+          continue;
+        }
+        let role = classRoles[spanClass];
+        if (role === undefined) role = classRoles[spanClass] = readClassRole(spanClass);
+        if (role === null) continue;
+        if (rowTrace[row] !== trace) {
+          trace = rowTrace[row] as number;
+          this.#join.setTrace(traceIds, traceIdBytes * trace, this.#getLastSegment(fingerprints[trace] as Fingerprint));
+        }
+        const low = startTimes[2 * row] as number;
+        const high = startTimes[2 * row + 1] as number;
+        const durationNs = ((endTimes[2 * row + 1] as number) - high) * 2 ** 32 + (endTimes[2 * row] as number) - low;
+        const isCounted =
+          (high > fromHigh || (high === fromHigh && low >= fromLow)) &&
+          (high < toHigh || (high === toHigh && low <= toLow));
+        const parent = rowParent[row] as number;
+        this.#join.add(spanIds, spanIdBytes * row, spanIdBytes * (parent < 0 ? row : parent));
+        this.#join.describe(role, low | 0, Math.max(0, durationNs), isCounted);
+        hasCounted ||= isCounted;
+      }
+      return hasCounted;
+    };
+  }
+
+  #recordBlockTime(timeMs: number): void {
+    this.firstMs = Math.min(this.firstMs ?? timeMs, timeMs);
+  }
+
+  #getRole({ scope, bytes, fields }: StoredSpan): SpanRole {
+    let service = this.#services.get(scope);
+    if (service === undefined) this.#services.set(scope, (service = decodeUtf8(readServiceName(scope.resourceBytes))));
+    const { kind, statusCode, attributes } = fields;
+    const isOutgoing = canHavePeerAddress(kind);
+    const address = isOutgoing ? decodeUtf8(readPeerAddress(bytes, fields)) : '';
+    const database = isOutgoing ? readSystemName(bytes, attributes, systemKeys.database) : null;
+    const broker = isOutgoing ? readSystemName(bytes, attributes, systemKeys.messaging) : null;
+    const isError = statusCode === statusCodes.error;
+    const series = this.#sampledSpans?.getSeries(service, bytes, fields) ?? null;
+    const key = JSON.stringify([service, kind, isError, address, database, broker, series?.id]);
+    const knownRole = this.#rolesByKey.get(key);
+    if (knownRole !== undefined) return knownRole;
+    const isClient = kind === spanKind.client;
+    const systemName = address === '' ? (isClient ? database : broker) : null;
+    const role: SpanRole = {
+      id: this.#roles.length,
+      service,
+      isCallee: kind === spanKind.server || kind === spanKind.consumer,
+      kind,
+      isError,
+      address,
+      database,
+      broker,
+      series,
+      system: systemName === null ? null : { name: systemName, kind: isClient ? 'database' : 'messaging' },
+      spanCount: 0,
+      byCaller: new Map(),
+      byCallee: new Map(),
+    };
+    this.#roles.push(role);
+    this.#rolesByKey.set(key, role);
+    this.counterCount += 1;
+    return role;
+  }
+
+  /** Counts the calls of the traces that end by `segment`, by default all of them. */
+  join(segment = Infinity): Generator<void, void, void> {
+    return this.#join.join(segment, this.#countSpan);
+  }
+
+  readonly #countSpan: JoinVisitor<SpanRole> = (role, durationNs, caller, callee) => {
     this.spanCount += 1;
-    this.sampledSpans.recordSpan(series);
-    this.#addNode(service, 'service');
-    const call = { isError: statusCode === statusCodes.error, durationNs: fields.durationNs };
-    const database =
-      kind === spanKindCodes.client && !hasAddress ? readSystemName(bytes, attributes, systemKeys.database) : null;
-    const broker =
-      !hasAddress && (kind === spanKindCodes.producer || kind === spanKindCodes.consumer)
-        ? readSystemName(bytes, attributes, systemKeys.messaging)
-        : null;
-    if (database !== null) this.#addCall(service, this.#addNode(database, 'database'), [series], call);
-    if (broker !== null) {
-      this.#addNode(broker, 'messaging');
-      if (kind === spanKindCodes.producer) this.#addCall(service, broker, [series], call);
-      else this.#addCall(broker, service, [series], call);
-    } else if (parentSpanIdLength === spanIdBytes && !(hasAddress && kind === spanKindCodes.consumer)) {
-      const serverKey = kind === spanKindCodes.server || kind === spanKindCodes.consumer ? key : null;
-      this.#children.push({
-        ...call,
-        service,
-        series,
-        parentKey: computeSpanKey(bytes, traceIdOffset, parentSpanIdOffset),
-        serverKey,
-      });
+    role.spanCount += 1;
+    if (role.series !== null) this.#sampledSpans?.recordSpan(role.series);
+    if (role.address !== '') this.#addDuration(role.byCallee, callee?.service ?? null, durationNs);
+    else if (role.system !== null) this.#addDuration(role.byCallee, null, durationNs);
+    if (caller === null || caller.address !== '' || caller.service === role.service) return;
+    // A message passes through its broker, so it is not a call from the producer.
+    const hasBroker = role.system?.kind === 'messaging' || (role.address !== '' && role.kind === spanKind.consumer);
+    if (!hasBroker) this.#addDuration(role.byCaller, caller, durationNs);
+  };
+
+  #addDuration<Key>(histograms: Map<Key, HistogramAccumulator>, key: Key, durationNs: number): void {
+    let histogram = histograms.get(key);
+    if (histogram === undefined) {
+      histograms.set(key, (histogram = new HistogramAccumulator()));
+      this.counterCount += 1;
     }
+    histogram.add(toSingleValueHistogram(durationNs));
   }
 
-  /** Joins the spans added since the previous call with their parents. */
-  joinWithParents(): void {
-    for (const child of this.#children) {
-      if (
-        this.#keysWithAddress.has(child.parentKey) ||
-        (child.serverKey !== null && this.#keysWithAddress.has(child.serverKey))
-      )
-        continue;
-      const caller = this.#spansByKey.get(child.parentKey);
-      if (caller !== undefined && caller.service !== child.service)
-        this.#addCall(this.#addNode(caller.service, 'service'), child.service, [caller.series, child.series], child);
-    }
-    this.#spansByKey.clear();
-    this.#keysWithAddress.clear();
-    this.#children = [];
-  }
-
-  /** A service and a system with the same name share one node, whose kind is `service`. */
-  #addNode(name: string, kind: MapNode['kind']): string {
-    if (kind === 'service' || !this.#nodeKinds.has(name)) this.#nodeKinds.set(name, kind);
-    return name;
-  }
-
-  #addCall(from: string, to: string, series: readonly SampledSeries[], { isError, durationNs }: Call): void {
-    const key = [from, to, ...series.map(({ id }) => id)].join('\0');
-    const edge =
-      this.#edges.get(key) ??
-      ({
-        from,
-        to,
-        series,
-        calls: 0,
-        errors: 0,
-        durations: [],
-        fineDurations: new HistogramAccumulator(),
-      } satisfies EdgeAccumulator);
-    this.#edges.set(key, edge);
-    edge.calls += 1;
-    if (isError) edge.errors += 1;
-    addToBucket(edge.durations, getDurationBucket(durationNs), 1);
-    edge.fineDurations.add(toSingleValueHistogram(durationNs));
-  }
-
-  /** `weights` scales the counts if the spans are a sample. */
+  /** `weights` scales the counts if the spans are a sample. The result does not depend on the order of the spans. */
   result(weights: SpanWeights | null = null): CallGraph {
-    const byEndpoints = Map.groupBy(this.#edges.values(), ({ from, to }) => `${from}\0${to}`);
-    const edges = Array.from(byEndpoints.values(), (parallelEdges) =>
-      mergeEdge(parallelEdges as [EdgeAccumulator, ...EdgeAccumulator[]], weights),
-    );
-    const nodes = Array.from(this.#nodeKinds, ([name, kind]) => ({ name, kind }));
-    if (weights === null) return { nodes, edges };
-    // A sample also includes spans outside the time range, whose weight is zero.
-    const activeEdges = edges.filter(({ calls }) => calls > 0);
-    const names = new Set(activeEdges.flatMap(({ from, to }) => [from, to]));
-    return { nodes: nodes.filter(({ name }) => names.has(name)), edges: activeEdges };
+    const edges = new CallTable<Pick<MapEdge, 'from' | 'to'>>();
+    const backends = new CallTable<Omit<BackendCalls, keyof CallMetrics>>();
+    const services = new Set<string>();
+    const systems = new Map<string, MapNode>();
+    for (const role of this.#roles) {
+      const { service, kind, isError, address, database, broker, system } = role;
+      const toGroup = (durations: HistogramAccumulator, roles: readonly SpanRole[]): CallGroup => ({
+        isError,
+        durations,
+        weight: weights?.getWeight(roles.flatMap(({ series }) => series ?? [])) ?? 1,
+      });
+      if (role.spanCount > 0) services.add(service);
+      for (const [caller, durations] of role.byCaller) {
+        services.add(caller.service);
+        edges.add({ from: caller.service, to: service }, toGroup(durations, [caller, role]));
+      }
+      for (const [callee, durations] of role.byCallee) {
+        const group = toGroup(durations, [role]);
+        if (system === null) {
+          const call = { caller: service, kind: spanKinds[kind] ?? 'unspecified', address };
+          backends.add({ ...call, service: callee, database, broker }, group);
+          continue;
+        }
+        systems.set(system.name, system);
+        const [from, to] = kind === spanKind.consumer ? [system.name, service] : [service, system.name];
+        edges.add({ from, to }, group);
+      }
+    }
+    const isSample = weights !== null;
+    const activeEdges = edges.list(isSample);
+    const activeNames = new Set(activeEdges.flatMap(({ from, to }) => [from, to]));
+    // A service and a system with the same name share one node, whose kind is `service`.
+    const nodes = [...new Set([...services, ...systems.keys()])]
+      .filter((name) => !isSample || activeNames.has(name))
+      .toSorted()
+      .map((name): MapNode => (services.has(name) ? { name, kind: 'service' } : (systems.get(name) as MapNode)));
+    return { nodes, edges: activeEdges, backends: backends.list(isSample) };
   }
 }
 
-function mergeEdge(edges: readonly [EdgeAccumulator, ...EdgeAccumulator[]], weights: SpanWeights | null): MapEdge {
-  const [{ from, to }] = edges;
+const decodeUtf8 = (bytes: Uint8Array): string => decodeUtf8Range(bytes, 0, bytes.length);
+
+const toWords = (ns: bigint): readonly [number, number] => [Number(ns >> 32n), Number(ns & 0xffff_ffffn)];
+
+/** Sums the calls that have equal keys. */
+class CallTable<Key extends object> {
+  readonly #rows = new Map<string, { readonly key: Key; readonly groups: CallGroup[] }>();
+
+  add(key: Key, group: CallGroup): void {
+    const id = JSON.stringify(key);
+    const row = this.#rows.get(id) ?? { key, groups: [] };
+    this.#rows.set(id, row);
+    row.groups.push(group);
+  }
+
+  /** Returns the rows in key order. A sample also includes spans outside the time range, whose weight is zero. */
+  list(isSample: boolean): (Key & CallMetrics)[] {
+    return [...this.#rows]
+      .toSorted(([a], [b]) => (a < b ? -1 : 1))
+      .map(([, { key, groups }]) => ({ ...key, ...sumGroups(groups), ...(isSample ? { about: true as const } : {}) }))
+      .filter(({ calls }) => calls > 0);
+  }
+}
+
+function sumGroups(groups: readonly CallGroup[]): CallMetrics {
   let [calls, errors] = [0, 0];
-  const durations: number[] = [];
+  const coarseDurations: number[] = [];
   const fineDurations = new HistogramAccumulator();
-  for (const edge of edges) {
-    const weight = weights?.getWeight(edge.series) ?? 1;
-    calls += weight * edge.calls;
-    errors += weight * edge.errors;
-    for (const [bucket, count] of edge.durations.entries()) addToBucket(durations, bucket, weight * count);
-    const { longestNs, buckets, counts } = edge.fineDurations;
-    fineDurations.add({ longestNs, buckets, counts: counts.map((count) => weight * count) });
+  for (const { isError, weight, durations } of groups) {
+    const { longestNs, buckets } = durations;
+    const counts = durations.counts.map((count) => weight * count);
+    fineDurations.add({ longestNs, buckets, counts });
+    for (const [index, count] of counts.entries()) {
+      addToBucket(coarseDurations, toCoarseBucket(buckets[index] as number), count);
+      calls += count;
+      if (isError) errors += count;
+    }
   }
   return {
-    from,
-    to,
     calls: Math.round(calls),
     errors: Math.round(errors),
-    durations: durations.map(Math.round),
+    durations: coarseDurations.map(Math.round),
     fineDurations: scaleHistogram(fineDurations, 1),
-    ...(weights === null ? {} : { about: true }),
   };
 }
 

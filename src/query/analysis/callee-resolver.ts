@@ -1,7 +1,8 @@
 /**
  * Resolves the addresses that services call to the services or systems behind them. Rollups record how often a service
  * called an address, but not which service responded, so a few of the calls are sampled from the start of the newest
- * complete hour. The result is cached for that hour, which keeps the service map stable across reloads.
+ * complete hour. The result is cached for that hour, which keeps the service map stable across reloads. It is
+ * needed only for time ranges that are too large for call-graph-scan.ts.
  */
 import { nsPerMinute, nsPerMs } from '../../common/units.ts';
 import { readServiceName, SpanFields } from '../../otlp/span-fields.ts';
@@ -14,16 +15,7 @@ import type { SpanSlice } from '../scan/span-slice.ts';
 import { search, type SearchOptions } from '../search/search.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 import type { Visibility } from '../visibility.ts';
-import { readSystemName, systemKeys } from './call-graph.ts';
-
-/** The service or system that handled one call to an address. */
-export interface Callee {
-  /** Null if no span of another service descends from the call. */
-  readonly service: string | null;
-  /** The database or messaging system, as recorded by the caller. */
-  readonly database: string | null;
-  readonly broker: string | null;
-}
+import { type Callee, readSystemName, systemKeys } from './call-graph.ts';
 
 /** The calls of one service to one address. */
 interface AddressCalls {

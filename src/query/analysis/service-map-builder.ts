@@ -1,7 +1,7 @@
 /**
  * Builds the service map. A dependency consists of all calls of one service to one address. Its counts come from
- * rollups, so they are exact, and callee-resolver.ts determines which service or system is behind the address. Calls
- * without an address come from call-graph.ts.
+ * rollups, so they are exact. Calls without an address come from the call graph. If that is exact, it also determines
+ * which services or systems are behind each address. Otherwise callee-resolver.ts does.
  */
 import { mergeDurations } from '../../common/duration-histogram.ts';
 import type { MapEdge, MapNode } from '../../common/api-types.ts';
@@ -12,15 +12,20 @@ import { addToBucket, sumCounts } from '../counts.ts';
 import { formatQuery } from '../language/format-query.ts';
 import { spanKinds } from '../language/keywords.ts';
 import type { SpanCondition } from '../language/query.ts';
-import type { Callee } from './callee-resolver.ts';
 import type { SampledCallGraph } from './call-graph-sampler.ts';
-import { type CallGraph, findNearbyNodes } from './call-graph.ts';
+import { type BackendCalls, type Callee, type CallGraph, findNearbyNodes } from './call-graph.ts';
 
 export interface MapDependency {
   readonly series: CallSeries;
   /** Selects the dependency's spans among those of its service. */
   readonly condition: SpanCondition;
+  /** The dependency's calls in the call graph. */
+  readonly backends: readonly BackendCalls[];
 }
+
+/** Whether the call graph has the callee of every call. */
+export const hasExactBackends = ({ backends }: MapDependency): boolean =>
+  backends.length > 0 && backends.every(({ about }) => about !== true);
 
 export interface ResolvedDependency extends MapDependency {
   readonly callees: readonly Callee[];
@@ -32,21 +37,26 @@ export interface Neighborhood {
   readonly hops: number;
 }
 
-export interface ServiceMapResult extends SampledCallGraph, RollupCoverage {}
+export interface ServiceMapResult extends Omit<SampledCallGraph, 'backends'>, RollupCoverage {}
 
 /** Extracts the dependencies from series that use `addressGrouping`. */
-export function findDependencies(allSeries: readonly CallSeries[]): MapDependency[] {
+export function findDependencies(
+  allSeries: readonly CallSeries[],
+  allBackends: readonly BackendCalls[] = [],
+): MapDependency[] {
   const dependencies = allSeries.filter(({ to = '', calls }) => to !== '' && sumCounts(calls) > 0);
   const toAddressKey = ({ name, to }: CallSeries): string => JSON.stringify([name, to]);
   const byAddress = Map.groupBy(dependencies, toAddressKey);
+  const byDependency = Map.groupBy(allBackends, ({ caller, kind, address }) => JSON.stringify([caller, kind, address]));
   return dependencies.map((series) => {
+    const backends = byDependency.get(JSON.stringify([series.name, series.kind, series.to])) ?? [];
     const address: SpanCondition = { kind: 'to', test: { kind: 'equals', text: series.to ?? '' } };
-    if (byAddress.get(toAddressKey(series))?.length === 1) return { series, condition: address };
+    if (byAddress.get(toAddressKey(series))?.length === 1) return { series, condition: address, backends };
     const kind: SpanCondition = {
       kind: 'span-kind',
       value: spanKinds.findIndex((kindName) => kindName === series.kind),
     };
-    return { series, condition: { kind: 'and', operands: [kind, address] } };
+    return { series, condition: { kind: 'and', operands: [kind, address] }, backends };
   });
 }
 
@@ -88,7 +98,7 @@ export function buildServiceMap(
     edge.dependencies.push(dependency);
     for (const [name, fraction] of backends) {
       if (!nodes.has(name)) nodes.set(name, { name, kind: 'service' });
-      backendEdges.push(createBackendEdge(dependency, node.name, name, fraction));
+      backendEdges.push(...createBackendEdges(dependency, node.name, name, fraction));
     }
   }
   const edges = mergeEdges([...Array.from(pendingEdges.values(), toEdge), ...backendEdges, ...callGraph.edges]);
@@ -106,7 +116,7 @@ export function buildServiceMap(
 
 /**
  * Returns the node that a dependency points to and, if several services are behind the address, the fraction of the
- * calls that each one handles.
+ * callees that each one accounts for.
  */
 function resolveTarget(
   { series: { name: caller, to: address = '', kind }, callees }: ResolvedDependency,
@@ -180,20 +190,39 @@ function sumMetrics(series: readonly CallSeries[]): EdgeMetrics {
   };
 }
 
-/** Estimates the calls that one of several services behind an address received. */
-function createBackendEdge({ series }: ResolvedDependency, from: string, to: string, fraction: number): MapEdge {
+/**
+ * Returns the calls that one of several services behind an address received. If they are not known exactly, the service
+ * gets `fraction` of the calls, and the same share of the errors as in the sample.
+ */
+function createBackendEdges(dependency: MapDependency, from: string, to: string, fraction: number): MapEdge[] {
+  const { series, backends } = dependency;
+  const ownBackends = backends.filter(({ service }) => service === to);
+  if (hasExactBackends(dependency))
+    return ownBackends.map(({ calls, errors, durations, fineDurations }) => ({
+      from,
+      to,
+      calls,
+      errors,
+      durations,
+      fineDurations,
+    }));
   const { calls, errors, durations, fineDurations } = sumMetrics([series]);
   const applyFraction = (count: number): number => Math.round(count * fraction);
-  return {
+  const sampledErrors = countErrors(backends.filter(({ service }) => service !== null));
+  const errorFraction = sampledErrors === 0 ? fraction : countErrors(ownBackends) / sampledErrors;
+  const edge: MapEdge = {
     about: true,
     from,
     to,
     calls: applyFraction(calls),
-    errors: applyFraction(errors),
+    errors: Math.min(applyFraction(calls), Math.round(errors * errorFraction)),
     durations: durations.map(applyFraction),
     fineDurations: { ...fineDurations, counts: Array.from(fineDurations.counts, applyFraction) },
   };
+  return [edge];
 }
+
+const countErrors = (backends: readonly BackendCalls[]): number => sumCounts(backends.map(({ errors }) => errors));
 
 /** Merges the edges between the same pair of nodes, and sorts them by descending calls. */
 function mergeEdges(unmergedEdges: readonly MapEdge[]): MapEdge[] {

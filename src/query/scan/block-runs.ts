@@ -62,7 +62,7 @@ export interface BlockVisitor {
   /** After a failed read, the next `visitBlockRuns` resumes at this position. */
   visitedBlockCount: number;
   add(block: OpenBlock, role: BlockRole): Iterator<void, void, void>;
-  finishRun(): void;
+  finishRun(): Iterator<void, void, void>;
 }
 
 /** Once `shouldStop` returns true, finishes the current run and stops. A full scan can stop after any block. */
@@ -81,7 +81,7 @@ export async function visitBlockRuns(
       if (block !== null) await executor.run(visitor.add(block, role));
       const isStopping = shouldStop();
       if (runStartIndex !== blocks[visitor.visitedBlockCount]?.runStartIndex || (isStopping && role === 'all')) {
-        visitor.finishRun();
+        await executor.run(visitor.finishRun());
         if (isStopping) return;
       }
     }

@@ -109,7 +109,11 @@ function getTargetNode({ from, address, callee }: Call): string {
 test('counts every call, by the service or address that it went to', async () => {
   const { nodes, edges } = await fetchMap();
   const exactEdges = edges.filter(({ about }) => about !== true);
-  const expected = Map.groupBy(calls, (call) => `${call.from} > ${getTargetNode(call)}`);
+  const proxiedCalls = calls.filter(({ address }) => address === 'proxy.svc');
+  const expected = new Map([
+    ...Map.groupBy(calls, (call) => `${call.from} > ${getTargetNode(call)}`),
+    ...Map.groupBy(proxiedCalls, ({ callee }) => `proxy.svc > ${callee}`),
+  ]);
   expect(new Map(exactEdges.map(({ from, to, calls: count, errors }) => [`${from} > ${to}`, [count, errors]]))).toEqual(
     new Map(
       [...expected].map(([name, edgeCalls]) => [
@@ -134,7 +138,8 @@ test('counts every call, by the service or address that it went to', async () =>
 
 test('the query of an edge matches exactly its spans', async () => {
   const { edges } = await fetchMap();
-  const exactEdges = edges.filter(({ about }) => about !== true);
+  // No query can select the calls that one of the services behind an address handled.
+  const exactEdges = edges.filter(({ from }) => from !== 'proxy.svc');
   for (const { query = '', calls: count, errors } of exactEdges)
     for (const [q, expected] of [
       [query, count],

@@ -1,9 +1,8 @@
 /** Builds the edges of the service map from call counts and the callees of a few sampled calls. */
 import { expect, test } from 'vitest';
 import { toSingleValueHistogram } from '../../../src/common/duration-histogram.ts';
-import type { Callee } from '../../../src/query/analysis/callee-resolver.ts';
 import { findDependencies, buildServiceMap } from '../../../src/query/analysis/service-map-builder.ts';
-import type { CallGraph } from '../../../src/query/analysis/call-graph.ts';
+import type { Callee, CallGraph } from '../../../src/query/analysis/call-graph.ts';
 import type { CallSeries } from '../../../src/query/aggregate/call-rates.ts';
 
 const createSeries = (name: string, kind: string, to: string, calls: number): CallSeries => ({
@@ -21,7 +20,7 @@ function buildMap(
   calleesByAddress: Readonly<Record<string, readonly Partial<Callee>[]>>,
   callGraph: CallGraph = { nodes: [], edges: [] },
 ): ReturnType<typeof buildServiceMap> {
-  const dependencies = findDependencies(series).map((dependency) => {
+  const dependencies = findDependencies(series, callGraph.backends).map((dependency) => {
     const callees = (calleesByAddress[dependency.series.to ?? ''] ?? []).map((callee) => ({
       ...unknownCallee,
       ...callee,
@@ -46,6 +45,22 @@ test('places services that share an address behind that address, with estimated 
   const map = buildMap([createSeries('web', 'client', 'proxy', 9)], { proxy: [{ service: 'a' }, { service: 'b' }] });
   expect(formatEdges(map)).toEqual(['web > proxy: 10', 'proxy > a: about 5', 'proxy > b: about 5']);
   expect(map.nodes).toContainEqual({ name: 'a', kind: 'service' });
+});
+
+test('attributes the errors of an address to the backends that failed in the sample', () => {
+  const series = { ...createSeries('web', 'client', 'proxy', 99), errors: [30, 0] };
+  const call = { ...unknownCallee, caller: 'web', kind: 'client', address: 'proxy', about: true as const };
+  const metrics = { calls: 8, durations: [], fineDurations: toSingleValueHistogram(2) };
+  const backends = [
+    { ...call, ...metrics, service: 'a', errors: 0 },
+    { ...call, ...metrics, service: 'b', errors: 4 },
+  ];
+  const map = buildMap([series], { proxy: [{ service: 'a' }, { service: 'b' }] }, { nodes: [], edges: [], backends });
+  expect(map.edges).toMatchObject([
+    { to: 'proxy', calls: 100, errors: 30 },
+    { to: 'a', about: true, calls: 50, errors: 0 },
+    { to: 'b', about: true, calls: 50, errors: 30 },
+  ]);
 });
 
 test('treats localhost as a separate node for each caller', () => {

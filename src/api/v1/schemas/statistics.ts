@@ -209,28 +209,48 @@ const mapNode = schemaFor<MapNode>()(
   }),
 );
 
+const callMetrics = {
+  about: [marker, 'Present if the counts are estimates.'],
+  calls: [number, 'The number of calls.'],
+  errors: [number, 'The number of failed calls.'],
+  durations: [numbers, `A histogram. ${bucketRule}`],
+  fineDurations,
+} as const;
+
 const mapEdge = schemaFor<MapEdge>()(
   object({
     from: [string, 'The calling node.'],
     to: [string, 'The called node.'],
     query: [string.optional(), 'A query for exactly these calls. Absent if the caller records no address.'],
-    about: [marker, 'Present if the counts are estimates.'],
-    calls: [number, 'The number of calls.'],
-    errors: [number, 'The number of failed calls.'],
-    durations: [numbers, `A histogram. ${bucketRule}`],
-    fineDurations,
+    ...callMetrics,
   }),
 );
 
 export const serviceMap = object({
   nodes: [z.array(mapNode), 'Services, databases, message brokers and external addresses.'],
   edges: [z.array(mapEdge), 'The calls between the nodes.'],
+  backends: [
+    z
+      .array(
+        object({
+          caller: [string, 'The calling service.'],
+          kind: [string, 'The kind of its spans.'],
+          address: [string, 'The address that it called.'],
+          service: [string.nullable(), 'The service that handled the calls. Null if it is unknown.'],
+          database: [string.nullable(), 'The database system that the caller recorded.'],
+          broker: [string.nullable(), 'The messaging system that the caller recorded.'],
+          ...callMetrics,
+        }),
+      )
+      .optional(),
+    'The calls to addresses, by the service that handled them. Present only with `addresses=false`.',
+  ],
   sample: [
     object({
       spans: [number, 'The number of spans that were read.'],
       of: [number, 'The approximate number of spans in the time range.'],
     }),
-    'The sample from which calls without an address were found.',
+    'The spans from which calls without an address were found. Both numbers are equal if all spans were read.',
   ],
   firstMs: [number.nullable(), 'When the first of these spans was stored, in milliseconds since the Unix epoch.'],
   summarisedFrom: [summarisedFrom[0].optional(), summarisedFrom[1]],

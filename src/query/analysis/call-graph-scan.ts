@@ -1,0 +1,146 @@
+/**
+ * Computes the exact call graph of a time range, in two passes over its segments, each of which is a pack or a few
+ * unpacked blocks. The first pass reads only trace IDs, and finds the last segment of each trace. The second joins each
+ * trace once it is complete. Memory therefore holds only the incomplete traces, however far apart their spans are stored.
+ */
+import { limits } from '../../common/limits.ts';
+import { nsPerMinute } from '../../common/units.ts';
+import { asIndex, type LogIndex } from '../../raft/types.ts';
+import { type Fingerprint, FingerprintTable } from '../../store/blocks/fingerprint.ts';
+import { Arena } from '../../store/packs/arena.ts';
+import type { EntryRange } from '../../store/packs/pack-format.ts';
+import { Pack } from '../../store/packs/pack.ts';
+import { PackedBlock } from '../../store/packs/packed-block.ts';
+import type { LogBlockSource, ReadView, ViewWindow } from '../read-view.ts';
+import { type OpenBlock, openBlock } from '../scan/block-cache.ts';
+import { scanConcurrency } from '../scan/candidate-blocks.ts';
+import { estimateBatchScanBytes } from '../scan/span-scan.ts';
+import type { TimeRangeNs } from '../time-range.ts';
+import type { SampledCallGraph } from './call-graph-sampler.ts';
+import { CallGraphBuilder } from './call-graph.ts';
+
+interface Segment {
+  readonly source: LogBlockSource;
+  readonly pack: EntryRange | null;
+  readonly first: LogIndex;
+  last: LogIndex;
+}
+
+/** The other side of a call is found if it starts at most this long before or after the time range. */
+const marginNs = nsPerMinute;
+/** How many times faster packed spans are joined. */
+const packSpeedup = 6;
+// These three limits bound the memory of a scan.
+const maxTraces = 1_000_000;
+const maxWaitingSpans = 200_000;
+const maxCounters = 20_000;
+/** Joining fewer spans at once would spend too much time on those that must wait. */
+const minJoinedSpans = 16_384;
+/** The speed of a scan is not extrapolated before it has used this fraction of its time. */
+const warmUpFraction = 1 / 4;
+
+export class CallGraphScanner {
+  #runningCount = 0;
+
+  /**
+   * Resolves with null if the scan would cost too much time or memory, or as soon as it appears unable to finish by the
+   * view's deadline.
+   */
+  async scan(view: ReadView, time: TimeRangeNs): Promise<SampledCallGraph | null> {
+    const windows = await view.rollupWindows({ fromNs: time.fromNs - marginNs, toNs: time.toNs + marginNs });
+    if (
+      this.#runningCount >= limits.searchesAtOnce ||
+      estimateBatchScanBytes(windows, packSpeedup) > limits.joinedBytesMax
+    )
+      return null;
+    this.#runningCount += 1;
+    try {
+      return await scanSegments(view, time, listSegments(windows.toReversed()));
+    } finally {
+      this.#runningCount -= 1;
+    }
+  }
+}
+
+/** `windows` must be ordered oldest first. */
+function listSegments(windows: readonly ViewWindow[]): Segment[] {
+  const segments: Segment[] = [];
+  for (const source of windows)
+    for (let first = source.first; first <= source.last;) {
+      const pack = source.packs?.find(first) ?? null;
+      const last = asIndex(Math.min(source.last, pack?.last ?? first));
+      const previous = segments.at(-1);
+      const isAdjacent = previous?.source.log === source.log && previous.last + 1 === first && previous.pack === pack;
+      if (isAdjacent && (pack !== null || first - previous.first < scanConcurrency)) previous.last = last;
+      else segments.push({ source, pack, first, last });
+      first = asIndex(last + 1);
+    }
+  return segments;
+}
+
+async function scanSegments(
+  view: ReadView,
+  time: TimeRangeNs,
+  segments: readonly Segment[],
+): Promise<SampledCallGraph | null> {
+  const { clock, executor, deadlineMs } = view;
+  const arena = new Arena();
+  const traces = new FingerprintTable();
+  // Traces that share a fingerprint get the later of their segments, which is harmless.
+  const lastSegments: number[] = [];
+  const recordTraces = (part: Pack | OpenBlock, segment: number): void => {
+    for (const trace of listFingerprints(part)) lastSegments[traces.add(trace as Fingerprint)] = segment;
+  };
+  for (const [number, segment] of segments.entries())
+    for await (const part of readSegment(segment, view, arena)) {
+      recordTraces(part, number);
+      if (traces.size > maxTraces || clock.monotonicMs() >= deadlineMs) return null;
+    }
+
+  const builder = new CallGraphBuilder(view.visibility, time, {
+    getLastSegment: (trace) => lastSegments[traces.find(trace)] ?? segments.length,
+  });
+  const startMs = clock.monotonicMs();
+  let nextJoinSize = minJoinedSpans;
+  for (const [number, segment] of segments.entries()) {
+    for await (const part of readSegment(segment, view, arena)) {
+      await executor.run(part instanceof Pack ? builder.addPack(part, segment) : builder.add(part, 'all'));
+      // A pack takes about as long as a segment of full blocks.
+      const allowedFraction = Math.max(warmUpFraction, (number + 1) / segments.length);
+      if (clock.monotonicMs() - startMs > allowedFraction * (deadlineMs - startMs)) return null;
+    }
+    if (builder.waitingSpanCount >= nextJoinSize) {
+      await executor.run(builder.join(number));
+      if (builder.waitingSpanCount > maxWaitingSpans) return null;
+      nextJoinSize = Math.max(minJoinedSpans, 2 * builder.waitingSpanCount);
+    }
+    if (builder.counterCount > maxCounters) return null;
+  }
+  await executor.run(builder.join());
+  const { spanCount, firstMs } = builder;
+  return { ...builder.result(), sample: { spans: spanCount, of: spanCount }, firstMs };
+}
+
+/** Yields the segment's pack, which is valid until the arena's next use. If it cannot be read directly, yields its blocks. */
+async function* readSegment(
+  { source, pack: range, first, last }: Segment,
+  { codec }: ReadView,
+  arena: Arena,
+): AsyncGenerator<Pack | OpenBlock, void, void> {
+  const pack = range === null ? null : ((await source.packs?.open(first, arena)) ?? null);
+  // Packing may have changed since the segments were listed.
+  if (pack !== null && pack.first <= first && pack.last >= last) {
+    yield pack;
+    return;
+  }
+  for (let start: number = first; start <= last; start += scanConcurrency) {
+    const indexes = Array.from({ length: Math.min(scanConcurrency, last + 1 - start) }, (_, n) => asIndex(start + n));
+    for (const block of await Promise.all(indexes.map((index) => openBlock(source, index, codec))))
+      if (block !== null) yield block;
+  }
+}
+
+function listFingerprints(part: Pack | OpenBlock): Iterable<number> {
+  if (part instanceof Pack) return part.fingerprints;
+  return part instanceof PackedBlock ? part.listFingerprints() : part.fingerprints();
+}

@@ -1,0 +1,310 @@
+/** Compares the exact call graph, over packed and unpacked blocks, with the list of calls that were sent. */
+import { afterEach, expect, test } from 'vitest';
+import { limits } from '../../../src/common/limits.ts';
+import { walkExportSync } from '../../../src/otlp/walk.ts';
+import { runSync } from '../../../src/platform/executor.ts';
+import { realCodec } from '../../../src/platform/real/codec.ts';
+import {
+  CallGraphSampler,
+  mergeCallGraphs,
+  type SampledCallGraph,
+} from '../../../src/query/analysis/call-graph-sampler.ts';
+import { CallGraphScanner } from '../../../src/query/analysis/call-graph-scan.ts';
+import type { PackSource, ReadView, RollupWindow } from '../../../src/query/read-view.ts';
+import { allTime, type TimeRangeNs } from '../../../src/query/time-range.ts';
+import { estimateMeasureBytes, listBaseMetrics } from '../../../src/query/traceql/metrics.ts';
+import { parseTraceql } from '../../../src/query/traceql/parse.ts';
+import { Visibility } from '../../../src/query/visibility.ts';
+import { emptyLog, type Entry } from '../../../src/raft/types.ts';
+import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
+import { emptyTimeRange } from '../../../src/store/blocks/block-summary.ts';
+import { removeTracesSync } from '../../../src/store/blocks/trace-removal.ts';
+import { writePack } from '../../../src/store/packs/pack-writer.ts';
+import { Pack } from '../../../src/store/packs/pack.ts';
+import { makeEntryAfter } from '../../store/entry-fixtures.ts';
+import { bytesField, fixed64Field, messageField, varintField } from '../../support/protobuf-writer.ts';
+import { SeededRandom } from '../../support/seeded-random.ts';
+import { encodeAttribute } from '../../support/shop-model.ts';
+import { createTestView, frozenClockPlatform } from '../stored-windows.ts';
+
+interface Span {
+  readonly trace: number;
+  /** Unique only within the trace. */
+  readonly id: number;
+  readonly parent: number;
+  readonly service: string;
+  readonly kind: number;
+  readonly attributes: Readonly<Record<string, string>>;
+  readonly isError: boolean;
+  readonly startNs: bigint;
+}
+
+/** A call that `span` represents. If it needs a `peer` that is hidden, it is named `nameWithoutPeer` or disappears. */
+interface Call {
+  readonly name: string;
+  readonly span: Span;
+  readonly peer?: Span;
+  readonly nameWithoutPeer?: string;
+}
+
+const [internal, server, client, producer, consumer] = [1, 2, 3, 4, 5];
+/** Enough spans for several joins before the last. */
+const traceCount = 6_000;
+const spansPerBlock = 400;
+const entriesPerPack = 12;
+const entriesPerWindow = 16;
+const baseNs = 1_800_000_000_000_000_000n;
+const random = new SeededRandom(7);
+const spans: Span[] = [];
+const calls: Call[] = [];
+
+function generateTrace(trace: number): void {
+  let spanCount = 0;
+  const add = (service: string, kind: number, parent: number, overrides: Partial<Span> = {}): Span => {
+    spanCount += 1;
+    const startNs = baseNs + BigInt(trace * 10 + random.below(5_000)) * 1_000_000n;
+    const isError = random.below(9) === 0;
+    const span = { trace, id: spanCount, parent, service, kind, attributes: {}, isError, startNs, ...overrides };
+    spans.push(span);
+    return span;
+  };
+  const addServer = (service: string, call: Span): Span =>
+    random.below(5) === 0 ? add(service, server, call.parent, { id: call.id }) : add(service, server, call.id);
+  const root = add('web', server, 0);
+
+  const cartCall = add('web', client, root.id);
+  const cart = addServer('cart', cartCall);
+  calls.push({ name: 'web > cart', span: cart, peer: cartCall });
+  calls.push({ name: 'cart > redis', span: add('cart', client, cart.id, { attributes: { 'db.system': 'redis' } }) });
+
+  const backend = random.pick(['healthy', 'healthy', 'failing', null]);
+  const span = add('web', client, root.id, {
+    attributes: { 'server.address': 'proxy' },
+    isError: backend !== 'healthy',
+  });
+  const name = `web > proxy > ${backend}`;
+  if (backend === null) calls.push({ name, span });
+  else calls.push({ name, span, peer: addServer(backend, span), nameWithoutPeer: 'web > proxy > null' });
+
+  if (trace % 4 !== 0) return;
+  const attributes = { 'messaging.system': 'kafka' };
+  const message = add('cart', producer, add('cart', internal, cart.id).id, { attributes });
+  calls.push({ name: 'cart > kafka', span: message });
+  calls.push({ name: 'kafka > mail', span: add('mail', consumer, message.id, { attributes }) });
+}
+
+function encodeId(value: number, length: number): Buffer {
+  const id = Buffer.alloc(length);
+  id.writeUInt32BE(value, length - 4);
+  return id;
+}
+
+function encodeSpan({ trace, id, parent, service, kind, attributes, isError, startNs }: Span): Uint8Array {
+  const fields = [
+    bytesField(1, encodeId(trace, 16)),
+    bytesField(2, encodeId(id, 8)),
+    ...(parent === 0 ? [] : [bytesField(4, encodeId(parent, 8))]),
+    varintField(6, kind),
+    // A pack stores a span with a repeated field verbatim.
+    ...((trace + id) % 50 === 0 ? [fixed64Field(7, startNs)] : []),
+    fixed64Field(7, startNs),
+    fixed64Field(8, startNs + BigInt(trace) * 1_000_000n),
+    ...Object.entries(attributes).map(([key, value]) => encodeAttribute(9, key, value)),
+    ...(isError ? [messageField(15, [varintField(3, 2)])] : []),
+  ];
+  return messageField(1, [
+    messageField(1, [encodeAttribute(1, 'service.name', service)]),
+    messageField(2, [messageField(2, fields)]),
+  ]);
+}
+
+/** Most spans are stored near the rest of their trace. Some are stored anywhere in the log, and some twice. */
+function createEntries(): Entry[] {
+  const storedSpans = spans
+    .flatMap((span) => (random.below(40) === 0 ? [span, span] : [span]))
+    .map((span) => ({
+      span,
+      position: random.below(30) === 0 ? random.below(traceCount) : span.trace + random.below(99),
+    }))
+    .toSorted((a, b) => a.position - b.position);
+  const log: Entry[] = [];
+  for (let start = 0; start < storedSpans.length; start += spansPerBlock) {
+    const request = Buffer.concat(storedSpans.slice(start, start + spansPerBlock).map(({ span }) => encodeSpan(span)));
+    const timeMs = Number(baseNs / 1_000_000n) + start;
+    const builder = new BlockBuilder({ codec: realCodec, bootId: 'ab'.repeat(16), frameRawBytesTarget: 8_192 });
+    builder.add(request, walkExportSync(request, limits));
+    log.push(makeEntryAfter(log.at(-1) ?? emptyLog, { timeMs, payload: builder.seal(start, timeMs).payload }));
+  }
+  return log;
+}
+
+const split = <Item>(items: readonly Item[], length: number): Item[][] => [
+  ...Map.groupBy(items, (_, index) => Math.floor(index / length)).values(),
+];
+
+for (let trace = 1; trace <= traceCount; trace += 1) generateTrace(trace);
+const entries = createEntries();
+const records = split(entries, entriesPerPack).map((run) => runSync(writePack(run, realCodec)));
+const packs = records.map((record) => new Pack(record, realCodec));
+const totalBytes = entries.reduce((sum, { payload }) => sum + payload.length, 0);
+
+/** Only the packs that `isPacked` selects by number are listed, and they are never read as entries. */
+function createWindows(isPacked: (pack: number) => boolean): RollupWindow[] {
+  const toPackNumber = (index: number): number => Math.floor((index - 1) / entriesPerPack);
+  const source: PackSource = {
+    find: (index) => (isPacked(toPackNumber(index)) ? (packs[toPackNumber(index)] ?? null) : null),
+    open: async (index, arena) => new Pack(records[toPackNumber(index)] as Uint8Array, realCodec, arena),
+  };
+  return split(entries, entriesPerWindow)
+    .map((run): RollupWindow => ({
+      log: '',
+      first: (run[0] as Entry).index,
+      last: (run.at(-1) as Entry).index,
+      bytes: run.reduce((sum, { payload }) => sum + payload.length, 0),
+      timeMs: 0,
+      times: { near: emptyTimeRange, far: emptyTimeRange },
+      resentSpans: [],
+      hour: null,
+      packs: source,
+      readRollups: async () => null,
+      summary: async () => null,
+      filterShard: async () => null,
+      read: async (index) => (source.find(index) === null ? (entries[index - 1] ?? null) : null),
+    }))
+    .toReversed();
+}
+
+const unpacked = createWindows(() => false);
+const packed = createWindows(() => true);
+const mixed = createWindows((pack) => pack % 2 === 0);
+
+const scan = (view: ReadView, time = allTime): Promise<SampledCallGraph | null> =>
+  new CallGraphScanner().scan(view, time);
+
+function expectSentCalls(
+  graph: SampledCallGraph | null,
+  { fromNs, toNs }: TimeRangeNs,
+  isVisible: (span: Span) => boolean,
+): void {
+  const isCounted = (span: Span): boolean => isVisible(span) && span.startNs >= fromNs && span.startNs <= toNs;
+  const expected: Record<string, unknown> = {};
+  for (const [name, group] of Map.groupBy(
+    calls.filter(({ span }) => isCounted(span)),
+    (call) => (call.peer === undefined || isVisible(call.peer) ? call.name : call.nameWithoutPeer),
+  )) {
+    const longestNs = Math.max(...group.map(({ span }) => span.trace)) * 1e6;
+    if (name !== undefined) expected[name] = [group.length, group.filter(({ span }) => span.isError).length, longestNs];
+  }
+  const { edges = [], backends = [], sample } = graph ?? {};
+  const rows = [
+    ...edges.map((edge) => ({ ...edge, name: `${edge.from} > ${edge.to}` })),
+    ...backends.map((backend) => ({ ...backend, name: `${backend.caller} > ${backend.address} > ${backend.service}` })),
+  ];
+  expect(
+    Object.fromEntries(rows.map((row) => [row.name, [row.calls, row.errors, row.fineDurations.longestNs]])),
+  ).toEqual(expected);
+  expect(rows.filter(({ about }) => about === true)).toEqual([]);
+  const spanCount = spans.filter(isCounted).length;
+  expect(sample).toEqual({ spans: spanCount, of: spanCount });
+}
+
+const { joinedBytesMax } = limits;
+afterEach(() => void Object.assign(limits, { joinedBytesMax }));
+
+test.each([
+  { title: 'all spans', time: allTime, services: null },
+  {
+    title: 'a time range that splits traces',
+    time: { fromNs: baseNs + 20_000_000_000n, toNs: baseNs + 45_000_000_000n },
+    services: null,
+  },
+  { title: 'a restricted client', time: allTime, services: new Set(['web', 'healthy', 'mail']) },
+])('counts each call once for $title, however the blocks are stored', async ({ time, services }) => {
+  const visibility = Visibility.forServices(services);
+  const [graph = null, ...others] = await Promise.all(
+    [unpacked, packed, mixed].map((windows) => scan(createTestView(windows, frozenClockPlatform, visibility), time)),
+  );
+  expectSentCalls(graph, time, ({ service }) => visibility.allowsService(service));
+  expect(others).toEqual([graph, graph]);
+  expect(packs.every((pack) => pack.rows.rowShape.some((shape) => pack.isVerbatim(shape)))).toBe(true);
+});
+
+test('omits deleted traces, whose packs are read as entries', async () => {
+  const evenTraces = {
+    has: (bytes: Uint8Array, offset = 0) => (bytes[offset + 15] as number) % 2 === 0,
+    hasFingerprint: () => true,
+  };
+  const windows = packed.map((window): RollupWindow => ({
+    ...window,
+    packs: { ...(window.packs as PackSource), open: async () => null },
+    read: async (index) => {
+      const entry = entries[index - 1] as Entry;
+      return { ...entry, payload: removeTracesSync(entry.payload, evenTraces, realCodec) };
+    },
+  }));
+  expectSentCalls(await scan(createTestView(windows)), allTime, ({ trace }) => trace % 2 === 1);
+});
+
+test('scans more data if it is packed', async () => {
+  Object.assign(limits, { joinedBytesMax: totalBytes / 4 });
+  expect(await scan(createTestView(unpacked))).toBeNull();
+  expect(await scan(createTestView(packed))).not.toBeNull();
+});
+
+test('gives up well before a deadline that it cannot meet', async () => {
+  let readCount = 0;
+  const windows = unpacked.map((window): RollupWindow => ({
+    ...window,
+    read: (index) => {
+      readCount += 1;
+      return window.read(index);
+    },
+  }));
+  // Each block is read twice, and each read takes a millisecond.
+  const view = { ...createTestView(windows), clock: { monotonicMs: () => readCount } };
+  expect(await scan({ ...view, deadlineMs: 1.8 * entries.length })).toBeNull();
+  expect(readCount).toBeLessThan(1.4 * entries.length);
+});
+
+test('limits the number of concurrent scans', async () => {
+  const scanner = new CallGraphScanner();
+  const view = createTestView(packed.slice(0, 1));
+  const graphs = await Promise.all(
+    Array.from({ length: limits.searchesAtOnce + 1 }, () => scanner.scan(view, allTime)),
+  );
+  expect(graphs.filter((graph) => graph === null)).toHaveLength(1);
+  expect(await scanner.scan(view, allTime)).toEqual(graphs[0]);
+});
+
+test('the sampler finds the same calls if it reads every block', async () => {
+  expect(await new CallGraphSampler(Infinity).sample(createTestView(mixed), allTime)).toEqual(
+    await scan(createTestView(packed)),
+  );
+});
+
+test('a gateway keeps the counts of its cells exact only if no trace is split and no cell estimated them', async () => {
+  const graph = (await scan(createTestView(packed))) as SampledCallGraph;
+  const listMarkers = (rows: readonly { readonly about?: true }[] = []): unknown[] => [
+    ...new Set(rows.map(({ about }) => about)),
+  ];
+  expectSentCalls(mergeCallGraphs([graph], 1), allTime, () => true);
+  expect(listMarkers(mergeCallGraphs([graph, graph], 0.5).backends)).toEqual([true]);
+  const { backends: _, ...olderGraph } = graph;
+  const estimate = { ...olderGraph, edges: graph.edges.map((edge) => ({ ...edge, about: true as const })) };
+  const { edges, backends } = mergeCallGraphs([graph, estimate], 1);
+  expect([listMarkers(edges), listMarkers(backends)]).toEqual([[true], [true]]);
+});
+
+test('a TraceQL metric is cheaper over packs if their columns suffice', () => {
+  const grid = { firstNs: baseNs, stepNs: 10_000_000_000n, count: 7, afterNs: baseNs - 1n };
+  const estimate = (query: string, windows: readonly RollupWindow[]): number[] => {
+    const scanWindows = windows.map((window) => ({ ...window, boundNs: 0n, hasDeletedSpans: async () => false }));
+    const view = { ...createTestView(windows), windows: () => scanWindows };
+    return listBaseMetrics(parseTraceql(query)).map(({ spans: stage, metric }) =>
+      Math.round(totalBytes / estimateMeasureBytes(stage, metric, grid, view)),
+    );
+  };
+  expect(estimate('{ kind = server } | rate() by (name)', unpacked)).toEqual([1]);
+  expect(estimate('{ kind = server } | rate() by (name)', packed)).toEqual([12]);
+  expect(estimate('{ kind = server } | rate() by (rootName)', packed)).toEqual([1]);
+});
