@@ -45,7 +45,7 @@ describe('the ballast file', () => {
 });
 
 describe('a follower', () => {
-  test('with low space rejects exports, but still appends, votes and serves reads (invariant P9)', async () => {
+  test('with low space rejects exports, but still appends, votes and serves reads (invariant Z9)', async () => {
     const fixture = await startClusterWithBallast();
     const { cluster, leader, followers } = fixture;
     const [low, healthy] = followers;
@@ -160,7 +160,7 @@ describe('a leader', () => {
 });
 
 describe('a completely full disk', () => {
-  test('stops the node with a clear error; it restarts by deleting its ballast, and recovers once there is space (invariant P10)', async () => {
+  test('stops the node with a clear error; it restarts by deleting its ballast, and recovers once there is space (invariant Z10)', async () => {
     const fixture = await startClusterWithBallast();
     const { cluster, followers } = fixture;
     const [full, healthy] = followers;

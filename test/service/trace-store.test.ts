@@ -81,7 +81,7 @@ describe('startup', () => {
     ['unreadable', (node: IsolatedNode) => [0, 1, 2, 3].forEach((slot) => node.corruptSlot(slot))],
     ['lost', (node: IsolatedNode) => node.machine.disk.slotFiles.delete('hard-state')],
   ])(
-    'starts as a new non-voting incarnation if the hard state is %s, and leaves the log intact (rule A3, invariant P6)',
+    'starts as a new non-voting incarnation if the hard state is %s, and leaves the log intact (rule A3, invariant Z6)',
     async (_, damage) => {
       const node = new IsolatedNode();
       const entries = createThreeEntries();

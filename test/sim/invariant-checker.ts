@@ -233,7 +233,7 @@ export class InvariantChecker {
     const describeMessage = (): string => `${raft.type} of ${from} in term ${raft.term}`;
     assertInvariant(
       hardState.term >= raft.term,
-      () => `P1: ${describeMessage()} left before the term was durable (${hardState.term})`,
+      () => `Z1: ${describeMessage()} left before the term was durable (${hardState.term})`,
     );
     if (raft.type === 'heartbeat') {
       const rounds = this.#getSentRounds(raft.from, raft.term);
@@ -260,21 +260,21 @@ export class InvariantChecker {
     if (raft.type === 'vote')
       assertInvariant(
         hardState.vote === raft.from,
-        () => `P1: ${describeMessage()} left before its own vote was durable`,
+        () => `Z1: ${describeMessage()} left before its own vote was durable`,
       );
     if (raft.type === 'vote-reply' && raft.granted) {
-      assertInvariant(hardState.vote === raft.to, () => `P1: ${describeMessage()} left before the vote was durable`);
+      assertInvariant(hardState.vote === raft.to, () => `Z1: ${describeMessage()} left before the vote was durable`);
       this.#checkVote(describeMessage(), `${raft.to} ${raft.term}`, raft.term, hardState.promised);
     }
     if (raft.type === 'append-reply' && raft.result.accepted && raft.result.match > 0) {
       const { match } = raft.result;
       assertInvariant(
         this.#damaged.has(from) || this.#hasIndex(from, match),
-        () => `P2: ${describeMessage()} acknowledged entry ${match}, which is not on its disk`,
+        () => `Z2: ${describeMessage()} acknowledged entry ${match}, which is not on its disk`,
       );
       assertInvariant(
         hardState.promised.index >= match || hardState.promised.term > (disk.entry(match)?.term ?? 0),
-        () => `P2: ${describeMessage()} acknowledged entry ${match}, which it had not promised`,
+        () => `Z2: ${describeMessage()} acknowledged entry ${match}, which it had not promised`,
       );
     }
   }
@@ -342,7 +342,7 @@ export class InvariantChecker {
     assertInvariant(
       last.term > durableTail.term || (last.term === durableTail.term && last.index >= durableTail.index),
       () =>
-        `P4: ${description} is for a log that ends at ${last.index}@${last.term}, below its promise ${durableTail.index}@${durableTail.term}`,
+        `Z4: ${description} is for a log that ends at ${last.index}@${last.term}, below its promise ${durableTail.index}@${durableTail.term}`,
     );
   }
 
@@ -439,7 +439,7 @@ export class InvariantChecker {
     this.#terms.set(boot, term);
     assertInvariant(
       replica.lostTail === null || role === 'follower',
-      () => `P4: ${id} is a ${role} while it lacks what it promised`,
+      () => `Z4: ${id} is a ${role} while it lacks what it promised`,
     );
     this.#checkCurrentConfiguration(id, replica);
     this.#checkDurableTail(id, replica);
@@ -579,7 +579,7 @@ export class InvariantChecker {
     assertInvariant(
       coversLostTail,
       () =>
-        `P3: ${id} is recovering entry ${lostTail.index} of term ${lostTail.term}, but its hard state promises only ${durableTail?.index}`,
+        `Z3: ${id} is recovering entry ${lostTail.index} of term ${lostTail.term}, but its hard state promises only ${durableTail?.index}`,
     );
   }
 
@@ -609,7 +609,7 @@ export class InvariantChecker {
     assertInvariant(
       stored?.hash === existing.hash,
       () =>
-        `P8: the hard state of ${id} says that ${commit} is committed, but its disk holds ${stored === null ? 'no' : 'another'} entry there`,
+        `Z8: the hard state of ${id} says that ${commit} is committed, but its disk holds ${stored === null ? 'no' : 'another'} entry there`,
     );
   }
 
@@ -620,12 +620,12 @@ export class InvariantChecker {
   #checkNoRegression(id: NodeId, previous: HardState, hardState: HardState): void {
     assertInvariant(
       hardState.term >= previous.term,
-      () => `P5: the hard state of ${id} went back from term ${previous.term} to ${hardState.term}`,
+      () => `Z5: the hard state of ${id} went back from term ${previous.term} to ${hardState.term}`,
     );
     const [oldTail, newTail] = [previous.promised, hardState.promised];
     assertInvariant(
       newTail.term > oldTail.term || newTail.index >= oldTail.index,
-      () => `P3: ${id} had promised ${oldTail.index}@${oldTail.term}, and now only ${newTail.index}@${newTail.term}`,
+      () => `Z3: ${id} had promised ${oldTail.index}@${oldTail.term}, and now only ${newTail.index}@${newTail.term}`,
     );
   }
 

@@ -1,5 +1,5 @@
 /**
- * The invariants of Quorate. Code cites them as `invariant P2`. Rules such as `rule A5` are in docs/protocol.md, and
+ * The invariants of Quorate. Code cites them as `invariant Z2`. Rules such as `rule A5` are in docs/protocol.md, and
  * bugs such as `bug m8` in test/raft/known-bugs.ts. No name appears in more than one of these lists.
  *
  * The simulator checks most invariants after every step and on every message, and inspects the simulated disks
@@ -21,16 +21,16 @@ export const invariants = {
   O9: 'Entry timestamps never decrease along the log, regardless of clock behavior.',
 
   // Durability
-  P1: "A message of term T is sent only after the sender's hard state durably holds term T, and the sender's vote in that term.",
-  P2: 'An entry that a replica acknowledges is on its disk, and the durable tail in its hard state covers that entry.',
-  P3: 'The durable tail is never overwritten with an earlier one. This matters most while a replica is recovering.',
-  P4: 'A recovering replica compares candidates with its durable tail, does not campaign, and acknowledges only the entries that it holds.',
-  P5: 'After a crash, a node reads the last hard state whose write had completed, or one whose write was issued later. Its term never decreases.',
-  P6: 'An unreadable hard state turns the data directory into a new incarnation, which is not a voter.',
-  P7: 'A failed write to the log or the hard state stops the process. No write is retried on that handle.',
-  P8: "The commit index in the hard state is at most the last durable index at which this log matches the leader's. The entry at that index is therefore on this disk, and is the committed one.",
-  P9: 'Below `--free-space-min`, a node accepts no data from clients, and appends none as leader. Below the second threshold, the reserve, it appends no blocks at all. A request that is rejected for lack of space never stores any of its data.',
-  P10: 'A full disk stops a node at most once each time that the disk fills up. On the next start, the node deletes its ballast to make room, or waits until there is space.',
+  Z1: "A message of term T is sent only after the sender's hard state durably holds term T, and the sender's vote in that term.",
+  Z2: 'An entry that a replica acknowledges is on its disk, and the durable tail in its hard state covers that entry.',
+  Z3: 'The durable tail is never overwritten with an earlier one. This matters most while a replica is recovering.',
+  Z4: 'A recovering replica compares candidates with its durable tail, does not campaign, and acknowledges only the entries that it holds.',
+  Z5: 'After a crash, a node reads the last hard state whose write had completed, or one whose write was issued later. Its term never decreases.',
+  Z6: 'An unreadable hard state turns the data directory into a new incarnation, which is not a voter.',
+  Z7: 'A failed write to the log or the hard state stops the process. No write is retried on that handle.',
+  Z8: "The commit index in the hard state is at most the last durable index at which this log matches the leader's. The entry at that index is therefore on this disk, and is the committed one.",
+  Z9: 'Below `--free-space-min`, a node accepts no data from clients, and appends none as leader. Below the second threshold, the reserve, it appends no blocks at all. A request that is rejected for lack of space never stores any of its data.',
+  Z10: 'A full disk stops a node at most once each time that the disk fills up. On the next start, the node deletes its ballast to make room, or waits until there is space.',
 
   // Identity
   W1: 'A cluster is bootstrapped only when all members of `--cluster` report that they are empty. The member with the lowest ID bootstraps it.',

@@ -219,7 +219,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     file: core,
     find: 'const match = asIndex(Math.min(this.#matchIndex, this.#log.durable));',
     replace: 'const match = this.#matchIndex;',
-    caughtBy: ['P2'],
+    caughtBy: ['Z2'],
   },
   {
     id: 'vote-not-persisted',
@@ -228,7 +228,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     file: replica,
     find: 'vote: this.#core.vote,',
     replace: 'vote: null,',
-    caughtBy: ['P1'],
+    caughtBy: ['Z1'],
   },
   {
     id: 'vote-before-ballot',
@@ -237,7 +237,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     file: replica,
     find: 'this.#heldMessages.findIndex(\n      ({ termVoteVersion }) => termVoteVersion > this.#durableTermVoteVersion,\n    )',
     replace: '-1',
-    caughtBy: ['P1'],
+    caughtBy: ['Z1'],
   },
   {
     id: 'older-term-counted',
@@ -282,7 +282,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     file: replica,
     find: 'return lostTail === null || RaftLog.isUpToDate(this.#durableTail, lostTail) ? this.#durableTail : lostTail;',
     replace: 'return this.#durableTail;',
-    caughtBy: ['P3'],
+    caughtBy: ['Z3'],
   },
   {
     id: 'found-batch-unpromised',
@@ -291,7 +291,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     file: replica,
     find: 'await replica.#writeHardState();',
     replace: '',
-    caughtBy: ['P2'],
+    caughtBy: ['Z2'],
   },
   {
     id: 'persisted-commit-ahead',
@@ -300,7 +300,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     file: replica,
     find: 'Math.min(this.#core.commit, this.#core.durable)',
     replace: 'Math.min(this.#core.commit, this.#durableTail.index)',
-    caughtBy: ['P8', 'O4', 'L5'],
+    caughtBy: ['Z8', 'O4', 'L5'],
   },
   {
     id: 'truncate-without-conflict',
@@ -309,7 +309,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     file: 'src/raft/log.ts',
     find: 'const firstNewOffset = entries.findIndex((entry) => this.termAt(entry.index) !== entry.term);',
     replace: 'const firstNewOffset = entries.length > 0 ? 0 : -1;',
-    caughtBy: ['L5', 'O1', 'O2', 'O3', 'O4', 'O5', 'O6', 'O7', 'P1', 'P2', 'P3'],
+    caughtBy: ['L5', 'O1', 'O2', 'O3', 'O4', 'O5', 'O6', 'O7', 'Z1', 'Z2', 'Z3'],
   },
   {
     id: 'fallen-back-log-believed',
@@ -336,7 +336,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     file: core,
     find: 'return this.#lostTail ?? this.#log.last;',
     replace: 'return this.#log.last;',
-    caughtBy: ['P4', 'O5', 'O6'],
+    caughtBy: ['Z4', 'O5', 'O6'],
   },
   {
     id: 'recovering-candidate',
@@ -345,7 +345,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     file: core,
     find: 'return this.#lostTail === null && (isVoter(',
     replace: 'return (isVoter(',
-    caughtBy: ['P4'],
+    caughtBy: ['Z4'],
   },
   {
     id: 'transfer-not-caught-up',
@@ -390,7 +390,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     file: core,
     find: 'if (term > this.#term) this.#setTermAndVote(term, null);',
     replace: 'if (term > this.#term) this.#setTermAndVote(term, null);\n    else this.#vote = null;',
-    caughtBy: ['L5', 'O2', 'P1', 'P5'],
+    caughtBy: ['L5', 'O2', 'Z1', 'Z5'],
   },
   {
     id: 'no-election-restriction',
@@ -399,7 +399,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     file: 'src/raft/log.ts',
     find: 'return candidate.term > tail.term || (candidate.term === tail.term && candidate.index >= tail.index);',
     replace: 'return true;',
-    caughtBy: ['P4', 'O4', 'O5', 'O6', 'P3'],
+    caughtBy: ['Z4', 'O4', 'O5', 'O6', 'Z3'],
   },
   {
     id: 'read-before-first-commit',
@@ -435,7 +435,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     file: core,
     find: 'const index = Math.min(Math.max(commit, this.#readIndex), this.#matchIndex);',
     replace: 'const index = Math.min(Math.max(commit, this.#readIndex), this.#log.last.index);',
-    caughtBy: ['O4', 'O5', 'O6', 'O7', 'P8', 'L5'],
+    caughtBy: ['O4', 'O5', 'O6', 'O7', 'Z8', 'L5'],
   },
   {
     id: 'lost-voter-returns',
@@ -481,7 +481,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     file: 'src/store/log/hard-state.ts',
     find: 'for (let copy = 1; copy < copyCount; copy += 1) this.#buffer.copyWithin(copy * slotBytes, 0, slotBytes);',
     replace: '',
-    caughtBy: ['L5', 'P3', 'P5', 'O2', 'L1'],
+    caughtBy: ['L5', 'Z3', 'Z5', 'O2', 'L1'],
   },
   {
     id: 'recovered-too-early',
@@ -490,7 +490,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     file: core,
     find: 'matched >= this.#lostTail.index) this.#lostTail = null;',
     replace: 'matched > 0) this.#lostTail = null;',
-    caughtBy: ['P3', 'O5', 'O6'],
+    caughtBy: ['Z3', 'O5', 'O6'],
   },
   {
     id: 'partial-ack',
@@ -575,7 +575,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     file: 'src/store/log/log-storage.ts',
     find: 'await this.kvStore.batch(operations, { sync: true });',
     replace: 'await this.kvStore.batch(operations, { sync: true }).catch(() => undefined);',
-    caughtBy: ['P2', 'P8', 'O5'],
+    caughtBy: ['Z2', 'Z8', 'O5'],
   },
   {
     id: 'frame-unchecked',
@@ -584,7 +584,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     file: 'src/replication/transport/frame.ts',
     find: "if (view.getUint32(8) !== computeChecksum(buffered.subarray(0, 8), header))\n      throw new FrameError('frame checksum mismatch');",
     replace: '',
-    caughtBy: ['R1', 'R5', 'P1', 'P2', 'O2', 'L5', 'O4', 'O5'],
+    caughtBy: ['R1', 'R5', 'Z1', 'Z2', 'O2', 'L5', 'O4', 'O5'],
   },
   {
     id: 'scrub-passes-over-damage',
@@ -683,7 +683,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     file: 'src/raft/log.ts',
     find: '    this.#durable = asIndex(0);\n    this.#truncations.push({ sequence: this.#sequence + 1, from: asIndex(1) });',
     replace: '    this.#durable = position.index;',
-    caughtBy: ['P2', 'O5'],
+    caughtBy: ['Z2', 'O5'],
   },
   {
     id: 'expired-waited-for',

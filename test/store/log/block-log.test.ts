@@ -219,7 +219,7 @@ describe('block log', () => {
   );
 
   test(
-    'rejects every call after a failed write (rule A5, invariant P7)',
+    'rejects every call after a failed write (rule A5, invariant Z7)',
     withMachine(async (machine) => {
       const { log } = await createLog(machine, makeChain(2));
       machine.disk.fail('log', 'io');
