@@ -19,7 +19,7 @@ import {
 } from '../../src/raft/types.ts';
 import { limits } from '../../src/common/limits.ts';
 import { decodeConfiguration } from '../../src/store/log/configuration-record.ts';
-import type { EntryOnDisk } from './disk-view.ts';
+import type { EntryOnDisk } from './entry-on-disk.ts';
 
 export class ConfigurationTracker {
   /** In index order. Empty until the cluster is bootstrapped. */

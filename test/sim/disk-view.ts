@@ -1,37 +1,36 @@
 /**
  * The durable state of one simulated disk: what would survive a power loss now. It is read directly from the disk,
- * without relying on the node under test.
+ * without relying on the node under test. Packed entries appear like all others.
  */
 import { localStoreNames } from '../../src/replication/ap/local-log.ts';
-import { minFormatLevelForRollups, getRequiredFormatLevel } from '../../src/raft/format-level.ts';
-import { asIndex, type Configuration, type Entry, type EntryKind, type LogIndex } from '../../src/raft/types.ts';
-import { BlockReader } from '../../src/store/blocks/block-reader.ts';
+import { asIndex, type LogIndex } from '../../src/raft/types.ts';
 import { type BaseRecord, decodeBaseRecord } from '../../src/store/log/base-record.ts';
-import { decodeEntry, hashPayload } from '../../src/store/log/entry.ts';
-import { decodeConfiguration } from '../../src/store/log/configuration-record.ts';
 import { type HardState, hardStateSlots, readHardState } from '../../src/store/log/hard-state.ts';
 import { baseKey, entriesEndKey, entryKey, parseEntryKey } from '../../src/store/log/log-keys.ts';
-import { simCodec } from './platform/codec.ts';
+import type { PackInfo } from '../../src/store/packs/pack-catalog.ts';
+import { packStoreName } from '../../src/store/packs/pack-store.ts';
+import { type EntryOnDisk, tryDecodeEntry } from './entry-on-disk.ts';
+import { listIndexes, listPackVersions, type PackOnDisk, PackView, parseRange, tryDecodeInfo } from './pack-view.ts';
 import type { SimDiskState } from './platform/disk-state.ts';
 import type { Batch, KeyValueState } from './platform/key-value-state.ts';
 import { fromByteKey, toByteKey, type ByteKey } from './platform/ordered-bytes.ts';
 
-export interface EntryOnDisk {
-  readonly index: LogIndex;
-  readonly hash: string;
-  readonly previousHash: string;
-  readonly term: number;
-  readonly kind: EntryKind;
-  readonly payload: Uint8Array;
-  /** True if deleted traces have been purged from the payload. */
-  readonly isRewritten: boolean;
-  /** The format level that a binary needs to read this entry. */
-  readonly formatLevel: number;
-  /** Size of the stored record. */
-  readonly bytes: number;
-  readonly configuration: Configuration | null;
-  /** For a configuration entry, the index of the previous configuration. Otherwise null. */
-  readonly previousConfiguration: LogIndex | null;
+/** A durable batch that changes the pack catalog or the pack store. */
+export interface PackChange {
+  /** The catalog records that the batch writes. */
+  readonly records: readonly PackInfo[];
+  /** The intact entries in the affected ranges before the batch. */
+  readonly previousEntries: ReadonlyMap<LogIndex, EntryOnDisk>;
+  /** The entries that the batch puts into the log store, and those that it deletes from there. */
+  readonly writtenIndexes: ReadonlySet<LogIndex>;
+  readonly deletedIndexes: ReadonlySet<LogIndex>;
+}
+
+export interface DiskObserver {
+  /** Called for each entry as it becomes durable, but not when it moves into a pack or out of one. */
+  onWritten(entry: EntryOnDisk): void;
+  /** Called after the batch has taken effect. */
+  onPacksChanged(change: PackChange): void;
 }
 
 type CountedHardState = { readonly state: HardState; readonly counter: number };
@@ -41,7 +40,7 @@ const emptySlots: readonly Uint8Array[] = Array.from({ length: hardStateSlots.sl
 
 export class DiskView {
   readonly #disk: SimDiskState;
-  readonly #onWritten: (entry: EntryOnDisk) => void;
+  readonly #observer: DiskObserver;
   /** The latest durable hard state, cached for one version of its file. */
   #hardState: { readonly file: object; readonly version: number; readonly newest: CountedHardState | null } | null =
     null;
@@ -51,16 +50,20 @@ export class DiskView {
   readonly #decoded = new Map<Uint8Array, EntryOnDisk>();
   #inPlaceChanges = 0;
   #version = 0;
-  /** The durable entries of the log, or null if they must be reloaded. */
+  /** The durable entries of the log store, or null if they must be reloaded. */
   #entries: Map<LogIndex, EntryOnDisk> | null = null;
   #base: BaseRecord | null = null;
   #indexWrittenBelowBase: LogIndex | null = null;
   #log: KeyValueState | null = null;
+  #packStore: KeyValueState | undefined;
+  /** Null if the packs must be reloaded. */
+  #packs: PackView | null = null;
+  /** The change that the current batch is making. */
+  #packChange: PackChange | null = null;
 
-  /** `onWritten` is called for each entry as it becomes durable. */
-  constructor(disk: SimDiskState, onWritten: (entry: EntryOnDisk) => void) {
+  constructor(disk: SimDiskState, observer: DiskObserver) {
     this.#disk = disk;
-    this.#onWritten = onWritten;
+    this.#observer = observer;
   }
 
   /** Returns the latest durable hard state, or null if there is none. */
@@ -102,8 +105,23 @@ export class DiskView {
 
   /** Returns a durable entry above the base, or null if it is missing or corrupt. */
   entry(index: LogIndex): EntryOnDisk | null {
-    const entry = this.#loadEntries().get(index) ?? null;
+    const entry = this.#findEntry(index);
     return index > (this.#base?.position.index ?? 0) ? entry : null;
+  }
+
+  #findEntry(index: LogIndex): EntryOnDisk | null {
+    const pack = this.packs.find(index);
+    return (pack === null ? this.#loadEntries().get(index) : pack.entries?.[index - pack.first]) ?? null;
+  }
+
+  get packs(): PackView {
+    const entries = this.#loadEntries();
+    return (this.#packs ??= new PackView(this.#disk.keyValue('log'), this.#packStore, (index) => entries.has(index)));
+  }
+
+  /** Every version of every pack whose bytes are still on the disk. */
+  get packVersions(): readonly PackOnDisk[] {
+    return listPackVersions(this.#disk.keyValues.get(packStoreName));
   }
 
   /** Increases whenever the log on this disk changes. */
@@ -131,28 +149,28 @@ export class DiskView {
   /** Number of entries at or below the base that still take up space. */
   get trimmedEntryCount(): number {
     const { base } = this;
-    return [...this.#loadEntries().keys()].filter((index) => index <= base).length;
+    const indexes = [...this.#loadEntries().keys(), ...this.packs.packs.flatMap(listIndexes)];
+    return indexes.filter((index) => index <= base).length;
   }
 
   /**
    * Returns the highest index that is followed by at least `tailBytes` of entries, but never less than the base of a
-   * non-empty log.
+   * non-empty log. The result is never inside a pack, because damage to a pack affects all of its entries.
    */
   findIndexBeforeTail(tailBytes: number): number {
-    const entries = this.#loadEntries();
-    let index = Math.max(0, ...entries.keys());
+    const { packs } = this;
+    let index = Math.max(0, ...this.#loadEntries().keys(), ...packs.packs.map(({ last }) => last));
     for (let bytes = 0; index > this.base && bytes < tailBytes; index -= 1)
-      bytes += entries.get(asIndex(index))?.bytes ?? 0;
-    return index;
+      bytes += this.#findEntry(asIndex(index))?.bytes ?? 0;
+    const pack = packs.find(asIndex(index));
+    return pack === null || pack.last === index ? index : Math.max(this.base, pack.first - 1);
   }
 
   /** Returns whether a synced record of the local log contains these bytes (rule H1). */
   localLogContains(bytes: Buffer): boolean {
     const localLog = this.#disk.keyValues.get(localStoreNames.log);
     if (localLog === undefined) return false;
-    const pending = new Set(
-      localLog.history.filter(({ durable }) => !durable).flatMap(({ writes }) => writes.map(({ key }) => key)),
-    );
+    const pending = localLog.listUnsyncedKeys();
     return localLog.contents.all().some((key) => {
       const { buffer, byteOffset, length } = localLog.contents.get(key) ?? new Uint8Array(0);
       return !pending.has(key) && Buffer.from(buffer, byteOffset, length).includes(bytes);
@@ -165,15 +183,54 @@ export class DiskView {
       this.#log = log;
       this.#version += 1;
       this.#entries = null;
+      this.#packs = null;
+      log.onBeforeBatch = (batch) => this.#onBeforeBatch(batch, true);
       log.onChange = (batch) => this.#onLogChanged(batch);
     }
+    const packStore = this.#disk.keyValues.get(packStoreName);
+    if (this.#packStore !== packStore) this.#observePackStore(packStore);
     return (this.#entries ??= this.#readAll(log));
+  }
+
+  #observePackStore(packStore: KeyValueState | undefined): void {
+    this.#packStore = packStore;
+    this.#onPacksChanged();
+    if (packStore === undefined) return;
+    packStore.obsoleteValues ??= [];
+    packStore.onBeforeBatch = (batch) => this.#onBeforeBatch(batch, false);
+    packStore.onChange = () => this.#onPacksChanged();
+  }
+
+  #onBeforeBatch({ writes, durable }: Readonly<Batch>, isLogStore: boolean): void {
+    const ranges = durable ? writes.flatMap(({ key }) => parseRange(key) ?? []) : [];
+    if (ranges.length === 0) return;
+    const previousEntries = ranges.flatMap(listIndexes).flatMap((index) => this.#findEntry(index) ?? []);
+    const logWrites = isLogStore ? writes : [];
+    const listEntryWrites = (isDeletion: boolean): Set<LogIndex> =>
+      new Set(
+        logWrites.flatMap(({ key, value }) => ((value === undefined) === isDeletion ? (parseIndex(key) ?? []) : [])),
+      );
+    this.#packChange = {
+      records: logWrites.flatMap(({ key, value }) => (value && parseRange(key) && tryDecodeInfo(value, 0)) ?? []),
+      previousEntries: new Map(previousEntries.map((entry) => [entry.index, entry])),
+      writtenIndexes: listEntryWrites(false),
+      deletedIndexes: listEntryWrites(true),
+    };
+  }
+
+  #onPacksChanged(): void {
+    const change = this.#packChange;
+    this.#version += 1;
+    this.#packs = null;
+    this.#packChange = null;
+    if (change !== null) this.#observer.onPacksChanged(change);
   }
 
   #onLogChanged(batch: Readonly<Batch> | null): void {
     this.#version += 1;
     if (batch?.durable !== true || this.#entries === null) {
       this.#entries = null;
+      this.#onPacksChanged();
       return;
     }
     const base = this.#base?.position.index ?? 0;
@@ -181,13 +238,16 @@ export class DiskView {
       if (key === baseByteKey) this.#base = tryDecodeBase(value);
       const index = parseIndex(key);
       if (index === null) continue;
-      if (index <= base && value !== undefined) this.#indexWrittenBelowBase = index;
+      const previous = this.#packChange?.previousEntries.get(index);
+      const isUnpacked = previous !== undefined && value !== undefined && Buffer.compare(previous.record, value) === 0;
+      if (index <= base && value !== undefined && !isUnpacked) this.#indexWrittenBelowBase = index;
       this.#entries.delete(index);
       const entry = value === undefined ? null : this.#decode(index, value);
       if (entry === null) continue;
       this.#entries.set(index, entry);
-      this.#onWritten(entry);
+      if (!isUnpacked) this.#observer.onWritten(entry);
     }
+    if (this.#packChange !== null) this.#onPacksChanged();
   }
 
   #decode(index: LogIndex, record: Uint8Array): EntryOnDisk | null {
@@ -199,9 +259,7 @@ export class DiskView {
   }
 
   #readAll(log: KeyValueState): Map<LogIndex, EntryOnDisk> {
-    const pending = new Set(
-      log.history.filter(({ durable }) => !durable).flatMap(({ writes }) => writes.map(({ key }) => key)),
-    );
+    const pending = log.listUnsyncedKeys();
     if (this.#inPlaceChanges !== log.inPlaceChanges) this.#decoded.clear();
     this.#inPlaceChanges = log.inPlaceChanges;
     const entries = new Map<LogIndex, EntryOnDisk>();
@@ -228,36 +286,4 @@ function tryDecodeBase(record: Uint8Array | undefined): BaseRecord | null {
 function parseIndex(key: ByteKey): LogIndex | null {
   const index = parseEntryKey(fromByteKey(key));
   return index === null ? null : asIndex(index);
-}
-
-/** Blocks list their exports since the format level that introduced rollups, so the list identifies that level. */
-function getFormatLevel(entry: Pick<Entry, 'kind' | 'payload'>): number {
-  const listsExports = entry.kind === 'block' && new BlockReader(entry.payload, simCodec).exportList.length > 0;
-  return listsExports ? minFormatLevelForRollups : getRequiredFormatLevel(entry);
-}
-
-function tryDecodeEntry(index: LogIndex, record: Uint8Array): EntryOnDisk | null {
-  try {
-    const { hash, previousHash, term, kind, payload, rewritten } = decodeEntry(record, index);
-    const isRewritten = rewritten !== undefined;
-    if (isRewritten && hashPayload(payload) !== rewritten.payloadHash) return null;
-    const logged = kind === 'configuration' ? decodeConfiguration(payload) : null;
-    const { configuration = null, previous: previousConfiguration = null } = logged ?? {};
-    const [formatLevel, bytes] = [getFormatLevel({ kind, payload }), record.length];
-    return {
-      index,
-      hash,
-      previousHash,
-      term,
-      kind,
-      payload,
-      isRewritten,
-      formatLevel,
-      bytes,
-      configuration,
-      previousConfiguration,
-    };
-  } catch {
-    return null;
-  }
 }

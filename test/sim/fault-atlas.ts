@@ -6,11 +6,16 @@
 import type { ConfigurationChange } from '../../src/raft/configuration.ts';
 import { asIndex, type Configuration, type NodeId, toNodeId, toReplicaId } from '../../src/raft/types.ts';
 import type { ConfigurationTracker } from './configuration-tracker.ts';
+import { listIndexes } from './pack-view.ts';
 import type { SimNode } from './sim-node.ts';
 
 export class FaultAtlas {
   /** Nodes that may have lost entries covered by their hard state, and have not caught up since. */
   readonly damaged = new Set<NodeId>();
+  /** Nodes that were damaged at any time, and may therefore hold older versions of their entries. */
+  readonly everDamaged = new Set<NodeId>();
+  /** Boots whose disk altered a pack before it was verified. */
+  readonly bootsWithAlteredPack = new Set<string>();
   /** Nodes that were damaged while they were not potential voters. */
   readonly damagedNonVoters = new Set<NodeId>();
   /**
@@ -72,8 +77,17 @@ export class FaultAtlas {
     if (this.isPotentialVoter(node)) this.lostVoters.add(node.id);
   }
 
-  /** Returns whether `node` may lose its copy of an old committed entry. Two other voters must have intact copies. */
+  /**
+   * Returns whether `node` may lose its copy of an old committed entry, along with the rest of its pack. Two other voters
+   * must have intact copies.
+   */
   canLoseEntry(node: SimNode, index: number): boolean {
+    const pack = node.view.packs.find(asIndex(index));
+    if (pack === null) return this.#hasOtherCopies(node, index);
+    return listIndexes(pack).every((packed) => packed <= node.view.base || this.#hasOtherCopies(node, packed));
+  }
+
+  #hasOtherCopies(node: SimNode, index: number): boolean {
     const voters = new Set<string>(this.#configurations.latest?.voters.map(toNodeId));
     const others = this.#nodes.filter(
       ({ id, view }) =>

@@ -5,20 +5,25 @@
 import { type FormatRange, supportedFormatLevels } from '../../src/raft/format-level.ts';
 import { getMessageFormatLevel } from '../../src/replication/transport/message-level.ts';
 import type { PeerMessage } from '../../src/replication/transport/transport.ts';
-import type { EntryOnDisk } from './disk-view.ts';
+import type { EntryOnDisk } from './entry-on-disk.ts';
+import type { SimRandom } from './platform/random.ts';
 import type { SimNode } from './sim-node.ts';
 import { assertInvariant } from './invariant-checker.ts';
 
 export const newFormats = supportedFormatLevels;
 const oldestSimulatedLevel = 2;
 /** One range for each earlier release, because an upgrade may skip some. */
-export const oldFormats: readonly FormatRange[] = Array.from(
+const oldFormats: readonly FormatRange[] = Array.from(
   { length: supportedFormatLevels.newest - oldestSimulatedLevel },
   (_, releasesBack) => ({
     oldest: supportedFormatLevels.oldest,
     newest: supportedFormatLevels.newest - 1 - releasesBack,
   }),
 );
+
+/** Draws the binary from which a cluster is upgraded. About half of the clusters come from the previous level. */
+export const drawOldFormats = (random: SimRandom): FormatRange =>
+  random.pick(random.chance(0.4) ? oldFormats.slice(0, 1) : oldFormats);
 
 /** Checks an entry that has become durable on `node`. */
 export function checkWrittenFormat(

@@ -23,7 +23,8 @@ import type { HardState } from '../../src/store/log/hard-state.ts';
 import { decodeTrim } from '../../src/store/log/trim-record.ts';
 import type { PeerMessage } from '../../src/replication/transport/transport.ts';
 import type { ConfigurationTracker } from './configuration-tracker.ts';
-import type { DiskView, EntryOnDisk } from './disk-view.ts';
+import type { DiskView } from './disk-view.ts';
+import type { EntryOnDisk } from './entry-on-disk.ts';
 import type { ViolationMessage } from './invariants.ts';
 import type { SimProcess } from './platform/process.ts';
 

@@ -101,7 +101,7 @@ export const invariants = {
   // Retention and the log base
   K1: "A leader computes a lower and an upper bound for the median of all voters' clocks. The median lies between them, regardless of the clocks for which the leader has no reading.",
   K2: "The leader measures age with a time that is never later than its own clock or the lower bound, and that advances by at most ten seconds per second. Nothing expires by age while the leader's clock is more than a minute outside the bounds, or while it has not heard from a majority within the last minute.",
-  K3: 'The log starts right after the entry that a committed trim names, and the trim itself comes after that entry. The base never moves backward. Once a base is durable, nothing is written at or below it, not even by a repair.',
+  K3: 'The log starts right after the entry that a committed trim names, and the trim itself comes after that entry. The base never moves backward. Once a base is durable, nothing is written at or below it, not even by a repair. Unpacking only moves entries.',
   K4: 'The space of trimmed entries is reclaimed: eventually, no disk holds an entry at or below its base.',
   K5: 'Retention by age never trims an entry before it has reached that age in real time, as long as a majority of the voters have correct clocks.',
   K6: 'A base holds the configuration that was in force at its position, and never a later one (bug m8).',
@@ -122,6 +122,12 @@ export const invariants = {
   X11: 'If the index ends below the base of its log, or starts after the base, it is rebuilt from the base. It serves no lookup until the rebuild is complete.',
   X12: 'A leader proposes to trim only entries that are applied, are above the base, and exceed the retention age or size. The new base holds the configuration that was in force at the last of these entries.',
 
+  // Packs
+  X13: 'Packing, unpacking, dropping or erasing a pack never loses or alters a durable entry above the base (rules P1, P2 and P3).',
+  X14: 'A pack replaces only entries that are applied, and covered by the commit index in the hard state. Every member reads the format level of packs, and the hard state records that level (rule P2).',
+  X15: 'A pack fails verification only if the disk has altered it.',
+  X16: 'Once the faults have ended, every stored pack is listed and intact, and a node that packs has no entries left that are old enough (rules P3 and P4).',
+
   // Archive
   V1: 'Starting with the first `archive` entry, each committed span is in the log, in exactly one archive file, or in both.',
   V3: 'Eventually, no archive file contains a deleted trace, whether or not the log references the file.',
@@ -130,7 +136,7 @@ export const invariants = {
 
   // Deletion
   Y1: 'Once the deletion of a trace is acknowledged, no linearizable read returns the trace, nor does any read on a node that was connected. This holds even if clients resend the trace.',
-  Y2: 'Once a node reports that it has purged a deletion, none of its files has a span of the deleted traces.',
+  Y2: 'Once a node reports that it has purged a deletion, none of its files has a span of the deleted traces. This includes the unpacked contents of packs that are unlisted, or deleted but not compacted.',
   Y3: 'A trim references the latest `erase` entry that it removes, or a later one, so a node that starts from the base finds all deletions.',
 
   // Liveness

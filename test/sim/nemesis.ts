@@ -12,6 +12,7 @@ import { deleteWithLaggingFollower, restoreOriginalPayload, stopBeforePurge } fr
 import { faults } from './faults/faults.ts';
 import { modeFaults } from './faults/mode.ts';
 import { disconnect } from './faults/network.ts';
+import { createPackFaults } from './faults/packs.ts';
 import { crashDuringBootstrap } from './faults/process.ts';
 import type { ViolationMessage } from './invariants.ts';
 import type { SimLinks } from './links.ts';
@@ -96,6 +97,18 @@ export class Nemesis {
         deleteWithLaggingFollower(context, deletions),
       );
       this.startDeletionFaults(deletions);
+    });
+  }
+
+  /** Additionally injects the faults for clusters that pack their logs. */
+  startPackFaults(deletions: DeletionClients): void {
+    const { scheduler } = this.#options;
+    const random = this.#options.random.fork(`packs ${scheduler.nowMs}`);
+    scheduler.after(random.between(500, 7_000), () => {
+      if (this.#hasEnded) return;
+      const { name, inject } = pickWeighted(random, createPackFaults(deletions));
+      this.#injectTriggered(name, inject);
+      this.startPackFaults(deletions);
     });
   }
 

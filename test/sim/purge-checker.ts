@@ -1,10 +1,13 @@
 /** Checks each node's reports about purged traces against the log on its disk (invariants Y2 and Y3). */
 import { asIndex, type Entry, type LogIndex, type NodeId } from '../../src/raft/types.ts';
 import { decodeTrim } from '../../src/store/log/trim-record.ts';
+import { describePack } from '../../src/store/packs/pack-format.ts';
 import type { PeerMessage } from '../../src/replication/transport/transport.ts';
 import { DeletedTraces } from './deleted-traces.ts';
-import type { DiskView, EntryOnDisk } from './disk-view.ts';
+import type { DiskView } from './disk-view.ts';
+import type { EntryOnDisk } from './entry-on-disk.ts';
 import { createViolation } from './invariant-checker.ts';
+import type { PackOnDisk } from './pack-view.ts';
 
 export class PurgeChecker {
   readonly #disks: ReadonlyMap<NodeId, DiskView>;
@@ -20,9 +23,13 @@ export class PurgeChecker {
   readonly #originalPayloads = new Map<LogIndex, Uint8Array>();
   /** For each disk, the last entry verified to be free of the traces deleted up to `cleanTo`. */
   readonly #checked = new Map<NodeId, { readonly cleanTo: LogIndex; readonly last: number }>();
+  /** For each pack version, the last deletion that it is known to be free of. */
+  readonly #checkedPacks = new WeakMap<PackOnDisk, LogIndex>();
+  readonly #everDamaged: ReadonlySet<NodeId>;
 
-  constructor(disks: ReadonlyMap<NodeId, DiskView>) {
+  constructor(disks: ReadonlyMap<NodeId, DiskView>, everDamaged: ReadonlySet<NodeId>) {
     this.#disks = disks;
+    this.#everDamaged = everDamaged;
   }
 
   /** Called when an entry is applied for the first time on any node. */
@@ -89,5 +96,24 @@ export class PurgeChecker {
         );
     }
     this.#checked.set(node, { cleanTo, last });
+    this.checkPacks(node, cleanTo);
+  }
+
+  /**
+   * Checks that no pack in the files of `node` has a trace that was deleted up to `cleanTo`. Packs store IDs in another
+   * form than blocks, so their unpacked entries are searched.
+   */
+  checkPacks(node: NodeId, cleanTo: LogIndex): void {
+    for (const pack of this.#disks.get(node)?.packVersions ?? []) {
+      if (this.#checkedPacks.get(pack) === cleanTo) continue;
+      for (const { index, payload } of pack.entries ?? []) {
+        const trace = this.#deleted.findDeleted([payload], cleanTo);
+        if (trace === null || (this.#everDamaged.has(node) && this.hasPurged(node, index))) continue;
+        throw createViolation(
+          `Y2: ${node} reports that it has purged up to entry ${cleanTo}, but entry ${index} in its ${describePack(pack)} has ${trace}`,
+        );
+      }
+      this.#checkedPacks.set(pack, cleanTo);
+    }
   }
 }

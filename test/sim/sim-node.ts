@@ -1,13 +1,13 @@
 /** One simulated machine. Its disk and clock outlive its processes, and each boot opens a new TraceStore. */
 import type { ArchiveOptions } from '../../src/archive/archiver.ts';
 import { toError } from '../../src/common/errors.ts';
-import { limits } from '../../src/common/limits.ts';
+import { limits, type Tuning } from '../../src/common/limits.ts';
 import { silentLogger, type Logger } from '../../src/common/logger.ts';
 import { type FormatRange, supportedFormatLevels } from '../../src/raft/format-level.ts';
 import { asNodeId, type Entry, type Mode, type NodeId } from '../../src/raft/types.ts';
 import { TraceStore } from '../../src/service/trace-store.ts';
 import { createTestConsumer } from '../support/log-consumer.ts';
-import { DiskView, type EntryOnDisk } from './disk-view.ts';
+import { type DiskObserver, DiskView } from './disk-view.ts';
 import { type SimLinks, type TransportObserver, ObservedTransport } from './links.ts';
 import { ClockSkew, SimClock } from './platform/clock.ts';
 import { simCodec } from './platform/codec.ts';
@@ -28,6 +28,8 @@ export interface SimNodeOptions {
   readonly retention: SimRetention;
   /** Use the production block size. Otherwise blocks are so small that most exports with dozens of spans are split. */
   readonly hasLargeBlocks: boolean;
+  /** Whether the node packs its log in most of its boots. */
+  readonly hasPacks: boolean;
   /** The value of `--mode`. */
   readonly mode: Mode;
   readonly logger?: Logger;
@@ -42,9 +44,7 @@ export interface SimRetention {
   readonly bytes: number | null;
 }
 
-export interface NodeObserver extends TransportObserver {
-  /** Called when an entry has become durable on the node's disk. */
-  onWritten(entry: EntryOnDisk): void;
+export interface NodeObserver extends TransportObserver, DiskObserver {
   onApplied(node: NodeId, boot: string, entry: Entry): void;
   /** Called when the node has stopped because of an error. */
   onFatal(node: SimNode, error: Error): void;
@@ -56,6 +56,7 @@ export interface Boot {
   readonly name: string;
   readonly process: SimProcess;
   readonly disk: SimDisk;
+  readonly isPacking: boolean;
   /** Null until the data directory has been opened. */
   store: TraceStore | null;
 }
@@ -82,6 +83,23 @@ const smallLimits = {
   retentionWindowBytesMin: 500,
 };
 
+export const maxUnflushedEntries = 2 * smallLimits.indexFlushEntries;
+export const maxPackAfterMs = 4_000;
+
+/** Each boot has its own settings, so pack boundaries differ between nodes, and some ranges are skipped. */
+function drawPacking(random: SimRandom): Partial<Tuning> & { readonly packAfterMs: number | null } {
+  return {
+    packAfterMs: random.chance(0.1) ? null : random.between(100, maxPackAfterMs),
+    packEntriesMax: random.pick([3, 8, 16, 32]),
+    packRawBytesTarget: random.pick([8_192, 32_768]),
+    packRoundBytes: random.pick([4_096, 16_384, 65_536]),
+    packBacklogBytesMax: 8_192,
+    packPollMs: 250,
+    // The simulated codec does not compress, so a pack can be larger than its entries.
+    packSavingsPercentMin: random.pick([-1_000, -1_000, 25, 40]),
+  };
+}
+
 export class SimNode {
   readonly id: NodeId;
   readonly disk: SimDiskState;
@@ -98,7 +116,7 @@ export class SimNode {
     this.#options = options;
     this.id = asNodeId(options.id);
     this.disk = new SimDiskState(options.random.fork('disk'));
-    this.view = new DiskView(this.disk, options.observer.onWritten);
+    this.view = new DiskView(this.disk, options.observer);
   }
 
   get boot(): Boot | null {
@@ -128,13 +146,15 @@ export class SimNode {
     if (this.#boot !== null) return;
     this.#bootCount += 1;
     this.disk.hasWriteFailed = false;
-    const { scheduler, random, links, members, retention, hasLargeBlocks, mode, logger, observer, archive } =
+    const { scheduler, random, links, members, retention, hasLargeBlocks, hasPacks, mode, logger, observer, archive } =
       this.#options;
     const process = new SimProcess(scheduler);
     const name = `${this.id}.${this.#bootCount}`;
     const bootRandom = random.fork(name);
     const disk = new SimDisk(this.disk, process, bootRandom.fork('disk'));
-    const boot: Boot = { name, process, disk, store: null };
+    const { packAfterMs, ...packTuning } = drawPacking(bootRandom.fork('packs'));
+    const isPacking = hasPacks && packAfterMs !== null;
+    const boot: Boot = { name, process, disk, isPacking, store: null };
     this.#boot = boot;
     const fail = (error: Error): void => {
       if (!process.alive) return;
@@ -145,6 +165,7 @@ export class SimNode {
     const archiveOptions = archive?.(process, bootRandom.fork('archive')) ?? null;
     const tuning = {
       ...smallTuning,
+      ...packTuning,
       ...(hasLargeBlocks ? { blockRawBytesTarget: limits.blockRawBytesTarget } : {}),
       archiveAroundMs: (archiveOptions?.settings.keep.length ?? 0) > 0 ? 500 : 0,
     };
@@ -173,6 +194,7 @@ export class SimNode {
       logger: logger ?? silentLogger,
       tuning,
       retention,
+      packAfterMs: isPacking ? packAfterMs : null,
       archive: archiveOptions,
       mode,
       formats: this.formats,

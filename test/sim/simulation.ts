@@ -16,17 +16,27 @@ import { PurgeChecker } from './purge-checker.ts';
 import { FaultAtlas } from './fault-atlas.ts';
 import type { ApObserver, ClientTarget } from './client.ts';
 import { CountedSpans } from './counted-spans.ts';
-import { checkReceivedFormat, checkWrittenFormat, newFormats, oldFormats } from './format-levels.ts';
+import type { PackChange } from './disk-view.ts';
+import { checkReceivedFormat, checkWrittenFormat, drawOldFormats, newFormats } from './format-levels.ts';
 import type { InvariantName } from './invariants.ts';
 import { Journal, type TimedEvent } from './journal.ts';
 import type { SimLinks } from './links.ts';
 import { MessageLinks } from './message-links.ts';
 import { Nemesis } from './nemesis.ts';
+import { checkEntriesPreserved, checkPackAllowed } from './pack-checker.ts';
+import { listIndexes } from './pack-view.ts';
 import { fromByteKey } from './platform/ordered-bytes.ts';
 import type { SimProcess } from './platform/process.ts';
 import { SimRandom } from './platform/random.ts';
 import { SimScheduler } from './platform/scheduler.ts';
-import { type Boot, clockToleranceMs, type SimRetention, SimNode } from './sim-node.ts';
+import {
+  type Boot,
+  clockToleranceMs,
+  maxPackAfterMs,
+  maxUnflushedEntries,
+  type SimRetention,
+  SimNode,
+} from './sim-node.ts';
 import { TcpLinks } from './tcp-links.ts';
 import { Violation, createViolation, InvariantChecker } from './invariant-checker.ts';
 import { SimWorkload } from './workload.ts';
@@ -101,6 +111,15 @@ export const coverageMarks = [
   'archived file',
   'deleted trace',
   'copy of a held trace',
+  'pack',
+  'skipped range',
+  'abandoned pack',
+  'crash while packing',
+  'trim inside a pack',
+  'purged pack',
+  'corrupt pack dropped',
+  'pack listed again',
+  'new member fed from packs',
 ] as const;
 export type CoverageMark = (typeof coverageMarks)[number];
 
@@ -156,6 +175,10 @@ const modesShare = 0.4;
 const upgradeShare = 0.15;
 /** Fraction of seeds that use the production block size. */
 const largeBlocksShare = 0.1;
+/** Fraction of seeds in which the nodes pack their logs. */
+const packsShare = 0.8;
+/** Allows for a partial pack to become due, for a blocked entry to be retried, and for the scrub. */
+const packingTimeoutMs = 2 * maxPackAfterMs + scrubTimeoutMs;
 const formatUpgradeTimeoutMs = 10_000;
 
 export async function simulate(options: SimulationOptions): Promise<SimulationReport> {
@@ -167,6 +190,7 @@ class Simulation {
   readonly #random: SimRandom;
   readonly #retention: SimRetention;
   readonly #hasLargeBlocks: boolean;
+  readonly #hasPacks: boolean;
   readonly #archive: SimArchive;
   readonly #countedSpans = new CountedSpans();
   readonly #scheduler = new SimScheduler();
@@ -216,17 +240,18 @@ class Simulation {
     });
     this.#retention = drawRetention(this.#random.fork('retention'));
     this.#hasLargeBlocks = this.#random.fork('blocks').chance(largeBlocksShare);
+    this.#hasPacks = this.#random.fork('packs').chance(packsShare);
     this.#isUpgrading = options.modes !== true && this.#random.fork('upgrade').chance(upgradeShare);
     const modeRandom = this.#random.fork('mode');
     const changesMode = options.modes === true || (!this.#isUpgrading && modeRandom.chance(modesShare));
     this.#initialMode = changesMode ? modeRandom.pick(modes) : 'cp';
     for (const id of ids) this.#nodes.push(this.#createNode(id, members.includes(id) ? members : [], links));
-    const oldFormat = this.#random.fork('release').pick(oldFormats);
+    const oldFormat = drawOldFormats(this.#random.fork('release'));
     if (this.#isUpgrading) for (const node of this.#nodes.slice(0, size)) node.formats = oldFormat;
     this.#configurations = new ConfigurationTracker(members);
     this.#atlas = new FaultAtlas(this.#nodes, this.#configurations);
     const disks = new Map(this.#nodes.map((node) => [node.id, node.view]));
-    this.#purgeChecker = new PurgeChecker(disks);
+    this.#purgeChecker = new PurgeChecker(disks, this.#atlas.everDamaged);
     this.#apChecker = changesMode
       ? new ApChecker({
           disks,
@@ -352,6 +377,7 @@ class Simulation {
       links,
       retention: this.#retention,
       hasLargeBlocks: this.#hasLargeBlocks,
+      hasPacks: this.#hasPacks,
       mode: this.#initialMode,
       archive: (process, random) => this.#archive.createOptions(process, random),
       logger: this.#createLogger(id),
@@ -365,6 +391,7 @@ class Simulation {
         onDeliver: (from, to, message, sentMs) => {
           this.#recordCounter(from, to, message);
           if (this.#isUpgrading) this.#captureViolation(() => checkReceivedFormat(this.#getNode(to), message));
+          if (this.#isFedFromPacks(from, to, message)) this.#marks.add('new member fed from packs');
           this.#journal.add({ kind: 'message', from, to, name: getMessageName(message), sentMs });
         },
         onWritten: (entry) => {
@@ -374,6 +401,7 @@ class Simulation {
           if (this.#isUpgrading)
             this.#captureViolation(() => checkWrittenFormat(this.#getNode(id), entry, this.#members));
         },
+        onPacksChanged: (change) => this.#captureViolation(() => this.#onPacksChanged(this.#getNode(id), change)),
         onApplied: (node, boot, entry) =>
           this.#captureViolation(() => {
             this.#checker.onApplied(node, boot, entry);
@@ -382,6 +410,33 @@ class Simulation {
         onFatal: (node, error) => this.#onFatal(node, error),
       },
     });
+  }
+
+  #onPacksChanged(node: SimNode, change: PackChange): void {
+    checkEntriesPreserved(node, change);
+    const { records, previousEntries, writtenIndexes, deletedIndexes } = change;
+    const { view } = node;
+    for (const record of records) {
+      const { state, first, last } = record;
+      this.#journal.add({ kind: 'note', text: `${node.id} marks entries ${first} to ${last} as ${state}` });
+      if (state === 'skipped') this.#marks.add('skipped range');
+      else if (state === 'packed' && deletedIndexes.size === 0) this.#marks.add('pack listed again');
+      else if (state === 'packed') {
+        this.#marks.add('pack');
+        checkPackAllowed(node, record, { commitIndex: this.#checker.highestCommitted, members: this.#members });
+      } else if (writtenIndexes.size === 0) {
+        if (record.bytes > 0 && deletedIndexes.size === 0 && last > view.base) this.#marks.add('abandoned pack');
+      } else if (previousEntries.size === 0) this.#marks.add('corrupt pack dropped');
+      else this.#marks.add(first <= view.base ? 'trim inside a pack' : 'purged pack');
+    }
+  }
+
+  /** Returns whether the message carries entries from a pack to a node that is not a voter yet. */
+  #isFedFromPacks(from: NodeId, to: NodeId, peerMessage: PeerMessage): boolean {
+    if (peerMessage.kind !== 'raft' || peerMessage.message.type !== 'append') return false;
+    const [entry] = peerMessage.message.entries;
+    if (entry === undefined || this.#getNode(from).view.packs.find(entry.index) === null) return false;
+    return !this.#voters.includes(this.#getNode(to));
   }
 
   #getNode(id: NodeId): SimNode {
@@ -401,6 +456,7 @@ class Simulation {
       this.#nemesis.start();
       if (this.#apChecker !== null) this.#nemesis.startModeFaults();
       if (this.#workload.deletions.isEnabled) this.#nemesis.startDeletionFaults(this.#workload.deletions);
+      if (this.#hasPacks) this.#nemesis.startPackFaults(this.#workload.deletions);
       await this.#advance(this.#options.faultMs ?? defaultFaultMs);
       this.#workload.stop();
       const { healthyNodes, isWholeCluster } = this.#nemesis.healMajority();
@@ -427,6 +483,7 @@ class Simulation {
         this.#whenLogsChange(() => this.#areDisksIntact(this.#members)),
         'X7',
       );
+      await this.#checkPackingFinishes();
       this.#checkHistory();
     } catch (error) {
       throw this.#createFailure(error);
@@ -486,6 +543,7 @@ class Simulation {
       ['archived file', this.#archive.fileCount > 0],
       ['deleted trace', this.#workload.deletions.counts.lookups > 0],
       ['copy of a held trace', this.#archive.heldCopyCount > 0],
+      ['crash while packing', this.#nemesis.counts.has('crash while packing')],
     ];
     for (const [mark, reached] of marks) if (reached) this.#marks.add(mark);
     return {
@@ -571,6 +629,7 @@ class Simulation {
     const { damaged, damagedNonVoters, lostVoters } = this.#atlas;
     for (const { id, disk } of nodes) {
       if ([damaged, damagedNonVoters, lostVoters].some((nodeIds) => nodeIds.has(id))) continue;
+      this.#purgeChecker.checkPacks(id, asIndex(this.#checker.highestCommitted));
       for (const [name, { contents }] of disk.keyValues)
         for (const key of contents.all()) {
           if (name === 'log' && this.#purgeChecker.hasPurged(id, parseEntryKey(fromByteKey(key)))) continue;
@@ -613,6 +672,29 @@ class Simulation {
       if (hash === undefined || others.some(({ view }) => view.entry(asIndex(index))?.hash !== hash)) return false;
     }
     return true;
+  }
+
+  async #checkPackingFinishes(): Promise<void> {
+    const listProblems = (): string[] => this.#members.flatMap((node) => this.#findPackingProblem(node) ?? []);
+    const isFinished = this.#whenLogsChange(() => listProblems().length === 0);
+    await this.#scheduler.run({
+      untilMs: this.#scheduler.nowMs + packingTimeoutMs,
+      afterEvent: () => this.#checkAfterEvent() || isFinished(),
+    });
+    this.#throwIfFailed();
+    const problems = listProblems();
+    if (problems.length > 0) throw createViolation(`X16: after ${packingTimeoutMs} ms, ${problems.join(', and ')}`);
+  }
+
+  #findPackingProblem({ id, view: { base, packs }, boot }: SimNode): string | null {
+    if (!packs.isConsistent) return `the catalog of ${id} does not match its packs`;
+    if (boot?.isPacking !== true || this.#atlas.bootsWithAlteredPack.has(boot.name)) return null;
+    // The index may not have flushed the newest entries.
+    const last = asIndex(Math.max(base, this.#checker.highestCommitted - maxUnflushedEntries));
+    const unpacked = listIndexes({ first: asIndex(base + 1), last }).find(
+      (index) => packs.find(index) === null && !packs.isSkipped(index),
+    );
+    return unpacked === undefined ? null : `${id} has not packed entry ${unpacked} of ${last}`;
   }
 
   #checkHistory(): void {
@@ -763,6 +845,7 @@ class Simulation {
       if (message === 'repaired a corrupt log entry') this.#marks.add('repaired entry');
       if (message === 'deleting traces') this.#archive.onTombstoneAppended();
       if (message.startsWith('log scrub found a corrupt entry')) this.#marks.add('damage met by the scrub');
+      if (message.startsWith('a pack failed verification')) this.#onVerificationFailed(id, fields);
       if (/bootstrapped a new cluster|joined the new cluster|initial members/.test(message))
         this.#nemesis.onBootstrapStarted(this.#getNode(id));
       if (this.#options.trace !== undefined) this.#journal.log(`${id} ${level}: ${message} ${JSON.stringify(fields)}`);
@@ -773,6 +856,12 @@ class Simulation {
       warn: createLogFn('warn'),
       error: createLogFn('error'),
     };
+  }
+
+  #onVerificationFailed(id: NodeId, fields: object): void {
+    const { boot } = this.#getNode(id);
+    if (boot !== null && !this.#atlas.bootsWithAlteredPack.has(boot.name))
+      this.#failure ??= createViolation(`X15: a pack of ${id} failed verification: ${JSON.stringify(fields)}`);
   }
 
   /** A leader may transfer leadership because of its disk at most once a minute, by its own clock (rule G3). */

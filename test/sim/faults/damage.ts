@@ -2,6 +2,11 @@
 import { asIndex } from '../../../src/raft/types.ts';
 import { hardStateSlots } from '../../../src/store/log/hard-state.ts';
 import { entriesEndKey, entryKey } from '../../../src/store/log/log-keys.ts';
+import { packKey } from '../../../src/store/packs/pack-catalog.ts';
+import { describePack, type EntryRange } from '../../../src/store/packs/pack-format.ts';
+import { packStoreName } from '../../../src/store/packs/pack-store.ts';
+import { listIndexes } from '../pack-view.ts';
+import { toByteKey } from '../platform/ordered-bytes.ts';
 import type { SimNode } from '../sim-node.ts';
 import { verifiedTailBytes } from '../sim-node.ts';
 import { pickNode, type FaultContext } from './context.ts';
@@ -24,11 +29,12 @@ export function restoreReplacedEntries(ctx: FaultContext, node: SimNode): void {
 }
 
 /** Crashes a node, damages its disk and restarts it, if the fault atlas allows that. */
-function damageIfAllowed(ctx: FaultContext, description: string, node: SimNode, damage: () => void): void {
+export function damageIfAllowed(ctx: FaultContext, description: string, node: SimNode, damage: () => void): void {
   if (ctx.isSuppressed() || !ctx.atlas.canDamage([node])) return;
   ctx.record(description, node);
   node.crash(ctx.random.chance(0.5) ? 'power' : 'process');
   (ctx.atlas.isPotentialVoter(node) ? ctx.atlas.damaged : ctx.atlas.damagedNonVoters).add(node.id);
+  ctx.atlas.everDamaged.add(node.id);
   damage();
   ctx.schedule(ctx.random.between(20, 1_500), () => ctx.startNode(node));
 }
@@ -93,9 +99,29 @@ export function damageUnreadEntry(ctx: FaultContext): void {
   damageEntry(ctx, node, index);
 }
 
+/** Corrupts the record of an entry, or the pack that holds it. */
 export function damageEntry(ctx: FaultContext, node: SimNode, index: number): void {
+  const pack = node.view.packs.find(asIndex(index));
+  if (pack !== null) {
+    for (const packed of listIndexes(pack)) ctx.atlas.holes.add(`${node.id} ${packed}`);
+    ctx.record(`${describePack(pack)} damaged`, node);
+    corruptPack(ctx, node, pack);
+    return;
+  }
   ctx.atlas.holes.add(`${node.id} ${index}`);
   node.disk.flipBit('log', { gte: entryKey(asIndex(index)), lt: entryKey(asIndex(index + 1)) });
+}
+
+/** Flips a bit of a stored pack, truncates it, or removes it. */
+export function corruptPack({ random }: FaultContext, node: SimNode, range: EntryRange): void {
+  const [packStore, key] = [node.disk.keyValues.get(packStoreName), toByteKey(packKey(range))];
+  const stored = packStore?.contents.get(key);
+  if (packStore === undefined || stored === undefined || stored.length === 0) return;
+  const kind = random.pick(['flip', 'flip', 'truncate', 'remove']);
+  const bytes = new Uint8Array(kind === 'truncate' ? stored.subarray(0, random.below(stored.length)) : stored);
+  if (kind === 'flip') random.flipBit(bytes);
+  if (kind === 'remove') packStore.dropNewestWrites(new Map([[key, Infinity]]));
+  else packStore.corruptValue(key, bytes);
 }
 
 /**

@@ -6,7 +6,7 @@ import { asIndex, type LogIndex } from '../../../src/raft/types.ts';
 import { decodeEntry, encodeEntry } from '../../../src/store/log/entry.ts';
 import { entryKey } from '../../../src/store/log/log-keys.ts';
 import type { DeletionClients } from '../deletion-clients.ts';
-import type { EntryOnDisk } from '../disk-view.ts';
+import type { EntryOnDisk } from '../entry-on-disk.ts';
 import { toByteKey } from '../platform/ordered-bytes.ts';
 import { type SimNode, verifiedTailBytes } from '../sim-node.ts';
 import { type FaultContext, findLeader } from './context.ts';

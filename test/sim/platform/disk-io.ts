@@ -50,6 +50,10 @@ export class DiskIo {
     });
   }
 
+  sleep(durationMs: number): Promise<void> {
+    return new Promise((resolve) => void this.#process.after(durationMs, resolve));
+  }
+
   get alive(): boolean {
     return this.#process.alive;
   }

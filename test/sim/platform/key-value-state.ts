@@ -62,11 +62,17 @@ export class KeyValueState {
   openError: Extract<DiskErrorCode, 'damaged' | 'io'> | null = null;
   /** Increases when a stored value is modified in place, which invalidates whatever was decoded from it. */
   inPlaceChanges = 0;
+  /** The overwritten and deleted values that no compaction has removed yet. Null unless a checker asks for them. */
+  obsoleteValues: { readonly key: ByteKey; readonly value: Uint8Array }[] | null = null;
+  /** Additional duration of the next compaction, in virtual milliseconds. */
+  nextCompactionDelayMs = 0;
   #history: Batch[] = [];
   #historyBytes = 0;
   #nextNumber = 1;
   /** Called with each new batch, or with null after any other change to the contents. */
   onChange: (batch: Readonly<Batch> | null) => void = () => undefined;
+  /** Called just before a new batch takes effect. */
+  onBeforeBatch: (batch: Readonly<Batch>) => void = () => undefined;
 
   /** The most recent batches, oldest first. */
   get history(): readonly Readonly<Batch>[] {
@@ -76,7 +82,13 @@ export class KeyValueState {
   apply(writes: readonly BatchWrite[], durable: boolean): void {
     const bytes = writes.reduce((sum, write) => sum + (write.value?.length ?? 0) + write.key.length, 0);
     const batch: Batch = { number: this.#nextNumber++, writes, durable, undo: [], bytes };
+    this.onBeforeBatch(batch);
     this.#redo(batch);
+    if (this.obsoleteValues !== null)
+      for (const [position, { key }] of writes.entries()) {
+        const value = batch.undo[position];
+        if (value !== undefined) this.obsoleteValues.push({ key, value });
+      }
     this.#history.push(batch);
     this.#historyBytes += bytes;
     this.onChange(batch);
@@ -86,6 +98,13 @@ export class KeyValueState {
     ) {
       this.#historyBytes -= this.#history.shift()?.bytes ?? 0;
     }
+  }
+
+  /** Returns the keys with a write that a power loss could still undo. */
+  listUnsyncedKeys(): Set<ByteKey> {
+    return new Set(
+      this.#history.filter(({ durable }) => !durable).flatMap(({ writes }) => writes.map(({ key }) => key)),
+    );
   }
 
   /** Marks all batches so far as durable. */

@@ -4,12 +4,15 @@
  */
 import { DiskError } from '../../../src/platform/disk-error.ts';
 import type { KeyValueStore, KeyValueOperation, KeyValueRange } from '../../../src/platform/key-value.ts';
+import { packCatalogPrefix } from '../../../src/store/log/log-keys.ts';
 import { copyBytes } from './copy-bytes.ts';
 import type { CrashKind, DiskIo } from './disk-io.ts';
 import { copyWrites, type BatchWrite, type KeyValueState, type ReadFault } from './key-value-state.ts';
 import { fromByteKey, toByteKey, type ByteKey } from './ordered-bytes.ts';
 
 interface PendingBatch {
+  /** Names the batch in crash points. */
+  readonly description: string;
   readonly writes: readonly BatchWrite[];
   readonly sync: boolean;
   resolve(): void;
@@ -62,26 +65,37 @@ export class SimKeyValue implements KeyValueStore {
   }
 
   batch(operations: readonly KeyValueOperation[], options: { readonly sync: boolean }): Promise<void> {
-    this.#io.crashPoint(`before a batch of ${this.#name}`);
+    const isCatalogBatch = this.#name === 'log' && operations[0]?.key[0] === packCatalogPrefix;
+    const description = `a batch of ${isCatalogBatch ? 'the pack catalog' : this.#name}`;
+    this.#io.crashPoint(`before ${description}`);
     if (!this.#io.alive) return new Promise(() => undefined);
     if (!this.#open) return Promise.reject(createClosedError());
     const writes = copyWrites(operations);
     return new Promise((resolve, reject) => {
-      this.#pending.push({ writes, sync: options.sync, resolve, reject });
+      this.#pending.push({ description, writes, sync: options.sync, resolve, reject });
       this.#io.schedule(options.sync ? 'syncMs' : 'writeMs', () => this.#completeOldest());
     });
   }
 
   /**
-   * Does not change the contents. A failure poisons the handle, and LevelDB reports it either here or on the next
-   * batch.
+   * Removes obsolete values, and does not change the contents. A failure poisons the handle, and LevelDB reports it
+   * either here or on the next batch.
    */
-  async compact(_range: { readonly gte: Uint8Array; readonly lt: Uint8Array }): Promise<void> {
+  async compact(range: { readonly gte: Uint8Array; readonly lt: Uint8Array }): Promise<void> {
     this.#io.crashPoint(`before a compaction of ${this.#name}`);
     if (!this.#open) throw createClosedError();
+    const state = this.#state;
+    const [gte, lt] = [toByteKey(range.gte), toByteKey(range.lt)];
+    const removed = new Set(state.obsoleteValues?.filter(({ key }) => gte <= key && key < lt));
+    const delayMs = state.nextCompactionDelayMs;
+    state.nextCompactionDelayMs = 0;
+    if (delayMs > 0) await this.#io.sleep(delayMs);
     await this.#io.after('syncMs', () => {
       const failure = this.#failure ?? this.#io.tryWrite(this.#name);
-      if (failure === null) return;
+      if (failure === null) {
+        state.obsoleteValues &&= state.obsoleteValues.filter((value) => !removed.has(value));
+        return;
+      }
       this.#failure = failure;
       if (this.#io.random.chance(0.5)) throw failure;
     });
@@ -120,7 +134,7 @@ export class SimKeyValue implements KeyValueStore {
     } else {
       if (batch.sync && this.#io.random.chance(syncEarlierChance)) this.#state.markDurable();
       this.#state.apply(batch.writes, batch.sync);
-      this.#io.crashPoint(`after a batch of ${this.#name}`);
+      this.#io.crashPoint(`after ${batch.description}`);
       if (!this.#io.alive) return;
       batch.resolve();
     }

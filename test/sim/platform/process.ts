@@ -14,7 +14,11 @@ export class SimProcess {
   #paused = false;
   #runningSinceMs: number;
   #deferred: (() => void)[] = [];
-  #pendingCrash: { remaining: number; readonly crash: (location: string) => void } | null = null;
+  #pendingCrash: {
+    remaining: number;
+    readonly crash: (location: string) => void;
+    readonly locations: RegExp | null;
+  } | null = null;
   #draining = false;
 
   constructor(scheduler: SimScheduler) {
@@ -53,16 +57,16 @@ export class SimProcess {
    */
   crashPoint(location: string): void {
     const pending = this.#pendingCrash;
-    if (pending === null || !this.#alive) return;
+    if (pending === null || !this.#alive || pending.locations?.test(location) === false) return;
     pending.remaining -= 1;
     if (pending.remaining > 0) return;
     this.#pendingCrash = null;
     pending.crash(location);
   }
 
-  /** Calls `crash` at the `count`th crash point from now. */
-  armCrashPoint(count: number, crash: (location: string) => void): void {
-    this.#pendingCrash = { remaining: count, crash };
+  /** Calls `crash` at the `count`th crash point from now. If `locations` is given, only matching points count. */
+  armCrashPoint(count: number, crash: (location: string) => void, locations: RegExp | null = null): void {
+    this.#pendingCrash = { remaining: count, crash, locations };
   }
 
   /** Schedules `action` through `whenRunning`. Returns a function that cancels it. */

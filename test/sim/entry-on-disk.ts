@@ -1,0 +1,61 @@
+/** A log entry as the checkers see it on a simulated disk, whether or not it is packed. */
+import { minFormatLevelForRollups, getRequiredFormatLevel } from '../../src/raft/format-level.ts';
+import type { Configuration, Entry, EntryKind, LogIndex } from '../../src/raft/types.ts';
+import { BlockReader } from '../../src/store/blocks/block-reader.ts';
+import { decodeConfiguration } from '../../src/store/log/configuration-record.ts';
+import { decodeEntry, hashPayload } from '../../src/store/log/entry.ts';
+import { simCodec } from './platform/codec.ts';
+
+export interface EntryOnDisk {
+  readonly index: LogIndex;
+  readonly hash: string;
+  readonly previousHash: string;
+  readonly term: number;
+  readonly kind: EntryKind;
+  readonly payload: Uint8Array;
+  /** True if deleted traces have been purged from the payload. */
+  readonly isRewritten: boolean;
+  /** The format level that a binary needs to read this entry. */
+  readonly formatLevel: number;
+  /** The entry's record. For a packed entry, it is rebuilt. */
+  readonly record: Uint8Array;
+  /** Size of the record. */
+  readonly bytes: number;
+  readonly configuration: Configuration | null;
+  /** For a configuration entry, the index of the previous configuration. Otherwise null. */
+  readonly previousConfiguration: LogIndex | null;
+}
+
+/** Blocks list their exports since the format level that introduced rollups, so the list identifies that level. */
+function getFormatLevel(entry: Pick<Entry, 'kind' | 'payload'>): number {
+  const listsExports = entry.kind === 'block' && new BlockReader(entry.payload, simCodec).exportList.length > 0;
+  return listsExports ? minFormatLevelForRollups : getRequiredFormatLevel(entry);
+}
+
+/** Returns null if the record is corrupt. */
+export function tryDecodeEntry(index: LogIndex, record: Uint8Array): EntryOnDisk | null {
+  try {
+    const { hash, previousHash, term, kind, payload, rewritten } = decodeEntry(record, index);
+    const isRewritten = rewritten !== undefined;
+    if (isRewritten && hashPayload(payload) !== rewritten.payloadHash) return null;
+    const logged = kind === 'configuration' ? decodeConfiguration(payload) : null;
+    const { configuration = null, previous: previousConfiguration = null } = logged ?? {};
+    const [formatLevel, bytes] = [getFormatLevel({ kind, payload }), record.length];
+    return {
+      index,
+      hash,
+      previousHash,
+      term,
+      kind,
+      payload,
+      isRewritten,
+      formatLevel,
+      record,
+      bytes,
+      configuration,
+      previousConfiguration,
+    };
+  } catch {
+    return null;
+  }
+}

@@ -1,0 +1,42 @@
+/** Checks every durable change to a node's packs against the entries that its disk held before (invariants X13 and X14). */
+import { minFormatLevelForPacks } from '../../src/raft/format-level.ts';
+import type { PackInfo } from '../../src/store/packs/pack-catalog.ts';
+import { describePack } from '../../src/store/packs/pack-format.ts';
+import type { PackChange } from './disk-view.ts';
+import { assertInvariant } from './invariant-checker.ts';
+import type { SimNode } from './sim-node.ts';
+
+export function checkEntriesPreserved({ id, view }: SimNode, change: PackChange): void {
+  const isPacking = change.records.some(({ state }) => state === 'packed');
+  for (const [index, previous] of change.previousEntries) {
+    const isTruncated = !isPacking && change.deletedIndexes.has(index);
+    if (index <= view.base || isTruncated) continue;
+    const entry = view.entry(index);
+    assertInvariant(entry !== null, () => `X13: ${id} lost entry ${index} when it changed its packs`);
+    const isRewritten = change.writtenIndexes.has(index) && entry?.hash === previous.hash;
+    assertInvariant(
+      isRewritten || (entry !== null && Buffer.compare(entry.record, previous.record) === 0),
+      () => `X13: ${id} altered entry ${index} when it changed its packs`,
+    );
+  }
+}
+
+/** Checks a pack that has just replaced its entries. */
+export function checkPackAllowed(
+  node: SimNode,
+  pack: PackInfo,
+  cluster: { readonly commitIndex: number; readonly members: readonly SimNode[] },
+): void {
+  const describe = (): string => `${node.id} wrote the ${describePack(pack)}`;
+  const { commit = 0, formatLevelWritten = 0 } = node.view.hardState() ?? {};
+  assertInvariant(
+    pack.last <= Math.min(commit, cluster.commitIndex),
+    () => `X14: ${describe()}, but its commit index is ${commit}, and ${cluster.commitIndex} entries are applied`,
+  );
+  assertInvariant(
+    formatLevelWritten >= minFormatLevelForPacks,
+    () => `X14: ${describe()}, but its hard state records format level ${formatLevelWritten}`,
+  );
+  const outdated = [node, ...cluster.members].find(({ formats }) => formats.newest < minFormatLevelForPacks);
+  assertInvariant(outdated === undefined, () => `X14: ${describe()} before ${outdated?.id} was upgraded`);
+}

@@ -1,0 +1,133 @@
+/**
+ * The packs on one simulated disk, unpacked for the checkers. A pack holds its entries if the catalog lists it, or if it
+ * has lost its catalog record and is their only copy (rule P3).
+ */
+import { runSync } from '../../src/platform/executor.ts';
+import { asIndex, type LogIndex } from '../../src/raft/types.ts';
+import { encodeEntry } from '../../src/store/log/entry.ts';
+import { packCatalogPrefix } from '../../src/store/log/log-keys.ts';
+import { EntryRebuilder } from '../../src/store/packs/entry-rebuilder.ts';
+import { decodePackInfo, overlaps, type PackInfo, parsePackKey } from '../../src/store/packs/pack-catalog.ts';
+import type { EntryRange } from '../../src/store/packs/pack-format.ts';
+import { Pack } from '../../src/store/packs/pack.ts';
+import { type EntryOnDisk, tryDecodeEntry } from './entry-on-disk.ts';
+import { simCodec } from './platform/codec.ts';
+import type { KeyValueState } from './platform/key-value-state.ts';
+import { type ByteKey, fromByteKey } from './platform/ordered-bytes.ts';
+
+export interface PackOnDisk extends EntryRange {
+  /** Null if the pack is corrupt or missing. */
+  readonly entries: readonly EntryOnDisk[] | null;
+}
+
+export const catalogKeyRange = { gte: Uint8Array.of(packCatalogPrefix), lt: Uint8Array.of(packCatalogPrefix + 1) };
+const catalogKeyBounds = [String.fromCharCode(packCatalogPrefix), String.fromCharCode(packCatalogPrefix + 1)] as const;
+
+export const listIndexes = ({ first, last }: EntryRange): LogIndex[] =>
+  Array.from({ length: last - first + 1 }, (_, offset) => asIndex(first + offset));
+
+/** Returns the range in the key of a pack or catalog record, or null for any other key. */
+export const parseRange = (key: ByteKey): EntryRange | null =>
+  key.charCodeAt(0) === packCatalogPrefix ? parsePackKey(fromByteKey(key)) : null;
+
+/** A snapshot. It is replaced whenever the catalog or the pack store changes. */
+export class PackView {
+  readonly packs: readonly PackOnDisk[];
+  /** Whether every stored pack is listed, and every listed pack is intact. */
+  readonly isConsistent: boolean;
+  readonly #packsByIndex = new Map<LogIndex, PackOnDisk>();
+  readonly #skipped: EntryRange[] = [];
+
+  /** `isUnpacked` returns whether the log store has a durable record of an entry. */
+  constructor(log: KeyValueState, packStore: KeyValueState | undefined, isUnpacked: (index: LogIndex) => boolean) {
+    const records = readDurable(log);
+    const stored = readDurable(packStore);
+    const packs: PackOnDisk[] = [];
+    let hasGarbage = false;
+    for (const [key, record] of records) {
+      const info = tryDecodeInfo(record, log.inPlaceChanges);
+      if (info === null) continue;
+      const pack = stored.get(key);
+      if (info.state !== 'skipped') stored.delete(key);
+      if (info.state === 'packed') packs.push(pack === undefined ? { ...info, entries: null } : unpack(info, pack));
+      if (info.state === 'skipped') this.#skipped.push(info);
+      hasGarbage ||= info.state === 'dropped';
+    }
+    this.isConsistent = !hasGarbage && stored.size === 0 && packs.every(({ entries }) => entries !== null);
+    for (const [key, record] of stored) {
+      const range = parseRange(key);
+      if (range !== null && !packs.some((pack) => overlaps(pack, range)) && !listIndexes(range).some(isUnpacked))
+        packs.push(unpack(range, record));
+    }
+    this.packs = packs;
+    for (const pack of packs)
+      for (let index = pack.first; index <= pack.last; index = asIndex(index + 1))
+        if (pack.entries !== null || !this.#packsByIndex.has(index)) this.#packsByIndex.set(index, pack);
+  }
+
+  find(index: LogIndex): PackOnDisk | null {
+    return this.#packsByIndex.get(index) ?? null;
+  }
+
+  isSkipped(index: LogIndex): boolean {
+    return this.#skipped.some(({ first, last }) => first <= index && index <= last);
+  }
+}
+
+/** Returns every version of every pack in the files of the store: also those that are unlisted, or deleted but not compacted. */
+export function listPackVersions(packStore: KeyValueState | undefined): PackOnDisk[] {
+  if (packStore === undefined) return [];
+  const { contents, obsoleteValues } = packStore;
+  const current = contents.all().map((key) => ({ key, value: contents.get(key) }));
+  return [...current, ...(obsoleteValues ?? [])].flatMap(({ key, value }) => {
+    const range = parseRange(key);
+    return range === null || value === undefined ? [] : [unpack(range, value)];
+  });
+}
+
+/** Returns the packs or catalog records that would survive a power loss. */
+function readDurable(store: KeyValueState | undefined): Map<ByteKey, Uint8Array> {
+  const values = new Map<ByteKey, Uint8Array>();
+  if (store === undefined) return values;
+  const unsyncedKeys = store.listUnsyncedKeys();
+  for (const key of store.contents.keys(...catalogKeyBounds)) {
+    const value = store.contents.get(key);
+    if (value !== undefined && !unsyncedKeys.has(key)) values.set(key, value);
+  }
+  return values;
+}
+
+const decodedInfos = new WeakMap<Uint8Array, { readonly inPlaceChanges: number; readonly info: PackInfo | null }>();
+
+export function tryDecodeInfo(record: Uint8Array, inPlaceChanges: number): PackInfo | null {
+  const cached = decodedInfos.get(record);
+  if (cached?.inPlaceChanges === inPlaceChanges) return cached.info;
+  let info: PackInfo | null = null;
+  try {
+    info = decodePackInfo(record);
+  } catch {
+    // The record is corrupt.
+  }
+  decodedInfos.set(record, { inPlaceChanges, info });
+  return info;
+}
+
+/** Faults replace the bytes of a pack instead of modifying them, so they identify its contents. */
+const unpackedPacks = new WeakMap<Uint8Array, PackOnDisk>();
+const rebuilder = new EntryRebuilder(simCodec);
+
+function unpack({ first, last }: EntryRange, record: Uint8Array): PackOnDisk {
+  const pack = unpackedPacks.get(record) ?? { first, last, entries: tryRebuild({ first, last }, record) };
+  unpackedPacks.set(record, pack);
+  return pack;
+}
+
+function tryRebuild({ first, last }: EntryRange, record: Uint8Array): EntryOnDisk[] | null {
+  try {
+    const rebuilt = runSync(rebuilder.rebuildRange(new Pack(record, simCodec), first, last));
+    const entries = rebuilt.flatMap((entry) => tryDecodeEntry(entry.index, encodeEntry(entry)) ?? []);
+    return entries.length === rebuilt.length ? entries : null;
+  } catch {
+    return null;
+  }
+}
