@@ -74,7 +74,7 @@ export class LogCompactor {
     } catch (error) {
       throw this.#storage.recordWriteFailure(error);
     }
-    // The packer retries and reports a failure of the pack store, which must not stop the deletion of other entries.
+    // The packer reports a corrupt pack store, which must not stop the deletion of other entries.
     if (droppedCount > 0) await this.#packs?.collectGarbage().catch(() => undefined);
     return keys.length + droppedCount;
   }

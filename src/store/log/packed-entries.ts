@@ -9,7 +9,7 @@ import type { LogIndex, LogPosition, Term } from '../../raft/types.ts';
 export interface PackedEnd {
   readonly position: LogPosition;
   readonly timeMs: number;
-  /** The index of the newest packed trim entry, or 0 if there is none. */
+  /** The index of the newest trim entry in a pack or in a skipped range before this one, or 0 if there is none. */
   readonly trimIndex: LogIndex;
 }
 
@@ -18,7 +18,7 @@ export interface PackedEntries {
   readonly unpackedStore: KeyValueStore;
   /** Null if nothing is packed. */
   readonly end: PackedEnd | null;
-  /** Handles a failed write to `unpackedStore`, and returns the error to throw (rule A5 in docs/protocol.md). */
+  /** Handles a failed write to either store, and returns the error to throw (rule A5 in docs/protocol.md). */
   onLogWriteFailure: (cause: unknown) => Error;
   /** Returns the term of a packed entry if it is known without reading the pack. */
   findTerm(index: LogIndex): Term | null;

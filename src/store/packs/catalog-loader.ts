@@ -16,6 +16,7 @@ import {
   createDroppedInfo,
   createPackInfo,
   decodePackInfo,
+  isSameRange,
   PackCatalog,
   type PackInfo,
   packKey,
@@ -37,28 +38,50 @@ export async function loadCatalog(logStore: KeyValueStore, packStore: PackStore)
   const catalog = new PackCatalog();
   const garbage: PackInfo[] = [];
   const changedRecords: PackInfo[] = [];
-  const register = (info: PackInfo): PackInfo => {
-    // Ranges overlap only if corruption has resurrected a record.
-    if (info.state !== 'dropped' && catalog.list(info.first, info.last).length === 0) {
-      catalog.add(info);
-      return info;
-    }
-    garbage.push({ ...info, state: 'dropped' });
-    return { ...info, state: 'dropped' };
+  const drop = (info: PackInfo): void => {
+    const dropped: PackInfo = { ...info, state: 'dropped' };
+    garbage.push(dropped);
+    changedRecords.push(dropped);
   };
-  for (const [key, record] of await logStore.range(toPackKeyRange(0, maxIndex)).catch(ignoreCorruption([]))) {
-    const info = tryDecode(record);
-    if (info === null || Buffer.compare(packKey(info), key) !== 0) continue;
-    const registered = register(info);
-    if (registered.state !== info.state) changedRecords.push(registered);
-  }
+  // Ranges overlap only if corruption has resurrected a record. The pack of such a record has been erased.
+  const register = async (info: PackInfo): Promise<void> => {
+    const overlapping = catalog.list(info.first, info.last);
+    if (overlapping.length > 0 && !(await isStored(info, packStore))) return drop(info);
+    for (const other of overlapping) if (await isStored(other, packStore)) return drop(info);
+    for (const other of overlapping) {
+      catalog.remove(other);
+      drop(other);
+    }
+    catalog.add(info);
+  };
+  const records = await readRecords(logStore);
+  garbage.push(...records.filter(({ state }) => state === 'dropped'));
+  for (const info of records) if (info.state === 'packed') await register(info);
   for (const gap of catalog.listGaps(0, maxIndex))
     for (const range of await packStore.list(gap.first, gap.last).catch(ignoreCorruption([]))) {
-      if (garbage.some(({ first, last }) => first === range.first && last === range.last)) continue;
-      changedRecords.push(register(await describeUnlistedPack(range, logStore, packStore)));
+      if (garbage.some((info) => isSameRange(info, range))) continue;
+      const info = await describeUnlistedPack(range, logStore, packStore);
+      if (info.state === 'dropped') drop(info);
+      else await register(info);
+      if (catalog.find(info.first) === info) changedRecords.push(info);
     }
+  // Skipped ranges come last, so that they never hide a pack.
+  for (const info of records)
+    if (info.state === 'skipped' && !changedRecords.some((changed) => isSameRange(changed, info))) await register(info);
   return { catalog, garbage, changedRecords };
 }
+
+/** Omits corrupt records. */
+async function readRecords(logStore: KeyValueStore): Promise<PackInfo[]> {
+  const pairs = await logStore.range(toPackKeyRange(0, maxIndex)).catch(ignoreCorruption([]));
+  return pairs.flatMap(([key, record]) => {
+    const info = tryDecode(record);
+    return info !== null && Buffer.compare(packKey(info), key) === 0 ? [info] : [];
+  });
+}
+
+const isStored = (range: EntryRange, packStore: PackStore): Promise<boolean> =>
+  packStore.read(range).then(() => true, ignoreCorruption(false));
 
 async function describeUnlistedPack(
   range: EntryRange,

@@ -110,6 +110,8 @@ export const decodePackInfo = (record: Uint8Array): PackInfo =>
 
 export const overlaps = (a: EntryRange, b: EntryRange): boolean => a.first <= b.last && b.first <= a.last;
 
+export const isSameRange = (a: EntryRange, b: EntryRange | null): boolean => a.first === b?.first && a.last === b.last;
+
 export interface PackTotals {
   readonly packCount: number;
   readonly bytes: number;
@@ -134,7 +136,7 @@ export class PackCatalog {
   get end(): PackedEnd | null {
     const info = this.#ranges.findLast(({ state }) => state === 'packed');
     if (info === undefined) return null;
-    const trimIndex = this.#ranges.findLast((range) => range.state === 'packed' && range.trimIndex > 0)?.trimIndex;
+    const trimIndex = this.#ranges.findLast((range) => range.last <= info.last && range.trimIndex > 0)?.trimIndex;
     return { position: info.end, timeMs: info.timeMs, trimIndex: trimIndex ?? emptyLog.index };
   }
 

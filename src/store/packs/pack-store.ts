@@ -103,11 +103,11 @@ export class PackStore {
 
   /** Deletes packs, which must be in log order, and removes their bytes from all files. */
   async erase(ranges: readonly EntryRange[]): Promise<void> {
-    await this.#kvStore.batch(
-      ranges.map((range) => ({ type: 'del', key: packKey(range) })),
-      { sync: true },
-    );
+    const operations = ranges.map((range) => ({ type: 'del', key: packKey(range) }) as const);
+    await this.#kvStore.batch(operations, { sync: true });
     await this.#compact(ranges);
+    // LevelDB may report a failed compaction only on the next write.
+    await this.#kvStore.batch(operations.slice(-1), { sync: true });
   }
 
   /** Compacts each group of adjacent packs separately, so that the packs between the groups are not rewritten. */

@@ -20,9 +20,9 @@ import { encodeEntry } from '../log/entry.ts';
 import { entriesEndKey, entryKey, parseEntryKey } from '../log/log-keys.ts';
 import type { PackedEnd, PackedEntries } from '../log/packed-entries.ts';
 import { ignoreCorruption, isCorruption, loadCatalog, type LoadedCatalog } from './catalog-loader.ts';
-import { createCatalogPut, overlaps, type PackCatalog, type PackInfo, packKey } from './pack-catalog.ts';
+import { createCatalogPut, isSameRange, overlaps, type PackCatalog, type PackInfo, packKey } from './pack-catalog.ts';
 import { describePack, type EntryRange } from './pack-format.ts';
-import { type OpenPackOptions, PackStore, packStoreName } from './pack-store.ts';
+import { mergeAdjacent, type OpenPackOptions, PackStore, packStoreName } from './pack-store.ts';
 import type { Pack } from './pack.ts';
 
 /** A pack that has been built, but has not replaced its entries yet. */
@@ -199,7 +199,7 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
     const unpacking: KeyValueOperation[][] = [];
     for (const info of packs) {
       const remainingIndexes = listIndexes(info).filter((index) => !indexes.has(index));
-      unpacking.push(await this.#prepareUnpacking(info, remainingIndexes).catch(ignoreCorruption([])));
+      unpacking.push(await this.#prepareSalvage(info, remainingIndexes));
     }
     // A truncation also ends the skipped ranges that it reaches.
     const isTruncation = operations.some(({ type, key }) => type === 'del' && parseEntryKey(key) === written.last);
@@ -216,6 +216,17 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
     return entries
       .filter(({ index }) => wanted.has(index))
       .map((entry) => ({ type: 'put', key: entryKey(entry.index), value: encodeEntry(entry) }));
+  }
+
+  /** Like `#prepareUnpacking`, but omits the entries that are corrupt. */
+  async #prepareSalvage(info: PackInfo, indexes: readonly LogIndex[]): Promise<KeyValueOperation[]> {
+    const all = await this.#prepareUnpacking(info, indexes).catch(ignoreCorruption(null));
+    if (all !== null) return all;
+    const operations: KeyValueOperation[] = [];
+    if ((await this.packStore.open(info).catch(ignoreCorruption(null))) !== null)
+      for (const index of indexes)
+        operations.push(...(await this.#prepareUnpacking(info, [index]).catch(ignoreCorruption([]))));
+    return operations;
   }
 
   /** Removes ranges from the catalog, in one batch with `operations`. Requires the catalog lock. */
@@ -238,6 +249,14 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
     }
   }
 
+  /**
+   * After a failed write, the pack store cannot free space or erase deleted traces until it is reopened, so the node stops
+   * (rule A5). Corruption is only reported, because it would stop the node again after every restart.
+   */
+  readonly #rejectPackWrite = (error: unknown): never => {
+    throw isCorruption(error) ? error : this.onLogWriteFailure(error);
+  };
+
   /** Moves the entries of the pack that holds `index`, if any, to the log store. Rejects if the pack is unreadable. */
   unpack(index: LogIndex): Promise<void> {
     return this.#withCatalogLock(async () => {
@@ -259,10 +278,7 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
       else if (straddling === undefined) return 0;
       else {
         const remainingIndexes = listIndexes(straddling).filter((entryIndex) => entryIndex > index);
-        await this.#drop(
-          [straddling],
-          await this.#prepareUnpacking(straddling, remainingIndexes).catch(ignoreCorruption([])),
-        );
+        await this.#drop([straddling], await this.#prepareSalvage(straddling, remainingIndexes));
         return index - straddling.first + 1;
       }
       return expired.reduce((sum, { first, last }) => sum + last - first + 1, 0);
@@ -290,7 +306,14 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
   async #eraseGarbage(): Promise<void> {
     const garbage = this.#garbage.toSorted((a, b) => a.first - b.first);
     if (garbage.length === 0) return;
-    await this.packStore.erase(garbage);
+    // A record that corruption has resurrected can hide an unlisted pack from `loadCatalog`.
+    const stored: EntryRange[] = [];
+    for (const { first, last } of mergeAdjacent(garbage))
+      stored.push(...(await this.packStore.list(first, last).catch(ignoreCorruption([]))));
+    const unlisted = stored.filter((range) => !isSameRange(range, this.catalog.find(range.first)));
+    await this.packStore
+      .erase([...garbage, ...unlisted].toSorted((a, b) => a.first - b.first))
+      .catch(this.#rejectPackWrite);
     await this.#writeLog(garbage.map((info) => ({ type: 'del', key: packKey(info) })));
     this.#garbage = this.#garbage.filter((info) => !garbage.includes(info));
   }
@@ -320,7 +343,7 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
       const installed: PackInfo[] = [];
       try {
         const packs = current.flatMap(({ info, record }) => (record === null ? [] : [{ range: info, record }]));
-        if (packs.length > 0) await this.packStore.write(packs);
+        if (packs.length > 0) await this.packStore.write(packs).catch(this.#rejectPackWrite);
         for (const candidate of current) {
           if (candidate.record !== null) await candidate.verify(await this.packStore.readRecord(candidate.info));
           if (await this.#withCatalogLock(() => this.#commit(candidate))) installed.push(candidate.info);
@@ -330,8 +353,9 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
         this.#watch = null;
         const abandoned = current.filter(({ info, record }) => record !== null && !installed.includes(info));
         const dropped = abandoned.map(({ info }): PackInfo => ({ ...info, state: 'dropped' }));
-        this.#garbage.push(...dropped);
+        // Record them first: a commit that failed may still be on disk, and its pack is then the only copy.
         if (dropped.length > 0) await this.#writeLog(dropped.map(createCatalogPut));
+        this.#garbage.push(...dropped);
       }
     });
   }
