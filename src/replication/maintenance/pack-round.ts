@@ -33,6 +33,8 @@ export interface PackRoundResult {
   readonly installed: readonly PackInfo[];
   /** The entry at which the round stopped because it cannot be packed now, or null. */
   readonly blockedIndex: LogIndex | null;
+  /** Whether the blocked entry is corrupt, which can last indefinitely. */
+  readonly isCorrupt: boolean;
 }
 
 /** The pack writer failed, or wrote a pack that does not reproduce its entries. */
@@ -50,10 +52,11 @@ export async function packRange(
   packs.beginPacking(range);
   const candidates: PackCandidate[] = [];
   let blockedIndex: LogIndex | null = null;
+  let isCorrupt = false;
   let roundBytes = 0;
   for (let first = range.first; first <= range.last && roundBytes < limits.packRoundBytes && blockedIndex === null;) {
     const run = await readRun({ first, last: range.last }, deps);
-    ({ blockedIndex } = run);
+    ({ blockedIndex, isCorrupt } = run);
     const isWorthPacking = run.isFull || (blockedIndex === null ? includesPartialRun : run.isCorrupt);
     if (run.entries.length === 0 || !isWorthPacking) break;
     const candidate = await buildCandidate(run.entries, deps);
@@ -61,15 +64,12 @@ export async function packRange(
     roundBytes += candidate.info.entryBytes;
     first = asIndex(candidate.info.last + 1);
   }
-  return { installed: await packs.install(candidates), blockedIndex };
+  return { installed: await packs.install(candidates), blockedIndex, isCorrupt };
 }
 
-interface Run {
+interface Run extends Omit<PackRoundResult, 'installed'> {
   readonly entries: readonly Entry[];
   readonly isFull: boolean;
-  readonly blockedIndex: LogIndex | null;
-  /** Whether the blocked entry is corrupt, which can last indefinitely. */
-  readonly isCorrupt: boolean;
 }
 
 /** Reads entries from disk until they fill a pack. Each is verified, and must chain to the previous one. */

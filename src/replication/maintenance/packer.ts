@@ -7,7 +7,8 @@
  * - An index window becomes eligible when its last entry is `afterMs` old. The newest eligible entries wait until they
  *   fill half a round, or for another `afterMs`.
  * - A gap between packs, left by a purge, a repair or a trim, is packed again at once.
- * - A failure of the pack writer stops packing until the node restarts. Other failures are retried.
+ * - A failure of the pack writer stops packing until the node restarts. A failed write stops the node (rule A5).
+ *   Other failures are retried.
  */
 import { toError } from '../../common/errors.ts';
 import type { Limits } from '../../common/limits.ts';
@@ -180,13 +181,16 @@ export class Packer {
     if (packAfterMs === null) return [];
     if (platform.clock.monotonicMs() - this.#blockedAtMs >= blockedRetryMs) this.#blockedIndexes.clear();
     const { windows, flushedIndex } = index;
-    const oldestMs = platform.clock.nowMs() - packAfterMs;
-    const last = windows.findLast((window) => window.last <= flushedIndex && window.timeMs <= oldestMs)?.last ?? 0;
+    const nowMs = platform.clock.nowMs();
+    // A wrong clock can date entries days ahead, and later entries inherit that time (rule E3). They must not wait for it.
+    const getAgeMs = (window: WindowInfo | undefined): number => Math.abs(nowMs - (window?.timeMs ?? 0));
+    const last =
+      windows.findLast((window) => window.last <= flushedIndex && getAgeMs(window) >= packAfterMs)?.last ?? 0;
     return packs.catalog.listGaps((log.base?.position.index ?? Infinity) + 1, last).flatMap((gap) => {
       const gapWindows = windows.filter((window) => window.last >= gap.first && window.first <= gap.last);
       const bytes = gapWindows.reduce((sum, window) => sum + estimateOverlapBytes(window, gap), 0);
       this.#pendingBytes += bytes;
-      const isOverdue = gap.last < last || (gapWindows[0]?.timeMs ?? 0) <= oldestMs - packAfterMs;
+      const isOverdue = gap.last < last || getAgeMs(gapWindows[0]) >= 2 * packAfterMs;
       const isDue = isOverdue || bytes >= limits.packRoundBytes / 2;
       return splitAround(gap, this.#blockedIndexes).map((part) => ({
         ...part,
@@ -207,9 +211,11 @@ export class Packer {
     const last = asIndex(Math.min(range.last, hardState.state?.commit ?? 0));
     if (last < range.first) return false;
     const deps = { ...this.#options, codec: platform.codec, runner: this.#runner };
-    const { installed, blockedIndex } = await packRange({ first: range.first, last }, range.includesPartialRun, deps);
-    const isCorrupt = blockedIndex !== null && !this.#options.isUnpurged(blockedIndex);
-    if (isCorrupt) {
+    const round = await packRange({ first: range.first, last }, range.includesPartialRun, deps);
+    const { installed, blockedIndex } = round;
+    // Wait for a block that is about to be purged. Any other blocked entry must not hold up the entries after it.
+    const isLeftOut = blockedIndex !== null && (round.isCorrupt || !this.#options.isUnpurged(blockedIndex));
+    if (isLeftOut) {
       if (this.#blockedIndexes.size === 0) this.#blockedAtMs = platform.clock.monotonicMs();
       this.#blockedIndexes.add(blockedIndex);
     }
@@ -219,7 +225,7 @@ export class Packer {
       const first = Math.max(skipped?.last ?? 0, packs.catalog.listGaps(0, packed.first).at(-1)?.last ?? 0) + 1;
       if (!this.#isStopped) await log.compactor.compactRange(asIndex(first), packed.last);
     }
-    return installed.length > 0 || isCorrupt;
+    return installed.length > 0 || isLeftOut;
   }
 
   #recordFailure(error: Error): void {

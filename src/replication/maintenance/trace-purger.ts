@@ -15,6 +15,7 @@ import { Backoff } from '../../platform/backoff.ts';
 import { toError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
+import type { SpaceLevel } from '../../platform/disk-space.ts';
 import { Sleeper } from '../../platform/timers.ts';
 import type { Platform } from '../../platform/platform.ts';
 import { emptyLog, type LogIndex, type LogPosition } from '../../raft/types.ts';
@@ -45,6 +46,7 @@ export interface TracePurgerOptions {
   };
   readonly logReader: Pick<LogReader, 'readStoredEntry' | 'rewrite'>;
   readonly packs: Pick<PackedLogStore, 'catalog' | 'unpack' | 'collectGarbage'>;
+  readonly diskMonitor: { readonly level: SpaceLevel };
   readonly packer: Pick<Packer, 'repackGaps'>;
   readonly index: Pick<TraceIndexer, 'applied' | 'purgeTraces' | 'compactDroppedWindows'>;
   readonly tombstones: TombstoneSet;
@@ -243,14 +245,17 @@ export class TracePurger {
   }
 
   async #rewrite(block: LogIndex): Promise<void> {
-    const { logReader, tombstones, platform } = this.#options;
+    const { logReader, tombstones, platform, packs, diskMonitor } = this.#options;
     const entry = await logReader.readStoredEntry(block);
     if (entry === null) throw new Error(`entry ${block} has not been written to disk yet`);
     const { newestIndex } = tombstones;
     const payload = await platform.executor.run(removeTraces(entry.payload, tombstones, platform.codec));
     if (payload === entry.payload) return;
+    // Unpacked entries take several times the space, and stay that way while packing is off.
+    if (packs.catalog.find(block) !== null && diskMonitor.level === 'reserve')
+      throw new Error('the disk is too full to unpack the entries with deleted traces: free some space');
     // The rewrite would also unpack, but would treat a failed read as a failed write, which stops the node.
-    await this.#options.packs.unpack(block);
+    await packs.unpack(block);
     await logReader.rewrite(withPurgedPayload(entry, payload, newestIndex));
   }
 

@@ -30,12 +30,13 @@ import { BlockLog } from '../../../src/store/log/block-log.ts';
 import { findHashError, getPosition, sealEntry } from '../../../src/store/log/entry.ts';
 import { encodeTombstoneRecord, type TombstoneRecord } from '../../../src/store/log/tombstone-record.ts';
 import { LogReader } from '../../../src/store/log/log-reader.ts';
-import { TracePurger } from '../../../src/replication/maintenance/trace-purger.ts';
+import { TracePurger, type TracePurgerOptions } from '../../../src/replication/maintenance/trace-purger.ts';
 import { encodeTestExport, type TestSpan, makeTraceId } from '../../store/export-fixtures.ts';
 import { SimulatedMachine } from '../../store/simulated-machine.ts';
 import { makeEntryAfter } from '../../store/entry-fixtures.ts';
 import { findStoredKeywords } from '../../support/stored-bytes.ts';
 import { noPacks } from '../../support/no-packs.ts';
+import { createPackInfo, PackCatalog } from '../../../src/store/packs/pack-catalog.ts';
 
 const secret = 'Ada-Lovelace-4711';
 const retained = 'Charles-Babbage-12';
@@ -126,6 +127,7 @@ test.each([
   const purged = new Set<LogIndex>();
   const purger = new TracePurger({
     ...noPacks,
+    diskMonitor: { level: 'ample' },
     ...node,
     tombstones,
     localLog: { end: null, isPurgedThrough: () => true, compactTrimmedEntries: async () => true },
@@ -157,7 +159,13 @@ test.each([
 function createPurger(
   machine: SimulatedMachine,
   stored: Map<LogIndex, Entry>,
-  { corruptIndex, onIndexed = () => undefined }: { readonly corruptIndex?: LogIndex; readonly onIndexed?: () => void },
+  {
+    corruptIndex,
+    onIndexed = () => undefined,
+    ...overrides
+  }: { readonly corruptIndex?: LogIndex; readonly onIndexed?: () => void } & Partial<
+    Pick<TracePurgerOptions, 'packs' | 'diskMonitor'>
+  >,
   log: { base: { readonly position: LogPosition } | null; deletedTo: number } = { base: null, deletedTo: 0 },
 ) {
   const tombstones = new TombstoneTable();
@@ -182,6 +190,8 @@ function createPurger(
   };
   const purger = new TracePurger({
     ...noPacks,
+    diskMonitor: { level: 'ample' },
+    ...overrides,
     ...{ platform: machine.platform, logger: silentLogger, tombstones },
     localLog: {
       end: null,
@@ -265,6 +275,23 @@ test('a corrupt block does not prevent purging the others, but keeps the purge i
   expect([...stored.values()].map(({ payload }) => readSpanCount(payload))).toEqual([2, 2, 1]);
   expect([...unpurgedBlocks]).toEqual([2]);
   expect(purger.state).toEqual({ cleanTo: 0, sinceMs: null });
+});
+
+test('does not unpack when only the reserve of the disk is left, and keeps the purge incomplete', async () => {
+  const machine = new SimulatedMachine(1);
+  const entries = buildEntries(machine.platform, 1);
+  const catalog = new PackCatalog();
+  catalog.add(createPackInfo(entries, { bytes: 1, entryBytes: 3 }));
+  const unpacked: LogIndex[] = [];
+  const { purger, addTombstone } = createPurger(machine, new Map(entries.map((entry) => [entry.index, entry])), {
+    packs: { ...noPacks.packs, catalog, unpack: async (block) => void unpacked.push(block) },
+    diskMonitor: { level: 'reserve' },
+  });
+  addTombstone(1);
+  purger.poll();
+  await machine.wait(purger.idle());
+  expect(unpacked).toEqual([]);
+  expect(purger.state.cleanTo).toBe(0);
 });
 
 test('a block that expires during a purge is pending until it and its window are deleted and compacted', async () => {

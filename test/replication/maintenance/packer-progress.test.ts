@@ -1,0 +1,65 @@
+/** One unusual entry must not keep a node from packing the others. */
+import { expect, test } from 'vitest';
+import { limits } from '../../../src/common/limits.ts';
+import { silentLogger } from '../../../src/common/logger.ts';
+import { Sleeper } from '../../../src/platform/timers.ts';
+import { minFormatLevelForPacks, supportedFormatLevels } from '../../../src/raft/format-level.ts';
+import { asIndex, emptyLog, type Entry } from '../../../src/raft/types.ts';
+import { Packer, type PackerOptions } from '../../../src/replication/maintenance/packer.ts';
+import { PackedLogStore } from '../../../src/store/packs/packed-log-store.ts';
+import { CorruptEntryError } from '../../../src/store/storage-errors.ts';
+import { makeEntryAfter } from '../../store/entry-fixtures.ts';
+import { SimulatedMachine } from '../../store/simulated-machine.ts';
+
+const entries: Entry[] = [];
+while (entries.length < 8) entries.push(makeEntryAfter(entries.at(-1) ?? emptyLog, { kind: 'noop' }));
+const [first, last] = [asIndex(1), asIndex(entries.length)];
+const dayMs = 86_400_000;
+
+/** Runs the packer once, and resolves with the ranges that it has packed. */
+function runPacker({ ageMs, corruptIndex }: { readonly ageMs: number; readonly corruptIndex?: number }) {
+  return new SimulatedMachine(1).run(async ({ platform }) => {
+    const packs = await PackedLogStore.open(platform);
+    const log = { base: { position: emptyLog }, compactor: { compactRange: async () => undefined } };
+    const hardState = { state: { commit: last, formatLevelWritten: minFormatLevelForPacks } };
+    const packer = new Packer({
+      platform,
+      packs,
+      logger: silentLogger,
+      limits: { ...limits, packSavingsPercentMin: -1_000 },
+      packAfterMs: limits.packAfterMs,
+      log: log as unknown as PackerOptions['log'],
+      hardState: hardState as PackerOptions['hardState'],
+      index: { windows: [{ first, last, bytes: 1_000, timeMs: platform.clock.nowMs() - ageMs }], flushedIndex: last },
+      logReader: {
+        readStoredEntry: async (index) => {
+          if (index === corruptIndex) throw new CorruptEntryError(index, 'record is missing');
+          return entries[index - 1] ?? null;
+        },
+      },
+      isUnpurged: (index) => index === corruptIndex,
+      diskMonitor: { level: 'ample' },
+      formats: supportedFormatLevels,
+      getClusterFormatLevel: () => minFormatLevelForPacks,
+      recordCommitAndFormatLevel: async () => undefined,
+      isBusy: () => false,
+      isLearner: () => false,
+    });
+    packer.poll();
+    await new Sleeper(platform.clock).sleep(limits.packPollMs);
+    packer.stop();
+    await packer.idle();
+    return packs.catalog.list(first, last).map((info) => [info.first, info.last]);
+  });
+}
+
+test('packs around a corrupt block that cannot be purged', async () => {
+  expect(await runPacker({ ageMs: dayMs, corruptIndex: 3 })).toEqual([
+    [1, 2],
+    [4, 8],
+  ]);
+});
+
+test('packs entries that a wrong clock has dated in the future', async () => {
+  expect(await runPacker({ ageMs: -dayMs })).toEqual([[1, 8]]);
+});
