@@ -26,6 +26,9 @@ const core = 'src/raft/raft.ts';
 const archiver = 'src/archive/archiver.ts';
 const leader = 'src/raft/leader.ts';
 const replica = 'src/replication/replica/replica.ts';
+const packedLog = 'src/store/packs/packed-log-store.ts';
+const packRound = 'src/replication/maintenance/pack-round.ts';
+const packer = 'src/replication/maintenance/packer.ts';
 const inbox = 'src/replication/replica/inbox.ts';
 
 export const plantedBugs: readonly PlantedBug[] = [
@@ -1019,5 +1022,105 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'Number(fields.startNs / nsPerMinute)',
     replace: 'Number((fields.startNs - 1n) / nsPerMinute)',
     caughtBy: ['Q6'],
+  },
+  {
+    id: 'pack-faulty-writer',
+    name: 'a faulty pack writer is not verified',
+    from: 'rule P2',
+    file: packRound,
+    find: 'record: isWorthwhile ? record : null,\n    verify: (storedRecord) => runner.run(verifyPack(storedRecord, entries, codec)).catch(rejectAsWriterError),',
+    replace:
+      'record: isWorthwhile ? await runner.run(writePack(entries.map((entry) => ({ ...entry, timeMs: entry.timeMs + 1 })), codec)) : null, verify: async () => undefined,',
+    caughtBy: ['X13'],
+  },
+  {
+    id: 'pack-not-read-back',
+    name: 'a pack is verified in memory instead of as read back from disk',
+    from: 'rule P2',
+    file: packedLog,
+    find: 'candidate.verify(await this.packStore.readRecord(candidate.info))',
+    replace: 'candidate.verify(candidate.record)',
+    caughtBy: ['X13'],
+  },
+  {
+    id: 'pack-not-synced',
+    name: 'the catalog lists a pack before the pack is durable',
+    from: 'rule P2',
+    file: 'src/store/packs/pack-store.ts',
+    find: 'value: record }) as const);\n    await this.#kvStore.batch(operations, { sync: true });',
+    replace: 'value: record }) as const);\n    await this.#kvStore.batch(operations, { sync: false });',
+    caughtBy: ['X13'],
+  },
+  {
+    id: 'pack-before-level',
+    name: 'a node packs without recording the commit index and format level in its hard state',
+    from: 'rule P2',
+    file: packer,
+    find: 'if (!isRecorded()) await recordCommitAndFormatLevel(minFormatLevelForPacks);\n    const last = asIndex(Math.min(range.last, hardState.state?.commit ?? 0));',
+    replace: 'const { last } = range;',
+    caughtBy: ['X14'],
+  },
+  {
+    id: 'catalog-not-synced',
+    name: 'a pack is erased before its unpacked entries are durable',
+    from: 'rule P3',
+    file: packedLog,
+    find: 'await this.unpackedStore.batch(operations, { sync: true });',
+    replace: 'await this.unpackedStore.batch(operations, { sync: false });',
+    caughtBy: ['X13'],
+  },
+  {
+    id: 'unlisted-pack-erased',
+    name: 'a pack that has lost its catalog record is treated as garbage',
+    from: 'rule P3',
+    file: 'src/store/packs/catalog-loader.ts',
+    find: 'if (keys.length > 0) return',
+    replace: 'if (keys.length >= 0) return',
+    caughtBy: ['X13'],
+  },
+  {
+    id: 'unlisted-pack-ignored',
+    name: 'startup does not look for the packs that a crash left unlisted',
+    from: 'rule P3',
+    file: 'src/store/packs/catalog-loader.ts',
+    find: "if (info.state === 'dropped') drop(info);",
+    replace: "if (info.state === 'dropped') continue;",
+    caughtBy: ['X16', 'Y2'],
+  },
+  {
+    id: 'stale-pack-committed',
+    name: 'a pack replaces entries that were purged while it was being built',
+    from: 'rule P4',
+    file: packedLog,
+    find: 'if (this.#isStale(candidate)) return false;',
+    replace: '',
+    caughtBy: ['X13', 'Y2'],
+  },
+  {
+    id: 'dropped-pack-not-erased',
+    name: 'a purge completes before the dropped packs are erased',
+    from: 'rule P4',
+    file: packedLog,
+    find: 'await this.#withPackStoreLock(() => this.#eraseGarbage());',
+    replace: '',
+    caughtBy: ['Y2'],
+  },
+  {
+    id: 'erased-pack-not-compacted',
+    name: 'a deleted pack stays in the files of the pack store',
+    from: 'rule P4',
+    file: 'src/store/packs/pack-store.ts',
+    find: 'await this.#compact(ranges);',
+    replace: '',
+    caughtBy: ['Y2'],
+  },
+  {
+    id: 'straddling-pack-dropped',
+    name: 'a trim drops the whole pack that contains the base',
+    from: 'rule P4',
+    file: packedLog,
+    find: '(entryIndex) => entryIndex > index',
+    replace: '() => false',
+    caughtBy: ['X13'],
   },
 ];
