@@ -30,6 +30,12 @@ export const listIndexes = ({ first, last }: EntryRange): LogIndex[] =>
 export const parseRange = (key: ByteKey): EntryRange | null =>
   key.charCodeAt(0) === packCatalogPrefix ? parsePackKey(fromByteKey(key)) : null;
 
+/**
+ * Unlisted packs that a resurrected catalog record has covered. Startup cannot find them, so their entries count as lost
+ * to that damage, even after the record is gone.
+ */
+const hiddenPacks = new WeakSet<Uint8Array>();
+
 /** A snapshot. It is replaced whenever the catalog or the pack store changes. */
 export class PackView {
   readonly packs: readonly PackOnDisk[];
@@ -56,8 +62,9 @@ export class PackView {
     this.isConsistent = !hasGarbage && stored.size === 0 && packs.every(({ entries }) => entries !== null);
     for (const [key, record] of stored) {
       const range = parseRange(key);
-      if (range !== null && !packs.some((pack) => overlaps(pack, range)) && !listIndexes(range).some(isUnpacked))
-        packs.push(unpack(range, record));
+      if (range === null) continue;
+      if (packs.some((pack) => overlaps(pack, range))) hiddenPacks.add(record);
+      if (!hiddenPacks.has(record) && !listIndexes(range).some(isUnpacked)) packs.push(unpack(range, record));
     }
     this.packs = packs;
     for (const pack of packs)
