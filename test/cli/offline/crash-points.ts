@@ -49,8 +49,16 @@ export class CrashPointCluster {
       (id) =>
         new SimNode({
           ...{ id, members, scheduler, mode, links: this.links, random: random.fork(id), hasLargeBlocks: false },
+          hasPacks: false,
           retention: { ageMs: null, bytes: retentionBytes ?? null },
-          observer: { onSend: ignore, onDeliver: ignore, onWritten: ignore, onApplied: ignore, onFatal },
+          observer: {
+            onSend: ignore,
+            onDeliver: ignore,
+            onWritten: ignore,
+            onPacksChanged: ignore,
+            onApplied: ignore,
+            onFatal,
+          },
         }),
     );
   }

@@ -52,8 +52,12 @@ const getLevels = (cluster: StoreCluster): unknown[] =>
 function watchDisks(nodes: readonly ClusterNode[]): { views: readonly DiskView[]; violations: string[] } {
   const violations: string[] = [];
   const views = nodes.map(({ id, disk }) => {
-    const view: DiskView = new DiskView(disk, ({ kind, index, formatLevel }) => {
-      if (formatLevel > (view.hardState()?.formatLevelWritten ?? 0)) violations.push(`${id}: entry ${index}, ${kind}`);
+    const view: DiskView = new DiskView(disk, {
+      onPacksChanged: () => undefined,
+      onWritten: ({ kind, index, formatLevel }) => {
+        if (formatLevel > (view.hardState()?.formatLevelWritten ?? 0))
+          violations.push(`${id}: entry ${index}, ${kind}`);
+      },
     });
     view.findIndexBeforeTail(0);
     return view;
