@@ -123,7 +123,10 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
 
   async #rebuildRecord(info: PackInfo, index: LogIndex): Promise<Uint8Array | undefined> {
     const [entry] = await this.packStore.rebuild(await this.packStore.open(info), index, index);
-    return entry && encodeEntry(entry);
+    if (entry === undefined) return undefined;
+    // Return a plain Uint8Array, as the other stores do: a Buffer compares differently, and its `slice` does not copy.
+    const { buffer, byteOffset, length } = encodeEntry(entry);
+    return new Uint8Array(buffer, byteOffset, length);
   }
 
   async getMany(keys: readonly Uint8Array[]): Promise<(Uint8Array | undefined)[]> {
