@@ -63,7 +63,11 @@ test('a stock Jaeger stores traces in Quorate and queries them', async ({ skip }
   const ports = { otlp: await allocatePort(), http: await allocatePort(), grpc: await allocatePort() };
   const file = join(directory, 'jaeger.yaml');
   writeFileSync(file, createConfig(ports));
-  const jaeger = spawn(join(installDirectory, 'jaeger'), ['--config', file], { stdio: ['ignore', 'pipe', 'pipe'] });
+  const jaeger = spawn(join(installDirectory, 'jaeger'), ['--config', file], {
+    // By default, Jaeger sends traces of its own queries to localhost:4317.
+    env: { ...process.env, OTEL_TRACES_SAMPLER: 'always_off' },
+    stdio: ['ignore', 'pipe', 'pipe'],
+  });
   let log = '';
   for (const output of [jaeger.stdout, jaeger.stderr]) output.on('data', (text: Buffer) => (log += text.toString()));
   try {
