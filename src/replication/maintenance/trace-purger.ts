@@ -155,22 +155,27 @@ export class TracePurger {
     const failedBlocks = new Map<LogIndex, Error>();
     for (;;) {
       const newestAtStart = tombstones.newestIndex;
-      const candidates = this.#selectBatch(
-        (await unpurgedBlocks.listBlocks()).filter((block) => !failedBlocks.has(block)),
-      );
+      const unpurged = new Set(await unpurgedBlocks.listBlocks());
       if (this.#stopped) return;
-      const blocks = [...new Set([...record.blocks, ...candidates])].filter((block) => !failedBlocks.has(block));
+      // The record lists every block that failed in an earlier run, which can be far more than one batch.
+      const recorded = record.blocks.filter((block) => !failedBlocks.has(block));
+      const blocks = this.#selectBatch(
+        [...new Set([...recorded, ...unpurged])].filter((block) => !failedBlocks.has(block)),
+      );
       if (blocks.length === 0) break;
+      const batch = new Set(blocks);
+      const deferred = recorded.filter((block) => !batch.has(block));
       this.#state = unpurgedState;
-      record = await this.#saveRecord({ ...record, blocks: [...failedBlocks.keys(), ...blocks] });
+      record = await this.#saveRecord({ ...record, blocks: [...failedBlocks.keys(), ...blocks, ...deferred] });
       const hasPackedBlock = blocks.some((block) => packs.catalog.find(block) !== null);
       await this.#purge(blocks, failedBlocks);
       if (this.#stopped) return;
       // Reset `cleanTo`, because previously purged traces may have reappeared.
-      record = await this.#saveRecord({ ...emptyPurgeRecord, blocks: [...failedBlocks.keys()] });
+      record = await this.#saveRecord({ ...emptyPurgeRecord, blocks: [...failedBlocks.keys(), ...deferred] });
       // If more traces were deleted in the meantime, these blocks may contain them and must be checked again.
       if (tombstones.newestIndex === newestAtStart)
-        for (const block of candidates) if (!failedBlocks.has(block)) unpurgedBlocks.markPurged(block);
+        for (const block of blocks)
+          if (unpurged.has(block) && !failedBlocks.has(block)) unpurgedBlocks.markPurged(block);
       if (hasPackedBlock) await packer.repackGaps();
     }
     const [failure] = failedBlocks.values();
@@ -198,10 +203,12 @@ export class TracePurger {
 
   /** Returns the first blocks, up to `cleanedAtOnce` of them in up to `unpackedAtOnce` packs. */
   #selectBatch(blocks: readonly LogIndex[]): readonly LogIndex[] {
+    // Packing pauses in the reserve, so a batch that reaches it would stay unpacked.
+    const maxPackCount = this.#options.diskMonitor.level === 'low' ? 1 : limits.unpackedAtOnce;
     const packs = new Set<object>();
     return blocks.slice(0, limits.cleanedAtOnce).filter((block) => {
       const pack = this.#options.packs.catalog.find(block);
-      return (pack === null ? packs : packs.add(pack)).size <= limits.unpackedAtOnce;
+      return (pack === null ? packs : packs.add(pack)).size <= maxPackCount;
     });
   }
 

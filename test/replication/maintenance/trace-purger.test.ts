@@ -7,6 +7,7 @@ import { limits } from '../../../src/common/limits.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
 import { walkExportSync } from '../../../src/otlp/walk.ts';
 import { type VerifiedDirectory, verifyDirectory } from '../../../src/cli/offline/verify-directory.ts';
+import type { SpaceLevel } from '../../../src/platform/disk-space.ts';
 import { Sleeper } from '../../../src/platform/timers.ts';
 import type { Platform } from '../../../src/platform/platform.ts';
 import { openRealPlatform } from '../../../src/platform/real/platform.ts';
@@ -164,7 +165,7 @@ function createPurger(
     onIndexed = () => undefined,
     ...overrides
   }: { readonly corruptIndex?: LogIndex; readonly onIndexed?: () => void } & Partial<
-    Pick<TracePurgerOptions, 'packs' | 'diskMonitor'>
+    Pick<TracePurgerOptions, 'packs' | 'packer' | 'diskMonitor'>
   >,
   log: { base: { readonly position: LogPosition } | null; deletedTo: number } = { base: null, deletedTo: 0 },
 ) {
@@ -292,6 +293,45 @@ test('does not unpack when only the reserve of the disk is left, and keeps the p
   await machine.wait(purger.idle());
   expect(unpacked).toEqual([]);
   expect(purger.state.cleanTo).toBe(0);
+});
+
+test.each([
+  ['ample', limits.unpackedAtOnce],
+  ['low', 1],
+] as const)('a purge that a full disk interrupted resumes in small batches when space is %s', async (level, most) => {
+  const machine = new SimulatedMachine(1);
+  const entries = buildEntries(machine.platform, limits.unpackedAtOnce + 2);
+  // Every block has a pack of its own, and a span of a deleted trace.
+  const catalog = new PackCatalog();
+  for (const entry of entries) catalog.add(createPackInfo([entry], { bytes: 1, entryBytes: 3 }));
+  const batchSizes: number[] = [];
+  let unpackedCount = 0;
+  const diskMonitor = { level: 'reserve' as SpaceLevel };
+  const { purger, addTombstone, unpurgedBlocks } = createPurger(
+    machine,
+    new Map(entries.map((entry) => [entry.index, entry])),
+    {
+      packs: { ...noPacks.packs, catalog, unpack: async () => void (unpackedCount += 1) },
+      packer: {
+        repackGaps: async () => {
+          batchSizes.push(unpackedCount);
+          unpackedCount = 0;
+        },
+      },
+      diskMonitor,
+    },
+  );
+  for (const { index } of entries) addTombstone(index);
+  purger.poll();
+  await machine.wait(purger.idle());
+
+  diskMonitor.level = level;
+  await machine.wait(new Sleeper(machine.platform.clock).sleep(limits.summaryRetryMs));
+  purger.poll();
+  await machine.wait(purger.idle());
+  expect(Math.max(...batchSizes)).toBe(most);
+  expect(unpurgedBlocks.size).toBe(0);
+  expect(purger.state.cleanTo).toBe(10 + entries.length);
 });
 
 test('a block that expires during a purge is pending until it and its window are deleted and compacted', async () => {
