@@ -201,7 +201,7 @@ export class LogGroup {
       unpurgedBlocks: this.unpurgedBlocks,
     });
     context.addresses.start(replica);
-    expiry.start(replica);
+    expiry.start(replica, this.packer);
     localWrites.start(replica);
     link.register({
       raft: ({ message }, from) => {

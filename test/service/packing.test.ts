@@ -4,17 +4,20 @@ import { recoverDirectory } from '../../src/cli/offline/recover-directory.ts';
 import { planRecovery } from '../../src/cli/offline/recovery-plan.ts';
 import { readRecoverySource } from '../../src/cli/offline/recovery-source.ts';
 import { reindexDirectory } from '../../src/cli/offline/reindex-directory.ts';
+import { restoreBackup } from '../../src/cli/offline/restore-backup.ts';
 import { KiB } from '../../src/common/units.ts';
 import { realCodec } from '../../src/platform/real/codec.ts';
 import { minFormatLevelForPacks, supportedFormatLevels } from '../../src/raft/format-level.ts';
+import { asNodeId } from '../../src/raft/types.ts';
 import { decodeEntry, encodeEntry } from '../../src/store/log/entry.ts';
 import { FieldBuffer } from '../../src/store/packs/field-buffer.ts';
 import { spanIdsStream } from '../../src/store/packs/pack-constants.ts';
 import { PackStore, packStoreName } from '../../src/store/packs/pack-store.ts';
 import { toHex } from '../../src/store/record.ts';
 import { MemoryWorker } from '../archive/memory-worker.ts';
-import { bootPlatform, startSingleNode } from '../cli/offline/simulated-recovery.ts';
+import { bootPlatform, createBackup, startSingleNode } from '../cli/offline/simulated-recovery.ts';
 import { simCodec } from '../sim/platform/codec.ts';
+import { SimDiskState } from '../sim/platform/disk-state.ts';
 import { encodeTestExport } from '../store/export-fixtures.ts';
 import { alterStream, otherCodec } from '../store/packs/pack-fixtures.ts';
 import { sampleCases } from '../support/depth.ts';
@@ -28,7 +31,7 @@ import {
   verifyNode,
   waitUntilPacked,
 } from './packing-cluster.ts';
-import { type ClusterNode, scrubIntervalMs, type StoreCluster } from './store-cluster.ts';
+import { ClusterNode, scrubIntervalMs, type StoreCluster } from './store-cluster.ts';
 
 const traces = Array.from({ length: 12 }, (_, position) => position + 1);
 const formatsWithoutPacks = { oldest: 1, newest: minFormatLevelForPacks - 1 };
@@ -152,6 +155,38 @@ test.each(
   expect(await cluster.readSpanNames(node, 1)).toEqual(hasOldest ? ['span of 1'] : []);
   expect(getPackingStatus(node).bytes).toBeLessThanOrEqual(limitBytes);
   await expectTraces(cluster, node, [41, 48]);
+});
+
+test('a restored log that fits the size limit only when it is packed keeps its oldest spans', async () => {
+  const cluster = await startPackingCluster({
+    retention: { ageMs: null, bytes: 8_000 },
+    tuning: { retentionWindowBytesMin: 100, trimEveryMs: 100 },
+  });
+  const [node] = cluster.nodes;
+  // The entries take about 13,000 bytes, and their packs about 5,000.
+  for (let first = 1; first < 48; first += 8) {
+    await cluster.write(
+      node,
+      Array.from({ length: 8 }, (_, offset) => first + offset),
+    );
+    await cluster.runFor(2_000);
+  }
+  const files = [await createBackup(cluster, node)];
+  for (const member of cluster.nodes) member.crash();
+  const [id, disk] = [asNodeId('n7'), new SimDiskState(cluster.random.fork('restored'))];
+  await cluster.scheduler.complete(
+    restoreBackup({ platform: bootPlatform(cluster, disk), node: id, until: null, files }),
+  );
+
+  const restored = new ClusterNode(id, cluster, [id], disk);
+  restored.packAfterMs = packAfterMs;
+  // Packing a real log takes much longer than the interval between trims.
+  disk.latency = { ...disk.latency, readMs: [20, 20], slowChance: 0 };
+  cluster.joiningNodes.push(restored);
+  await cluster.start(restored);
+  await cluster.runUntil(() => restored.runningStore.ready);
+  await cluster.runFor(10_000);
+  await expectTraces(cluster, restored, [1, 48]);
 });
 
 test('the archive receives the original entries after they were packed', async () => {

@@ -77,7 +77,7 @@ export class ExpiryCoordinator {
   }
 
   /** Called once the replica is running. */
-  start(replica: Replica): void {
+  start(replica: Replica, packer: { readonly hasBacklog: boolean }): void {
     const { clock, logReader, metadata, index, log, retention, limits } = this.#options;
     this.#replica = replica;
     this.#retention = new RetentionEnforcer({
@@ -87,6 +87,8 @@ export class ExpiryCoordinator {
       clock,
       index,
       getSavedBytes: (window) => this.#options.packs.catalog.estimateSavedBytes(window),
+      initialLastIndex: log.last.index,
+      hasPackingBacklog: () => packer.hasBacklog,
       // Do not wait for a corrupt entry to be repaired. A later poll reads it again.
       log: { readRange: (first, last, maxBytes) => logReader.tryReadRange(first, last, maxBytes) },
       replica,

@@ -106,6 +106,16 @@ export class Packer {
     };
   }
 
+  /** Whether entries are due to be packed, and nothing is known to prevent it. */
+  get hasBacklog(): boolean {
+    const { platform, packAfterMs, index, diskMonitor } = this.#options;
+    if (this.#state !== 'on' || this.#lastError !== null || diskMonitor.level === 'reserve') return false;
+    // Old entries that were just indexed become due with the next flush. The newest window may stay open indefinitely.
+    const unflushed = index.windows.slice(0, -1).find(({ last }) => last > index.flushedIndex);
+    if (unflushed !== undefined && platform.clock.nowMs() - unflushed.timeMs >= (packAfterMs ?? Infinity)) return true;
+    return this.#plan().some(({ isDue }) => isDue);
+  }
+
   get #state(): PackingStatus['state'] {
     if (this.#options.packAfterMs === null) return 'off';
     if (this.#lastError instanceof PackWriterError) return 'failed';

@@ -9,6 +9,7 @@
  *   archive:  X is at most the last archived entry (rule J3), and precedes the next file's lookback (rule J1)
  *
  * - The newest window never expires by size, so that recently acknowledged spans remain readable.
+ * - A restored log is not packed, so it can be several times the size limit. Expiry by size waits until it is packed.
  * - The archived part of the newest window may expire on its own, because an idle cluster might never start a later
  *   window.
  * - Nothing expires by age unless the clock guard provides a time. Expiry by size needs no clock.
@@ -34,6 +35,9 @@ export interface RetentionEnforcerOptions {
   readonly index: { readonly windows: readonly WindowInfo[] };
   /** Returns how much less space the entries of a window take on this node because they are packed. */
   readonly getSavedBytes: (window: WindowInfo) => number;
+  /** The last entry of the log when this node started. */
+  readonly initialLastIndex: LogIndex;
+  readonly hasPackingBacklog: () => boolean;
   /** Rejects with `NotInLogError` for entries that have been trimmed. May wait for corrupt entries to be repaired. */
   readonly log: { readRange(first: LogIndex, last: LogIndex, maxBytes: number): Promise<Entry[]> };
   readonly replica: Pick<Replica, 'base' | 'configuration'> & {
@@ -144,9 +148,24 @@ export class RetentionEnforcer {
     let totalBytes = 0;
     for (const [newerWindowCount, window] of windows.toReversed().entries()) {
       totalBytes += window.bytes - this.#options.getSavedBytes(window);
-      if (totalBytes > bytes && newerWindowCount > 0) return window.last;
+      if (totalBytes > bytes && newerWindowCount > 0) return this.#isWaitingForPacks(windows, bytes) ? 0 : window.last;
     }
     return 0;
+  }
+
+  /**
+   * Whether the entries that this node started with exceed the limit by themselves, and are still being packed. The wait
+   * also ends if the newer entries exceed the limit, so that slow packing cannot make the log grow without bound.
+   */
+  #isWaitingForPacks(windows: readonly WindowInfo[], limitBytes: number): boolean {
+    const { getSavedBytes, initialLastIndex, hasPackingBacklog } = this.#options;
+    let [initialBytes, newerBytes] = [0, 0];
+    for (const window of windows) {
+      const bytes = window.bytes - getSavedBytes(window);
+      if (window.first <= initialLastIndex) initialBytes += bytes;
+      else newerBytes += bytes;
+    }
+    return initialBytes > limitBytes && newerBytes <= limitBytes && hasPackingBacklog();
   }
 
   /**

@@ -44,6 +44,7 @@ class FakeLeader {
   appliedTo = 0;
   archivedTo = asIndex(Number.MAX_SAFE_INTEGER);
   isLeader = true;
+  hasPackingBacklog = false;
   nowMs: number | null = null;
   monotonicMs = 0;
   proposeResult: 'appended' | 'not-leader' | 'busy' = 'appended';
@@ -55,7 +56,7 @@ class FakeLeader {
   readonly retentionLimits: RetentionLimits;
   #newest: IndexedConfiguration = { index: emptyLog.index, configuration: initialBase.configuration };
 
-  constructor(retentionLimits: RetentionLimits) {
+  constructor(retentionLimits: RetentionLimits, initialLastIndex = 0) {
     this.retentionLimits = retentionLimits;
     this.retention = new RetentionEnforcer({
       limits: retentionLimits,
@@ -63,6 +64,8 @@ class FakeLeader {
       clock: { monotonicMs: () => this.monotonicMs },
       index: this,
       getSavedBytes: () => 0,
+      initialLastIndex: asIndex(initialLastIndex),
+      hasPackingBacklog: () => this.hasPackingBacklog,
       log: this,
       replica: this,
       getTrimLimit: () => this.archivedTo,
@@ -147,13 +150,24 @@ class FakeLeader {
 }
 
 /** The entries have 100-byte payloads, and form windows of two. */
-function createLeaderWithTenEntries(retentionLimits: Partial<RetentionLimits>): FakeLeader {
-  const leader = new FakeLeader({ ageMs: null, bytes: null, ...retentionLimits });
+function createLeaderWithTenEntries(retentionLimits: Partial<RetentionLimits>, initialLastIndex = 0): FakeLeader {
+  const leader = new FakeLeader({ ageMs: null, bytes: null, ...retentionLimits }, initialLastIndex);
   leader.append(...Array<number>(10).fill(100));
   leader.setWindows(2, 2, 2, 2, 2);
   return leader;
 }
 const entryBytes = createLeaderWithTenEntries({}).sumStats(1, 1).bytes;
+
+test.each([
+  ['waits while an oversized initial log is being packed', 8, 4, true, null],
+  ['resumes once packing has finished or stopped', 8, 4, false, 6],
+  ['resumes once the newer entries exceed the limit', 6, 3, true, 8],
+  ['does not wait if the initial log fits', 4, 6, true, 4],
+])('expiry by size %s', async (_, initialLastIndex, limitEntries, hasPackingBacklog, expected) => {
+  const leader = createLeaderWithTenEntries({ bytes: limitEntries * entryBytes }, initialLastIndex);
+  leader.hasPackingBacklog = hasPackingBacklog;
+  expect(await leader.poll()).toBe(expected);
+});
 
 describe('by age', () => {
   test.each([
