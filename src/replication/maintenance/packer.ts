@@ -69,6 +69,8 @@ interface PendingRange extends EntryRange {
 
 /** How long the packer leaves out an entry that it could not pack. */
 const blockedRetryMs = 10_000;
+/** How long the packer waits for a block to be purged. A corrupt entry in the same index window can prevent the purge. */
+const maxPurgeWaitMs = 60_000;
 const maxRetryDelayMs = 60_000;
 
 export class Packer {
@@ -81,6 +83,8 @@ export class Packer {
   /** The entries that could not be packed since `#blockedAtMs`. */
   readonly #blockedIndexes = new Set<LogIndex>();
   #blockedAtMs = 0;
+  /** When a round first stopped at each block that is still unpurged. */
+  readonly #purgeWaitStartsMs = new Map<LogIndex, number>();
   #lastError: Error | null = null;
   #waiterCount = 0;
   #isStopped = false;
@@ -224,7 +228,7 @@ export class Packer {
     const round = await packRange({ first: range.first, last }, range.includesPartialRun, deps);
     const { installed, blockedIndex } = round;
     // Wait for a block that is about to be purged. Any other blocked entry must not hold up the entries after it.
-    const isLeftOut = blockedIndex !== null && (round.isCorrupt || !this.#options.isUnpurged(blockedIndex));
+    const isLeftOut = blockedIndex !== null && (round.isCorrupt || !this.#shouldWaitForPurge(blockedIndex));
     if (isLeftOut) {
       if (this.#blockedIndexes.size === 0) this.#blockedAtMs = platform.clock.monotonicMs();
       this.#blockedIndexes.add(blockedIndex);
@@ -236,6 +240,17 @@ export class Packer {
       if (!this.#isStopped) await log.compactor.compactRange(asIndex(first), packed.last);
     }
     return installed.length > 0 || isLeftOut;
+  }
+
+  #shouldWaitForPurge(block: LogIndex): boolean {
+    const { platform, isUnpurged } = this.#options;
+    const startsMs = this.#purgeWaitStartsMs;
+    for (const index of startsMs.keys()) if (!isUnpurged(index)) startsMs.delete(index);
+    if (!isUnpurged(block)) return false;
+    const nowMs = platform.clock.monotonicMs();
+    const startMs = startsMs.get(block) ?? nowMs;
+    startsMs.set(block, startMs);
+    return nowMs - startMs < maxPurgeWaitMs;
   }
 
   #recordFailure(error: Error): void {

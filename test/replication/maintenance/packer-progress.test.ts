@@ -16,8 +16,15 @@ while (entries.length < 8) entries.push(makeEntryAfter(entries.at(-1) ?? emptyLo
 const [first, last] = [asIndex(1), asIndex(entries.length)];
 const dayMs = 86_400_000;
 
-/** Runs the packer once, and resolves with the ranges that it has packed. */
-function runPacker({ ageMs, corruptIndex }: { readonly ageMs: number; readonly corruptIndex?: number }) {
+interface Scenario {
+  readonly ageMs: number;
+  readonly corruptIndex?: number;
+  readonly unpurgedIndex?: number | undefined;
+  readonly pollCount?: number;
+}
+
+/** Polls the packer, and resolves with the ranges that it has packed. */
+function runPacker({ ageMs, corruptIndex, unpurgedIndex = corruptIndex, pollCount = 1 }: Scenario) {
   return new SimulatedMachine(1).run(async ({ platform }) => {
     const packs = await PackedLogStore.open(platform);
     const log = { base: { position: emptyLog }, compactor: { compactRange: async () => undefined } };
@@ -37,7 +44,7 @@ function runPacker({ ageMs, corruptIndex }: { readonly ageMs: number; readonly c
           return entries[index - 1] ?? null;
         },
       },
-      isUnpurged: (index) => index === corruptIndex,
+      isUnpurged: (index) => index === unpurgedIndex,
       diskMonitor: { level: 'ample' },
       formats: supportedFormatLevels,
       getClusterFormatLevel: () => minFormatLevelForPacks,
@@ -45,8 +52,10 @@ function runPacker({ ageMs, corruptIndex }: { readonly ageMs: number; readonly c
       isBusy: () => false,
       isLearner: () => false,
     });
-    packer.poll();
-    await new Sleeper(platform.clock).sleep(limits.packPollMs);
+    for (let count = 0; count < pollCount; count += 1) {
+      packer.poll();
+      await new Sleeper(platform.clock).sleep(limits.packPollMs);
+    }
     packer.stop();
     await packer.idle();
     return packs.catalog.list(first, last).map((info) => [info.first, info.last]);
@@ -55,6 +64,14 @@ function runPacker({ ageMs, corruptIndex }: { readonly ageMs: number; readonly c
 
 test('packs around a corrupt block that cannot be purged', async () => {
   expect(await runPacker({ ageMs: dayMs, corruptIndex: 3 })).toEqual([
+    [1, 2],
+    [4, 8],
+  ]);
+});
+
+test('waits for the purge of an intact block, and packs around it if the purge does not finish', async () => {
+  expect(await runPacker({ ageMs: dayMs, unpurgedIndex: 3, pollCount: 30 })).toEqual([]);
+  expect(await runPacker({ ageMs: dayMs, unpurgedIndex: 3, pollCount: 90 })).toEqual([
     [1, 2],
     [4, 8],
   ]);
