@@ -24,7 +24,7 @@ import {
   withVerbatimUndecided,
   yes,
 } from './slot-verdicts.ts';
-import { compileSpanCondition } from './span-matcher.ts';
+import { compileSpanCondition, type ScopeMatcher } from './span-matcher.ts';
 
 /** A job that throws `CorruptionError` if the pack is malformed. */
 export type PackSelector = (pack: Pack) => Generator<void, SlotVerdicts, void>;
@@ -66,6 +66,8 @@ function compileOperands(selectors: readonly PackSelector[], operator: 'and' | '
     for (const select of selectors) {
       verdicts = combineVerdicts(verdicts, yield* select(pack), operator);
       if (verdicts === shortCircuit) break;
+      // Each operand can iterate over all rows, and a query can have over a thousand operands.
+      yield;
     }
     return verdicts;
   };
@@ -94,7 +96,11 @@ function compileLeaf(condition: LeafCondition): PackSelector {
   const matcher = compileSpanCondition(necessaryCondition);
   const isExact = isDecidedByColumns(condition);
   return function* (pack) {
-    const scopeMatchers = pack.scopes.map((scope) => matcher.forScope(scope));
+    const scopeMatchers: ScopeMatcher[] = [];
+    for (const scope of pack.scopes) {
+      scopeMatchers.push(matcher.forScope(scope));
+      if (scopeMatchers.length % testsPerYield === 0) yield;
+    }
     // What remains of a leaf after its scope is known is the same predicate for all scopes.
     const residual = scopeMatchers.find(({ verdict }) => verdict === 'some');
     let verdicts = selectScopes(
