@@ -4,6 +4,7 @@
 import { SpanCollection } from '../../otlp/span-collection.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import { collectSpans, groupByScope } from '../../otlp/trace-merge.ts';
+import { PackedBlock } from '../../store/packs/packed-block.ts';
 import { getUint32 } from '../../store/record.ts';
 import type { ReadView } from '../read-view.ts';
 import type { Visibility } from '../visibility.ts';
@@ -27,23 +28,31 @@ export async function readTraceSpans(
   const { remote, visibility } = view;
   if (remote !== undefined) return extractFromMessages(await remote.read(traceId), traceId, visibility);
   const addresses = (await view.findBlocks(traceId)).slice(-maxBlocks);
+  const collected: CollectedSpans = { spans: [], spanIdHashes: new Set() };
   const blocks: OpenBlock[] = [];
   for (let offset = 0; offset < addresses.length; offset += scanConcurrency) {
+    // A packed block retains its whole pack, and a long trace can have spans in thousands of packs.
+    if (blocks.some((block) => block instanceof PackedBlock))
+      await view.executor.run(collectFromBlocks(blocks.splice(0), traceId, visibility, collected));
     const batch = addresses
       .slice(offset, offset + scanConcurrency)
       .map(({ source, index }) => cache.open(source, index));
     for (const block of await Promise.all(batch)) if (block !== null) blocks.push(block);
   }
-  return extractFromBlocks(blocks, traceId, visibility);
+  return extractFromBlocks(blocks, traceId, visibility, collected);
 }
 
-function* extractFromBlocks(
+interface CollectedSpans {
+  readonly spans: SpanSlice[];
+  readonly spanIdHashes: Set<number>;
+}
+
+function* collectFromBlocks(
   blocks: readonly OpenBlock[],
   traceId: Uint8Array,
   visibility: Visibility,
-): Generator<void, SpanSlice[], void> {
-  const spans: SpanSlice[] = [];
-  const spanIdHashes = new Set<number>();
+  { spans, spanIdHashes }: CollectedSpans,
+): Generator<void, void, void> {
   const collect = ({ scope, bytes, fields: { start, end, spanIdOffset } }: StoredSpan): void => {
     // 52 bits of the ID. A collision only costs time: the merge below compares whole IDs.
     const high = getUint32(bytes, spanIdOffset);
@@ -51,6 +60,17 @@ function* extractFromBlocks(
     spans.push({ scope, bytes, start, end });
   };
   for (const block of blocks) yield* visitTraceSpans(block, { traceId, visibility }, collect);
+}
+
+/** `collected` holds the spans of the blocks that precede `blocks`. */
+function* extractFromBlocks(
+  blocks: readonly OpenBlock[],
+  traceId: Uint8Array,
+  visibility: Visibility,
+  collected: CollectedSpans,
+): Generator<void, SpanSlice[], void> {
+  yield* collectFromBlocks(blocks, traceId, visibility, collected);
+  const { spans, spanIdHashes } = collected;
   if (spanIdHashes.size === spans.length) return spans;
   // Spans with the same ID may be resent copies. Only the merge that lookups use can distinguish them.
   const collection = new SpanCollection();
