@@ -93,10 +93,11 @@ export class SpanScan {
     for (const group of groupBlocks(
       isInBatches ? blocks : await this.#blockScan.dropUnmatchedPacks(blocks, executor),
     )) {
-      const pack = await this.#openPack(group[0] as CandidateBlock, isInBatches);
-      // Packing may have changed since the blocks were grouped.
-      const isInPack = ({ index }: CandidateBlock): boolean =>
-        pack !== null && index >= pack.first && index <= pack.last;
+      const firstBlock = group[0] as CandidateBlock;
+      const pack = await this.#openPack(firstBlock, isInBatches);
+      // Packing may have changed since the blocks were grouped, and a group of unpacked blocks can mix logs.
+      const isInPack = ({ window, index }: CandidateBlock): boolean =>
+        pack !== null && window.log === firstBlock.window.log && index >= pack.first && index <= pack.last;
       if (pack !== null)
         await executor.run(this.#blockScan.packScan.scan(pack, group.filter(isInPack), visitSpan, options));
       await this.#visitBlocks(

@@ -2,10 +2,13 @@
 import { expect, test } from 'vitest';
 import { runSync } from '../../../src/platform/executor.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
-import type { LogBlockSource, ReadView } from '../../../src/query/read-view.ts';
+import { everySpan } from '../../../src/query/language/query.ts';
+import type { LogBlockSource, ReadView, ViewWindow } from '../../../src/query/read-view.ts';
 import { OpenBlockCache } from '../../../src/query/scan/block-cache.ts';
-import { scanConcurrency } from '../../../src/query/scan/candidate-blocks.ts';
+import { allFrames, type CandidateBlock, scanConcurrency } from '../../../src/query/scan/candidate-blocks.ts';
+import { SpanScan } from '../../../src/query/scan/span-scan.ts';
 import { readTraceSpans } from '../../../src/query/scan/trace-spans.ts';
+import { allTime } from '../../../src/query/time-range.ts';
 import { SpanFields } from '../../../src/otlp/span-fields.ts';
 import { Pack } from '../../../src/store/packs/pack.ts';
 import { encodeTestExport, makeTraceId } from '../../store/export-fixtures.ts';
@@ -58,4 +61,27 @@ test('reading a trace that has spans in many packs keeps only a few of them open
   });
   expect(foundNames.toSorted()).toEqual(names);
   expect(maxUnreadPacks).toBeLessThanOrEqual(scanConcurrency);
+});
+
+test('a scan does not read a local block from a pack of the Raft log that appears during the scan', async () => {
+  const [raftEntries, localEntries] = [createLog(['raft']).entries, createLog(['local']).entries];
+  const pack = new Pack(packEntries(raftEntries), realCodec);
+  let isPacked = false;
+  const toBlock = (source: LogBlockSource): CandidateBlock => ({
+    window: source as ViewWindow,
+    index: pack.first,
+    frameMask: allFrames,
+    boundNs: 1n,
+  });
+  const packs = { find: () => (isPacked ? pack : null), open: async () => (isPacked ? pack : null) };
+  const raftBlock = toBlock({ log: '', read: async () => raftEntries[0] ?? null, packs });
+  const localBlock = toBlock({ log: 'local', read: async () => localEntries[0] ?? null });
+  // The first group is full, so the Raft block starts the second.
+  const blocks = [...Array.from({ length: scanConcurrency }, () => localBlock), raftBlock, localBlock];
+  const names: string[] = [];
+  await new SpanScan(createTestView([]), everySpan, allTime).visit(blocks, (_, bytes, fields) => {
+    names.push(readName(bytes, fields));
+    isPacked = true;
+  });
+  expect(names.slice(scanConcurrency)).toEqual(['raft', 'local']);
 });
