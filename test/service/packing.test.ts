@@ -222,6 +222,32 @@ test('the scrub finds a corrupt pack, and its entries are fetched from a peer an
   expect(await verifyNode(cluster, node)).toEqual({ findings: [], blocks: traces.length });
 });
 
+test.each([
+  { where: 'inside a pack', packEntriesMax: 64 },
+  { where: 'between packs', packEntriesMax: 1 },
+])('nodes start although no copy of their packs is left, with term boundaries $where', async ({ packEntriesMax }) => {
+  const cluster = await startPackingCluster({ tuning: { packEntriesMax } }, (node) => (node.packAfterMs = null));
+  const [first] = cluster.nodes;
+  const restartAll = async (change: (node: ClusterNode) => unknown): Promise<void> => {
+    await cluster.scheduler.complete(Promise.all(cluster.nodes.map((node) => node.stop())));
+    for (const node of cluster.nodes) change(node);
+    await cluster.start(...cluster.nodes);
+    await cluster.waitUntilCaughtUp();
+  };
+  for (const trace of [1, 2, 3]) {
+    await cluster.write(first, [trace]);
+    await restartAll((node) => (node.packAfterMs = trace === 3 ? packAfterMs : null));
+  }
+  await waitUntilPacked(cluster, ...cluster.nodes);
+  await restartAll((node) => (node.packAfterMs = null));
+  await cluster.write(first, [4]);
+
+  await restartAll((node) => node.disk.keyValues.delete(packStoreName));
+  await cluster.write(first, [5]);
+  await expectTraces(cluster, first, [4, 5]);
+  await expect(cluster.readSpanNames(first, 1)).rejects.toThrow();
+});
+
 describe('offline commands on a packed directory', () => {
   test('verify checks the packed blocks, and reports a corrupt pack', async () => {
     const cluster = await startPackedCluster();

@@ -547,14 +547,19 @@ export class BlockLog {
    */
   async readTermRuns(): Promise<TermRun[]> {
     const base = this.#requireBase();
+    const { packs } = this.#options;
     const termAt = async (index: number): Promise<Term> =>
-      this.#options.packs?.findTerm(asIndex(index)) ?? (await this.read(asIndex(index))).term;
+      packs?.findOutline(asIndex(index))?.termRuns.findLast(({ first }) => first <= index)?.term ??
+      (await this.read(asIndex(index))).term;
     const runs = await findTermRuns(base.position.index + 1, this.#lastPosition.index, termAt);
     // Check the boundaries backward from the verified end. If a run does not chain to the previous one, the previous
     // run ends with a stale entry.
     for (const { first } of runs.slice(1).toReversed()) {
-      const previousEntry = await this.read(asIndex(first - 1));
-      if ((await this.read(first)).previousHash === previousEntry.hash) continue;
+      const pack = packs?.findOutline(first) ?? null;
+      // The chain inside a pack was checked when the pack was built.
+      if (pack !== null && pack.first < first) continue;
+      const previousEntry = packs?.findOutline(asIndex(first - 1))?.end ?? (await this.read(asIndex(first - 1)));
+      if ((pack ?? (await this.read(first))).previousHash === previousEntry.hash) continue;
       await this.deleteStaleEntry(previousEntry.index);
       throw new CorruptEntryError(previousEntry.index, `hash chain is broken at entry ${first}`);
     }

@@ -3,7 +3,7 @@
  * which presents them as ordinary records (see packs/packed-log-store.ts).
  */
 import type { KeyValueStore } from '../../platform/key-value.ts';
-import type { LogIndex, LogPosition, Term } from '../../raft/types.ts';
+import type { EntryHash, LogIndex, LogPosition, TermRun } from '../../raft/types.ts';
 
 /** The last packed entry. */
 export interface PackedEnd {
@@ -13,6 +13,17 @@ export interface PackedEnd {
   readonly trimIndex: LogIndex;
 }
 
+/** What is known about a pack without reading it, so that a corrupt pack does not prevent startup. */
+export interface PackOutline {
+  readonly first: LogIndex;
+  readonly last: LogIndex;
+  readonly termRuns: readonly TermRun[];
+  /** The hash to which the first entry chains. */
+  readonly previousHash: EntryHash;
+  /** The position of the last entry. */
+  readonly end: LogPosition;
+}
+
 export interface PackedEntries {
   /** The underlying store, which has only the entries that are not packed. */
   readonly unpackedStore: KeyValueStore;
@@ -20,8 +31,8 @@ export interface PackedEntries {
   readonly end: PackedEnd | null;
   /** Handles a failed write to either store, and returns the error to throw (rule A5 in docs/protocol.md). */
   onLogWriteFailure: (cause: unknown) => Error;
-  /** Returns the term of a packed entry if it is known without reading the pack. */
-  findTerm(index: LogIndex): Term | null;
+  /** Returns null if the entry is not packed. */
+  findOutline(index: LogIndex): PackOutline | null;
   /** Makes the next read of the pack that starts at `index` go to disk. */
   evictPackStartingAt(index: LogIndex): void;
   /**

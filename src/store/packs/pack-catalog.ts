@@ -3,11 +3,22 @@
  * entries. Each entry is therefore in exactly one place: in a listed pack, or in the log store.
  */
 import type { KeyValueOperation } from '../../platform/key-value.ts';
-import { asIndex, emptyLog, type Entry, type LogIndex, type LogPosition, type Term } from '../../raft/types.ts';
+import { asIndex, emptyLog, type Entry, type LogIndex } from '../../raft/types.ts';
 import { packCatalogPrefix } from '../log/log-keys.ts';
-import type { PackedEnd } from '../log/packed-entries.ts';
+import type { PackedEnd, PackOutline } from '../log/packed-entries.ts';
 import { decodeJsonRecord, encodeJsonRecord, getUint64, setUint64, toDataView, validateFields } from '../record.ts';
-import { logIndex, oneOf, type Reader, type ReadersOf, shape, storedPosition, term, wholeNumber } from '../shape.ts';
+import {
+  list,
+  logIndex,
+  oneOf,
+  type Reader,
+  type ReadersOf,
+  shape,
+  storedHash,
+  storedPosition,
+  term,
+  wholeNumber,
+} from '../shape.ts';
 import type { EntryRange } from './pack-format.ts';
 
 /**
@@ -18,14 +29,12 @@ import type { EntryRange } from './pack-format.ts';
 const packStates = ['packed', 'skipped', 'dropped'] as const;
 
 /** The fields are serialized keys. */
-export interface PackInfo extends EntryRange {
+export interface PackInfo extends PackOutline {
   readonly state: (typeof packStates)[number];
   /** The size of the pack, and the size that its entries had in the log. */
   readonly bytes: number;
   readonly entryBytes: number;
-  readonly firstTerm: Term;
-  /** The position and time of the last entry. */
-  readonly end: LogPosition;
+  /** The time of the last entry. */
   readonly timeMs: number;
   /** The index of the newest trim entry, or 0 if there is none. */
   readonly trimIndex: LogIndex;
@@ -37,7 +46,8 @@ const packInfo: Reader<PackInfo> = shape({
   state: oneOf(packStates),
   bytes: wholeNumber,
   entryBytes: wholeNumber,
-  firstTerm: term,
+  termRuns: list(shape({ term, first: logIndex })),
+  previousHash: storedHash,
   end: storedPosition,
   timeMs: wholeNumber,
   trimIndex: logIndex,
@@ -54,7 +64,10 @@ export function createPackInfo(
     last: lastEntry.index,
     state: 'packed',
     ...sizes,
-    firstTerm: firstEntry.term,
+    termRuns: entries
+      .filter((entry, position) => entry.term !== entries[position - 1]?.term)
+      .map((entry) => ({ term: entry.term, first: entry.index })),
+    previousHash: firstEntry.previousHash,
     end: { index: lastEntry.index, term: lastEntry.term, hash: lastEntry.hash },
     timeMs: lastEntry.timeMs,
     trimIndex: entries.findLast(({ kind }) => kind === 'trim')?.index ?? emptyLog.index,
@@ -68,7 +81,8 @@ export const createDroppedInfo = ({ first, last }: EntryRange): PackInfo => ({
   state: 'dropped',
   bytes: 0,
   entryBytes: 0,
-  firstTerm: emptyLog.term,
+  termRuns: [],
+  previousHash: emptyLog.hash,
   end: emptyLog,
   timeMs: 0,
   trimIndex: emptyLog.index,

@@ -15,10 +15,10 @@ import { DiskError } from '../../platform/disk-error.ts';
 import type { KeyValueOperation, KeyValueRange, KeyValueStore } from '../../platform/key-value.ts';
 import type { Platform } from '../../platform/platform.ts';
 import { createMutex } from '../../platform/semaphore.ts';
-import { asIndex, type LogIndex, type Term } from '../../raft/types.ts';
+import { asIndex, type LogIndex } from '../../raft/types.ts';
 import { encodeEntry } from '../log/entry.ts';
 import { entriesEndKey, entryKey, parseEntryKey } from '../log/log-keys.ts';
-import type { PackedEnd, PackedEntries } from '../log/packed-entries.ts';
+import type { PackedEnd, PackedEntries, PackOutline } from '../log/packed-entries.ts';
 import { ignoreCorruption, isCorruption, loadCatalog, type LoadedCatalog } from './catalog-loader.ts';
 import { createCatalogPut, isSameRange, overlaps, type PackCatalog, type PackInfo, packKey } from './pack-catalog.ts';
 import { describePack, type EntryRange } from './pack-format.ts';
@@ -81,9 +81,8 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
     return this.catalog.end;
   }
 
-  findTerm(index: LogIndex): Term | null {
-    const info = this.catalog.find(index);
-    return info !== null && info.firstTerm === info.end.term ? info.firstTerm : null;
+  findOutline(index: LogIndex): PackOutline | null {
+    return this.catalog.find(index);
   }
 
   evictPackStartingAt(index: LogIndex): void {
