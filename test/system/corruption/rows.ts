@@ -81,8 +81,8 @@ function findOffsetInValue(bytes: Buffer): number {
  * Returns a function that damages the largest file with the given suffix. By default, it damages the middle of the
  * file, which contains data rather than metadata.
  */
-function createFileDamager(
-  store: 'log' | 'index',
+export function createFileDamager(
+  store: 'log' | 'log-packs' | 'index',
   suffix: string,
   { method, extent = 0, findOffset = findMidpoint }: DamageOptions,
 ): (dataDir: string) => void {
