@@ -47,6 +47,8 @@ const config: KnipConfig = {
     'ui/**/*.{ts,tsx}',
     'test/**/*.ts',
   ],
+  // The WebAssembly sources, which are not analyzed, import some of these constants.
+  ignoreIssues: { 'src/store/packs/pack-constants.ts': ['exports'] },
   ignoreExportsUsedInFile: { interface: true, type: true },
   // Provides the Node.js binary (bin/pinned-node).
   ignoreDependencies: ['pinned-node'],
