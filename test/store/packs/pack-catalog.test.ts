@@ -62,10 +62,12 @@ test('lookups, gaps and totals match a plain list after random additions and rem
       entryBytes: 100 * packed.length,
     });
     expect(catalog.last).toBe(ranges.at(-1)?.last ?? 0);
+    // Startup does not read the skipped ranges before the newest pack either, so their trims count too.
+    const trimIndex = findOverlapping(0, newest?.last ?? 0)
+      .flatMap((range) => listIndexes(range.first, range.last))
+      .findLast((index) => index % 7 === 0);
     expect(catalog.end).toEqual(
-      newest === undefined
-        ? null
-        : { position: newest.end, timeMs: newest.timeMs, trimIndex: packed.findLast((index) => index % 7 === 0) ?? 0 },
+      newest === undefined ? null : { position: newest.end, timeMs: newest.timeMs, trimIndex: trimIndex ?? 0 },
     );
   }
 });
