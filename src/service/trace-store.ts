@@ -32,6 +32,7 @@ import {
   type PageCursor,
   type TraceLookupPage,
 } from './lookup.ts';
+import { LookupPacks } from './lookup-packs.ts';
 import { createNodeBehindError, ReadResources, ReadViewFactory } from './read-views.ts';
 import { SearchService, type CombinedTrace } from './searches.ts';
 import { StatisticsService } from './statistics.ts';
@@ -104,6 +105,7 @@ export class TraceStore {
   readonly #node: RaftNode;
   readonly #ingest: IngestBatcher;
   readonly #largeLookupSemaphore: Semaphore;
+  readonly #lookupPacks = new LookupPacks();
   readonly #resources: ReadResources;
   readonly #eventReader: EventReader;
   /** The number of lookups started. */
@@ -267,17 +269,21 @@ export class TraceStore {
       const traceLog = filteredLog.getTraceReader(traceId);
       if (traceLog === null) return deletedTracePage;
       const limiter = this.#resources.lookupReadSemaphore.createLimiter(deadlineMs);
-      return lookUpTrace(
-        { traceId, after: isArchiveCursor(after) ? null : after, visibility, maxIndex, deadlineMs },
-        {
-          ...platform,
-          log: { read: (block) => traceLog.read(block, deadlineMs, limiter), pin: () => log.pin() },
-          openPack: (block) => traceLog.openPack(block, { limiter }),
-          index: { lookup: (fingerprint) => group.index.lookup(fingerprint, limiter) },
-          getLocalSource: () => (consistency === 'linearizable' ? null : getLocalSource(group, limiter)),
-          largeLookupSemaphore: this.#largeLookupSemaphore,
-          budget: { maxBlocks: limits.lookupBlocksMax, maxBytes: limits.lookupBytesMax },
-        },
+      return this.#lookupPacks.run(
+        (block, arena) => traceLog.openPack(block, { limiter, arena }),
+        (openPack) =>
+          lookUpTrace(
+            { traceId, after: isArchiveCursor(after) ? null : after, visibility, maxIndex, deadlineMs },
+            {
+              ...platform,
+              log: { read: (block) => traceLog.read(block, deadlineMs, limiter), pin: () => log.pin() },
+              openPack,
+              index: { lookup: (fingerprint) => group.index.lookup(fingerprint, limiter) },
+              getLocalSource: () => (consistency === 'linearizable' ? null : getLocalSource(group, limiter)),
+              largeLookupSemaphore: this.#largeLookupSemaphore,
+              budget: { maxBlocks: limits.lookupBlocksMax, maxBytes: limits.lookupBytesMax },
+            },
+          ),
       );
     };
     const page = await readWithConsistency(this.#node, requestedConsistency, lookUp, ({ release }) => release());

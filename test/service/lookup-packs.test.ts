@@ -1,0 +1,42 @@
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { expect, test } from 'vitest';
+import { asIndex, type LogIndex } from '../../src/raft/types.ts';
+import { LookupPacks } from '../../src/service/lookup-packs.ts';
+import type { Arena } from '../../src/store/packs/arena.ts';
+import type { Pack } from '../../src/store/packs/pack.ts';
+
+/** Entries below 100 are in packs of ten. Resolves with the arena of each pack that was opened. */
+async function lookUp(packs: LookupPacks, indexes: readonly number[], finish: () => Promise<unknown> = nextTurn) {
+  const arenas: (Arena | undefined)[] = [];
+  const openPack = async (index: LogIndex, arena?: Arena): Promise<Pack | null> => {
+    if (index >= 100) return null;
+    arenas.push(arena);
+    return { first: index - (index % 10), last: index - (index % 10) + 9 } as Pack;
+  };
+  await packs.run(openPack, async (open) => {
+    await Promise.all(indexes.map((index) => open(asIndex(index))));
+    await finish();
+  });
+  return arenas;
+}
+
+test('a lookup opens each pack once', async () => {
+  expect(await lookUp(new LookupPacks(), [1, 2, 9, 10, 15, 100])).toHaveLength(2);
+});
+
+test('concurrent lookups never share an arena, and do without one once all are in use', async () => {
+  const packs = new LookupPacks();
+  const arenas = (await Promise.all([1, 2, 3].map(() => lookUp(packs, [1, 11, 21])))).flat();
+  const borrowed = arenas.filter((arena) => arena !== undefined);
+  expect([arenas.length, borrowed.length, new Set(borrowed).size]).toEqual([9, 4, 4]);
+});
+
+test('arenas are returned by lookups that succeed, fail or find no pack', async () => {
+  const packs = new LookupPacks();
+  await lookUp(packs, [1, 100, 101]);
+  await expect(lookUp(packs, [1, 11], () => Promise.reject(new Error('failed')))).rejects.toThrow('failed');
+  await nextTurn();
+  expect(new Set(await lookUp(packs, [1, 11, 21, 31])).size).toBe(4);
+  await nextTurn();
+  expect(await lookUp(packs, [1, 11, 21, 31])).not.toContain(undefined);
+});
