@@ -108,7 +108,7 @@ async function measureCase(
   const notes = new Map<string, string>();
   let reference = expected;
   // Round 0 warms up.
-  for (let round = isSlow ? 1 : 0; round <= rounds; round += 1)
+  for (let round = isSlow ? 1 : 0; round <= (isSlow ? 1 : rounds); round += 1)
     for (const side of sides) {
       const results: QueryResult[] = [];
       const request = async (client: HttpClient): Promise<unknown> => results.push(await run(client));

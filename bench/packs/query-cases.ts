@@ -21,7 +21,7 @@ export interface QueryCase {
   readonly run: (client: HttpClient) => Promise<QueryResult>;
   /** If absent, the two nodes are compared only with each other. */
   readonly expected?: unknown;
-  /** Whether a single run takes so long that it needs no warm-up. */
+  /** Whether a run takes so long that it is done once, without a warm-up. */
   readonly isSlow?: true;
 }
 

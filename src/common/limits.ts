@@ -311,6 +311,8 @@ export const limits = {
   packRoundBytes: 16 * MiB,
   /** Size of the old, unpacked entries above which a joining node waits for packing before it receives more (rule P5). */
   packBacklogBytesMax: 128 * MiB,
+  /** Size of the old, unpacked entries up to which packing waits while writes compete for the machine's CPUs. */
+  packDeferredBytesMax: 1_024 * MiB,
   /** Interval at which a node checks for entries to pack. */
   packPollMs: 1_000,
   /** Memory for open packs. */

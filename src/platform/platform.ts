@@ -16,6 +16,8 @@ export interface Platform {
   readonly codec: Codec;
   readonly executor: Executor;
   readonly disk: Disk;
+  /** Whether this process has recently had to wait for a CPU. Absent if that cannot happen. */
+  readonly isCpuContended?: () => boolean;
 }
 
 /** The node's data directory: named key-value stores and slot files. */

@@ -5,6 +5,7 @@ import { DiskError } from '../disk-error.ts';
 import type { Platform } from '../platform.ts';
 import { realClock } from './clock.ts';
 import { realCodec } from './codec.ts';
+import { createContentionDetector } from './cpu-contention.ts';
 import { RealDisk } from './disk.ts';
 import { openRealExecutor } from './executor.ts';
 import { realRandom } from './random.ts';
@@ -19,7 +20,14 @@ export async function openRealPlatform(options: { readonly dataDir: string }): P
   await ensureWritable(dataDir);
   const disk = new RealDisk(dataDir);
   await disk.removeTrash();
-  return { clock: realClock, random: realRandom, codec: realCodec, executor: openRealExecutor(), disk };
+  return {
+    clock: realClock,
+    random: realRandom,
+    codec: realCodec,
+    executor: openRealExecutor(),
+    disk,
+    isCpuContended: createContentionDetector(realClock),
+  };
 }
 
 /**

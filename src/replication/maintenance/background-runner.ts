@@ -2,6 +2,9 @@
  * Runs a long computation in the time that a node does not need for other work (rule F4 in docs/protocol.md). The job
  * runs in short quanta. The time that the event loop then spends on other work is a measure of the load, and the job
  * sleeps for a multiple of it. An idle node therefore runs the job at full speed, and a saturated one hardly at all.
+ *
+ * The event loop does not show the load of other processes, such as other nodes on the same machine. While entries are
+ * being written, the job therefore also yields if the process has to wait for a CPU.
  */
 import { runQuantum } from '../../platform/executor.ts';
 import type { Platform } from '../../platform/platform.ts';
@@ -9,6 +12,9 @@ import { Sleeper } from '../../platform/timers.ts';
 
 export interface BackgroundRunnerOptions {
   readonly platform: Pick<Platform, 'clock' | 'executor'>;
+  readonly getLastLogIndex: () => number;
+  /** Whether to leave the CPUs to other processes while entries are being written. */
+  readonly isCpuContended: () => boolean;
   /** Whether writes are queued, in which case the job waits for the longest delay. */
   readonly isBusy: () => boolean;
   /** Whether other work is waiting for the job, in which case it does not sleep. */
@@ -25,10 +31,13 @@ const quantumMs = 1;
 const maxIdleTurnMs = 0.25;
 const delayFactor = 4;
 const maxDelayMs = 100;
+/** A node whose log has not grown for this long has no writes to protect. */
+const writesIdleAfterMs = 250;
 
 export class BackgroundRunner {
   readonly #options: BackgroundRunnerOptions;
   readonly #sleeper: Sleeper;
+  #lastWrite: { readonly index: number; readonly atMs: number } | null = null;
   #isStopped = false;
 
   constructor(options: BackgroundRunnerOptions) {
@@ -47,9 +56,16 @@ export class BackgroundRunner {
       if (step.done === true) return step.value;
       const otherWorkMs = clock.monotonicMs() - startMs - runTimeMs;
       if (isUrgent() || this.#isStopped) continue;
-      if (isBusy()) await this.#sleeper.sleep(maxDelayMs);
+      if (isBusy() || this.#competesWithWrites()) await this.#sleeper.sleep(maxDelayMs);
       else if (otherWorkMs > maxIdleTurnMs) await this.#sleeper.sleep(Math.min(maxDelayMs, delayFactor * otherWorkMs));
     }
+  }
+
+  #competesWithWrites(): boolean {
+    const { platform, getLastLogIndex, isCpuContended } = this.#options;
+    const [index, nowMs] = [getLastLogIndex(), platform.clock.monotonicMs()];
+    if (index !== this.#lastWrite?.index) this.#lastWrite = { index, atMs: nowMs };
+    return nowMs - this.#lastWrite.atMs < writesIdleAfterMs && isCpuContended();
   }
 
   stop(): void {

@@ -30,12 +30,12 @@ import { BackgroundRunner } from './background-runner.ts';
 import { packRange, type PackRoundDeps, PackWriterError } from './pack-round.ts';
 
 export interface PackerOptions extends Pick<PackRoundDeps, 'logReader' | 'isUnpurged'> {
-  readonly platform: Pick<Platform, 'clock' | 'codec' | 'executor'>;
+  readonly platform: Pick<Platform, 'clock' | 'codec' | 'executor' | 'isCpuContended'>;
   readonly logger: Logger;
   readonly limits: Limits;
   /** The age at which entries are packed, or null if packing is off. */
   readonly packAfterMs: number | null;
-  readonly log: Pick<BlockLog, 'base' | 'compactor'>;
+  readonly log: Pick<BlockLog, 'base' | 'last' | 'compactor'>;
   readonly packs: PackedLogStore;
   readonly hardState: Pick<HardStateFile, 'state'>;
   readonly index: { readonly windows: readonly WindowInfo[]; readonly flushedIndex: LogIndex };
@@ -95,7 +95,14 @@ export class Packer {
     this.#backoff = new Backoff(limits.packPollMs, maxRetryDelayMs);
     const isUrgent = (): boolean =>
       this.#waiterCount > 0 || packs.hasGarbageWaiters || diskMonitor.level !== 'ample' || isLearner();
-    this.#runner = new BackgroundRunner({ platform, isBusy, isUrgent });
+    this.#runner = new BackgroundRunner({
+      platform,
+      getLastLogIndex: () => options.log.last.index,
+      // On a machine that is always busy, the backlog would otherwise grow until the disk is low on space.
+      isCpuContended: () => this.#pendingBytes <= limits.packDeferredBytesMax && platform.isCpuContended?.() === true,
+      isBusy,
+      isUrgent,
+    });
   }
 
   get status(): PackingStatus {

@@ -27,7 +27,11 @@ interface Scenario {
 function runPacker({ ageMs, corruptIndex, unpurgedIndex = corruptIndex, pollCount = 1 }: Scenario) {
   return new SimulatedMachine(1).run(async ({ platform }) => {
     const packs = await PackedLogStore.open(platform);
-    const log = { base: { position: emptyLog }, compactor: { compactRange: async () => undefined } };
+    const log = {
+      base: { position: emptyLog },
+      last: { index: last },
+      compactor: { compactRange: async () => undefined },
+    };
     const hardState = { state: { commit: last, formatLevelWritten: minFormatLevelForPacks } };
     const packer = new Packer({
       platform,

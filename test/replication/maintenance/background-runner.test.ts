@@ -1,0 +1,40 @@
+import { expect, test } from 'vitest';
+import { synchronousExecutor } from '../../../src/platform/executor.ts';
+import { BackgroundRunner } from '../../../src/replication/maintenance/background-runner.ts';
+import { ManualClock } from '../../support/manual-clock.ts';
+
+const quantumCount = 50;
+
+/** A clock whose timers fire at once, after skipping their delay. */
+class SkippingClock extends ManualClock {
+  sleepCount = 0;
+
+  override after(delayMs: number, fire: () => void): () => void {
+    this.sleepCount += 1;
+    queueMicrotask(() => this.advance(delayMs));
+    return super.after(delayMs, fire);
+  }
+}
+
+test.each([
+  { isContended: true, hasWrites: true, isUrgent: false, sleeps: quantumCount },
+  // The log counts as growing for the first 250 ms.
+  { isContended: true, hasWrites: false, isUrgent: false, sleeps: 3 },
+  { isContended: false, hasWrites: true, isUrgent: false, sleeps: 0 },
+  { isContended: true, hasWrites: true, isUrgent: true, sleeps: 0 },
+])('contended: $isContended, writes: $hasWrites, urgent: $isUrgent', async (row) => {
+  const clock = new SkippingClock();
+  const runner = new BackgroundRunner({
+    platform: { clock, executor: synchronousExecutor },
+    getLastLogIndex: () => (row.hasWrites ? clock.monotonicMs() : 1),
+    isCpuContended: () => row.isContended,
+    isBusy: () => false,
+    isUrgent: () => row.isUrgent,
+  });
+  function* work(): Generator<void, string, void> {
+    for (let count = 0; count < quantumCount; count += 1) yield clock.advance(1);
+    return 'done';
+  }
+  expect(await runner.run(work())).toBe('done');
+  expect(clock.sleepCount).toBe(row.sleeps);
+});
