@@ -1,0 +1,49 @@
+/** The data of every earlier format is packed after an upgrade, and lookups return the same spans afterward. */
+import { expect, onTestFinished, test } from 'vitest';
+import { currentProgramPath } from '../../cluster/local-process.ts';
+import { iterateSpans } from '../../src/otlp/read-trace.ts';
+import { runCli } from '../cli/run-quorate.ts';
+import { startTestCluster } from '../support/fixtures.ts';
+import { packLog } from '../support/node-packing.ts';
+import { OtlpWorkload } from '../support/otlp-workload.ts';
+import { eventually } from '../support/quorate-client.ts';
+import { addRawSpans, type RawSpans } from '../support/raw-spans.ts';
+import { type Release, unpackRelease } from '../support/release.ts';
+
+const exportCount = 12;
+
+test.each<Release>(['0.2.0', '862e87b', 'a611b5d', '0.4.0', '0.5.0', '0.6.0', '0.7.0'])(
+  'packs the data of %s',
+  async (release) => {
+    const { program, remove } = unpackRelease(release);
+    onTestFinished(remove);
+    const cluster = await startTestCluster({ nodes: 1, program });
+    const [node, client] = [cluster.node('n1'), cluster.client('n1')];
+    const workload = new OtlpWorkload({ seed: 52, batches: exportCount, spansPerBatch: 512, startMs: Date.now() });
+    const bodies = Array.from({ length: exportCount }, (_, index) => workload.body(index));
+    for (const body of bodies) await eventually('an ack', async () => (await client.export(body)).outcome === 'ok');
+    const traceIds = bodies.map((body) => iterateSpans(body).next().value?.traceId);
+    const readSpans = async (): Promise<RawSpans> => {
+      const spans: RawSpans = new Map();
+      for (const traceId of traceIds) {
+        const headers = { accept: 'application/x-protobuf' };
+        const response = await fetch(`${client.url}/api/v1/traces/${traceId}`, { headers });
+        expect(response.status).toBe(200);
+        addRawSpans(spans, Buffer.from(await response.arrayBuffer()));
+      }
+      return spans;
+    };
+    const before = await readSpans();
+    expect(before.size).toBeGreaterThanOrEqual(exportCount);
+    expect(await node.stop()).toBe('exit code 0');
+
+    node.program = currentProgramPath;
+    await node.start();
+    const { bytes, entryBytes, error } = await packLog(node);
+    expect(error).toBeNull();
+    expect(bytes).toBeLessThan(entryBytes / 2);
+    expect(await readSpans()).toEqual(before);
+    expect(await node.stop()).toBe('exit code 0');
+    expect(await runCli(['verify', '--data', node.data])).toMatchObject({ code: 0 });
+  },
+);
