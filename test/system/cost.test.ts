@@ -145,8 +145,8 @@ test('packs store an eighth of the OTLP bytes, and a lookup reads only the pack 
   expect(await countPackReads('f'.repeat(32), false)).toBe(0);
   const { traceId } = workload.ids(0, 0);
   expect(await countPackReads(traceId, true)).toBe(1);
-  // The pack stays open.
-  expect(await countPackReads(traceId, true)).toBe(0);
+  // A lookup decodes its pack into an arena, so the pack is not cached.
+  expect(await countPackReads(traceId, true)).toBe(1);
 
   expect(await node.stop()).toBe('exit code 0');
   const storeBytes = ['log', packStoreName, 'index'].map((store) => measureLevelBytes(join(node.data, store)));

@@ -1,6 +1,6 @@
 /**
  * The open packs of a node, managed with the 2Q algorithm (Johnson and Shasha, 1994). A pack is kept for long only if it is
- * needed again after it has left a short queue of new packs. A scan therefore does not evict the packs that lookups use,
+ * needed again after it has left a short queue of new packs. A scan therefore does not evict the packs in frequent use,
  * and its own packs die in the young generation. Otherwise their buffers would cause full garbage collections.
  */
 import { limits } from '../../common/limits.ts';
