@@ -116,7 +116,13 @@ export class DiskView {
 
   get packs(): PackView {
     const entries = this.#loadEntries();
-    return (this.#packs ??= new PackView(this.#disk.keyValue('log'), this.#packStore, (index) => entries.has(index)));
+    if (this.#packs !== null) return this.#packs;
+    const log = this.#disk.keyValue('log');
+    // A corrupt record also shows that the pack never replaced its entries, or that damage has undone that.
+    const hasCorruptRecord = (key: ByteKey): boolean =>
+      log.contents.get(key) !== undefined && !log.listUnsyncedKeys().has(key);
+    const isUnpacked = (index: LogIndex): boolean => entries.has(index) || hasCorruptRecord(toByteKey(entryKey(index)));
+    return (this.#packs = new PackView(log, this.#packStore, isUnpacked));
   }
 
   /** Every version of every pack whose bytes are still on the disk. */
