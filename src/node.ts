@@ -136,6 +136,7 @@ async function startOnPlatform(
     archive: config.archive && createArchiveOptions(config.archive, config.data),
     archiveReader: config.archive && createArchiveReader(config.archive, config.data),
     redactor,
+    logs: config.logs,
     signal,
     fatal: fail,
   }).catch((error: unknown) => {

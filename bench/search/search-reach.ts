@@ -21,7 +21,6 @@ import {
   endKey,
   verifyRecord,
   addRecordChecksum,
-  type SpanTimes,
   StoredWindow,
   summaryKey,
   timesKey,
@@ -37,6 +36,7 @@ import { Visibility } from '../../src/query/visibility.ts';
 import { logProgress } from '../harness/command-line.ts';
 import { type RoundStats, summarizeRounds } from '../harness/statistics.ts';
 import { formatRoundStats } from '../harness/table.ts';
+import type { SpanTimes } from '../../src/store/blocks/block-summary.ts';
 
 const targetSpans = 3e9;
 const spansPerSecond = 5_000;

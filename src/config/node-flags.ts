@@ -10,6 +10,7 @@ import {
   limits,
   type RetentionLimits,
 } from '../common/limits.ts';
+import { logPolicies, type LogPolicy } from '../otlp/logs/translate-logs.ts';
 import type { RedactionRules } from '../otlp/redaction/redaction-rules.ts';
 import { hostsOverlap, isIpLiteral, isLoopback, isWildcard, toListenAddress } from '../platform/hosts.ts';
 import { type Address, formatAddress } from '../platform/pipe.ts';
@@ -87,6 +88,7 @@ export interface NodeConfig extends CamelCaseValues<typeof authSettings>, CamelC
   readonly nats: NatsConfig | null;
   /** The addresses that this node advertises to peers and to HTTP clients. */
   readonly advertised: { readonly peer: Address; readonly http: Address };
+  readonly logs: LogPolicy;
   /** The redaction applied to spans before they are stored, or null for none. */
   readonly redaction: RedactionRules | null;
   /** Additional addresses at which a compatibility API is served without its path prefix, such as `/tempo`. */
@@ -224,6 +226,13 @@ const authSettings = {
 } as const satisfies Settings;
 
 const redactionSettings = {
+  logs: {
+    placeholder: logPolicies.join('|'),
+    description:
+      'Which OTLP log records to store with their traces: the exceptions and events of spans, all records that have a trace ID, or none. Records can contain prompts. See logs.md.',
+    parse: (text) => parseChoice(text, logPolicies),
+    default: 'events',
+  },
   redact: {
     placeholder: 'KEY,...',
     description:
@@ -537,6 +546,7 @@ export function readNodeConfig(sources: SettingSources): { config: NodeConfig; w
     peerTls: resolvePeerTls(values),
     nats: resolveNatsConfig(values),
     advertised,
+    logs: values.logs ?? 'events',
     redaction: resolveRedactionRules(values, sources.readFile),
     toolPorts: Object.fromEntries(toolAddresses),
     logLevel: values['log-level'] ?? nodeSettings['log-level'].default,

@@ -1,5 +1,8 @@
 /** Constants of the OTLP trace protocol (opentelemetry/proto/trace/v1/trace.proto). Shared with the web UI. */
 
+/** The OTLP signals that Quorate stores. */
+export type Signal = 'traces' | 'logs';
+
 export const traceIdBytes = 16;
 export const spanIdBytes = 8;
 

@@ -1,8 +1,10 @@
-/** Reads fields of messages that have passed validation (structure-validator.ts), for redaction. */
+/** Reads fields of messages that have passed validation (structure-validator.ts). */
 import { WireReader, wireTypes } from './wire.ts';
 
 export interface EncodedField {
   readonly tag: number;
+  /** The offset of the tag in the message. */
+  readonly fieldOffset: number;
   /** The value, without its tag and length. */
   readonly value: Uint8Array;
 }
@@ -12,12 +14,13 @@ export function readFields(message: Uint8Array): EncodedField[] {
   const fields: EncodedField[] = [];
   const reader = new WireReader(message);
   while (reader.offset < message.length) {
+    const fieldOffset = reader.offset;
     const tag = reader.readTag();
     const length = (tag & 7) === wireTypes.bytes ? reader.readLength() : null;
     const start = reader.offset;
     if (length === null) reader.skip(tag);
     else reader.advance(length);
-    fields.push({ tag, value: message.subarray(start, reader.offset) });
+    fields.push({ tag, fieldOffset, value: message.subarray(start, reader.offset) });
   }
   return fields;
 }

@@ -1,22 +1,27 @@
-/** Explains the likely cause to the sender of a non-empty export that contains no spans. */
+/** Explains the likely cause to the sender of a non-empty export that contains no spans or log records. */
 import type { DecodedExport } from './json/json-decode.ts';
 
-/** The other OTLP signals, keyed by their top-level JSON field. */
-const signals = new Map([
-  ['resourceLogs', 'logs'],
-  ['resourceMetrics', 'metrics'],
-  ['resourceProfiles', 'profiles'],
+type Diagnostics = Pick<DecodedExport, 'hint' | 'ignoredKey'>;
+
+/** Where each OTLP signal belongs, keyed by its top-level JSON field. */
+const misdirectedSignals = new Map([
+  ['resourceSpans', 'it contained traces; send them to /v1/traces'],
+  ['resourceLogs', 'it contained logs; send them to /v1/logs'],
+  ['resourceMetrics', 'it contained metrics, but Quorate stores only traces; send metrics to another backend'],
+  ['resourceProfiles', 'it contained profiles, but Quorate stores only traces; send profiles to another backend'],
 ]);
 
-export function formatNoSpansMessage({ hint, ignoredKey }: Pick<DecodedExport, 'hint' | 'ignoredKey'>): string {
-  return `the request contained no spans, so nothing was stored: ${hint ?? suggestFix(ignoredKey)}`;
-}
+export const formatNoSpansMessage = (diagnostics: Diagnostics): string =>
+  formatMessage('spans', 'resourceSpans[].scopeSpans[].spans[]', diagnostics);
 
-function suggestFix(ignoredKey: string | null): string {
-  const suggestion = 'send spans in resourceSpans[].scopeSpans[].spans[]';
-  if (ignoredKey === null) return suggestion;
-  const signal = signals.get(ignoredKey);
-  return signal === undefined
-    ? `${JSON.stringify(ignoredKey)} was ignored; ${suggestion}`
-    : `it contained ${signal}, but Quorate stores only traces; send ${signal} to another backend`;
+export const formatNoRecordsMessage = (diagnostics: Diagnostics): string =>
+  formatMessage('log records', 'resourceLogs[].scopeLogs[].logRecords[]', diagnostics);
+
+function formatMessage(items: string, path: string, { hint, ignoredKey }: Diagnostics): string {
+  const suggestion = `send ${items} in ${path}`;
+  const cause =
+    ignoredKey === null
+      ? suggestion
+      : (misdirectedSignals.get(ignoredKey) ?? `${JSON.stringify(ignoredKey)} was ignored; ${suggestion}`);
+  return `the request contained no ${items}, so nothing was stored: ${hint ?? cause}`;
 }

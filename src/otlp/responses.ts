@@ -2,6 +2,7 @@
  * The responses of an OTLP endpoint, in the encoding of the request: ExportTraceServiceResponse, or google.rpc.Status
  * for every 4xx and 5xx (OTLP specification, "OTLP/HTTP Response").
  */
+import type { Signal } from './constants.ts';
 import {
   encodeBytesField,
   putBytes,
@@ -27,18 +28,19 @@ export function getContentType(encoding: OtlpEncoding): string {
 
 /**
  * Encodes the body of a 200 response. With no rejected spans and no message, the export is a full success, and
- * partial_success is omitted. A message without rejected spans is a warning.
+ * partial_success is omitted. A message without rejected spans is a warning. For logs, `rejectedSpans` counts records.
  */
 export function encodeExportResponse(
   encoding: OtlpEncoding,
   { rejectedSpans, message }: { readonly rejectedSpans: number; readonly message: string },
+  signal: Signal = 'traces',
 ): Uint8Array {
   const isFullSuccess = rejectedSpans === 0 && message === '';
   if (encoding === 'protobuf') {
     return isFullSuccess ? new Uint8Array(0) : encodeBytesField(1, encodeCountAndString(1, rejectedSpans, 2, message));
   }
   const partialSuccess = {
-    ...(rejectedSpans > 0 && { rejectedSpans: String(rejectedSpans) }),
+    ...(rejectedSpans > 0 && { [signal === 'logs' ? 'rejectedLogRecords' : 'rejectedSpans']: String(rejectedSpans) }),
     ...(message !== '' && { errorMessage: message }),
   };
   return encodeJson(isFullSuccess ? {} : { partialSuccess });

@@ -109,13 +109,13 @@ const entityRef = defineMessage('EntityRef', [
   repeatedScalarField(4, 'descriptionKeys', 'string'),
 ]);
 
-const resource = defineMessage('Resource', [
+export const resource = defineMessage('Resource', [
   repeatedMessageField(1, 'attributes', keyValue),
   scalarField(2, 'droppedAttributesCount', 'uint32'),
   repeatedMessageField(3, 'entityRefs', entityRef),
 ]);
 
-const instrumentationScope = defineMessage('InstrumentationScope', [
+export const instrumentationScope = defineMessage('InstrumentationScope', [
   scalarField(1, 'name', 'string'),
   scalarField(2, 'version', 'string'),
   repeatedMessageField(3, 'attributes', keyValue),

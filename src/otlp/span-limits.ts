@@ -87,3 +87,18 @@ export const limitMessages: Readonly<
   'spans-per-request': ({ spansPerRequestMax }) =>
     `a request must have at most ${spansPerRequestMax} spans: send smaller batches`,
 };
+
+/** The same messages for log records, which have the limits of spans. */
+export const recordLimitMessages: typeof limitMessages = {
+  ...limitMessages,
+  'span-bytes': ({ spanBytesMax }) => `log record size must be at most ${spanBytesMax} bytes`,
+  depth: ({ anyValueDepthMax }) =>
+    `the body and attribute values must be nested at most ${anyValueDepthMax} levels deep`,
+  attributes: ({ attributesMax }) =>
+    `a log record, resource or scope must have at most ${attributesMax} attributes, counting the body and severity text`,
+  fields: ({ fieldsMax }) =>
+    `a log record, its resource and its scope must each have at most ${fieldsMax} fields, including nested fields`,
+  'value-bytes': ({ valueBytesMax }) => `the body and attribute values must be at most ${valueBytesMax} bytes`,
+  'spans-per-request': ({ spansPerRequestMax }) =>
+    `a request must have at most ${spansPerRequestMax} log records to store: send smaller batches`,
+};

@@ -1,6 +1,7 @@
 /**
  * Detects start times that were sent in a coarser unit than the protocol specifies, and therefore fall in January 1970.
  */
+import { isRecordScope } from './logs/stored-record.ts';
 import type { WalkedExport } from './walk.ts';
 
 /** The years 2001 to 2096, in seconds. */
@@ -14,7 +15,7 @@ const wrongUnits = [
 const highWordLimit = Math.ceil((plausibleSeconds.max * 1e6) / 2 ** 32);
 
 /** Returns a warning for the client, or null. The spans are stored as they were sent. */
-export function checkTimeUnit({ spanCount, spans }: WalkedExport): string | null {
+export function checkTimeUnit({ spanCount, scopes, spans }: WalkedExport): string | null {
   for (let row = 0; row < spanCount; row += 1) {
     const high = spans.startTimeHigh[row] as number;
     if (high >= highWordLimit) continue;
@@ -22,8 +23,11 @@ export function checkTimeUnit({ spanCount, spans }: WalkedExport): string | null
     const unit = wrongUnits.find(
       ({ perSecond }) => value >= plausibleSeconds.min * perSecond && value < plausibleSeconds.max * perSecond,
     );
-    if (unit !== undefined)
-      return `spans were stored with start times in 1970, which ${unit.description}: OTLP expects nanoseconds, and Zipkin expects microseconds`;
+    if (unit === undefined) continue;
+    const subject = scopes.some(isRecordScope)
+      ? 'log records were stored with times'
+      : 'spans were stored with start times';
+    return `${subject} in 1970, which ${unit.description}: OTLP expects nanoseconds, and Zipkin expects microseconds`;
   }
   return null;
 }

@@ -14,11 +14,11 @@
 import { KiB, MiB } from '../common/units.ts';
 import { spanIdBytes, traceIdBytes } from './constants.ts';
 import { legacyScopeSpans, resourceSpans, scopeSpans } from './schema.ts';
-import { limitMessages, type SpanRejectionReason, type SpanLimits } from './span-limits.ts';
+import { limitMessages, recordLimitMessages, type SpanRejectionReason, type SpanLimits } from './span-limits.ts';
 import { SpanScanner } from './span-scanner.ts';
 import { SpanTableBuilder, type SpanTable } from './span-table.ts';
 import { StructureValidator, getTagTable, type TagTable } from './structure-validator.ts';
-import { makeTag, WireError, WireReader, wireTypes } from './wire.ts';
+import { concatBytes, makeTag, WireError, WireReader, wireTypes } from './wire.ts';
 
 export interface WalkedExport {
   /** The number of accepted spans, which is the number of rows of `spans` in use. */
@@ -74,14 +74,15 @@ export function runToCompletion<Result>(job: Iterator<void, Result, void>): Resu
 
 /**
  * Walks `request`, yielding periodically, because 64 MiB of tiny fields takes seconds. Throws WireError if it is
- * malformed.
+ * malformed. `recordPositions` is given for translated log records, and maps each to its position in the client's request.
  */
 export function walkExport(
   request: Uint8Array,
   limits: SpanLimits,
   deletedTraces: DeletedTraces | null = null,
+  recordPositions: readonly number[] | null = null,
 ): Generator<void, WalkedExport, void> {
-  return new ExportWalker(request, limits, deletedTraces).walk();
+  return new ExportWalker(request, limits, deletedTraces, recordPositions).walk();
 }
 
 const noBytes = new Uint8Array(0);
@@ -105,6 +106,7 @@ class ExportWalker {
   readonly #scanner: SpanScanner;
   readonly #limits: SpanLimits;
   readonly #deletedTraces: DeletedTraces | null;
+  readonly #recordPositions: readonly number[] | null;
   readonly #scopes: Scope[] = [];
   readonly #columns: SpanTableBuilder;
   /** The number of spans seen so far, accepted or not. */
@@ -119,12 +121,18 @@ class ExportWalker {
   /** The offset in the request at which to yield next. */
   #yieldOffset = yieldIntervalBytes;
 
-  constructor(request: Uint8Array, limits: SpanLimits, deletedTraces: DeletedTraces | null) {
+  constructor(
+    request: Uint8Array,
+    limits: SpanLimits,
+    deletedTraces: DeletedTraces | null,
+    recordPositions: readonly number[] | null,
+  ) {
     this.#reader = new WireReader(request);
     this.#validator = new StructureValidator(request, limits);
     this.#scanner = new SpanScanner(request, this.#validator);
     this.#limits = limits;
     this.#deletedTraces = deletedTraces;
+    this.#recordPositions = recordPositions;
     this.#columns = new SpanTableBuilder(request.length);
   }
 
@@ -259,7 +267,7 @@ class ExportWalker {
       pieceEnd = reader.offset;
     }
     const lastPiece = pieceEnd > pieceStart ? reader.bytes.subarray(pieceStart, pieceEnd) : noBytes;
-    return pieces.length === 0 ? lastPiece : concat([...pieces, lastPiece]);
+    return pieces.length === 0 ? lastPiece : concatBytes([...pieces, lastPiece]);
   }
 
   /**
@@ -323,11 +331,15 @@ class ExportWalker {
   #reject(reason: SpanRejectionReason, isShared: boolean): void {
     this.#rejectedCount += 1;
     this.#countsByReason.set(reason, (this.#countsByReason.get(reason) ?? 0) + 1);
-    this.#firstRejectionMessage ??= `span ${this.#spanIndex}: ${this.#formatRejection(reason, isShared)}`;
+    if (this.#firstRejectionMessage !== null) return;
+    const position = this.#recordPositions?.[this.#spanIndex];
+    const subject = position === undefined ? `span ${this.#spanIndex}` : `log record ${position}`;
+    this.#firstRejectionMessage = `${subject}: ${this.#formatRejection(reason, isShared)}`;
   }
 
   #formatRejection(reason: SpanRejectionReason, isShared: boolean): string {
     const { traceIdOffset, traceIdLength, spanIdLength } = this.#scanner;
+    const isRecord = this.#recordPositions !== null;
     switch (reason) {
       case 'trace-id':
         if (traceIdLength === traceIdBytes) return 'trace ID must not be all zeros';
@@ -338,10 +350,10 @@ class ExportWalker {
       case 'deleted': {
         const { bytes } = this.#reader;
         const traceId = Buffer.from(bytes.buffer, bytes.byteOffset + traceIdOffset, traceIdBytes).toString('hex');
-        return `trace ${traceId} was deleted, so its spans are no longer accepted`;
+        return `trace ${traceId} was deleted, so its ${isRecord ? 'log records' : 'spans'} are no longer accepted`;
       }
       default: {
-        const message = limitMessages[reason](this.#limits);
+        const message = (isRecord ? recordLimitMessages : limitMessages)[reason](this.#limits);
         return isShared && reason !== 'shared-bytes' ? `in its resource or scope, ${message}` : message;
       }
     }
@@ -395,14 +407,4 @@ class ExportWalker {
     reader.end = reader.offset + length;
     return outerEnd;
   }
-}
-
-function concat(pieces: readonly Uint8Array[]): Uint8Array {
-  const result = new Uint8Array(pieces.reduce((sum, piece) => sum + piece.length, 0));
-  let offset = 0;
-  for (const piece of pieces) {
-    result.set(piece, offset);
-    offset += piece.length;
-  }
-  return result;
 }

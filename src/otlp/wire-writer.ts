@@ -57,6 +57,21 @@ export class WireWriter {
     this.length = offset;
   }
 
+  /** Appends source[start, end) without a tag or length. */
+  putRaw(source: Buffer, start: number, end: number): void {
+    this.#reserve(end - start);
+    this.length += source.copy(this.#buffer, this.length, start, end);
+  }
+
+  /** Writes a varint or fixed-size field whose encoded value is source[start, end). */
+  putScalar(tag: number, source: Buffer, start: number, end: number): void {
+    this.#reserve(maxHeaderBytes + end - start);
+    const buffer = this.#buffer;
+    let offset = putVarint(buffer, this.length, tag);
+    for (let index = start; index < end; index += 1, offset += 1) buffer[offset] = source[index] as number;
+    this.length = offset;
+  }
+
   /** Appends one raw byte to the content of the open field. */
   putByte(byte: number): void {
     this.#reserve(1);

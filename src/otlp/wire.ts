@@ -249,3 +249,11 @@ export function encodeBytesField(field: number, value: Uint8Array): Uint8Array {
   putBytes(bytes, putFieldHeader(bytes, 0, field, value.length), value);
   return bytes;
 }
+
+/** Like `Buffer.concat`, for code that the web UI shares. */
+export function concatBytes(pieces: readonly Uint8Array[]): Uint8Array {
+  const result = new Uint8Array(pieces.reduce((sum, piece) => sum + piece.length, 0));
+  let offset = 0;
+  for (const piece of pieces) offset = putBytes(result, offset, piece);
+  return result;
+}

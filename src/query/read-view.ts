@@ -19,7 +19,7 @@ import { type Fingerprint, computeFingerprint } from '../store/blocks/fingerprin
 import type { Rollups } from '../store/blocks/rollups.ts';
 import { Summarizer } from '../store/blocks/summarizer.ts';
 import { loadBlockAggregates } from '../store/index/rollup-source.ts';
-import type { SpanTimes } from '../store/index/index-records.ts';
+import type { SpanTimes } from '../store/blocks/block-summary.ts';
 import type { ResentSpans } from '../store/index/recent-exports.ts';
 import { RollupAccumulator } from '../store/index/rollup-accumulator.ts';
 import type { SearchableWindow } from '../store/index/searchable-window.ts';
@@ -44,8 +44,8 @@ export interface ReadView extends ScanPlatform {
   readonly deadlineMs: number;
   /** Traces outside the logs: in the archive or, for a gateway, in its cells. */
   readonly remote?: RemoteTraces;
-  /** Returns the index windows that may have spans starting in `time`, oldest first within each log. */
-  readonly windows: (time: TimeRangeNs) => ScanWindow[];
+  /** Returns the index windows that may have spans, or log records, starting in `time`, oldest first within each log. */
+  readonly windows: (time: TimeRangeNs, contents?: 'spans' | 'records') => ScanWindow[];
   /** Like `windows`, but newest first and without deleted traces. Index reads reject after `deadlineMs`. */
   readonly rollupWindows: (time: TimeRangeNs) => Promise<readonly RollupWindow[]>;
   /** Returns the blocks that may hold spans of a trace, in log order. */
@@ -57,7 +57,9 @@ export interface ReadView extends ScanPlatform {
 /** Access to traces that are stored in other clusters. One trace can have spans in several of them. */
 export interface RemoteTraces {
   readonly finders: readonly TraceFinder[];
-  /** Resolves with TracesData messages that together contain all spans of the trace. */
+  /** Like `finders`, for traces with a matching log record. The times are those of the records. */
+  readonly recordFinders?: readonly TraceFinder[];
+  /** Resolves with TracesData messages that together contain all spans and stored log records of the trace. */
   readonly read: (traceId: Uint8Array) => Promise<readonly Uint8Array[]>;
 }
 
@@ -169,11 +171,11 @@ export function createReadView(options: ReadViewOptions): ReadView {
     visibility,
     ...(remote && { remote }),
     isDeleted,
-    windows(time) {
+    windows(time, contents) {
       const windows: ScanWindow[] = [];
       for (const log of logs)
         for (const window of log.windows) {
-          const boundNs = isCovered(window, log) ? getStartUpperBound(window.times, time) : null;
+          const boundNs = isCovered(window, log) ? getStartUpperBound(window.times, time, contents) : null;
           if (boundNs !== null) windows.push(new PruningWindow(log, window, boundNs, limiter));
         }
       return windows;

@@ -1,7 +1,6 @@
 /** Time ranges of reads, and how they overlap the span times in the index. */
 import { nsPerMs } from '../common/units.ts';
-import type { TimeRange } from '../store/blocks/block-summary.ts';
-import type { SpanTimes } from '../store/index/index-records.ts';
+import type { SpanTimes, TimeRange } from '../store/blocks/block-summary.ts';
 
 /** A closed range of span start times, in nanoseconds since the Unix epoch. */
 export interface TimeRangeNs {
@@ -26,7 +25,12 @@ export const toTimeRangeNs = ({ fromMs, toMs }: TimeRangeMs): TimeRangeNs => ({
  * Returns an upper bound in ns on the start times that lie within `time`, or null if none can. Spans from clients whose
  * clocks are far ahead are tracked separately (`far`), so they raise the bound only if `time` includes them.
  */
-export function getStartUpperBound({ near, far }: SpanTimes, time: TimeRangeNs): bigint | null {
+export function getStartUpperBound(
+  { near, far, records }: SpanTimes,
+  time: TimeRangeNs,
+  contents: 'spans' | 'records' = 'spans',
+): bigint | null {
+  if (contents === 'records') return records === undefined ? null : getRangeUpperBound(records, time);
   const [nearNs, farNs] = [getRangeUpperBound(near, time), getRangeUpperBound(far, time)];
   return nearNs === null || (farNs !== null && farNs > nearNs) ? farNs : nearNs;
 }
@@ -38,3 +42,12 @@ function getRangeUpperBound({ min, max }: TimeRange, { fromNs, toNs }: TimeRange
   if (minNs > toNs || maxNs < fromNs) return null;
   return maxNs < toNs ? maxNs : toNs;
 }
+
+/** A log record is assumed to be at most this much older than the start of its span (rule S6 in docs/protocol.md). */
+export const recordSkewNs = 60_000n * nsPerMs;
+
+/** Returns the times of the log records that can belong to spans that start in `time`. A record can be of any later time. */
+export const toRecordTimeRange = ({ fromNs }: TimeRangeNs): TimeRangeNs => ({
+  fromNs: fromNs > recordSkewNs ? fromNs - recordSkewNs : 0n,
+  toNs: allTime.toNs,
+});

@@ -3,11 +3,16 @@
  *
  * Every response must be the same as if the hidden spans had never been stored. That includes counts, sample sizes,
  * attribute names and progress, so reads apply the visibility before they match, count or join anything.
+ *
+ * Log records are stored as Span messages. They are hidden unless a read selects them, so that no code can mistake one
+ * for a span. A record is visible to the clients that may see its own service.
  */
 import { type FileFault, maskHeldTraceId } from '../common/archive-faults.ts';
 import { nsPerMinute } from '../common/units.ts';
+import { isRecordScope } from '../otlp/logs/stored-record.ts';
 import type { ServiceSet } from '../otlp/services.ts';
 import { readServiceName } from '../otlp/span-fields.ts';
+import type { BlockScope } from '../store/blocks/scope-table.ts';
 import type { SeriesLabels } from '../store/blocks/series-labels.ts';
 import type { Rollup, Rollups } from '../store/blocks/rollups.ts';
 import { isLongService } from './language/long-service.ts';
@@ -19,13 +24,23 @@ import type { SpanCondition, TraceCondition } from './language/query.ts';
  */
 const replacementCharacter = '\uFFFD';
 
-export class Visibility {
-  static readonly all = new Visibility(null);
+/** What a read returns: spans, log records in their stored form, or both. */
+export type TraceContents = 'spans' | 'records' | 'both';
 
+export class Visibility {
+  static readonly all = new Visibility(null, 'spans');
+
+  readonly contents: TraceContents;
   readonly #services: ServiceSet;
 
-  private constructor(services: ServiceSet) {
+  private constructor(services: ServiceSet, contents: TraceContents) {
     this.#services = services;
+    this.contents = contents;
+  }
+
+  /** Returns the visibility of the same client for other contents. It affects `allowsScope` only. */
+  select(contents: TraceContents): Visibility {
+    return contents === this.contents ? this : new Visibility(this.#services, contents);
   }
 
   static forServices(services: ServiceSet): Visibility {
@@ -39,7 +54,7 @@ export class Visibility {
   narrow(services: Iterable<string> | null): Visibility {
     if (services === null) return this;
     const names = [...services].filter((name) => this.allowsService(name) && !name.includes(replacementCharacter));
-    return new Visibility(new Set(names));
+    return new Visibility(new Set(names), this.contents);
   }
 
   /** If true, nothing that is derived from all spans, such as the attribute names in a summary, may be returned. */
@@ -61,9 +76,10 @@ export class Visibility {
     return this.#services === null || this.#services.has(name);
   }
 
-  /** Whether the spans with this resource are visible. */
-  readonly allowsScope = ({ resourceBytes }: { readonly resourceBytes: Uint8Array }): boolean =>
-    this.#services === null || this.#services.has(Buffer.from(readServiceName(resourceBytes)).toString());
+  /** Whether the spans or records with this resource and scope are visible. */
+  readonly allowsScope = (scope: BlockScope): boolean =>
+    this.contents !== (isRecordScope(scope) ? 'spans' : 'records') &&
+    (this.#services === null || this.#services.has(Buffer.from(readServiceName(scope.resourceBytes)).toString()));
 
   /** Whether all spans of an index series are visible. An unlabeled series (null) can mix several services. */
   allowsLabels(labels: Pick<SeriesLabels, 'service'> | null): boolean {

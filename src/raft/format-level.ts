@@ -18,7 +18,7 @@ export interface FormatRange {
 }
 
 /** The levels that this version can read. */
-export const supportedFormatLevels: FormatRange = { oldest: 1, newest: 7 };
+export const supportedFormatLevels: FormatRange = { oldest: 1, newest: 8 };
 
 /** The first release that can read each level (docs/upgrade.md). */
 export const firstReleaseByFormatLevel: Readonly<Record<number, string>> = {
@@ -29,6 +29,7 @@ export const firstReleaseByFormatLevel: Readonly<Record<number, string>> = {
   5: '0.6.0',
   6: '0.7.0',
   7: '0.9.0',
+  8: '0.9.0',
 };
 
 /** The lowest level that supports mode AP. */
@@ -54,6 +55,9 @@ export const minFormatLevelForTakeOver = 6;
 
 /** The lowest level at which a node may pack its log. An older binary would take the packed entries for lost. */
 export const minFormatLevelForPacks = 7;
+
+/** The lowest level at which blocks may contain log records. An older binary would take them for spans. */
+export const minFormatLevelForLogRecords = 8;
 
 /**
  * Returns the level that a node must support to accept the entry. For a `format-level` entry, this is the level that it

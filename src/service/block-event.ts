@@ -12,6 +12,7 @@ import type { BlockReader } from '../store/blocks/block-reader.ts';
 import { labelBits } from '../store/blocks/block-summary.ts';
 import type { BlockScope } from '../store/blocks/scope-table.ts';
 import { SpanCursor } from '../store/blocks/span-cursor.ts';
+import { readRecordCount } from '../store/blocks/block-format.ts';
 
 /** Selects the spans that an event covers. A block without matching spans has no event. */
 export interface EventFilter {
@@ -112,7 +113,7 @@ function computeTotals({ traces }: BlockTraceCounts, { visibility, onlyErrors }:
 }
 
 /**
- * Builds the unfiltered event of a block, or returns null if all its spans were deleted. The counts come from the
+ * Builds the unfiltered event of a block, or returns null if it has only log records or deleted spans. The counts come from the
  * block's summary, so only the first span of each trace is read, for its ID. Yields periodically. Throws
  * `CorruptionError` or `WireError`.
  */
@@ -121,9 +122,11 @@ export function* readBlockEvent(
   block: BlockReader,
   identity: EventIdentity,
 ): Generator<void, BlockEvent | null, void> {
-  if (block.header.spanCount === 0) return null;
+  const recordCount = readRecordCount(entry.payload);
+  if (block.header.spanCount === recordCount) return null;
   const totals =
-    (yield* readSummaryTotals(block)) ?? computeTotals(yield* readTraceCounts(entry, block), allEventsFilter);
+    (recordCount === 0 ? yield* readSummaryTotals(block) : null) ??
+    computeTotals(yield* readTraceCounts(entry, block), allEventsFilter);
   return formatEvent(entry, totals, identity);
 }
 

@@ -6,6 +6,8 @@
  */
 import { QuorateError } from '../common/errors.ts';
 import { type Limits, limits } from '../common/limits.ts';
+import { isRecordScope } from '../otlp/logs/stored-record.ts';
+import { type LogPolicy, type TranslatedLogs, translateLogs } from '../otlp/logs/translate-logs.ts';
 import type { ExportWithSpans, Redactor } from '../otlp/redaction/redactor.ts';
 import type { SpanRejectionReason, SpanLimits } from '../otlp/span-limits.ts';
 import { checkTimeUnit } from '../otlp/time-unit.ts';
@@ -13,8 +15,9 @@ import { walkExportSync, type WalkedExport, walkExport } from '../otlp/walk.ts';
 import { WireError } from '../otlp/wire.ts';
 import type { Clock } from '../platform/clock.ts';
 import type { Codec } from '../platform/codec.ts';
-import type { Executor } from '../platform/executor.ts';
 import type { ProposalOutcome } from '../replication/replica/proposals.ts';
+import { type Executor, runSync } from '../platform/executor.ts';
+import { minFormatLevelForLogRecords } from '../raft/format-level.ts';
 import { BatchDelayEstimator } from '../platform/batch-delay-estimator.ts';
 import { BlockBuilder } from '../store/blocks/block-builder.ts';
 import { getSummaryFormat } from '../store/blocks/block-summary.ts';
@@ -58,6 +61,9 @@ export interface WriteResult {
   /** The durability of the acknowledgment: `ap` if any part of the export is so far only on this node's disk. */
   readonly mode: Mode;
 }
+
+/** The result for the log records of an acknowledged export. `rejected` does not include `unselected`. */
+export type LogsWriteResult = WriteResult & Pick<TranslatedLogs, 'unselected'>;
 
 interface PendingExport {
   readonly enqueuedAtMs: number;
@@ -124,6 +130,40 @@ export class IngestBatcher {
   async write(request: Uint8Array, origin: ExportOrigin = {}): Promise<WriteResult> {
     const knownDeletionIndex = this.#options.getTombstones()?.newestIndex;
     const walked = await this.#walkExport(request);
+    if (walked.scopes.some(isRecordScope))
+      throw new QuorateError('bad-request', 'the request contains stored log records: send logs to /v1/logs');
+    return this.#store({ request, walked }, origin, knownDeletionIndex);
+  }
+
+  /** Like `write`, for an ExportLogsServiceRequest. Rejects with `unavailable` below the format level for records. */
+  async writeLogs(logs: Uint8Array, policy: Exclude<LogPolicy, 'off'>): Promise<LogsWriteResult> {
+    const { clock, executor, getFormatLevel, getTombstones, limits: spanLimits } = this.#options;
+    const deletedTraces = getTombstones();
+    const knownDeletionIndex = deletedTraces?.newestIndex;
+    const job = translateLogs(logs, { policy, limits: spanLimits, deletedTraces, receivedAtMs: clock.nowMs() });
+    let translated: TranslatedLogs;
+    try {
+      translated = logs.length <= maxSyncWalkBytes ? runSync(job) : await executor.run(job);
+    } catch (error) {
+      if (!(error instanceof WireError)) throw error;
+      throw new QuorateError(
+        'bad-request',
+        `the request is malformed, or contains traces or metrics instead of logs: ${error.message}`,
+      );
+    }
+    if (translated.walked.spanCount > 0 && getFormatLevel() < minFormatLevelForLogRecords)
+      throw new QuorateError(
+        'unavailable',
+        `log records require format level ${minFormatLevelForLogRecords}, but the cluster is at level ${getFormatLevel()}: retry after all nodes have been upgraded`,
+      );
+    return { ...(await this.#store(translated, {}, knownDeletionIndex)), unselected: translated.unselected };
+  }
+
+  async #store(
+    { request, walked }: ExportWithSpans,
+    origin: ExportOrigin,
+    knownDeletionIndex: LogIndex | undefined,
+  ): Promise<WriteResult> {
     const { spanCount, rejected } = walked;
     const { redactor, executor } = this.#options;
     // Redact first, so that sensitive data never enters a block.

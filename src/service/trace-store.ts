@@ -7,10 +7,12 @@ import { Archive } from '../archive/archive.ts';
 import type { ArchiveOptions } from '../archive/archiver.ts';
 import { type FileFault, listSkippedFiles } from '../common/archive-faults.ts';
 import { QuorateError } from '../common/errors.ts';
+import type { LogPolicy } from '../otlp/logs/translate-logs.ts';
 import type { Redactor } from '../otlp/redaction/redactor.ts';
 import type { ServiceSet } from '../otlp/services.ts';
+import type { Executor } from '../platform/executor.ts';
 import type { Semaphore } from '../platform/semaphore.ts';
-import { Visibility } from '../query/visibility.ts';
+import { type TraceContents, Visibility } from '../query/visibility.ts';
 import { supportedFormatLevels } from '../raft/format-level.ts';
 import { emptyLog, type LogIndex, type NodeId, toNodeId } from '../raft/types.ts';
 import { ClusterAdmin } from '../replication/cluster-admin.ts';
@@ -24,7 +26,7 @@ import { ChangePublisher } from './changes/change-publisher.ts';
 import { type Consistency, type Freshness, type ReadContext, readWithConsistency } from './consistency.ts';
 import { DeletionService } from './deletion/deletions.ts';
 import { EventReader, EventFeed } from './events.ts';
-import { IngestBatcher, type WriteResult } from './ingest.ts';
+import { IngestBatcher, type LogsWriteResult, type WriteResult } from './ingest.ts';
 import {
   createLargeLookupSemaphore,
   lookUpTrace,
@@ -40,6 +42,8 @@ import { StatisticsService } from './statistics.ts';
 export interface TraceStoreOptions extends RaftNodeOptions {
   /** Removes sensitive data from spans before they are stored. If absent or null, spans are stored unchanged. */
   readonly redactor?: Redactor | null;
+  /** Which log records this node accepts. The default is `events`. */
+  readonly logs?: LogPolicy;
   /** Where to archive the log. If absent or null, this node does not archive. */
   readonly archive?: ArchiveOptions | null;
   /** Reads archive files. If absent or null, reads cover only the log. */
@@ -51,6 +55,8 @@ export interface ReadOptions {
   readonly after?: PageCursor | null;
   /** The spans that the client may see. The default is all spans. */
   readonly visibility?: Visibility;
+  /** The default is `spans`. Log records are returned in their stored form (see `RecordJoiner` and `restoreLogs`). */
+  readonly contents?: TraceContents;
   /** If set, later blocks of the Raft log are ignored. */
   readonly maxIndex?: LogIndex | null;
 }
@@ -59,7 +65,7 @@ export interface ReadOptions {
 export type TraceReadResult = TraceLookupPage & Freshness;
 
 /** The read operations behind the trace APIs. A gateway implements them across several clusters. */
-export interface TraceReadApi extends Pick<TraceStore, 'read'> {
+export interface TraceReadApi extends Pick<TraceStore, 'read' | 'executor'> {
   readonly searches: Pick<
     SearchService,
     | 'readPage'
@@ -74,12 +80,12 @@ export interface TraceReadApi extends Pick<TraceStore, 'read'> {
 }
 
 /** All read operations of a node. */
-export type NodeReadApi = Pick<TraceStore, 'read' | 'searches' | 'statistics' | 'events'>;
+export type NodeReadApi = Pick<TraceStore, 'read' | 'executor' | 'searches' | 'statistics' | 'events'>;
 
 /** The part of the store that the OTLP servers and query routes use. Reads must be scoped to a client's permissions. */
 export type TraceService = Pick<
   TraceStore,
-  'id' | 'ready' | 'admissionError' | 'unconfirmedWriteError' | 'write' | 'getScopedReadApi' | 'changes'
+  'id' | 'ready' | 'admissionError' | 'unconfirmedWriteError' | 'write' | 'writeLogs' | 'getScopedReadApi' | 'changes'
 >;
 
 /** The dependencies of the read-only routes. */
@@ -92,6 +98,8 @@ export class TraceStore {
   readonly id: NodeId;
   /** Cluster status and administration. */
   readonly cluster: ClusterAdmin;
+  /** Runs the CPU-intensive work on the results of reads. */
+  readonly executor: Pick<Executor, 'run'>;
   readonly searches: SearchService;
   readonly statistics: StatisticsService;
   readonly events: EventFeed;
@@ -100,6 +108,8 @@ export class TraceStore {
   readonly changePublisher: ChangePublisher;
   readonly archive: Archive;
   readonly deletions: DeletionService;
+  /** Stores an ExportLogsServiceRequest (see `IngestBatcher.writeLogs`). Null if this node accepts no log records. */
+  readonly writeLogs: ((request: Uint8Array) => Promise<LogsWriteResult>) | null;
   /** Null if this node has no archive. */
   readonly #readableArchive: ReadableArchive | null;
   readonly #node: RaftNode;
@@ -111,10 +121,14 @@ export class TraceStore {
   /** The number of lookups started. */
   #lookupCount = 0;
 
-  private constructor(node: RaftNode, { redactor = null, archive = null, archiveReader = null }: TraceStoreOptions) {
+  private constructor(
+    node: RaftNode,
+    { redactor = null, archive = null, archiveReader = null, logs = 'events' }: TraceStoreOptions,
+  ) {
     const { platform, self, bootId, limits } = node.context;
     this.id = toNodeId(self);
     this.#node = node;
+    this.executor = platform.executor;
     this.#ingest = new IngestBatcher({
       ...platform,
       bootId,
@@ -132,6 +146,7 @@ export class TraceStore {
       createUnavailableError: () => this.unconfirmedWriteError,
       onAcknowledged: node.ackLatency.add,
     });
+    this.writeLogs = logs === 'off' ? null : async (request) => this.#requireIngest().writeLogs(request, logs);
     this.archive = new Archive(node, archive && { ...archive, reader: archiveReader });
     this.deletions = new DeletionService(node);
     this.#readableArchive = archiveReader && { files: () => this.archive.loadFiles(), reader: archiveReader };
@@ -199,10 +214,14 @@ export class TraceStore {
 
   /** Stores an ExportTraceServiceRequest. See `IngestBatcher.write`. */
   async write(request: Uint8Array, { origin }: { readonly origin?: ExportOrigin } = {}): Promise<WriteResult> {
+    return this.#requireIngest().write(request, origin);
+  }
+
+  #requireIngest(): IngestBatcher {
     this.#node.requireGroup();
     const { diskMonitor } = this.#node.context;
     if (diskMonitor.noSpaceError !== null) throw diskMonitor.noSpaceError;
-    return this.#ingest.write(request, origin);
+    return this.#ingest;
   }
 
   #createReadApi(visibility: Visibility): NodeReadApi {
@@ -213,6 +232,7 @@ export class TraceStore {
     });
     return {
       read: (traceId, consistency, options) => this.read(traceId, consistency, { ...options, visibility }),
+      executor: this.executor,
       searches,
       statistics: new StatisticsService(views, searches),
       events: new EventFeed(this.#node, this.#eventReader, visibility),
@@ -225,13 +245,16 @@ export class TraceStore {
     let isArchived = false;
     let after: PageCursor | null = null;
     do {
-      const page: TraceReadResult | null = await this.read(traceId, 'stale', { after, visibility, maxIndex }).catch(
-        (error: unknown) => {
-          if (listSkippedFiles(error).length === 0) throw error;
-          skippedFiles.push(...listSkippedFiles(error));
-          return null;
-        },
-      );
+      const page: TraceReadResult | null = await this.read(traceId, 'stale', {
+        after,
+        visibility,
+        maxIndex,
+        contents: 'both',
+      }).catch((error: unknown) => {
+        if (listSkippedFiles(error).length === 0) throw error;
+        skippedFiles.push(...listSkippedFiles(error));
+        return null;
+      });
       if (page === null) break;
       page.release();
       if (page.lacksArchive === true && page.skippedFiles === undefined)
@@ -260,8 +283,9 @@ export class TraceStore {
   async read(
     traceId: Uint8Array,
     requestedConsistency: Consistency | null,
-    { after = null, visibility = Visibility.all, maxIndex = null }: ReadOptions = {},
+    { after = null, visibility: permissions = Visibility.all, contents = 'spans', maxIndex = null }: ReadOptions = {},
   ): Promise<TraceReadResult> {
+    const visibility = permissions.select(contents);
     const { platform, limits, log, filteredLog } = this.#node.context;
     this.#lookupCount += 1;
     const lookUp = async ({ group, consistency, deadlineMs }: ReadContext): Promise<TraceLookupPage> => {

@@ -38,6 +38,7 @@ export class TestNode {
       audit = null,
       tls = null,
       redaction = null,
+      logs = 'events',
       toolPorts = {},
       serviceGraph = false,
       selfTraces = null,
@@ -60,6 +61,7 @@ export class TestNode {
           | 'prices'
           | 'tls'
           | 'redaction'
+          | 'logs'
           | 'selfTraces'
           | 'toolPorts'
           | 'serviceGraph'
@@ -92,6 +94,7 @@ export class TestNode {
         nats,
         prices,
         redaction,
+        logs,
         selfTraces,
         toolPorts,
         serviceGraph,

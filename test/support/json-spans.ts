@@ -20,6 +20,7 @@ export interface JsonSpan {
 const hashToHex = (text: string, length: number): string =>
   createHash('md5').update(text).digest('hex').slice(0, length);
 export const deriveTraceId = (trace: string): string => hashToHex(trace, 32);
+export const deriveSpanId = (id: string): string => hashToHex(id, 16);
 export const toNs = (ms: number): bigint => BigInt(ms) * 1_000_000n;
 
 const toAttributes = (values: AttributeValues): object[] =>
@@ -43,8 +44,8 @@ export async function sendSpans(url: string, spans: readonly JsonSpan[]): Promis
           spans: [
             {
               traceId: deriveTraceId(trace),
-              spanId: hashToHex(id, 16),
-              parentSpanId: parent === undefined ? '' : hashToHex(parent, 16),
+              spanId: deriveSpanId(id),
+              parentSpanId: parent === undefined ? '' : deriveSpanId(parent),
               name,
               kind,
               startTimeUnixNano: String(startNs),

@@ -5,9 +5,11 @@ import type { Logger } from '../../common/logger.ts';
 import type { RpcStatus } from '../../otlp/responses.ts';
 import type { SpanIds } from '../self-traces/request-span.ts';
 
-/** The error message for metrics, logs and profiles, which SDKs send by default. */
-export const tracesOnlyMessage =
-  'Quorate stores traces only: set OTEL_METRICS_EXPORTER=none OTEL_LOGS_EXPORTER=none in the application, or send those signals elsewhere';
+/** Returns the error message for a signal that this server does not accept. SDKs send metrics and logs by default. */
+export const describeUnsupportedSignal = (signal: string): string =>
+  signal === 'logs'
+    ? 'this server runs with --logs off, and stores traces only: set OTEL_LOGS_EXPORTER=none in the application, or send logs elsewhere'
+    : 'Quorate stores traces only: set OTEL_METRICS_EXPORTER=none in the application, or send this signal elsewhere';
 
 /**
  * Converts any thrown value to a `QuorateError`. An unexpected error is logged with its stack, and becomes `internal`.

@@ -7,12 +7,13 @@ import type { Socket } from 'node:net';
 import type { FastifyRequest } from 'fastify';
 import { QuorateError } from '../../common/errors.ts';
 import { getManualPagePath } from '../../common/program-files.ts';
-import { tracesOnlyMessage } from './error-responses.ts';
+import { describeUnsupportedSignal } from './error-responses.ts';
 import type { ClientWarnings } from './client-warnings.ts';
 import { detectProtocol } from './protocol-detection.ts';
 import { rejectGrpc } from './grpc-rejection.ts';
 
 interface EndpointOptions {
+  readonly ingestPipeline?: { readonly acceptsLogs: boolean };
   readonly warnings: ClientWarnings;
   readonly ports: { readonly http: number; readonly grpc: number };
 }
@@ -20,11 +21,14 @@ interface EndpointOptions {
 /** Returns the error for an unknown path, with a hint at the correct one. */
 export function noSuchPathError(
   { method, url, ip }: FastifyRequest,
-  { warnings, ports }: EndpointOptions,
+  { ingestPipeline, warnings, ports }: EndpointOptions,
 ): QuorateError {
   const path = url.replace(/\?.*/s, '').slice(0, 200);
   // Not logged: by default, every SDK sends these signals once a minute, and logs the response itself.
-  if (/\/(metrics|logs|profiles)\/?$/.test(path)) return new QuorateError('no-such-path', tracesOnlyMessage);
+  const signal = /\/(metrics|logs|profiles)\/?$/.exec(path)?.[1];
+  if (signal === 'logs' && ingestPipeline?.acceptsLogs === true)
+    return new QuorateError('no-such-path', `no route for ${method} ${path}: send log records to /v1/logs`);
+  if (signal !== undefined) return new QuorateError('no-such-path', describeUnsupportedSignal(signal));
   const message = `no route for ${method} ${path}`;
   if (method !== 'POST')
     return new QuorateError('no-such-path', `${message}: to read a trace, use /api/v1/traces/TRACE_ID`);

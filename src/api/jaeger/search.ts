@@ -15,6 +15,7 @@ import type { SpanSlice } from '../../query/scan/span-slice.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
 import { searchUnpaged, type UnpagedSearchResult } from '../query/unpaged-search.ts';
 import { buildServiceCondition } from './service-names.ts';
+import { hasAttribute } from '../../query/language/record-condition.ts';
 
 /** A trace matches if a single span meets all criteria. */
 export interface JaegerSearch {
@@ -127,19 +128,26 @@ function buildFieldCondition(key: string, value: string): SpanCondition | null {
     return status === -1 ? null : { kind: 'status', value: status };
   }
   const getValues = Object.hasOwn(fieldTagGetters, key) ? fieldTagGetters[key] : undefined;
-  if (getValues !== undefined) return withSpanPredicate(anySpanCondition, (span) => getValues(span).includes(value));
+  if (getValues !== undefined)
+    return withSpanPredicate(
+      anySpanCondition,
+      (span) => getValues(span).includes(value),
+      key === 'event' ? { kind: 'text', text: value } : undefined,
+    );
   if (key !== 'span.kind') return null;
   const kind = (spanKinds as readonly string[]).indexOf(value.toLowerCase());
   return kind === -1 ? null : { kind: 'span-kind', value: kind };
 }
 
-/** Matches spans that meet `condition` and, once fully decoded, also satisfy `predicate`. */
+/** Matches spans that meet `condition` and, once fully decoded, also satisfy `predicate`. If the predicate reads events, `records` must select the log records that can satisfy it. */
 export const withSpanPredicate = (
   condition: SpanCondition,
   predicate: (span: DecodedSpan) => boolean,
+  records?: SpanCondition,
 ): SpanCondition => ({
   kind: 'checked',
   operands: condition,
+  records,
   passes: (scope, bytes, { start, end }) => predicate(decodeStoredSpan({ scope, bytes, start, end })),
 });
 
@@ -163,9 +171,10 @@ const isJsonOrBase64 = (text: string): boolean => /^(\[.*\]|\{.*\}|[\w+/]+==?)$/
 function buildAttributeCondition(key: string, text: string): SpanCondition {
   if (!isJsonOrBase64(text)) return buildEqualsCondition(key, text);
   const formattedMatch = withSpanPredicate(
-    { kind: 'attribute', key, test: { kind: 'exists' } },
+    hasAttribute(key),
     ({ resource, scope, ...span }) =>
       [resource, scope, span, ...span.events, ...span.links].some((holder) => hasTag(holder.attributes, key, text)),
+    hasAttribute(key),
   );
   return { kind: 'or', operands: [buildEqualsCondition(key, text), formattedMatch] };
 }

@@ -7,6 +7,7 @@
 import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
+import type { Signal } from '../../otlp/constants.ts';
 import { type DecodedExport, decodeJsonExport } from '../../otlp/json/json-decode.ts';
 import { streamTracesJson, concatChunks } from '../../otlp/json/json-encode.ts';
 import type { Clock } from '../../platform/clock.ts';
@@ -59,9 +60,9 @@ export class JsonCodec {
   }
 
   /** Returns the result of `decodeJsonExport`, or rejects with `JsonError`. `body` must not be used afterward. */
-  async decode(body: Uint8Array, decodeLimits: DecodeLimits): Promise<DecodedExport> {
-    if (body.length < limits.jsonInlineBytesMax) return decodeJsonExport(body, decodeLimits);
-    return this.#decoder.getOrStart().decode(body, decodeLimits);
+  async decode(body: Uint8Array, decodeLimits: DecodeLimits, signal: Signal = 'traces'): Promise<DecodedExport> {
+    if (body.length < limits.jsonInlineBytesMax) return decodeJsonExport(body, decodeLimits, signal);
+    return this.#decoder.getOrStart().decode(body, decodeLimits, signal);
   }
 
   /** Stops the workers. Conversions in progress are rejected. */

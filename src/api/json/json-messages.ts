@@ -1,4 +1,5 @@
 /** Messages between the main thread and a JSON worker. Every request with a `requestId` gets exactly one response. */
+import type { Signal } from '../../otlp/constants.ts';
 import type { DecodedExport } from '../../otlp/json/json-decode.ts';
 
 /** Limits on the content of a JSON export. */
@@ -21,6 +22,7 @@ export type JsonWorkerRequest =
       readonly requestId: number;
       readonly body: Uint8Array;
       readonly limits: DecodeLimits;
+      readonly signal?: Signal;
     };
 
 export interface JsonChunk {

@@ -4,6 +4,7 @@
  */
 import { Worker } from 'node:worker_threads';
 import { createBugError, toError, QuorateError } from '../../common/errors.ts';
+import type { Signal } from '../../otlp/constants.ts';
 import { type DecodedExport, JsonError } from '../../otlp/json/json-decode.ts';
 import { jsonWorkerUrl } from '../../common/program-files.ts';
 import { PendingRequestTable } from '../../platform/pending-requests.ts';
@@ -91,11 +92,15 @@ export class JsonThread {
    * Runs `decodeJsonExport` in the worker, and rejects with its `JsonError`. `body` is transferred, and must not be used
    * afterward.
    */
-  async decode(body: Uint8Array, { anyValueDepthMax }: DecodeLimits): Promise<DecodedExport> {
+  async decode(
+    body: Uint8Array,
+    { anyValueDepthMax }: DecodeLimits,
+    signal: Signal = 'traces',
+  ): Promise<DecodedExport> {
     const bytes = toTransferable(body);
     const limits = { anyValueDepthMax };
     const response = await this.#request(
-      (requestId) => ({ kind: 'decode', requestId, body: bytes, limits }),
+      (requestId) => ({ kind: 'decode', requestId, body: bytes, limits, signal }),
       [bytes.buffer],
     );
     if (response.kind !== 'decoded')

@@ -68,9 +68,13 @@ function handleRequest(message: Exclude<JsonWorkerRequest, { kind: 'cancel' }>):
 }
 
 /** Frees the input before the result is copied, because holding both would take twice the memory. */
-function decodeAndFree({ body, limits: decodeLimits }: Extract<JsonWorkerRequest, { kind: 'decode' }>): DecodedExport {
+function decodeAndFree({
+  body,
+  limits: decodeLimits,
+  signal,
+}: Extract<JsonWorkerRequest, { kind: 'decode' }>): DecodedExport {
   try {
-    return decodeJsonExport(body, decodeLimits);
+    return decodeJsonExport(body, decodeLimits, signal);
   } finally {
     freeBuffer(body);
   }

@@ -6,6 +6,7 @@ import { spanRejectionReasons, type SpanRejectionReason } from '../../otlp/span-
 import type { LatencyHistogram } from '../../platform/latency-histogram.ts';
 import { LabeledHistogram, registerHistogram, registerMetric } from './histogram.ts';
 import type { SpanIds } from '../self-traces/request-span.ts';
+import type { RecordRejectionReason } from '../../otlp/logs/translate-logs.ts';
 
 export type Protocol = 'http' | 'grpc';
 /** The protocols over which exports arrive. */
@@ -71,6 +72,16 @@ export class ServerMetrics {
     'quorate_otlp_spans_rejected_total',
     'Spans rejected and not stored, by reason. Reported to the client in partial_success.',
   );
+  readonly #recordsAccepted = this.#createCounter(
+    [],
+    'quorate_otlp_log_records_accepted_total',
+    'Log records stored and acknowledged to the client.',
+  );
+  readonly #recordsRejected = this.#createCounter(
+    ['reason'],
+    'quorate_otlp_log_records_rejected_total',
+    'Log records rejected and not stored, by reason; not-selected means that --logs does not cover them. Reported to the client in partial_success.',
+  );
   readonly #emptyExports = this.#createCounter(
     ['protocol'],
     'quorate_otlp_exports_without_spans_total',
@@ -96,6 +107,7 @@ export class ServerMetrics {
   constructor() {
     this.#exemplarRegistry.setContentType(Registry.OPENMETRICS_CONTENT_TYPE);
     for (const reason of spanRejectionReasons) this.#spansRejected.inc({ reason }, 0);
+    this.#recordsRejected.inc({ reason: 'not-selected' }, 0);
     for (const protocol of ['http', 'grpc'] as const) this.#emptyExports.inc({ protocol }, 0);
     for (const registry of [this.registry, this.#exemplarRegistry])
       registerHistogram(registry, {
@@ -195,6 +207,11 @@ export class ServerMetrics {
   countSpans(acceptedCount: number, rejectedCounts: ReadonlyMap<SpanRejectionReason, number>): void {
     this.#spansAccepted.inc(acceptedCount);
     for (const [reason, count] of rejectedCounts) this.#spansRejected.inc({ reason }, count);
+  }
+
+  countLogRecords(acceptedCount: number, rejectedCounts: ReadonlyMap<RecordRejectionReason, number>): void {
+    this.#recordsAccepted.inc(acceptedCount);
+    for (const [reason, count] of rejectedCounts) this.#recordsRejected.inc({ reason }, count);
   }
 
   countEmptyExport(protocol: ExportProtocol): void {

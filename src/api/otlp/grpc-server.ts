@@ -1,4 +1,4 @@
-/** The gRPC server: OTLP `TraceService/Export`, Jaeger's read methods and the standard health service. */
+/** The gRPC server: OTLP exports of traces and logs, Jaeger's read methods and the standard health service. */
 import { once } from 'node:events';
 import type { Socket } from 'node:net';
 import {
@@ -12,12 +12,13 @@ import {
 import { pipeline } from 'node:stream/promises';
 import { errorCodes, QuorateError } from '../../common/errors.ts';
 import { limits as fixedLimits } from '../../common/limits.ts';
+import type { Signal } from '../../otlp/constants.ts';
 import { encodeExportResponse } from '../../otlp/responses.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Address } from '../../platform/pipe.ts';
 import type { ServiceSet } from '../../otlp/services.ts';
 import type { TraceReadApi, TraceService } from '../../service/trace-store.ts';
-import { asQuorateError, toExportRejection, toRpcStatus, tracesOnlyMessage } from '../http/error-responses.ts';
+import { asQuorateError, toExportRejection, toRpcStatus, describeUnsupportedSignal } from '../http/error-responses.ts';
 import type { ServerOptions } from '../api-options.ts';
 import { limitConnections } from '../http/connections.ts';
 import { getIssuerField } from '../auth/audit.ts';
@@ -44,17 +45,19 @@ const KiB = 1024;
 const traceService = 'opentelemetry.proto.collector.trace.v1.TraceService';
 const paths = {
   export: `/${traceService}/Export`,
+  exportLogs: '/opentelemetry.proto.collector.logs.v1.LogsService/Export',
   check: '/grpc.health.v1.Health/Check',
   watch: '/grpc.health.v1.Health/Watch',
 } as const;
 /** The role that each method requires. */
 export const methodRoles: Readonly<Record<string, Role>> = {
   [paths.export]: 'write',
+  [paths.exportLogs]: 'write',
   [paths.check]: 'open',
   [paths.watch]: 'open',
   ...Object.fromEntries([...jaegerMethods.keys()].map((path) => [path, 'read'])),
 };
-/** The OTLP services for metrics, logs and profiles. Quorate stores traces only. */
+/** The OTLP services for the signals that a server may not accept. */
 const otherSignalPathPattern = /^\/opentelemetry\.proto\.collector\.(metrics|logs|profiles)\./;
 /** gRPC status names, indexed by status code. */
 const statusNames =
@@ -282,13 +285,13 @@ class GrpcCall {
     const { audit, clock, authorizer, signals, store } = this.#options;
     const path = this.#path;
     const handleSignal = signals?.get(path);
-    const role =
-      handleSignal !== undefined ? 'write' : Object.hasOwn(methodRoles, path) ? methodRoles[path] : undefined;
+    const isServed = Object.hasOwn(methodRoles, path) && (path !== paths.exportLogs || this.#signal !== null);
+    const role = handleSignal !== undefined ? 'write' : isServed ? methodRoles[path] : undefined;
     if (role === undefined)
       throw new QuorateError(
         'method-not-allowed',
         otherSignalPathPattern.test(path)
-          ? tracesOnlyMessage
+          ? describeUnsupportedSignal(otherSignalPathPattern.exec(path)?.[1] ?? '')
           : (getTempoStreamingHint(path) ??
               `unknown gRPC method ${path.slice(0, 200)}: send traces to ${paths.export}`),
       );
@@ -301,7 +304,7 @@ class GrpcCall {
       return;
     }
     const healthOptions: HealthOptions = { clock, isReady: () => store.ready, services: [traceService] };
-    if (path === paths.export) return this.#serveExport(principal);
+    if (this.#signal !== null) return this.#serveExport(this.#signal, principal);
     const method = jaegerMethods.get(path);
     if (method !== undefined) return this.#serveRead(method, principal);
     this.#admitHealthCall();
@@ -345,7 +348,7 @@ class GrpcCall {
     }
   }
 
-  async #serveExport(principal: Principal): Promise<void> {
+  async #serveExport(signal: Signal, principal: Principal): Promise<void> {
     const { ingestPipeline } = this.#options;
     const client = {
       address: this.#metadata.socket?.remoteAddress,
@@ -353,6 +356,7 @@ class GrpcCall {
     };
     const body = await this.#openBody();
     const acknowledgement = await ingestPipeline.ingest({
+      signal,
       protocol: 'grpc',
       encoding: 'protobuf',
       body,
@@ -368,7 +372,7 @@ class GrpcCall {
   #recordExport(code: Parameters<ServerMetrics['countExport']>[2], status: number): void {
     const { clock, metrics, selfTraces } = this.#options;
     const durationMs = clock.monotonicMs() - this.#startMs;
-    const name = `${traceService}/Export`;
+    const name = this.#path.slice(1);
     const statusName = statusNames[status] ?? '';
     metrics.countExport('grpc', 'protobuf', code);
     metrics.recordGrpcCall(durationMs, name, statusName);
@@ -408,9 +412,17 @@ class GrpcCall {
     return (await readBody(await this.#openBody(), limits, () => true)).bytes;
   }
 
+  /** The signal that the call exports to the ingest pipeline, or null. */
+  get #signal(): Signal | null {
+    const { ingestPipeline, signals } = this.#options;
+    if (this.#path === paths.export) return 'traces';
+    const isStored = this.#path === paths.exportLogs && ingestPipeline.acceptsLogs && signals?.has(this.#path) !== true;
+    return isStored ? 'logs' : null;
+  }
+
   /** True if the call exports traces or another signal. */
   get #isExport(): boolean {
-    return this.#path === paths.export || this.#options.signals?.has(this.#path) === true;
+    return this.#signal !== null || this.#options.signals?.has(this.#path) === true;
   }
 
   #fail(thrown: unknown): void {
@@ -418,7 +430,7 @@ class GrpcCall {
     const error = asQuorateError(thrown, logger);
     const { status, headers } = this.#isExport ? toExportRejection(error) : { status: toRpcStatus(error), headers: {} };
     if (!this.#stream.headersSent) {
-      if (this.#path === paths.export) this.#recordExport(error.code, status.code);
+      if (this.#signal !== null) this.#recordExport(error.code, status.code);
       metrics.countRejection(error);
     }
     failCall(this.#stream, status, { ...headers, 'grpc-accept-encoding': acceptedEncodings });
@@ -438,7 +450,7 @@ class GrpcCall {
       this.#fail(this.#isExport ? store.unconfirmedWriteError : new QuorateError('unavailable', readTimeoutMessage));
       return;
     }
-    if (this.#path === paths.export) this.#recordExport('deadline-exceeded', deadlineExceededCode);
+    if (this.#signal !== null) this.#recordExport('deadline-exceeded', deadlineExceededCode);
     const message = 'deadline exceeded while receiving the message: send smaller messages, or set a longer deadline';
     failCall(this.#stream, { code: deadlineExceededCode, message });
     this.#stream.close(constants.NGHTTP2_NO_ERROR);

@@ -2,13 +2,14 @@
  * The ingest pipeline for exports over every protocol: admission control, reading the body, decoding, storing and
  * metrics. The protocols differ only in how they read the request and write the response.
  */
-import { badRequest } from '../../common/errors.ts';
+import { badRequest, createBugError } from '../../common/errors.ts';
 import { type ClientLimits, limits as fixedLimits } from '../../common/limits.ts';
+import type { Signal } from '../../otlp/constants.ts';
 import { type DecodedExport, JsonError } from '../../otlp/json/json-decode.ts';
-import { formatNoSpansMessage } from '../../otlp/no-spans-message.ts';
+import { formatNoRecordsMessage, formatNoSpansMessage } from '../../otlp/no-spans-message.ts';
 import type { OtlpEncoding } from '../../otlp/responses.ts';
 import type { WalkedExport } from '../../otlp/walk.ts';
-import type { WriteResult } from '../../service/ingest.ts';
+import type { LogsWriteResult, WriteResult } from '../../service/ingest.ts';
 import type { ExportOrigin } from '../../store/blocks/export-list.ts';
 import type { TraceService } from '../../service/trace-store.ts';
 import type { Mode } from '../../raft/types.ts';
@@ -31,6 +32,10 @@ export interface IngestPipelineOptions {
   /** On a gateway, `write` resolves with the acknowledgment from a node, which has already counted the spans. */
   readonly store: Pick<TraceService, 'admissionError'> & {
     readonly write: (request: Uint8Array, principal: ExportingClient) => Promise<WriteResult | Acknowledgement>;
+    /** Absent or null if log records are not accepted. */
+    readonly writeLogs?:
+      | ((request: Uint8Array, principal: ExportingClient) => Promise<LogsWriteResult | Acknowledgement>)
+      | null;
   };
   readonly json: Pick<JsonCodec, 'decode'>;
   readonly limits: ClientLimits;
@@ -39,6 +44,8 @@ export interface IngestPipelineOptions {
 }
 
 export interface IncomingExport {
+  /** The default is `traces`. `logs` requires `acceptsLogs`. */
+  readonly signal?: Signal;
   readonly protocol: ExportProtocol;
   readonly encoding: OtlpEncoding;
   readonly body: IncomingBody;
@@ -65,6 +72,7 @@ export interface ClientInfo {
 export interface Acknowledgement {
   /** The durability guarantee: `ap` means that the spans may be on this node's disk only. */
   readonly mode: Mode;
+  /** For an export of logs, the number of rejected records. */
   readonly rejectedSpans: number;
   readonly message: string;
 }
@@ -74,6 +82,8 @@ const noFieldWarnings = { hint: null, ignoredKey: null };
 const noRejections: WalkedExport['rejected'] = { count: 0, firstMessage: null, countsByReason: new Map() };
 /** Translated spans take up to this many times the memory of their JSON. */
 const translationMemoryFactor = 8;
+/** The buffer for the stored form of log records grows to at most about this many times their size. */
+const recordMemoryFactor = 2;
 /** A longer User-Agent is truncated in the log. */
 const maxUserAgentLength = 200;
 
@@ -90,6 +100,10 @@ export class IngestPipeline {
     this.#admission = new AdmissionController(options.limits.admissionBytesMax);
   }
 
+  get acceptsLogs(): boolean {
+    return this.#options.store.writeLogs != null;
+  }
+
   /** Bytes reserved by all requests in progress. */
   get admittedBytes(): number {
     return this.#admission.reservedBytes;
@@ -99,7 +113,15 @@ export class IngestPipeline {
    * Resolves once all valid spans are stored with the durability of the current mode. Rejects with a `QuorateError`,
    * and does so before reading the body if there is no memory for it.
    */
-  async ingest({ protocol, encoding, body, client, principal, translate }: IncomingExport): Promise<Acknowledgement> {
+  async ingest({
+    signal = 'traces',
+    protocol,
+    encoding,
+    body,
+    client,
+    principal,
+    translate,
+  }: IncomingExport): Promise<Acknowledgement> {
     const { store, limits, metrics } = this.#options;
     // Check the size first: an oversized request must get a permanent error even under overload, because a retry cannot
     // succeed.
@@ -124,8 +146,9 @@ export class IngestPipeline {
         translate !== undefined
           ? await this.#translate(bytes, reservation, translate)
           : encoding === 'json'
-            ? await this.#decodeJson(bytes, reservation)
+            ? await this.#decodeJson(bytes, reservation, signal)
             : { request: bytes, ...noFieldWarnings };
+      if (signal === 'logs') return await this.#storeLogs(decoded, reservation, { client, principal });
       const {
         request,
         hint,
@@ -173,6 +196,34 @@ export class IngestPipeline {
     }
   }
 
+  async #storeLogs(
+    decoded: DecodedExport,
+    reservation: Reservation,
+    { client, principal }: Pick<IncomingExport, 'client' | 'principal'>,
+  ): Promise<Acknowledgement> {
+    const { store, metrics } = this.#options;
+    const { request, hint, ignoredKey } = decoded;
+    if (store.writeLogs == null) throw createBugError('this server does not accept log records');
+    if (!reservation.grow(request.length * recordMemoryFactor)) throw createAdmissionError();
+    const result = await store.writeLogs(request, principal);
+    const isEmptyWithWarnings = request.length === 0 && (hint !== null || ignoredKey !== null);
+    if ('rejectedSpans' in result)
+      return {
+        ...result,
+        message: isEmptyWithWarnings ? formatNoRecordsMessage(decoded) : joinMessages(result.message, hint),
+      };
+    const { accepted, rejected, unselected, countsByReason, firstMessage, mode, warning = null } = result;
+    metrics.countLogRecords(accepted, new Map([...countsByReason, ['not-selected', unselected.count]]));
+    if (accepted + rejected + unselected.count === 0 && (request.length > 0 || isEmptyWithWarnings))
+      return { mode, rejectedSpans: 0, message: formatNoRecordsMessage(decoded) };
+    const message = joinMessages(firstMessage, hint, unselected.firstMessage, warning);
+    if (warning !== null) this.#warn(client, 'received timestamps in the wrong unit', { why: warning });
+    // Unselected records are not logged, because most applications send them all the time.
+    if (rejected > (countsByReason.get('deleted') ?? 0))
+      this.#warn(client, 'rejected invalid log records', { records: rejected, why: message });
+    return { mode, rejectedSpans: rejected + unselected.count, message };
+  }
+
   #warnAboutRejectedSpans(client: ClientInfo, spanCount: number, reason: string | null): void {
     this.#warn(client, 'rejected invalid spans', { spans: spanCount, why: reason });
   }
@@ -199,11 +250,11 @@ export class IngestPipeline {
     return { ...(await translate(bytes)), ...noFieldWarnings };
   }
 
-  async #decodeJson(json: Uint8Array, reservation: Reservation): Promise<DecodedExport> {
+  async #decodeJson(json: Uint8Array, reservation: Reservation, signal: Signal): Promise<DecodedExport> {
     // The protobuf form is at most as large as the JSON, and usually half as large.
     if (!reservation.grow(Math.ceil(json.length * 1.5))) throw createAdmissionError();
     try {
-      return await this.#options.json.decode(json, this.#options.limits);
+      return await this.#options.json.decode(json, this.#options.limits, signal);
     } catch (error) {
       if (error instanceof JsonError) throw badRequest(error.message, { field: error.field });
       throw error;

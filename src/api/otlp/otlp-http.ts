@@ -1,12 +1,13 @@
 /**
- * `POST /v1/traces`: OTLP over HTTP, in protobuf or JSON. Responses use the encoding of the request, and errors are
+ * `POST /v1/traces` and `POST /v1/logs`: OTLP over HTTP, in protobuf or JSON. Responses use the encoding of the request, and errors are
  * sent as google.rpc.Status.
  */
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
-import type { FastifyInstance, FastifyReply } from 'fastify';
+import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { QuorateError } from '../../common/errors.ts';
+import type { Signal } from '../../otlp/constants.ts';
 import { getContentType, encodeExportResponse, type OtlpEncoding, encodeRpcStatus } from '../../otlp/responses.ts';
 import { asQuorateError, toExportRejection } from '../http/error-responses.ts';
 import type { ServerOptions } from '../api-options.ts';
@@ -29,19 +30,21 @@ const gzipAsync = promisify(gzip);
 /** Compression does not shrink smaller responses. */
 const minGzipBytes = 150;
 
+const methodHints: Readonly<Record<Signal, string>> = {
+  traces: 'use POST to send traces, or GET /api/v1/traces/TRACE_ID to read one',
+  logs: 'use POST to send log records, or GET /api/v1/traces/TRACE_ID/logs to read those of a trace',
+};
+
 export async function otlpHttpRoutes(server: FastifyInstance, options: ServerOptions): Promise<void> {
   // Make Fastify pass the body as a stream. It is read after admission control, with separate limits.
   server.removeAllContentTypeParsers();
   server.addContentTypeParser('*', (_request, payload, done) => done(null, payload));
   server.setErrorHandler(async (thrown, _request, reply) => sendOtlpError(reply, thrown, options));
 
-  server.all('/v1/traces', { config: { role: 'write' } }, async (request, reply) => {
+  const serveExport = async (signal: Signal, request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> => {
     if (request.method !== 'POST') {
       void reply.header('allow', 'POST');
-      throw new QuorateError(
-        'method-not-allowed',
-        'method not allowed: use POST to send traces, or GET /api/v1/traces/TRACE_ID to read one',
-      );
+      throw new QuorateError('method-not-allowed', `method not allowed: ${methodHints[signal]}`);
     }
     const encoding = parseEncoding(request.headers);
     if (encoding === null) {
@@ -56,10 +59,13 @@ export async function otlpHttpRoutes(server: FastifyInstance, options: ServerOpt
       throw createUnsupportedCodingError(request.headers['content-encoding']);
     }
     const { raw, principal } = request;
-    return send(reply, await ingestExport(raw, () => ({ encoding, coding, principal }), options));
-  });
+    return send(reply, await ingestExport(raw, () => ({ signal, encoding, coding, principal }), options));
+  };
+  const signals: readonly Signal[] = options.ingestPipeline.acceptsLogs ? ['traces', 'logs'] : ['traces'];
+  for (const signal of signals)
+    server.all(`/v1/${signal}`, { config: { role: 'write' } }, (request, reply) => serveExport(signal, request, reply));
 
-  // Metrics, logs, profiles, and misconfigured exporter paths.
+  // Other signals, and misconfigured exporter paths.
   server.all('/v1/*', { config: { role: 'open' } }, (request) => {
     throw noSuchPathError(request, options);
   });
@@ -90,6 +96,7 @@ async function serveFastPathExport(
   const { audit, clock, authorizer, metrics, selfTraces } = options;
   const startMs = clock.monotonicMs();
   const getMetadata = (): ExportMetadata => ({
+    signal: 'traces',
     encoding: 'protobuf',
     coding: null,
     principal: audit.runAuthorization(
@@ -114,6 +121,7 @@ async function serveFastPathExport(
 }
 
 interface ExportMetadata {
+  readonly signal: Signal;
   readonly encoding: OtlpEncoding;
   readonly coding: ContentCoding;
   readonly principal: Principal | Promise<Principal>;
@@ -127,11 +135,12 @@ async function ingestExport(
 ): Promise<OtlpResponse> {
   const { ingestPipeline, limits, metrics } = options;
   try {
-    const { encoding, coding, principal: pendingPrincipal } = getMetadata();
+    const { signal, encoding, coding, principal: pendingPrincipal } = getMetadata();
     // Authorization is almost always synchronous, so avoid the cost of an `await` for every export.
     const principal = pendingPrincipal instanceof Promise ? await pendingPrincipal : pendingPrincipal;
     const body = toIncomingBody(request, coding);
     const acknowledgement = await ingestPipeline.ingest({
+      signal,
       protocol: 'http',
       encoding,
       body,
@@ -143,7 +152,7 @@ async function ingestExport(
     return await finalizeResponse(request.headers, encoding, {
       status: 200,
       headers: { 'quorate-mode': acknowledgement.mode },
-      body: encodeExportResponse(encoding, acknowledgement),
+      body: encodeExportResponse(encoding, acknowledgement, signal),
     });
   } catch (error) {
     discardBody(request, limits.requestBytesMax);

@@ -1,5 +1,11 @@
-/** Reads all pages of a trace lookup in sequence, for protocols that have no pagination. */
+/**
+ * Reads all pages of a trace lookup in sequence, for protocols that have no pagination. Log records appear as events of
+ * their spans. A record can be on a later page than its span, so the records of a trace with several pages are read in a
+ * separate pass.
+ */
 import { ArchiveFileError, describeFaults, type FileFault } from '../../common/archive-faults.ts';
+import { limits } from '../../common/limits.ts';
+import { RecordJoiner } from '../../otlp/logs/record-joiner.ts';
 import type { Consistency, Freshness } from '../../service/consistency.ts';
 import type { TraceReadResult, TraceReadApi } from '../../service/trace-store.ts';
 
@@ -9,17 +15,21 @@ export const describeArchiveGap = (skippedFiles: readonly FileFault[]): string =
     ? 'Part of this trace may be missing: the archive is unavailable.'
     : `Part of this trace may be missing: ${describeFaults(skippedFiles)}.`;
 
+type TraceSource = Pick<TraceReadApi, 'read' | 'executor'>;
+
 export class FullTraceReader {
-  readonly #reads: Pick<TraceReadApi, 'read'>;
+  readonly #reads: TraceSource;
   readonly #traceId: Uint8Array;
   #page: TraceReadResult;
+  readonly #joiner = new RecordJoiner({ mergesExceptions: true });
+  #lacksRecords = false;
   /** Whether any page read so far reported that part of the trace has expired. */
   hasExpired: boolean;
   /** Whether the archive may contain more spans, but could not be read. */
   readonly isArchiveUnavailable: boolean;
   readonly skippedFiles: readonly FileFault[];
 
-  private constructor(reads: Pick<TraceReadApi, 'read'>, traceId: Uint8Array, firstPage: TraceReadResult) {
+  private constructor(reads: TraceSource, traceId: Uint8Array, firstPage: TraceReadResult) {
     this.#reads = reads;
     this.#traceId = traceId;
     this.#page = firstPage;
@@ -28,20 +38,43 @@ export class FullTraceReader {
     this.skippedFiles = firstPage.skippedFiles ?? [];
   }
 
-  /** Reads the first page. Returns null if no span of the trace is stored. Rejects like `TraceStore.read`. */
+  /** Reads the first page. Returns null if nothing of the trace is stored. Rejects like `TraceStore.read`. */
   static async open(
-    reads: Pick<TraceReadApi, 'read'>,
+    reads: TraceSource,
     traceId: string,
     consistency: Consistency | null,
   ): Promise<FullTraceReader | null> {
     const id = Buffer.from(traceId, 'hex');
-    const firstPage = await reads.read(id, consistency);
-    return firstPage.trace === null ? null : new FullTraceReader(reads, id, firstPage);
+    const firstPage = await reads.read(id, consistency, { contents: 'both' });
+    if (firstPage.trace === null) return null;
+    const reader = new FullTraceReader(reads, id, firstPage);
+    try {
+      await reader.#readRecords();
+    } catch (error) {
+      reader.release();
+      throw error;
+    }
+    return reader;
+  }
+
+  async #readRecords(): Promise<void> {
+    const { executor } = this.#reads;
+    let page = this.#page;
+    for (;;) {
+      await executor.run(this.#joiner.addAll(page.trace ?? new Uint8Array(0)));
+      if (page.next === null) break;
+      // A lookup that waits for a permit while it holds another could deadlock.
+      page.release();
+      this.#lacksRecords = this.#joiner.bytes > limits.joinedRecordBytesMax;
+      if (this.#lacksRecords) break;
+      page = await this.#reads.read(this.#traceId, page.consistency, { after: page.next, contents: 'records' });
+    }
+    if (page !== this.#page) page.release();
   }
 
   /** Like `open`, for protocols that cannot mark a trace as partial: rejects if an archive file was skipped. */
   static async openComplete(
-    reads: Pick<TraceReadApi, 'read'>,
+    reads: TraceSource,
     traceId: string,
     consistency: Consistency | null,
   ): Promise<FullTraceReader | null> {
@@ -59,6 +92,7 @@ export class FullTraceReader {
   /** A message that explains what is missing from the trace, or null if it is complete. */
   get gapMessage(): string | null {
     if (this.isArchiveUnavailable) return describeArchiveGap(this.skippedFiles);
+    if (this.#lacksRecords) return 'This trace has too many log records, so the later ones are omitted.';
     return this.hasExpired ? 'Part of this trace has expired.' : null;
   }
 
@@ -74,7 +108,10 @@ export class FullTraceReader {
     try {
       for (;;) {
         const { trace, next: nextCursor, consistency } = this.#page;
-        if (trace !== null) yield trace;
+        if (trace !== null)
+          yield this.#joiner.isEmpty
+            ? trace
+            : await this.#reads.executor.run(this.#joiner.joinAll(trace, { isLast: nextCursor === null }));
         this.release();
         if (nextCursor === null) return;
         this.#page = await this.#reads.read(this.#traceId, consistency, { after: nextCursor });
@@ -102,7 +139,7 @@ export interface OpenedTrace {
 
 /** Opens the traces one at a time. Each is released when the next one is requested. */
 export async function* openTraces(
-  reads: Pick<TraceReadApi, 'read'>,
+  reads: TraceSource,
   ids: readonly string[],
   consistency: Consistency | null,
   openMethod: 'open' | 'openComplete' = 'openComplete',
@@ -122,7 +159,7 @@ export async function* openTraces(
  * archive file does not fail the whole list.
  */
 export const openFoundTraces = (
-  reads: Pick<TraceReadApi, 'read'>,
+  reads: TraceSource,
   { traces }: { readonly traces: readonly { readonly traceId: string }[] },
 ): AsyncGenerator<OpenedTrace, void, void> =>
   openTraces(

@@ -3,12 +3,21 @@
  * mode. The response reports which consistency was used. A large trace is split into pages, and each page but the last
  * links to the next (rule D4 in docs/protocol.md). The response also reports if part of the trace has expired (rule
  * D3).
+ *
+ * `GET /api/v1/traces/:traceId/logs` returns the trace's log records in the same way.
  */
-import type { FastifyInstance } from 'fastify';
+import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { formatSkippedHeader } from '../../common/archive-faults.ts';
 import { QuorateError } from '../../common/errors.ts';
+import { streamLogsJson } from '../../otlp/json/json-encode.ts';
+import { restoreLogs } from '../../otlp/logs/restore-logs.ts';
+import { storedRecordsHeader } from '../../otlp/logs/stored-record.ts';
 import { LatencyHistogram } from '../../platform/latency-histogram.ts';
+import type { TraceContents } from '../../query/visibility.ts';
+import type { LogIndex } from '../../raft/types.ts';
+import type { Consistency } from '../../service/consistency.ts';
 import type { PageCursor } from '../../service/lookup.ts';
+import type { TraceReadResult } from '../../service/trace-store.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { sendStream, onDisconnect } from '../http/streaming.ts';
 import { buildFreshnessHeaders } from './freshness.ts';
@@ -16,6 +25,16 @@ import { createRouter } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
 
 const protobufContentType = 'application/x-protobuf';
+
+interface LookupRequest {
+  readonly params: { readonly traceId: string };
+  readonly query: {
+    readonly consistency: Consistency | null;
+    readonly after: PageCursor | null;
+    readonly asOf: LogIndex | null;
+  };
+  readonly request: FastifyRequest;
+}
 
 export async function traceRoutes(
   server: FastifyInstance,
@@ -28,25 +47,48 @@ export async function traceRoutes(
     () => durations,
   );
   const serve = createRouter(server, clock);
-  serve(routes.getTrace, async ({ params: { traceId }, query, request }, reply) => {
-    const { consistency: requestedConsistency, after: cursor, asOf: maxIndex } = query;
+
+  /** Reads one page, and sets the headers that describe it. `suffix` is the part of the path after the trace ID. */
+  const readPage = async (
+    { params: { traceId }, query, request }: LookupRequest,
+    reply: FastifyReply,
+    { contents, suffix }: { readonly contents: TraceContents; readonly suffix: string },
+  ): Promise<TraceReadResult> => {
+    const { consistency, after: cursor, asOf: maxIndex } = query;
     const startMs = clock.monotonicMs();
     const result = await store
       .getScopedReadApi(request.principal.services)
-      .read(Buffer.from(traceId, 'hex'), requestedConsistency, { after: cursor, maxIndex });
+      .read(Buffer.from(traceId, 'hex'), consistency, { after: cursor, maxIndex, contents });
     durations.add(clock.monotonicMs() - startMs);
-    const {
-      trace,
-      next: nextCursor,
-      expired: hasExpired,
-      lacksArchive: isArchiveUnavailable,
-      skippedFiles = [],
-      consistency,
-      release,
-    } = result;
+    const { trace, next: nextCursor, expired: hasExpired, lacksArchive, skippedFiles = [], release } = result;
     // A large lookup holds its permit until the response has been sent.
     onDisconnect(reply, release);
     void reply.headers(buildFreshnessHeaders(store.id, result));
+    if (trace === null && contents !== 'records') return result;
+    if (nextCursor !== null) {
+      const carriedParameters = `${consistency === null ? '' : `&consistency=${consistency}`}${maxIndex === null ? '' : `&asOf=${maxIndex}`}`;
+      void reply.header(
+        'link',
+        `</api/v1/traces/${traceId}${suffix}?after=${formatPageCursor(nextCursor)}${carriedParameters}>; rel="next"`,
+      );
+    }
+    const partialReasons = [
+      ...(nextCursor === null ? [] : ['page']),
+      ...(hasExpired ? ['expired'] : []),
+      ...(lacksArchive === true ? ['archive'] : []),
+    ];
+    if (partialReasons.length > 0) void reply.header('quorate-partial', partialReasons.join(', '));
+    if (skippedFiles.length > 0) void reply.header('quorate-skipped-files', formatSkippedHeader(skippedFiles));
+    return result;
+  };
+
+  serve(routes.getTrace, async (lookup, reply) => {
+    const { headers } = lookup.request;
+    const isJson = !prefersProtobuf(headers.accept);
+    // JSON cannot represent the marker that distinguishes a stored record from a span.
+    const contents = !isJson && headers[storedRecordsHeader] !== undefined ? 'both' : 'spans';
+    const { trace, consistency } = await readPage(lookup, reply, { contents, suffix: '' });
+    const { traceId } = lookup.params;
     if (trace === null)
       throw new QuorateError(
         'not-found',
@@ -54,24 +96,18 @@ export async function traceRoutes(
           ? `trace ${traceId} not found: the ID may be wrong, or the trace may have expired or been deleted`
           : `trace ${traceId} not found on this node: check the ID or try another node; the trace may also have expired`,
       );
-    const isJson = !prefersProtobuf(request.headers.accept);
     const body = isJson ? await json.encode(trace) : trace;
-    if (nextCursor !== null) {
-      const carriedParameters = `${requestedConsistency === null ? '' : `&consistency=${requestedConsistency}`}${maxIndex === null ? '' : `&asOf=${maxIndex}`}`;
-      void reply.header(
-        'link',
-        `</api/v1/traces/${traceId}?after=${formatPageCursor(nextCursor)}${carriedParameters}>; rel="next"`,
-      );
-    }
-    const partialReasons = [
-      ...(nextCursor === null ? [] : ['page']),
-      ...(hasExpired ? ['expired'] : []),
-      ...(isArchiveUnavailable === true ? ['archive'] : []),
-    ];
-    if (partialReasons.length > 0) void reply.header('quorate-partial', partialReasons.join(', '));
-    if (skippedFiles.length > 0) void reply.header('quorate-skipped-files', formatSkippedHeader(skippedFiles));
     void reply.type(isJson ? 'application/json' : protobufContentType);
     return typeof body === 'string' || body instanceof Uint8Array ? reply.send(body) : sendStream(reply, body);
+  });
+
+  serve(routes.getTraceLogs, async (lookup, reply) => {
+    const { trace } = await readPage(lookup, reply, { contents: 'records', suffix: '/logs' });
+    const { executor } = store.getScopedReadApi(lookup.request.principal.services);
+    const logs = await executor.run(restoreLogs(trace ?? new Uint8Array(0)));
+    if (prefersProtobuf(lookup.request.headers.accept)) return reply.type(protobufContentType).send(logs);
+    void reply.type('application/json');
+    return sendStream(reply, json.toChunks(streamLogsJson(logs)));
   });
 }
 

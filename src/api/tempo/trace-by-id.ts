@@ -5,6 +5,7 @@
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
+import { joinRecords } from '../../otlp/logs/record-joiner.ts';
 import { encodeBytesField, makeTag, wireTypes } from '../../otlp/wire.ts';
 import type { PageCursor } from '../../service/lookup.ts';
 import type { TraceReadResult, TraceReadApi } from '../../service/trace-store.ts';
@@ -75,7 +76,7 @@ async function readAllPages(
   let archiveGap: string | null = null;
   let cursor: PageCursor | null = null;
   for (;;) {
-    const page = await reads.read(traceId, null, { after: cursor });
+    const page = await reads.read(traceId, null, { after: cursor, contents: 'both' });
     if (page.trace !== null) pages.push(page.trace);
     totalBytes += page.trace?.length ?? 0;
     hasExpired ||= page.expired;
@@ -97,8 +98,13 @@ async function readAllPages(
           : hasExpired
             ? { reason: 'expired', message: 'Part of this trace has expired.' }
             : null;
+    const joinedPages = await reads.executor.run(joinRecords(pages));
     // Concatenating protobuf messages concatenates their repeated fields.
-    return { trace: pages.length === 1 ? (pages[0] as Uint8Array) : Buffer.concat(pages), gap, lastPage: page };
+    return {
+      trace: pages.length === 1 ? (joinedPages[0] as Uint8Array) : Buffer.concat(joinedPages),
+      gap,
+      lastPage: page,
+    };
   }
 }
 

@@ -58,30 +58,48 @@ const eventCursor = stringField(
   'Resume after the event with this ID, or start at the oldest retained entry with `0`. By default, only new spans are reported. The `Last-Event-ID` header takes precedence.',
 );
 
+const traceLookupQuery = {
+  after: field(optionalString, 'The page cursor from the `Link` header of the previous page.', parseTraceCursor),
+  asOf: optionalLogIndexField(
+    'Return the trace as it was at this log index, taken from an earlier `Quorate-Applied-Index` header.',
+    (value) =>
+      `asOf must be a log index from the Quorate-Applied-Index header of an earlier response, got ${JSON.stringify(value).slice(0, 64)}`,
+  ),
+  consistency,
+};
+
+const traceLookupHeaders = {
+  ...readHeaders,
+  Link: 'The URL of the next page, with `rel="next"`. Absent on the last page.',
+  'Quorate-Skipped-Files': 'Up to five faulty archive files that may contain more spans of the trace.',
+};
+
 export const readRoutes = {
   getTrace: {
     ...readDefaults,
     path: '/api/v1/traces/:traceId',
     summary: 'Get a trace by its ID',
     params: { traceId },
-    query: {
-      after: field(optionalString, 'The page cursor from the `Link` header of the previous page.', parseTraceCursor),
-      asOf: optionalLogIndexField(
-        'Return the trace as it was at this log index, taken from an earlier `Quorate-Applied-Index` header.',
-        (value) =>
-          `asOf must be a log index from the Quorate-Applied-Index header of an earlier response, got ${JSON.stringify(value).slice(0, 64)}`,
-      ),
-      consistency,
-    },
+    query: traceLookupQuery,
     response: {
       description: 'The spans of the trace as OTLP JSON or protobuf. A large trace is split into pages.',
       json: 'traceData',
       binary: 'application/x-protobuf',
-      headers: {
-        ...readHeaders,
-        Link: 'The URL of the next page, with `rel="next"`. Absent on the last page.',
-        'Quorate-Skipped-Files': 'Up to five faulty archive files that may contain more spans of the trace.',
-      },
+      headers: traceLookupHeaders,
+    },
+  },
+  getTraceLogs: {
+    ...readDefaults,
+    path: '/api/v1/traces/:traceId/logs',
+    summary: 'Get the log records of a trace',
+    params: { traceId },
+    query: traceLookupQuery,
+    response: {
+      description:
+        'The records as OTLP JSON or protobuf. The list is empty if the trace has none, or does not exist. Many records are split into pages.',
+      json: 'logsData',
+      binary: 'application/x-protobuf',
+      headers: traceLookupHeaders,
     },
   },
   searchTraces: {

@@ -13,6 +13,7 @@ import { searchUnpaged, type UnpagedSearchResult } from '../query/unpaged-search
 import type { ListingService } from '../query/listings.ts';
 import { type RawParameters, getPositiveParameter, getStringParameter } from '../query/parameters.ts';
 import { formatAnnotation } from './encode-spans.ts';
+import { everyRecord } from '../../query/language/record-condition.ts';
 
 export interface ZipkinSearch {
   readonly traces: TraceCondition;
@@ -137,8 +138,10 @@ function parseAnnotationQuery(query: RawParameters): SpanCondition[] {
 
 /** Annotations are not indexed, so matching one requires decoding the span. */
 const buildAnnotationCondition = (value: string): SpanCondition =>
-  withSpanPredicate(anySpanCondition, ({ events }) =>
-    events.some((event) => event.name === value || formatAnnotation(event) === value),
+  withSpanPredicate(
+    anySpanCondition,
+    ({ events }) => events.some((event) => event.name === value || formatAnnotation(event) === value),
+    everyRecord,
   );
 
 /** Zipkin presents a span's status as tags. Returns the status code that the tag denotes, or null. */

@@ -40,6 +40,7 @@ export function createFederationOptions(
 }
 
 export class FederatedReads implements TraceReadApi {
+  readonly executor: TraceReadApi['executor'];
   readonly searches: FederatedSearchService;
   readonly statistics: TraceReadApi['statistics'];
   readonly #options: FederationOptions;
@@ -47,6 +48,7 @@ export class FederatedReads implements TraceReadApi {
 
   constructor(options: FederationOptions, services: ServiceSet) {
     this.#options = options;
+    this.executor = options.executor;
     const visibility = Visibility.forServices(services);
     this.#visibility = visibility;
     this.searches = new FederatedSearchService(options, visibility);

@@ -13,6 +13,8 @@
  */
 import { createBugError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
+import type { Signal } from '../constants.ts';
+import { logRecord, logsData, resourceLogs, scopeLogs, severityNames } from '../logs/log-schema.ts';
 import { FieldSegments } from './field-segments.ts';
 import { WireWriter } from '../wire-writer.ts';
 import { findJsonField, type JsonField, type JsonMessage, getJsonMessage, maxFieldNameBytes } from './json-fields.ts';
@@ -25,7 +27,7 @@ import { makeTag, wireTypes } from '../wire.ts';
 export { JsonError } from './json-reader.ts';
 
 export interface DecodedExport {
-  /** The bytes of an ExportTraceServiceRequest. */
+  /** The bytes of an ExportTraceServiceRequest or ExportLogsServiceRequest. */
   readonly request: Uint8Array;
   /**
    * Describes, with its path, the first recoverable problem that loses spans or values. Null if there is none. The
@@ -40,7 +42,7 @@ export interface DecodedExport {
 }
 
 /**
- * Converts UTF-8 OTLP JSON to an encoded ExportTraceServiceRequest.
+ * Converts UTF-8 OTLP JSON to the encoded export request of `signal`. Log records are treated like spans.
  *
  * An invalid value discards as little as possible. An invalid attribute becomes an empty one, and an invalid span
  * becomes a span without IDs, which the walker rejects individually. Checking ID lengths and nesting depth is also left
@@ -51,8 +53,9 @@ export interface DecodedExport {
 export function decodeJsonExport(
   json: Uint8Array,
   { anyValueDepthMax }: { readonly anyValueDepthMax: number } = limits,
+  signal: Signal = 'traces',
 ): DecodedExport {
-  return new JsonExportDecoder(json, anyValueDepthMax).decode();
+  return new JsonExportDecoder(json, anyValueDepthMax).decode(signal === 'logs' ? logsData : tracesData);
 }
 
 /**
@@ -68,7 +71,14 @@ interface Diagnostic {
 }
 
 /** The messages that enclose the spans. */
-const envelopeSchemas: ReadonlySet<MessageSchema> = new Set([tracesData, resourceSpans, scopeSpans]);
+const envelopeSchemas: ReadonlySet<MessageSchema> = new Set([
+  tracesData,
+  resourceSpans,
+  scopeSpans,
+  logsData,
+  resourceLogs,
+  scopeLogs,
+]);
 /**
  * Messages that are replaced by an empty one if they are invalid, each with the consequence to report to the client.
  */
@@ -76,12 +86,14 @@ const recoverableSchemas: ReadonlyMap<MessageSchema, string> = new Map([
   [anyValue, 'an empty value is stored'],
   [keyValue, 'an empty attribute is stored'],
   [span, 'the span is rejected'],
+  [logRecord, 'the log record is rejected'],
 ]);
 /** Enums are integers in OTLP JSON, but generic protobuf JSON encoders write their names. */
 export const enumValuesByName: ReadonlyMap<string, number> = new Map(
   [
     ['UNSPECIFIED', 'INTERNAL', 'SERVER', 'CLIENT', 'PRODUCER', 'CONSUMER'].map((name) => `SPAN_KIND_${name}`),
     ['UNSET', 'OK', 'ERROR'].map((name) => `STATUS_CODE_${name}`),
+    severityNames,
   ].flatMap((names) => names.map((name, value) => [name, value] as const)),
 );
 const doubleTag = makeTag(4, wireTypes.fixed64);
@@ -106,8 +118,8 @@ class JsonExportDecoder {
     this.#anyValueDepthMax = anyValueDepthMax;
   }
 
-  decode(): DecodedExport {
-    this.#decodeMessage(getJsonMessage(tracesData), 0);
+  decode(schema: MessageSchema): DecodedExport {
+    this.#decodeMessage(getJsonMessage(schema), 0);
     this.#reader.finish();
     const diagnostic = this.#diagnostic;
     if (diagnostic?.isError) throw new JsonError(formatDiagnostic(diagnostic), formatPath(diagnostic));

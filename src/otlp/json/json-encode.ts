@@ -2,7 +2,8 @@
  * Converts stored traces to OTLP JSON, for clients that request it. Every field in the schema keeps its exact value:
  * 64-bit integers, NaN and the infinities are written as strings.
  */
-import { resourceSpans, scopeSpans, span } from '../schema.ts';
+import { logRecord } from '../logs/log-schema.ts';
+import { type MessageSchema, resourceSpans, scopeSpans, span } from '../schema.ts';
 import { makeMessageTag, iterateNestedMessages, readObject, type JsonObject } from '../read-object.ts';
 import { WireReader } from '../wire.ts';
 
@@ -24,22 +25,39 @@ export function* streamTracesJson(traces: Uint8Array): Generator<string, void, v
   yield encoder.finish();
 }
 
+/** Like `streamTracesJson`, for a LogsData message. */
+export function* streamLogsJson(logs: Uint8Array): Generator<string, void, void> {
+  const encoder = new TracesJsonEncoder(logsLayout);
+  yield* encoder.encode(logs);
+  yield encoder.finish();
+}
+
+/** The names of the three levels of lists, and the schema of the items. The other fields are the same for all signals. */
+interface SignalLayout {
+  readonly lists: readonly [resources: string, scopes: string, items: string];
+  readonly item: MessageSchema;
+}
+const tracesLayout: SignalLayout = { lists: ['resourceSpans', 'scopeSpans', 'spans'], item: span };
+const logsLayout: SignalLayout = { lists: ['resourceLogs', 'scopeLogs', 'logRecords'], item: logRecord };
+
 /** Encodes several TracesData messages as one JSON document. */
 export class TracesJsonEncoder {
   readonly #builder = new JsonBuilder();
+  readonly #layout: SignalLayout;
 
-  constructor() {
-    this.#builder.open({}, 'resourceSpans');
+  constructor(layout = tracesLayout) {
+    this.#layout = layout;
+    this.#builder.open({}, layout.lists[0]);
   }
 
   *encode(traces: Uint8Array): Generator<string, void, void> {
-    const builder = this.#builder;
+    const [builder, { lists, item }] = [this.#builder, this.#layout];
     for (const resourceReader of iterateNestedMessages(new WireReader(traces), resourceSpansTag)) {
-      builder.open(readObject(resourceSpans, cloneReader(resourceReader), childTag), 'scopeSpans');
+      builder.open(readObject(resourceSpans, cloneReader(resourceReader), childTag), lists[1]);
       for (const scopeReader of iterateNestedMessages(resourceReader, childTag)) {
-        builder.open(readObject(scopeSpans, cloneReader(scopeReader), childTag), 'spans');
+        builder.open(readObject(scopeSpans, cloneReader(scopeReader), childTag), lists[2]);
         for (const spanReader of iterateNestedMessages(scopeReader, childTag)) {
-          builder.addItem(readObject(span, spanReader));
+          builder.addItem(readObject(item, spanReader));
           yield builder.flush();
         }
         builder.close();

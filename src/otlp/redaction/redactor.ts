@@ -9,6 +9,7 @@
 import { KiB } from '../../common/units.ts';
 import { AttributeNames } from '../attribute-names.ts';
 import { mayContainCardNumber, maskCardNumbers } from './card-numbers.ts';
+import { bodyKey, isRecordScope, recordScopeMarker, withoutRecordMarker } from '../logs/stored-record.ts';
 import { readFields, readFieldValues } from '../encoded-fields.ts';
 import { isGenAiScope } from './genai-detection.ts';
 import { GenAiFilter } from './genai-filter.ts';
@@ -51,6 +52,7 @@ const maxCachedHashes = 10_000;
 const maxCachedValueBytes = 256;
 const noBytes = new Uint8Array(0);
 const dot = Buffer.from('.');
+const bodyPrefix = Buffer.from(`${bodyKey}.`);
 /** Field numbers of KeyValue, ArrayValue and AnyValue. */
 const keyField = 1;
 const valueField = 2;
@@ -71,6 +73,8 @@ export class Redactor {
   readonly #hashCache = new Map<string, Uint8Array>();
   readonly #fieldTables = new Map<MessageSchema, readonly (FieldInfo | undefined)[]>();
   readonly #fields = new SpanFields();
+  /** Whether the current span is a log record. */
+  #isInRecord = false;
 
   constructor(rules: RedactionRules) {
     const { remove, hash, hashKey, cards, prompts } = rules;
@@ -79,7 +83,8 @@ export class Redactor {
     this.#hashKey = hashKey;
     this.#shouldMaskCards = cards;
     this.#genAiFilter = prompts ? new GenAiFilter(rules, this.counts) : null;
-    this.#maxPathBytes = 1 + Math.max(this.#namesToRemove.maxNameBytes, this.#namesToHash.maxNameBytes);
+    this.#maxPathBytes =
+      bodyPrefix.length + 1 + Math.max(this.#namesToRemove.maxNameBytes, this.#namesToHash.maxNameBytes);
   }
 
   /** Yields periodically. */
@@ -90,7 +95,10 @@ export class Redactor {
     const genAiFilter = this.#genAiFilter;
     const isGenAiByScope: boolean[] = [];
     let bytesSinceYield = 0;
-    for (const { resourceBytes, scopeBytes } of walked.scopes) {
+    for (const walkedScope of walked.scopes) {
+      // The rules would remove the marker as an unknown field, which would turn log records into spans.
+      const isRecord = isRecordScope(walkedScope);
+      const { resourceBytes, scopeBytes } = isRecord ? withoutRecordMarker(walkedScope) : walkedScope;
       // All scopes of a resource share the same bytes object, so each resource is redacted once.
       const resource =
         resources.get(resourceBytes) ??
@@ -99,7 +107,10 @@ export class Redactor {
       const isGenAi = genAiFilter !== null && isGenAiScope(scopeBytes);
       isGenAiByScope.push(isGenAi);
       const scope = this.#redactBuffer(scopeSpans, genAiFilter?.filterScope(scopeBytes, isGenAi) ?? scopeBytes);
-      scopes.push({ resourceBytes: resource, scopeBytes: scope });
+      scopes.push({
+        resourceBytes: resource,
+        scopeBytes: isRecord ? Buffer.concat([recordScopeMarker, scope]) : scope,
+      });
       bytesSinceYield += resourceBytes.length + scopeBytes.length;
       if (bytesSinceYield < yieldIntervalBytes) continue;
       bytesSinceYield = 0;
@@ -114,6 +125,7 @@ export class Redactor {
         bytesSinceYield = 0;
         yield;
       }
+      this.#isInRecord = isRecordScope(walked.scopes[spans.scope[row] as number] as Scope);
       const filteredSpan =
         genAiFilter?.filterSpan(request, start, end, isGenAiByScope[spans.scope[row] as number] === true) ?? null;
       const redactedSpan =
@@ -221,7 +233,11 @@ export class Redactor {
     )
       return undefined;
     const key = findLastValue(bytes.subarray(start, end), keyField);
-    const names = path.length === 0 ? [key] : [key, Buffer.concat([path, dot, key])];
+    const fullName = path.length === 0 ? key : Buffer.concat([path, dot, key]);
+    const names = path.length === 0 ? [key] : [key, fullName];
+    // The entries of a record's body also match as if they were attributes: `user.email` covers `log.body.user.email`.
+    if (this.#isInRecord && bodyPrefix.compare(fullName, 0, Math.min(fullName.length, bodyPrefix.length)) === 0)
+      names.push(fullName.subarray(bodyPrefix.length));
     if (names.some((name) => this.#namesToRemove.has(name, 0, name.length))) {
       this.counts.removed += 1;
       return null;
@@ -236,7 +252,7 @@ export class Redactor {
     }
     if (isPlain && !mayHaveCards) return undefined;
     // Truncate the path: a map with a 30 KB name can have 100,000 entries, and each of them copies that name.
-    const innerPath = (names.at(-1) ?? key).subarray(0, this.#maxPathBytes);
+    const innerPath = fullName.subarray(0, this.#maxPathBytes);
     return this.#redactMessage(keyValue, bytes, { start, end, path: innerPath }) ?? undefined;
   }
 

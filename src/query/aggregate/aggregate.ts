@@ -99,7 +99,7 @@ export async function aggregate<Result extends object>(
     rollupResult = { ...aggregator.result(1), counted, sample: null, uncountedWindows };
     if (aggregator.hasMore !== true || aggregator.addSpan === undefined) return rollupResult;
   }
-  const scan = new SpanScan(view, request.condition, request.time);
+  const scan = new SpanScan(view, request.condition, request.time, request);
   const { blocks, estimatedSpanCount, batchCost } = await scan.plan(windows);
   const canScanAll = (aggregator.batchVisitor == null ? estimatedSpanCount : batchCost) <= limits.countedSpansMax;
   // Rollups that lack some names are still more accurate than a sample.

@@ -43,6 +43,7 @@ import {
 } from './merge.ts';
 import { DurationCounter } from './duration-counter.ts';
 import { labelProjection } from './scanned-rollups.ts';
+import { hasAttribute } from '../language/record-condition.ts';
 
 export interface SpanSeries {
   /** One count per step. */
@@ -91,7 +92,12 @@ export function groupSpans(
   groupRequest: GroupRequest,
 ): Promise<Aggregated<SpanGroups>> {
   const { key, steps } = groupRequest;
-  const request = { condition: getPrimarySpanCondition(query), time: steps.time, steps, needsSpans: !('field' in key) };
+  const request = {
+    condition: getPrimarySpanCondition(query),
+    time: steps.time,
+    steps,
+    ...('attribute' in key && { needsSpans: true, visitedRecords: hasAttribute(key.attribute) }),
+  };
   return aggregate(view, request, () => new GroupAggregator(groupRequest));
 }
 

@@ -19,6 +19,7 @@ import { findStepIndex, type TimeSteps } from '../scan/time-steps.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 import { aggregate, type Aggregated, type Aggregator } from './aggregate.ts';
 import { addBucketCounts, addCounts, mergeCountAccuracy, mergeOptionalSamples, mergeProgress } from './merge.ts';
+import { isRecordScope } from '../../otlp/logs/stored-record.ts';
 
 export interface HistogramCounts {
   /** The number of matching spans in each step. */
@@ -145,6 +146,8 @@ export class TraceSpanFeeder {
     const { fromNs, toNs } = this.#time;
     for (const [index, { scope, bytes, start, end }] of spans.entries()) {
       if (index % spansPerYield === 0) yield;
+      // A placeholder is not a span.
+      if (isRecordScope(scope)) continue;
       fields.read(bytes, start, end);
       const { startNs } = fields;
       if (startNs >= fromNs && startNs <= toNs && this.#matcher.forScope(scope).matches(bytes, fields))

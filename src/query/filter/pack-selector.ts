@@ -5,6 +5,7 @@
  */
 import { KiB } from '../../common/units.ts';
 import { spanIdBytes, traceIdBytes } from '../../otlp/constants.ts';
+import { isRecordScope } from '../../otlp/logs/stored-record.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { FieldBuffer } from '../../store/packs/field-buffer.ts';
@@ -119,6 +120,13 @@ function toNecessaryCondition(condition: LeafCondition): SpanCondition {
   if (!hasPrefixLimit(condition)) return condition;
   return condition.kind === 'attribute' ? { ...condition, test: { kind: 'exists' } } : { kind: 'and', operands: [] };
 }
+
+/** Selects the log records of a pack, or its spans. */
+export const selectContents = (pack: Pack, contents: 'spans' | 'records'): SlotVerdicts =>
+  selectScopes(
+    pack,
+    Uint8Array.from(pack.scopes, (scope) => (isRecordScope(scope) === (contents === 'records') ? yes : no)),
+  );
 
 /** Gives each span the verdict of its scope. */
 function selectScopes(pack: Pack, scopeVerdicts: Uint8Array): SlotVerdicts {

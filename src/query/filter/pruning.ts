@@ -3,7 +3,7 @@
  * which the scan removes, but never false negatives (rule S1 in docs/protocol.md): a block with a matching span is
  * always a candidate.
  */
-import { type SeriesLabels, getStepLimitNs } from '../../store/blocks/block-summary.ts';
+import { type SeriesLabels, getStepLimitNs, isEmptyRange } from '../../store/blocks/block-summary.ts';
 import { hashServiceName } from '../../store/blocks/summarizer.ts';
 import { type SummarizedBlock, unknownBlock, type WindowSummary } from '../../store/index/window-summary.ts';
 import { getConditionHandler } from './condition-kinds.ts';
@@ -19,6 +19,9 @@ import {
   yes,
 } from './summary-predicates.ts';
 
+/** The frame mask that selects all frames. */
+export const allFrames = 0xff;
+
 export interface CandidateFrames {
   readonly block: SummarizedBlock;
   /** A bitmask. Bit n is set if a frame whose number modulo 8 is n may contain a matching span. */
@@ -32,6 +35,7 @@ export interface DurationBounds {
 }
 
 export interface Pruner {
+  readonly contents: 'spans' | 'records';
   /**
    * Returns true if all spans with these labels meet the condition, false if none does, and null if the labels cannot
    * decide. `durations`, if given, bounds the durations of those spans.
@@ -51,11 +55,14 @@ export interface Pruner {
   ): Generator<void, CandidateFrames[], void>;
 }
 
-export function compilePruner(condition: SpanCondition): Pruner {
+/** With `records`, the candidates are the blocks whose log records may meet the condition. */
+export function compilePruner(condition: SpanCondition, contents: 'spans' | 'records' = 'spans'): Pruner {
+  const scanCandidates = contents === 'spans' ? scanSpanCandidates : scanRecordCandidates;
   const shards = new Set<number>();
   const compiledPredicate = compile(condition, shards);
   const labelPredicate = compiledPredicate([], null);
   return {
+    contents,
     evaluate: (labels, durations) => {
       const result = labelPredicate({ ...unknownSeries, ...durations, labels });
       return result === maybe ? null : result === yes;
@@ -92,7 +99,7 @@ const unknownSeries: SeriesStats = {
 };
 
 /** Yields candidates, and null periodically so that the caller can yield to the event loop. */
-function* scanCandidates(
+function* scanSpanCandidates(
   { labels, blocks }: WindowSummary,
   predicate: SeriesPredicate,
 ): Generator<CandidateFrames | null, void, void> {
@@ -126,6 +133,20 @@ function* scanCandidates(
         if (predicate(stats) !== no) frameMask |= block.frames[index] as number;
       }
     if (frameMask !== 0) yield { block, frameMask };
+    stats.filterOffset += block.shardBytes;
+  }
+}
+
+/** Records belong to no series, so only the attributes of the whole block are tested. */
+function* scanRecordCandidates(
+  { blocks }: WindowSummary,
+  predicate: SeriesPredicate,
+): Generator<CandidateFrames | null, void, void> {
+  const stats = { ...unknownSeries };
+  for (const [blockIndex, block] of blocks.entries()) {
+    if (blockIndex % blocksPerYield === 0) yield null;
+    stats.block = block;
+    if (!isEmptyRange(block.records) && predicate(stats) !== no) yield { block, frameMask: allFrames };
     stats.filterOffset += block.shardBytes;
   }
 }

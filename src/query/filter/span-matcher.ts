@@ -2,6 +2,7 @@
  * Evaluates a condition directly on the protobuf bytes of a stored span. The index only prunes; this evaluation
  * determines what a search returns.
  */
+import { isRecordScope } from '../../otlp/logs/stored-record.ts';
 import { getResourceAttributes, getScopeAttributes, readServiceName, type SpanFields } from '../../otlp/span-fields.ts';
 import { ScopeTable, type BlockScope } from '../../store/blocks/scope-table.ts';
 import {
@@ -11,6 +12,7 @@ import {
   type ResidualPredicate,
 } from './condition-kinds.ts';
 import type { SpanCondition } from '../language/query.ts';
+import { toRecordCondition } from '../language/record-condition.ts';
 
 export interface SpanMatcher {
   /**
@@ -18,7 +20,11 @@ export interface SpanMatcher {
    * Checking for them cheaply rejects most false positives of the value filters.
    */
   readonly requiredSubstring: Buffer | null;
-  /** Specializes the condition for the spans of one resource and scope. */
+  /**
+   * Specializes the condition for the spans of one resource and scope. A scope of log records holds records or
+   * placeholders (see `RecordJoiner`). These match only if the content of a record contributes to the match, which is
+   * when a search can find them.
+   */
   forScope(scope: BlockScope): ScopeMatcher;
 }
 
@@ -36,16 +42,30 @@ export function compileSpanCondition(condition: SpanCondition): SpanMatcher {
   // would cost more than testing the spans.
   const scopeTable = new ScopeTable();
   const matchers: ScopeMatcher[] = [];
+  let recordPredicate: ReturnType<ScopePredicate> | undefined;
+  const compileForRecords = (scope: ScopeFields): ReturnType<ScopePredicate> => {
+    const predicate = (recordPredicate ??= compileRecordPredicate(condition));
+    return combinePredicates([() => predicate, compiled], false)(scope);
+  };
   return {
     requiredSubstring: findRequiredSubstring(condition),
     forScope(scope) {
       const cached = matchers[scopeTable.find(scope)];
       if (cached !== undefined) return cached;
-      const matcher = toScopeMatcher(compiled(decodeScope(scope)));
+      const matcher = toScopeMatcher((isRecordScope(scope) ? compileForRecords : compiled)(decodeScope(scope)));
       if (matchers.length < maxCachedScopes) matchers[scopeTable.add(copyScope(scope))] = matcher;
       return matcher;
     },
   };
+}
+
+/** Tests a record without its resource and scope, which its span does not inherit. */
+function compileRecordPredicate(condition: SpanCondition): ReturnType<ScopePredicate> {
+  const recordCondition = toRecordCondition(condition);
+  const noBytes = new Uint8Array(0);
+  return (
+    recordCondition !== null && compile(recordCondition)(decodeScope({ resourceBytes: noBytes, scopeBytes: noBytes }))
+  );
 }
 
 /** Copies the bytes, so that the cache does not retain the whole block. */
@@ -123,7 +143,10 @@ function findRequiredSubstring(condition: SpanCondition): Buffer | null {
  * first.
  */
 function compileOperands(conditions: readonly SpanCondition[], shortCircuit: boolean): ScopePredicate {
-  const compiled = conditions.toSorted((a, b) => estimateCost(a) - estimateCost(b)).map(compile);
+  return combinePredicates(conditions.toSorted((a, b) => estimateCost(a) - estimateCost(b)).map(compile), shortCircuit);
+}
+
+function combinePredicates(compiled: readonly ScopePredicate[], shortCircuit: boolean): ScopePredicate {
   return (scope) => {
     const residuals: ResidualPredicate[] = [];
     for (const predicate of compiled) {

@@ -1,5 +1,6 @@
 /** Evaluates a query on a whole trace, and summarizes the trace: its services, duration and errors. */
 import { statusCode } from '../../otlp/constants.ts';
+import { isRecordScope } from '../../otlp/logs/stored-record.ts';
 import { readServiceName, SpanFields } from '../../otlp/span-fields.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import type { TraceCondition } from '../language/query.ts';
@@ -18,6 +19,7 @@ export interface TraceSummary {
   readonly durationNs: bigint;
   /** The earliest span without a parent, or null if there is none. */
   readonly root: RootSummary | null;
+  /** 0 if the trace has only log records. */
   readonly spans: number;
   /** The number of spans with status error. */
   readonly errors: number;
@@ -77,6 +79,8 @@ export class TraceMatcher {
   #spanCount = 0;
   #errorCount = 0;
   #interval: Interval | null = null;
+  /** Stands in for `#interval` if the trace has only log records. */
+  #placeholderInterval: Interval | null = null;
   #services = new Map<string, ServiceTotals>();
   #root: (RootSummary & { readonly startNs: bigint }) | null = null;
 
@@ -108,6 +112,7 @@ export class TraceMatcher {
     this.#spanCount = 0;
     this.#errorCount = 0;
     this.#interval = null;
+    this.#placeholderInterval = null;
     this.#services = new Map();
     this.#root = null;
     for (const leaf of this.#leaves.values()) leaf.newestNs = null;
@@ -128,6 +133,20 @@ export class TraceMatcher {
   add(scope: BlockScope, bytes: Uint8Array, fields: SpanFields): void {
     const { service, matchers } = this.#getScope(scope);
     const { startNs, endNs } = fields;
+    if (isRecordScope(scope)) this.#placeholderInterval = extendInterval(this.#placeholderInterval, startNs, endNs);
+    else this.#addToSummary(service, bytes, fields);
+    const isInTimeRange = startNs >= this.#time.fromNs && startNs <= this.#time.toNs;
+    let index = 0;
+    for (const leaf of this.#leaves.values()) {
+      const matcher = matchers[index] as ScopeMatcher;
+      index += 1;
+      if ((leaf.isTimeBounded && !isInTimeRange) || (leaf.newestNs !== null && leaf.newestNs >= startNs)) continue;
+      if (matcher.matches(bytes, fields)) leaf.newestNs = startNs;
+    }
+  }
+
+  #addToSummary(service: string, bytes: Uint8Array, fields: SpanFields): void {
+    const { startNs, endNs } = fields;
     this.#spanCount += 1;
     const errorCount = fields.statusCode === statusCode.error ? 1 : 0;
     this.#errorCount += errorCount;
@@ -140,14 +159,6 @@ export class TraceMatcher {
         durationNs: endNs > startNs && startNs !== 0n ? endNs - startNs : 0n,
         startNs,
       };
-    const isInTimeRange = startNs >= this.#time.fromNs && startNs <= this.#time.toNs;
-    let index = 0;
-    for (const leaf of this.#leaves.values()) {
-      const matcher = matchers[index] as ScopeMatcher;
-      index += 1;
-      if ((leaf.isTimeBounded && !isInTimeRange) || (leaf.newestNs !== null && leaf.newestNs >= startNs)) continue;
-      if (matcher.matches(bytes, fields)) leaf.newestNs = startNs;
-    }
   }
 
   #addToService(name: string, startNs: bigint, endNs: bigint, errorCount: number): void {
@@ -175,7 +186,8 @@ export class TraceMatcher {
 
   /** The rank of the trace (see ranking.ts), or null if it does not match or has no spans. */
   get rank(): bigint | null {
-    return this.#interval === null ? null : this.#computeRank(this.#condition, this.#interval);
+    const interval = this.#interval ?? this.#placeholderInterval;
+    return interval === null ? null : this.#computeRank(this.#condition, interval);
   }
 
   #computeRank(condition: TraceCondition, interval: Interval): bigint | null {
@@ -208,9 +220,9 @@ export class TraceMatcher {
     }
   }
 
-  /** The trace must have at least one span. */
+  /** The trace must have at least one span or placeholder. */
   summarize(traceId: string): TraceSummary {
-    const { startNs, endNs } = this.#interval as Interval;
+    const { startNs, endNs } = (this.#interval ?? this.#placeholderInterval) as Interval;
     const root = this.#root;
     const services = [...this.#services].map(([name, service]) => ({
       name,

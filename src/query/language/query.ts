@@ -47,6 +47,8 @@ export type SpanCondition =
       readonly requiredSubstring?: Buffer | null;
       /** The parts of a span that `passes` reads, if they are known. */
       readonly projection?: SpanProjection;
+      /** If `passes` reads the span's events: selects the log records that can change its result. */
+      readonly records?: SpanCondition | undefined;
     };
 
 export const everySpan: SpanCondition = { kind: 'and', operands: [] };

@@ -1,24 +1,34 @@
-/** Scans a block for the spans that meet a condition and start in a time range. */
+/** Scans a block for the spans, or the log records, that meet a condition and start in a time range. */
 import { limits } from '../../common/limits.ts';
+import { isRecordScope } from '../../otlp/logs/stored-record.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import type { Executor } from '../../platform/executor.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { SpanCursor } from '../../store/blocks/span-cursor.ts';
 import { PackedBlock } from '../../store/packs/packed-block.ts';
+import { allFrames } from '../filter/pruning.ts';
 import { SubstringFinder } from '../filter/substring-finder.ts';
 import { compileSpanCondition, type ScopeMatcher, type SpanMatcher } from '../filter/span-matcher.ts';
 import type { SpanCondition } from '../language/query.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 import type { EntryBlock, Frame, OpenBlock } from './block-cache.ts';
-import { allFrames, type CandidateBlock, findPack } from './candidate-blocks.ts';
+import { type CandidateBlock, findPack } from './candidate-blocks.ts';
 import { PackScan } from './pack-scan.ts';
 import type { SpanVisitor } from './span-slice.ts';
 
 const spansPerYield = 32;
+const noMatch: ScopeMatcher = { verdict: 'none', requiredSubstring: null, matches: () => false };
+
+export interface BlockScanOptions {
+  /** Whether a block keeps its frames that have a match. */
+  readonly retainsFrames?: boolean;
+  readonly contents?: 'spans' | 'records';
+}
 
 /** Reuses its buffers, so its jobs must not overlap. */
 export class BlockScan {
   readonly #condition: SpanCondition;
+  readonly #contents: 'spans' | 'records';
   readonly #matcher: SpanMatcher;
   readonly #time: TimeRangeNs;
   readonly #retainsFrames: boolean;
@@ -26,19 +36,25 @@ export class BlockScan {
   readonly #scratch = new Uint8Array(limits.frameRawBytesTarget + 1);
   #packScan: PackScan | null = null;
 
-  /**
-   * With `retainsFrames`, a block keeps its frames that have a match. Throws a PatternError if the condition has an
-   * invalid or oversized pattern.
-   */
-  constructor(condition: SpanCondition, time: TimeRangeNs, { retainsFrames = false } = {}) {
+  /** Throws a PatternError if the condition has an invalid or oversized pattern. */
+  constructor(
+    condition: SpanCondition,
+    time: TimeRangeNs,
+    { retainsFrames = false, contents = 'spans' }: BlockScanOptions = {},
+  ) {
+    const matcher = compileSpanCondition(condition);
     this.#condition = condition;
-    this.#matcher = compileSpanCondition(condition);
+    this.#contents = contents;
+    this.#matcher = {
+      ...matcher,
+      forScope: (scope) => (isRecordScope(scope) === (contents === 'records') ? matcher.forScope(scope) : noMatch),
+    };
     this.#time = time;
     this.#retainsFrames = retainsFrames;
   }
 
   get packScan(): PackScan {
-    return (this.#packScan ??= new PackScan(this.#condition, this.#matcher, this.#time));
+    return (this.#packScan ??= new PackScan(this.#condition, this.#matcher, this.#time, this.#contents));
   }
 
   /** Returns the blocks that are not in a pack without matches. */

@@ -45,7 +45,7 @@ export function visitSelectedTraces(
   return visitSlices(slices(), visibility, visit);
 }
 
-/** Like `visitBlockSpans`, for all spans in the given frames, regardless of visibility. */
+/** Like `visitBlockSpans`, for all spans in the given frames, regardless of permissions. */
 export function visitFrameSpans(
   block: SpanBlock,
   frames: readonly number[],
@@ -77,7 +77,6 @@ function* visitSlices(
   visit: (span: StoredSpan) => void,
 ): Generator<void, void, void> {
   const fields = new SpanFields();
-  const { isRestricted } = visibility;
   const isScopeVisible: boolean[] = [];
   for (const { raw, start, end, scopes } of slices) {
     const bytes = Buffer.from(raw.buffer, raw.byteOffset, raw.length);
@@ -85,7 +84,7 @@ function* visitSlices(
     for (let spanNumber = 1; cursor.next(); spanNumber += 1) {
       if (spanNumber % spansPerYield === 0) yield;
       const scope = getScope(scopes, cursor.scope);
-      if (isRestricted && !(isScopeVisible[cursor.scope] ??= visibility.allowsScope(scope))) continue;
+      if (!(isScopeVisible[cursor.scope] ??= visibility.allowsScope(scope))) continue;
       fields.read(bytes, cursor.start, cursor.end);
       visit({ bytes, fields, scope });
     }

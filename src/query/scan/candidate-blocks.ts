@@ -7,9 +7,6 @@ import type { Pruner } from '../filter/pruning.ts';
 import type { ViewWindow } from '../read-view.ts';
 import { getStartUpperBound, type TimeRangeNs } from '../time-range.ts';
 
-/** The frame mask that selects all frames. */
-export const allFrames = 0xff;
-
 export interface CandidateBlock {
   readonly window: ViewWindow;
   readonly index: LogIndex;
@@ -21,7 +18,7 @@ export interface CandidateBlock {
   readonly boundNs: bigint;
 }
 
-/** Returns the blocks that may hold a span that starts in `time` and passes the pruner. */
+/** Returns the blocks that may hold a span or log record that starts in `time` and passes the pruner. */
 export async function findCandidateBlocks(
   window: ViewWindow,
   pruner: Pruner,
@@ -43,7 +40,7 @@ export async function findCandidateBlocks(
     pruner.findCandidates(summary, skipsFilters ? null : filters),
   )) {
     const { index } = block;
-    const boundNs = getStartUpperBound(block, time);
+    const boundNs = getStartUpperBound(block, time, pruner.contents);
     // The summary of a window in memory keeps growing after the view is opened.
     if (boundNs !== null && index >= window.first && index <= window.last)
       candidates.push({ window, index, frameMask, boundNs });

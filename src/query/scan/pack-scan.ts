@@ -15,8 +15,8 @@ import type { Pack } from '../../store/packs/pack.ts';
 import { PackedBlock, type RowRange } from '../../store/packs/packed-block.ts';
 import { noClass, SpanClasses, type SpanProjection } from '../../store/packs/span-classes.ts';
 import { toDataView } from '../../store/record.ts';
-import { compilePackSelector, type PackSelector } from '../filter/pack-selector.ts';
-import { no, type SlotVerdicts, yes } from '../filter/slot-verdicts.ts';
+import { compilePackSelector, type PackSelector, selectContents } from '../filter/pack-selector.ts';
+import { combineVerdicts, no, type SlotVerdicts, yes } from '../filter/slot-verdicts.ts';
 import type { ScopeMatcher, SpanMatcher } from '../filter/span-matcher.ts';
 import type { SpanCondition } from '../language/query.ts';
 import type { TimeRangeNs } from '../time-range.ts';
@@ -84,8 +84,17 @@ export class PackScan {
   #spanBytes = this.#buffer.bytes;
 
   /** `matcher` must be compiled from `condition`. */
-  constructor(condition: SpanCondition, matcher: SpanMatcher, time: TimeRangeNs) {
-    this.#select = compilePackSelector(condition);
+  constructor(
+    condition: SpanCondition,
+    matcher: SpanMatcher,
+    time: TimeRangeNs,
+    contents: 'spans' | 'records' = 'spans',
+  ) {
+    const selectMatches = compilePackSelector(condition);
+    this.#select = function* (pack) {
+      const verdicts = selectContents(pack, contents);
+      return verdicts === no ? no : combineVerdicts(verdicts, yield* selectMatches(pack), 'and');
+    };
     this.#matcher = matcher;
     this.#time = time;
     const clamp = (ns: bigint): bigint => (ns < 0n ? 0n : ns > maxNs ? maxNs : ns);

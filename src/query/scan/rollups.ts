@@ -3,7 +3,7 @@ import { minuteMs } from '../../common/units.ts';
 import type { Rollups } from '../../store/blocks/rollups.ts';
 import type { Summarizer } from '../../store/blocks/summarizer.ts';
 import { loadBlockAggregates } from '../../store/index/rollup-source.ts';
-import type { SpanTimes } from '../../store/index/index-records.ts';
+import type { SpanTimes } from '../../store/blocks/block-summary.ts';
 import type { BlockAddress, HourlyRollups, ReadView, RollupWindow, ViewWindow } from '../read-view.ts';
 import type { WholeHours } from './whole-hours.ts';
 

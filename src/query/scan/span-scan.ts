@@ -1,13 +1,19 @@
-/** Scans blocks for the visible spans that meet a condition and start in a time range. A resent span appears twice. */
+/**
+ * Scans blocks for the visible spans that meet a condition and start in a time range. A resent span appears twice. A
+ * span includes those of its log records on which the condition or the visitor depends.
+ */
 import { limits } from '../../common/limits.ts';
+import { SpanFields } from '../../otlp/span-fields.ts';
 import { asIndex } from '../../raft/types.ts';
 import type { Pack } from '../../store/packs/pack.ts';
 import { sumCounts } from '../counts.ts';
 import { isDecidedByColumns } from '../filter/pack-selector.ts';
 import { compilePruner, type Pruner } from '../filter/pruning.ts';
+import { compileSpanCondition, type SpanMatcher } from '../filter/span-matcher.ts';
 import type { SpanCondition } from '../language/query.ts';
+import { toRecordCondition, withoutRecordTests } from '../language/record-condition.ts';
 import type { ReadView, RollupWindow, ScanWindow, ViewWindow } from '../read-view.ts';
-import type { TimeRangeNs } from '../time-range.ts';
+import { type TimeRangeNs, toRecordTimeRange } from '../time-range.ts';
 import { BestFirstQueue, type BoundedItem } from './best-first-queue.ts';
 import { BlockScan } from './block-scan.ts';
 import {
@@ -19,7 +25,9 @@ import {
 } from './candidate-blocks.ts';
 import { openBlock } from './block-cache.ts';
 import type { BatchOptions } from './pack-scan.ts';
+import { loadRecordOverlay, type RecordOverlay } from './record-overlay.ts';
 import type { SpanVisitor } from './span-slice.ts';
+import { joinSpan } from './trace-spans.ts';
 
 /** The size of a small span in a block, which gives an upper bound on the number of spans in a window. */
 const bytesPerSpan = 50;
@@ -33,26 +41,77 @@ export interface ScanPlan {
   readonly batchCost: number;
 }
 
+export interface SpanScanOptions {
+  /**
+   * `joined`, the default, selects spans together with their log records. `spans` ignores records, and `records` visits
+   * the stored records instead of spans.
+   */
+  readonly contents?: 'joined' | 'spans' | 'records';
+  /** Selects further records that the visitor needs, for example those with the attribute by which it groups. */
+  readonly visitedRecords?: SpanCondition | undefined;
+}
+
+/** Scans the blocks that log records affect. */
+interface JoinedScan extends RecordOverlay {
+  /** Finds the spans that may meet the condition once they are joined. */
+  readonly scan: SpanScan;
+  readonly matcher: SpanMatcher;
+}
+
 export class SpanScan {
   readonly #view: ReadView;
   readonly #time: TimeRangeNs;
   readonly #pruner: Pruner;
   readonly #blockScan: BlockScan;
   readonly #isDecidedByColumns: boolean;
+  /** Null if no record can affect the result. The records are loaded on first use. */
+  readonly #getJoinedScan: (() => Promise<JoinedScan | null>) | null = null;
 
   /** Throws a PatternError if the condition has an invalid or oversized pattern. */
-  constructor(view: ReadView, condition: SpanCondition, time: TimeRangeNs) {
+  constructor(view: ReadView, condition: SpanCondition, time: TimeRangeNs, options: SpanScanOptions = {}) {
+    const { contents = 'joined', visitedRecords } = options;
     const visibleCondition = view.visibility.restrictSpans(condition);
+    const scannedContents = contents === 'records' ? 'records' : 'spans';
     this.#view = view;
     this.#time = time;
-    this.#pruner = compilePruner(visibleCondition);
-    this.#blockScan = new BlockScan(visibleCondition, time);
+    this.#pruner = compilePruner(visibleCondition, scannedContents);
+    this.#blockScan = new BlockScan(visibleCondition, time, { contents: scannedContents });
     this.#isDecidedByColumns = isDecidedByColumns(visibleCondition);
+    const operands = visitedRecords === undefined ? [condition] : [condition, visitedRecords];
+    const recordCondition =
+      contents === 'joined' ? toRecordCondition({ kind: 'or', operands }, { includesNegated: true }) : null;
+    if (recordCondition === null || view.windows(toRecordTimeRange(time), 'records').length === 0) return;
+    let joinedScan: Promise<JoinedScan | null> | null = null;
+    this.#getJoinedScan = () => (joinedScan ??= this.#loadJoinedScan(condition, recordCondition));
+  }
+
+  async #loadJoinedScan(condition: SpanCondition, recordCondition: SpanCondition): Promise<JoinedScan | null> {
+    const [view, recordTime] = [this.#view, toRecordTimeRange(this.#time)];
+    const recordScan = new SpanScan(view, recordCondition, recordTime, { contents: 'records' });
+    const overlay = await loadRecordOverlay(view, {
+      condition: recordCondition,
+      time: recordTime,
+      findCandidates: (window) => recordScan.findCandidates(window),
+      visit: (blocks, visitRecord) => recordScan.visit(blocks, visitRecord),
+    });
+    return (
+      overlay && {
+        ...overlay,
+        scan: new SpanScan(view, withoutRecordTests(condition), this.#time, { contents: 'spans' }),
+        matcher: compileSpanCondition(condition),
+      }
+    );
   }
 
   /** Returns the blocks of a window that the index cannot rule out. */
-  findCandidates(window: ViewWindow): Promise<CandidateBlock[]> {
-    return findCandidateBlocks(window, this.#pruner, this.#time, this.#view.executor);
+  async findCandidates(window: ViewWindow): Promise<CandidateBlock[]> {
+    const candidates = await findCandidateBlocks(window, this.#pruner, this.#time, this.#view.executor);
+    const joined = this.#getJoinedScan && (await this.#getJoinedScan());
+    if (joined === null) return candidates;
+    const affectedBlocks = (await joined.scan.findCandidates(window)).filter(joined.affects);
+    return [...candidates.filter((block) => !joined.affects(block)), ...affectedBlocks].toSorted(
+      (a, b) => a.index - b.index,
+    );
   }
 
   /** Returns the candidates of all windows, and estimates the scan's cost as the number of spans in them. */
@@ -87,6 +146,23 @@ export class SpanScan {
 
   /** Visits the blocks in the order of `groupBlocks`. Calls must not overlap. */
   async visit(blocks: readonly CandidateBlock[], visitSpan: SpanVisitor, options: BatchOptions = {}): Promise<void> {
+    const joined = this.#getJoinedScan && (await this.#getJoinedScan());
+    if (joined === null) return this.#visitStored(blocks, visitSpan, options);
+    const joinedFields = new SpanFields();
+    await joined.scan.visit(blocks.filter(joined.affects), (scope, storedBytes, storedFields) => {
+      const span = joinSpan(joined.joiner, scope, storedBytes, storedFields);
+      if (span !== null) joinedFields.read(span.bytes, span.start, span.end);
+      const [bytes, fields] = span === null ? [storedBytes, storedFields] : [span.bytes, joinedFields];
+      if (joined.matcher.forScope(scope).matches(bytes, fields)) visitSpan(scope, bytes, fields);
+    });
+    return this.#visitStored(
+      blocks.filter((block) => !joined.affects(block)),
+      visitSpan,
+      options,
+    );
+  }
+
+  async #visitStored(blocks: readonly CandidateBlock[], visitSpan: SpanVisitor, options: BatchOptions): Promise<void> {
     const { executor } = this.#view;
     // A scan in batches gets all blocks of a pack at once. Other scans return to a pack, so they use the cache.
     const isInBatches = options.batchVisitor != null;
@@ -147,7 +223,7 @@ async function estimateSpanCount(window: RollupWindow): Promise<number> {
   return spanCount;
 }
 
-export interface SpanSelection {
+export interface SpanSelection extends Pick<SpanScanOptions, 'visitedRecords'> {
   readonly condition: SpanCondition;
   readonly time: TimeRangeNs;
 }
@@ -162,12 +238,12 @@ type ScanItem = BoundedItem & ({ readonly window: ScanWindow } | { readonly bloc
  * as a whole.
  */
 export async function scanSpans(
-  { condition, time, batchVisitor = null }: SpanSelection & Pick<BatchOptions, 'batchVisitor'>,
+  { condition, time, visitedRecords, batchVisitor = null }: SpanSelection & Pick<BatchOptions, 'batchVisitor'>,
   view: ReadView,
   visitSpan: SpanVisitor,
   isDone: () => boolean = () => false,
 ): Promise<{ readonly searchedToNs: bigint | null }> {
-  const scan = new SpanScan(view, condition, time);
+  const scan = new SpanScan(view, condition, time, { visitedRecords });
   const queue = new BestFirstQueue<ScanItem>();
   for (const window of view.windows(time)) queue.push({ boundNs: window.boundNs, tieBreaker: '', window });
   for (let top = queue.pop(); top !== undefined; top = queue.pop()) {

@@ -1,9 +1,15 @@
 /**
  * Reads the deduplicated spans of one trace: the same spans that a lookup returns, but not assembled into a response.
+ * Log records are joined to their spans. A placeholder for a missing span has the scope of its records, so
+ * `isRecordScope` identifies it.
  */
+import { spanIdBytes, traceIdBytes } from '../../otlp/constants.ts';
+import { RecordJoiner } from '../../otlp/logs/record-joiner.ts';
+import { isRecordScope } from '../../otlp/logs/stored-record.ts';
 import { SpanCollection } from '../../otlp/span-collection.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import { collectSpans, groupByScope } from '../../otlp/trace-merge.ts';
+import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { PackedBlock } from '../../store/packs/packed-block.ts';
 import { getUint32 } from '../../store/record.ts';
 import type { ReadView } from '../read-view.ts';
@@ -25,10 +31,11 @@ export async function readTraceSpans(
   cache: OpenBlockCache,
   maxBlocks = Infinity,
 ): Promise<Generator<void, SpanSlice[], void>> {
-  const { remote, visibility } = view;
+  const { remote } = view;
+  const visibility = view.visibility.select('both');
   if (remote !== undefined) return extractFromMessages(await remote.read(traceId), traceId, visibility);
   const addresses = (await view.findBlocks(traceId)).slice(-maxBlocks);
-  const collected: CollectedSpans = { spans: [], spanIdHashes: new Set() };
+  const collected: CollectedSpans = { spans: [], records: [], spanIdHashes: new Set() };
   const blocks: OpenBlock[] = [];
   for (let offset = 0; offset < addresses.length; offset += scanConcurrency) {
     // A packed block retains its whole pack, and a long trace can have spans in thousands of packs.
@@ -44,6 +51,7 @@ export async function readTraceSpans(
 
 interface CollectedSpans {
   readonly spans: SpanSlice[];
+  readonly records: SpanSlice[];
   readonly spanIdHashes: Set<number>;
 }
 
@@ -51,9 +59,10 @@ function* collectFromBlocks(
   blocks: readonly OpenBlock[],
   traceId: Uint8Array,
   visibility: Visibility,
-  { spans, spanIdHashes }: CollectedSpans,
+  { spans, records, spanIdHashes }: CollectedSpans,
 ): Generator<void, void, void> {
   const collect = ({ scope, bytes, fields: { start, end, spanIdOffset } }: StoredSpan): void => {
+    if (isRecordScope(scope)) return void records.push({ scope, bytes, start, end });
     // 52 bits of the ID. A collision only costs time: the merge below compares whole IDs.
     const high = getUint32(bytes, spanIdOffset);
     spanIdHashes.add(((high >>> 12) ^ (high & 0xfff)) * 2 ** 32 + getUint32(bytes, spanIdOffset + 4));
@@ -70,8 +79,8 @@ function* extractFromBlocks(
   collected: CollectedSpans,
 ): Generator<void, SpanSlice[], void> {
   yield* collectFromBlocks(blocks, traceId, visibility, collected);
-  const { spans, spanIdHashes } = collected;
-  if (spanIdHashes.size === spans.length) return spans;
+  const { spans, records, spanIdHashes } = collected;
+  if (spanIdHashes.size === spans.length) return records.length === 0 ? spans : yield* joinSlices(spans, records);
   // Spans with the same ID may be resent copies. Only the merge that lookups use can distinguish them.
   const collection = new SpanCollection();
   const fields = new SpanFields();
@@ -80,7 +89,7 @@ function* extractFromBlocks(
     collection.addCopy(scope, bytes, fields);
     if (collection.length % spansPerYield === 0) yield;
   }
-  return yield* deduplicate(collection);
+  return yield* joinSlices(yield* deduplicate(collection), records);
 }
 
 /** Extracts the visible spans of a trace from TracesData messages. */
@@ -89,8 +98,51 @@ export function* extractFromMessages(
   traceId: Uint8Array,
   visibility: Visibility,
 ): Generator<void, SpanSlice[], void> {
-  return yield* deduplicate(yield* collectSpans(messages, traceId, visibility.allowsScope));
+  const slices = yield* deduplicate(yield* collectSpans(messages, traceId, visibility.select('both').allowsScope));
+  const { spans = [], records = [] } = Object.groupBy(slices, ({ scope }) =>
+    isRecordScope(scope) ? 'records' : 'spans',
+  );
+  return yield* joinSlices(spans, records);
 }
+
+function* joinSlices(spans: SpanSlice[], records: readonly SpanSlice[]): Generator<void, SpanSlice[], void> {
+  if (records.length === 0) return spans;
+  const joiner = new RecordJoiner({ mergesExceptions: false });
+  for (const { scope, bytes, start, end } of records) {
+    joiner.add(scope, bytes.subarray(start, end));
+    yield;
+  }
+  const fields = new SpanFields();
+  const joinedSpans: SpanSlice[] = [];
+  for (const span of spans) {
+    fields.read(span.bytes, span.start, span.end);
+    joinedSpans.push(joinSpan(joiner, span.scope, span.bytes, fields) ?? span);
+    if (joinedSpans.length % spansPerYield === 0) yield;
+  }
+  for (const { scope, span } of joiner.createPlaceholders()) {
+    joinedSpans.push(toSlice(scope, span));
+    yield;
+  }
+  return joinedSpans;
+}
+
+/** Returns a copy of the span that includes its records, or null if it has none. */
+export function joinSpan(joiner: RecordJoiner, scope: BlockScope, bytes: Buffer, fields: SpanFields): SpanSlice | null {
+  const { start, end, traceIdOffset, spanIdOffset } = fields;
+  const joinedSpan = joiner.join(
+    bytes.subarray(start, end),
+    bytes.subarray(traceIdOffset, traceIdOffset + traceIdBytes),
+    bytes.subarray(spanIdOffset, spanIdOffset + spanIdBytes),
+  );
+  return joinedSpan && toSlice(scope, joinedSpan);
+}
+
+const toSlice = (scope: BlockScope, { buffer, byteOffset, length }: Uint8Array): SpanSlice => ({
+  scope,
+  bytes: Buffer.from(buffer, byteOffset, length),
+  start: 0,
+  end: length,
+});
 
 function* deduplicate(collection: SpanCollection): Generator<void, SpanSlice[], void> {
   const resources = yield* groupByScope(collection);

@@ -4,7 +4,7 @@
  */
 import { hourMs, nsPerHour } from '../../common/units.ts';
 import type { Rollups } from '../../store/blocks/rollups.ts';
-import type { SpanTimes } from '../../store/index/index-records.ts';
+import type { SpanTimes } from '../../store/blocks/block-summary.ts';
 import { getStartUpperBound, type TimeRangeNs } from '../time-range.ts';
 import { filterRows } from '../visibility.ts';
 import { getStepsEndMs, type TimeSteps } from './time-steps.ts';

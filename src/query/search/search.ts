@@ -8,6 +8,9 @@
  * A result at the head of the queue is final, because nothing that remains can outrank it. So the search reads only
  * what it needs, and each page ends exactly where the next one starts.
  *
+ * If the driving predicate tests attributes or text, a span can also meet it through a log record. The search then scans
+ * the records as well, and the time of a record bounds the start of its span (rule S6).
+ *
  * A gateway has no logs. Its queue holds searches in other clusters in place of windows and blocks.
  */
 import { traceIdBytes } from '../../otlp/constants.ts';
@@ -15,6 +18,7 @@ import { compilePruner, type Pruner } from '../filter/pruning.ts';
 import { TraceMatcher, type TraceSummary } from '../filter/trace-matcher.ts';
 import { splitByTraceIds } from '../language/trace-id-conditions.ts';
 import type { SpanCondition, TraceCondition } from '../language/query.ts';
+import { toRecordCondition } from '../language/record-condition.ts';
 import type { TraceIdPage, ReadView, ScanWindow } from '../read-view.ts';
 import { BestFirstQueue } from '../scan/best-first-queue.ts';
 import { BlockScan } from '../scan/block-scan.ts';
@@ -22,7 +26,7 @@ import { type CandidateBlock, findCandidateBlocks } from '../scan/candidate-bloc
 import { type OpenBlock, OpenBlockCache } from '../scan/block-cache.ts';
 import { readTraceSpans } from '../scan/trace-spans.ts';
 import type { SpanSlice } from '../scan/span-slice.ts';
-import type { TimeRangeNs } from '../time-range.ts';
+import { recordSkewNs, type TimeRangeNs, toRecordTimeRange } from '../time-range.ts';
 import { findCheapestPredicate, restoreDrivingPredicate, type DrivingPredicate, ensureRanked } from './ranking.ts';
 
 /** The cursor at the end of a page, which is encoded in the page token. */
@@ -75,20 +79,32 @@ export interface SearchEnd {
   readonly isTruncated: boolean;
 }
 
+/** The scan for the spans that meet the driving predicate, or for the log records that can make a span meet it. */
+interface Scan {
+  readonly time: TimeRangeNs;
+  readonly pruner: Pruner;
+  readonly blockScan: BlockScan;
+  /** Converts an upper bound on the times of what the scan finds to one on the start times of the spans. */
+  readonly toBoundNs: (timeNs: bigint) => bigint;
+}
+
 interface QueueItemBase {
   readonly boundNs: bigint;
   readonly tieBreaker: string;
 }
 interface WindowItem extends QueueItemBase {
   readonly kind: 'window';
+  readonly scan: Scan;
   readonly window: ScanWindow;
 }
 interface BlockItem extends QueueItemBase {
   readonly kind: 'block';
+  readonly scan: Scan;
   readonly block: CandidateBlock;
 }
 interface RemoteItem extends QueueItemBase {
   readonly kind: 'remote';
+  readonly scan: Scan;
   readonly pages: AsyncGenerator<TraceIdPage, void, void>;
 }
 interface TraceItem extends QueueItemBase {
@@ -174,16 +190,12 @@ function requiresAttribute(condition: SpanCondition): boolean {
   return condition.kind === 'attribute';
 }
 
-const noSpan: SpanCondition = { kind: 'or', operands: [] };
-
 class SearchRun {
   readonly #options: SearchOptions;
   readonly #request: SearchRequest;
   readonly #drivingPredicate: DrivingPredicate;
   /** The range that is scanned for the driving predicate. */
   readonly #scanTime: TimeRangeNs;
-  readonly #pruner: Pruner;
-  readonly #blockScan: BlockScan;
   readonly #traceMatcher: TraceMatcher;
   readonly #blockCache: OpenBlockCache;
   readonly #queue = new BestFirstQueue<QueueItem>();
@@ -207,19 +219,53 @@ class SearchRun {
       request.scanTime === undefined
         ? splitByTraceIds(drivingPredicate.spans)
         : { ids: [], residual: drivingPredicate.spans };
-    const spans = residual ?? noSpan;
-    this.#pruner = compilePruner(spans);
-    this.#blockScan = new BlockScan(spans, this.#scanTime, { retainsFrames: true });
     this.#traceMatcher = new TraceMatcher(condition, time);
     this.#blockCache = new OpenBlockCache(options.codec);
     for (const id of ids) this.#addTrace(Buffer.from(id, 'hex').toString('latin1'), this.#scanTime.toNs);
     if (residual === null) return;
-    for (const window of options.windows(this.#scanTime))
-      this.#queue.push({ kind: 'window', tieBreaker: kindOrder.window, boundNs: window.boundNs, window });
-    for (const findTraces of options.remote?.finders ?? []) {
-      const pages = findTraces(residual, this.#scanTime);
-      this.#queue.push({ kind: 'remote', tieBreaker: kindOrder.remote, boundNs: this.#scanTime.toNs, pages });
-    }
+    this.#addScan(residual, this.#scanTime, 'spans');
+    const recordCondition = toRecordCondition(residual);
+    if (recordCondition === null) return;
+    // Records outside the search's time range belong to the scan whose range touches that end. Other records are
+    // covered by the scans of adjacent ranges, or by earlier pages.
+    const [{ fromNs, toNs }, recordTime] = [this.#scanTime, toRecordTimeRange(time)];
+    const scannedTime = {
+      fromNs: fromNs <= time.fromNs ? recordTime.fromNs : fromNs,
+      toNs: toNs >= time.toNs ? recordTime.toNs : toNs,
+    };
+    this.#addScan(options.visibility.restrictSpans(recordCondition), scannedTime, 'records');
+  }
+
+  /** Queues the windows and remote searches of a scan. */
+  #addScan(condition: SpanCondition, time: TimeRangeNs, contents: 'spans' | 'records'): void {
+    const { remote } = this.#options;
+    const windows = this.#options.windows(time, contents);
+    const finders = (contents === 'spans' ? remote?.finders : remote?.recordFinders) ?? [];
+    if (windows.length === 0 && finders.length === 0) return;
+    const { toNs } = this.#scanTime;
+    const scan: Scan = {
+      time,
+      pruner: compilePruner(condition, contents),
+      blockScan: new BlockScan(condition, time, { retainsFrames: true, contents }),
+      toBoundNs: (timeNs) =>
+        contents === 'spans' ? timeNs : timeNs + recordSkewNs < toNs ? timeNs + recordSkewNs : toNs,
+    };
+    for (const window of windows)
+      this.#queue.push({
+        kind: 'window',
+        tieBreaker: kindOrder.window,
+        boundNs: scan.toBoundNs(window.boundNs),
+        scan,
+        window,
+      });
+    for (const findTraces of finders)
+      this.#queue.push({
+        kind: 'remote',
+        tieBreaker: kindOrder.remote,
+        boundNs: toNs,
+        scan,
+        pages: findTraces(condition, time),
+      });
   }
 
   async *run(): SearchResults {
@@ -310,47 +356,61 @@ class SearchRun {
   }
 
   /** Queues the candidate blocks of a window. */
-  async #expandWindow({ window }: WindowItem): Promise<void> {
-    for (const block of await findCandidateBlocks(window, this.#pruner, this.#scanTime, this.#options.executor))
-      this.#queue.push({ kind: 'block', tieBreaker: kindOrder.block, boundNs: block.boundNs, block });
+  async #expandWindow({ scan, window }: WindowItem): Promise<void> {
+    for (const block of await findCandidateBlocks(window, scan.pruner, scan.time, this.#options.executor))
+      this.#queue.push({
+        kind: 'block',
+        tieBreaker: kindOrder.block,
+        boundNs: scan.toBoundNs(block.boundNs),
+        scan,
+        block,
+      });
   }
 
   /** Queues the next page of traces from another cluster. */
-  async #fetchRemotePage({ pages, ...item }: RemoteItem): Promise<void> {
-    const { value } = await pages.next();
+  async #fetchRemotePage(item: RemoteItem): Promise<void> {
+    const { toBoundNs } = item.scan;
+    const { value } = await item.pages.next();
     if (value === undefined) return;
-    for (const { id, newestNs } of value.traces) this.#addTrace(id, newestNs);
-    if (value.searchedToNs !== null) this.#queue.push({ ...item, pages, boundNs: value.searchedToNs });
+    for (const { id, newestNs } of value.traces) this.#addTrace(id, toBoundNs(newestNs));
+    if (value.searchedToNs !== null) this.#queue.push({ ...item, boundNs: toBoundNs(value.searchedToNs) });
   }
 
   async #expandBlocks(items: readonly BlockItem[]): Promise<void> {
     const { executor } = this.#options;
-    const candidates = await this.#blockScan.dropUnmatchedPacks(
-      items.map(({ block }) => block),
-      executor,
-    );
-    const blocks = await Promise.all(candidates.map(({ window, index }) => this.#blockCache.open(window, index)));
-    if (blocks.length > 0) await executor.run(this.#scanBlocks(candidates, blocks));
+    for (const [scan, scanItems] of Map.groupBy(items, (item) => item.scan)) {
+      const candidates = await scan.blockScan.dropUnmatchedPacks(
+        scanItems.map(({ block }) => block),
+        executor,
+      );
+      const blocks = await Promise.all(candidates.map(({ window, index }) => this.#blockCache.open(window, index)));
+      if (blocks.length > 0) await executor.run(this.#scanBlocks(scan, candidates, blocks));
+    }
   }
 
   *#scanBlocks(
+    scan: Scan,
     candidates: readonly CandidateBlock[],
     blocks: readonly (OpenBlock | null)[],
   ): Generator<void, void, void> {
     for (const [index, block] of blocks.entries())
-      if (block !== null) yield* this.#scanBlock(block, candidates[index] as CandidateBlock);
+      if (block !== null) yield* this.#scanBlock(scan, block, candidates[index] as CandidateBlock);
   }
 
-  *#scanBlock(block: OpenBlock, candidate: CandidateBlock): Generator<void, void, void> {
+  *#scanBlock(
+    { blockScan, toBoundNs }: Scan,
+    block: OpenBlock,
+    candidate: CandidateBlock,
+  ): Generator<void, void, void> {
     const newestNsByTrace = new Map<string, bigint>();
     let id = '';
-    yield* this.#blockScan.scan(block, candidate, (_, bytes, { traceIdOffset, startNs }) => {
+    yield* blockScan.scan(block, candidate, (_, bytes, { traceIdOffset, startNs }) => {
       // The spans of a trace are adjacent, so most of them can reuse the previous ID.
       if (!hasTraceIdAt(id, bytes, traceIdOffset))
         id = bytes.toString('latin1', traceIdOffset, traceIdOffset + traceIdBytes);
       if (startNs > (newestNsByTrace.get(id) ?? -1n)) newestNsByTrace.set(id, startNs);
     });
-    for (const [traceId, boundNs] of newestNsByTrace) this.#addTrace(traceId, boundNs);
+    for (const [traceId, newestNs] of newestNsByTrace) this.#addTrace(traceId, toBoundNs(newestNs));
   }
 
   #addTrace(id: string, boundNs: bigint): void {

@@ -2,10 +2,11 @@
  * Finds all remaining results of a ranked search (search.ts) as an unordered set. The ranked search queries the index
  * for every trace. This one reads the log sequentially instead:
  *
- * 1. Scan for the driving predicate, and collect the IDs of the candidate traces.
+ * 1. Scan for the driving predicate, and collect the IDs of the candidate traces. Also collect the traces that have a log
+ *    record on which the query depends.
  * 2. Scan the whole log, because a trace can have spans outside the time range, and evaluate the query on the
  *    candidates. A Bloom filter detects those that may have a resent span.
- * 3. Look up those traces and evaluate them again, without duplicates. If there are too few candidates to justify the
+ * 3. Look up those traces, and those with records, and evaluate them again, joined and without duplicates. If there are too few candidates to justify the
  *    second scan, skip it and look up all of them.
  *
  * The work is split into steps that each use a new view, so no permit or pin is held for long. All views must end at
@@ -20,6 +21,7 @@ import { SpanFields } from '../../otlp/span-fields.ts';
 import { sumCounts } from '../counts.ts';
 import { compilePattern } from '../language/pattern.ts';
 import { everySpan, type SpanCondition, type TraceCondition } from '../language/query.ts';
+import { toRecordCondition } from '../language/record-condition.ts';
 import { splitByTraceIds } from '../language/trace-id-conditions.ts';
 import type { ReadView } from '../read-view.ts';
 import { OpenBlockCache } from '../scan/block-cache.ts';
@@ -100,7 +102,8 @@ export class TraceSetSearch {
    */
   async advance(view: ReadView, position: SearchPosition): Promise<TraceSetState> {
     // Blocks move from a local log to the Raft log between steps, so a scan would skip or repeat them.
-    if (view.remote !== undefined || view.windows(allTime).some(({ log }) => log !== raftLogName)) return 'abandoned';
+    const windows = [...view.windows(allTime), ...view.windows(allTime, 'records')];
+    if (view.remote !== undefined || windows.some(({ log }) => log !== raftLogName)) return 'abandoned';
     this.#phases ??= this.#plan(position, estimateScanCost(view, this.#options.bytesPerLookup));
     do {
       this.#phase ??= this.#phases.next().value ?? null;
@@ -140,12 +143,24 @@ export class TraceSetSearch {
         { condition: residual, time: scanToNs < time.toNs ? { ...time, toNs: scanToNs } : time },
         (_, bytes, { traceIdOffset }) => table.add(bytes, traceIdOffset),
       );
+    const recordCondition = toRecordCondition(this.#query, { includesNegated: true });
+    const rowsWithRecords = new RowSet(this.#options.maxTraces);
+    // A `none` condition also applies to the spans before the time range.
+    if (recordCondition !== null)
+      yield createScanPhase(
+        { condition: recordCondition, time: allTime },
+        (_, bytes, { traceIdOffset }) => {
+          table.add(bytes, traceIdOffset);
+          if (!table.hasOverflowed) rowsWithRecords.add(table.find(bytes, traceIdOffset));
+        },
+        'records',
+      );
     const tallies = new TraceTallies(this.#query, time, table.size);
     if (table.size - this.#excludedCount <= scanCost) yield this.#createLookupPhase(tallies, () => true);
     else {
       const suspectRows = new RowSet(table.size);
       yield this.#createTallyPhase(tallies, suspectRows);
-      yield this.#createLookupPhase(tallies, (row) => suspectRows.has(row));
+      yield this.#createLookupPhase(tallies, (row) => suspectRows.has(row) || rowsWithRecords.has(row));
     }
     this.#tallies = tallies;
   }
@@ -207,11 +222,15 @@ function canBeUndecided(condition: TraceCondition | SpanCondition): boolean {
 const isPastDeadline = ({ clock, deadlineMs }: ReadView): boolean => clock.monotonicMs() >= deadlineMs;
 
 /** Scans the log backward. The cursor is a log index, because window boundaries can change between steps. */
-function createScanPhase({ condition, time }: SpanSelection, visitSpan: SpanVisitor): Phase {
+function createScanPhase(
+  { condition, time }: SpanSelection,
+  visitSpan: SpanVisitor,
+  contents: 'spans' | 'records' = 'spans',
+): Phase {
   let scannedFrom = Infinity;
   return async (view) => {
-    const scan = new SpanScan(view, condition, time);
-    for (const window of view.windows(time).toReversed()) {
+    const scan = new SpanScan(view, condition, time, { contents });
+    for (const window of view.windows(time, contents).toReversed()) {
       if (window.first >= scannedFrom) continue;
       const blocks = (await scan.findCandidates(window))
         .filter(({ index }) => index < scannedFrom)

@@ -2,6 +2,7 @@
  * Evaluates a query on many traces at once, from spans that arrive in any order. It selects the same traces as
  * `TraceMatcher`, but does not rank them, and keeps only a few bytes per trace in typed arrays.
  */
+import { isRecordScope } from '../../otlp/logs/stored-record.ts';
 import type { SpanFields } from '../../otlp/span-fields.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { compileSpanCondition, type ScopeMatcher, type SpanMatcher } from '../filter/span-matcher.ts';
@@ -115,13 +116,15 @@ export class TraceTallies {
   add(row: number, scope: BlockScope, bytes: Uint8Array, fields: SpanFields): void {
     const { startNs } = fields;
     const isInTimeRange = startNs >= this.#time.fromNs && startNs <= this.#time.toNs;
-    this.#spanCounts[row] = this.countSpans(row) + 1;
+    const isPlaceholder = isRecordScope(scope);
+    if (!isPlaceholder) this.#spanCounts[row] = this.countSpans(row) + 1;
     if (isInTimeRange && this.#primaryMatcher.matches(scope, bytes, fields))
       this.#matchingSpanCounts[row] = this.countMatchingSpans(row) + 1;
     for (const { matcher, isTimeBounded, rows } of this.#leaves)
       if ((isInTimeRange || !isTimeBounded) && !rows.has(row) && matcher.matches(scope, bytes, fields)) rows.add(row);
     const intervals = this.#intervals;
-    if (intervals === null) return;
+    // Placeholders come last, and give a duration only to a trace without spans.
+    if (intervals === null || (isPlaceholder && this.countSpans(row) > 0)) return;
     const interval = { startNs: intervals[2 * row] as bigint, endNs: intervals[2 * row + 1] as bigint };
     extendInterval(interval, startNs, fields.endNs);
     intervals[2 * row] = interval.startNs;
@@ -137,7 +140,8 @@ export class TraceTallies {
   }
 
   isMatch(row: number): boolean {
-    return this.countSpans(row) > 0 && this.#predicate(row);
+    // The query is ranked, so it requires some span or placeholder to match.
+    return this.#predicate(row);
   }
 
   countSpans(row: number): number {

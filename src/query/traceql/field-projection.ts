@@ -1,6 +1,8 @@
-/** Determines which parts of a span TraceQL fields read, so that a query over packs decodes only those columns. */
+/** Determines which parts of a span TraceQL fields read, so that a query decodes only those columns and log records. */
 import { kindTag, nameTag, statusTag, traceStateTag } from '../../otlp/span-fields.ts';
 import type { SpanProjection } from '../../store/packs/span-classes.ts';
+import type { SpanCondition } from '../language/query.ts';
+import { everyRecord, hasAttribute } from '../language/record-condition.ts';
 import { getEventOrLinkLevel, type TraceqlField } from './ast.ts';
 
 const tagsByIntrinsic: Readonly<Record<string, number>> = {
@@ -25,4 +27,11 @@ export function toProjection(fields: readonly TraceqlField[], { readsTraceState 
     fieldTags.push(tag);
   }
   return { fieldTags, attributeKeys };
+}
+
+/** Selects the log records whose events the fields can read, or returns undefined if they read no events. */
+export function selectRecords(fields: readonly TraceqlField[]): SpanCondition | undefined {
+  const eventFields = fields.filter((field) => getEventOrLinkLevel(field) === 'event');
+  const operands = eventFields.map(({ kind, name }) => (kind === 'attribute' ? hasAttribute(name) : everyRecord));
+  return operands.length === 0 ? undefined : { kind: 'or', operands };
 }

@@ -20,13 +20,14 @@ import type { TimeSteps } from '../scan/time-steps.ts';
 import type { SearchOptions } from '../search/search.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 import { type EvalContext, evaluateExpression, createContextExpander } from './evaluate.ts';
-import { toProjection } from './field-projection.ts';
+import { selectRecords, toProjection } from './field-projection.ts';
 import { type SearchProgress, searchTraces } from './find-traces.ts';
 import type { TypedAttribute } from './pipeline.ts';
 import { type SampleGrid, getLastSampleNs, MetricSeries } from './series.ts';
 import { decodeStoredSpan } from './span-decoder.ts';
 import { type TraceqlField, isTraceLevelField, type Metric, type Stage, type TraceqlQuery } from './ast.ts';
 import { toExactCondition } from './translate.ts';
+import { isRecordScope } from '../../otlp/logs/stored-record.ts';
 
 export interface MetricResult extends SearchProgress {
   readonly series: MetricSeries;
@@ -71,11 +72,14 @@ export async function measureSpans(
   const aggregator = new MetricAggregator(stage, metric, grid);
   const time = getGridTimeRange(grid);
   const condition = getMetricSpanCondition(stage, metric);
+  const visitedRecords = selectRecords([metric.measuredField ?? [], metric.groupByFields].flat());
   const { searchedToNs } =
     condition === null
       ? await scanTraces(stage, time, view, aggregator.addDecodedSpan)
-      : await scanSpans({ condition, time, batchVisitor: aggregator.batchVisitor }, view, (scope, bytes, fields) =>
-          aggregator.addSpan(scope, bytes, fields),
+      : await scanSpans(
+          { condition, time, visitedRecords, batchVisitor: aggregator.batchVisitor },
+          view,
+          (scope, bytes, fields) => aggregator.addSpan(scope, bytes, fields),
         );
   return { series: aggregator.result(), searchedToNs };
 }
@@ -139,6 +143,8 @@ async function scanTraces(
     for (const { spans } of sets)
       for (const [index, treeSpan] of spans.entries()) {
         if (index % spansPerYield === 0) yield;
+        // A placeholder is not a span.
+        if (isRecordScope(treeSpan.slice.scope)) continue;
         add({ span: decodeStoredSpan(treeSpan.slice), treeSpan, event: null, link: null });
       }
   });

@@ -11,6 +11,7 @@ import { type EvalContext, evaluateExpression, createContextExpander } from './e
 import { searchTraces } from './find-traces.ts';
 import { decodeStoredSpan } from './span-decoder.ts';
 import { type TraceqlField, isTraceLevelField, type Scalar, type Stage } from './ast.ts';
+import { selectRecords } from './field-projection.ts';
 
 export interface TagValuesRequest {
   readonly field: TraceqlField;
@@ -73,7 +74,11 @@ export async function listTagValues(request: TagValuesRequest, options: SearchOp
   }
   let batchCount = 0;
   const { searchedToNs } = await scanSpans(
-    { condition: { kind: 'and', operands: [condition, ...buildExistenceConditions(field)] }, time },
+    {
+      condition: { kind: 'and', operands: [condition, ...buildExistenceConditions(field)] },
+      time,
+      visitedRecords: selectRecords([field]),
+    },
     options,
     (scope, bytes, { start, end }) =>
       add({ span: decodeStoredSpan({ scope, bytes, start, end }), treeSpan: null, event: null, link: null }),

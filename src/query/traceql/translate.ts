@@ -28,7 +28,7 @@ import {
   isTraceLevelField,
   type Stage,
 } from './ast.ts';
-import { toProjection } from './field-projection.ts';
+import { selectRecords, toProjection } from './field-projection.ts';
 
 const noSpan: SpanCondition = { kind: 'or', operands: [] };
 
@@ -81,6 +81,7 @@ function withResidualPredicate(pruningCondition: SpanCondition, expression: Expr
     kind: 'checked',
     ...(projection && { projection }),
     operands: pruningCondition,
+    records: selectRecords(listFields(expression)),
     passes: compileSpanAttributePredicate(expression) ?? testDecodedSpan,
     requiredSubstring: findLinkedId(expression) ?? findPatternSubstring(expression),
   };

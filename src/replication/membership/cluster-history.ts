@@ -6,7 +6,7 @@ import type { Clock } from '../../platform/clock.ts';
 import type { Entry, LogIndex, NodeId, ReplicaId, Term } from '../../raft/types.ts';
 import { toNodeId } from '../../raft/types.ts';
 import type { LogConsumer } from '../replica/log-consumer.ts';
-import { readSpanCount } from '../../store/blocks/block-format.ts';
+import { readRecordCount, readSpanCount } from '../../store/blocks/block-format.ts';
 import type { TransferReason } from '../transport/transport.ts';
 import type { LeadershipTransfer } from './peers.ts';
 
@@ -124,7 +124,7 @@ export class ClusterHistory implements LogConsumer {
     if ((this.#slotSeconds[slot] ?? 0) > second) return;
     if (this.#slotSeconds[slot] !== second) this.#spanCounts[slot] = 0;
     this.#slotSeconds[slot] = second;
-    this.#spanCounts[slot] = (this.#spanCounts[slot] ?? 0) + readSpanCount(payload);
+    this.#spanCounts[slot] = (this.#spanCounts[slot] ?? 0) + readSpanCount(payload) - readRecordCount(payload);
   }
 
   /** A newly elected leader must commit an entry of its own term before writes resume (thesis 3.6.2). */

@@ -18,6 +18,7 @@ import { CallCounter } from './call-counter.ts';
 import { retainedMinutes } from './call-table.ts';
 import { FrameSampler } from './frame-sampler.ts';
 import { countingDelayMs, lateAfterMs, TraceAssembler } from './trace-assembler.ts';
+import { readRecordCount, readSpanCount } from '../../store/blocks/block-format.ts';
 
 /** The part of the log's interface that the watcher needs. */
 export interface WatchedLog {
@@ -115,12 +116,13 @@ export class WatchState {
         ...this.changeEntries.filter((earlierEntry) => earlierEntry.timeMs > timeMs - retainedMinutes * minuteMs),
         entry,
       ];
-    if (entry.kind === 'block') {
+    const spanCount = entry.kind === 'block' ? readSpanCount(entry.payload) - readRecordCount(entry.payload) : 0;
+    if (spanCount > 0) {
       const block = new BlockReader(entry.payload, codec);
       const lastSpanMs = Number(block.header.maxEndUnixNano / nsPerMs);
       this.isInBackfill = lastSpanMs < timeMs - lateAfterMs;
       const { samplingFraction, frames } = this.#sampler.sample(entry, {
-        spanCount: block.header.spanCount,
+        spanCount,
         frames: block.frameCount,
         lastSpanMs,
       });

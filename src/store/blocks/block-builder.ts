@@ -5,10 +5,11 @@
  *   add: link the spans into one list per trace -> seal: write one slice per trace into frames, and compress them
  */
 import { limits } from '../../common/limits.ts';
+import { isRecordScope } from '../../otlp/logs/stored-record.ts';
 import type { Codec } from '../../platform/codec.ts';
 import { runSync } from '../../platform/executor.ts';
 import { formatBlockId, sectionTags } from './block-format.ts';
-import { encodeBlock } from './block-encoding.ts';
+import { encodeBlock, encodeRecordCount } from './block-encoding.ts';
 import { growArray } from './columns.ts';
 import { encodeExports, type ExportOrigin, listExports, type ListedExport } from './export-list.ts';
 import { computeFingerprintAt, FingerprintTable } from './fingerprint.ts';
@@ -84,6 +85,8 @@ export class BlockBuilder {
   #spanEnd = new Int32Array(256);
   #nextRow = new Int32Array(256);
   #spanCount = 0;
+  /** The number of those spans that are log records. */
+  #recordCount = 0;
   #rawBytes = 0;
   #minStart = { high: 0xffff_ffff, low: 0xffff_ffff };
   #maxEnd = { high: 0, low: 0 };
@@ -114,6 +117,7 @@ export class BlockBuilder {
     this.#lastRow.fill(0);
     this.#traceBytes.fill(0);
     this.#spanCount = 0;
+    this.#recordCount = 0;
     this.#rawBytes = 0;
     this.#minStart = { high: 0xffff_ffff, low: 0xffff_ffff };
     this.#maxEnd = { high: 0, low: 0 };
@@ -142,6 +146,7 @@ export class BlockBuilder {
     const buffer = Buffer.from(request.buffer, request.byteOffset, request.length);
     const view = toDataView(request);
     let walkedScope = noId;
+    let [isRecord, recordCount] = [false, 0];
     let span = firstSpan;
     for (; span < walked.spanCount; span += 1) {
       const newScope = scope[span] !== walkedScope ? walked.scopes[scope[span] as number] : undefined;
@@ -154,12 +159,14 @@ export class BlockBuilder {
       if (this.#rawBytes + spanBytes + scopeBytes > this.#targetRawBytes && this.#spanCount > 0) break;
       if (newScope !== undefined) {
         walkedScope = scope[span] as number;
+        isRecord = isRecordScope(newScope);
         this.#sources.push({
           request: buffer,
           scope: existingScope === noId ? this.#scopes.add(newScope) : existingScope,
         });
         this.#rawBytes += scopeBytes;
       }
+      if (isRecord) recordCount += 1;
       const row = this.#addRow();
       this.#spanSource[row] = this.#sources.length - 1;
       this.#spanStart[row] = start[span] as number;
@@ -168,7 +175,10 @@ export class BlockBuilder {
       this.#rawBytes += spanBytes;
       this.#updateTimeRange(walked.spans, span);
     }
-    this.#exports.push(...listExports(request, walked, { ...origin, firstSpan, endSpan: span }));
+    this.#recordCount += recordCount;
+    // The list serves to correct span counts, which records are not part of.
+    if (recordCount < span - firstSpan)
+      this.#exports.push(...listExports(request, walked, { ...origin, firstSpan, endSpan: span }));
     return span;
   }
 
@@ -250,6 +260,7 @@ export class BlockBuilder {
       extraSections: [
         ...(summarizer === null ? [] : encodeSummary(summarizer.finish(), this.#codec)),
         ...(format === 1 ? [] : [[sectionTags.exports, encodeExports(this.#exports)] as const]),
+        ...encodeRecordCount(this.#recordCount),
       ],
     });
     return {

@@ -36,6 +36,13 @@ export interface BlockContent {
 
 export type Section = readonly [tag: number, bytes: Uint8Array];
 
+/** Returns no section if the count is 0, so that a block without log records is readable at every format level. */
+export function encodeRecordCount(recordCount: number): Section[] {
+  const bytes = new Uint8Array(4);
+  toDataView(bytes).setUint32(0, recordCount);
+  return recordCount === 0 ? [] : [[sectionTags.recordCount, bytes]];
+}
+
 export function encodeBlock(content: BlockContent): Uint8Array {
   const { frames, traces } = content;
   const { closedFrames } = frames;

@@ -75,6 +75,9 @@ export const sectionTags = {
    *   earlier and 2n - 1 is n minutes later; longest duration in microseconds, rounded up, as the low 32 bits and then
    *   the high bits; number of buckets
    * - per row and non-empty bucket: the delta-encoded fine bucket number (see duration-buckets.ts); the span count
+   *
+   * Log records contribute their attributes, but belong to no series. If the block has any, the table ends with the
+   * range of their times, as two u64 milliseconds.
    */
   summary: 4,
   /**
@@ -85,6 +88,8 @@ export const sectionTags = {
   mergedIds: 6,
   /** The exports that contributed spans (see export-list.ts). Written from format level 3. */
   exports: 7,
+  /** The number of the block's spans that are log records, as a u32. Absent if it is 0. Written from format level 8. */
+  recordCount: 8,
 } as const;
 export const frameRecordBytes = 16;
 /** The size of the tag and length that precede a section. */
@@ -97,6 +102,7 @@ export const formatBlockId = (bootId: string, counter: number): string => `${boo
 
 export interface BlockHeader {
   readonly id: string;
+  /** Includes log records. See `readRecordCount`. */
   readonly spanCount: number;
   /** The number of distinct trace fingerprints. */
   readonly traceCount: number;
@@ -153,8 +159,19 @@ export function readLocalBlockId(payload: Uint8Array): LocalBlockId | null {
   };
 }
 
-/** Reads the span count from the header without validating the payload. */
+/** Reads the span count, which includes log records, from the header without validating the payload. */
 export const readSpanCount = (payload: Uint8Array): number => toDataView(payload).getUint32(headerOffsets.spanCount);
+
+/** Returns the number of log records in a block, without validating the payload. */
+export function readRecordCount(payload: Uint8Array): number {
+  const view = toDataView(payload);
+  const end = Math.min(payload.length, headerOffsets.end + view.getUint32(headerOffsets.directoryBytes));
+  for (let offset: number = headerOffsets.end; offset + sectionHeaderBytes + 4 <= end;) {
+    if (payload[offset] === sectionTags.recordCount) return view.getUint32(offset + sectionHeaderBytes);
+    offset += sectionHeaderBytes + view.getUint32(offset + 1);
+  }
+  return 0;
+}
 
 /** Verifies the header and directory, and decodes the header. Throws `CorruptionError` or `UnsupportedFormatError`. */
 export function readBlockHeader(payload: Uint8Array): BlockHeader {

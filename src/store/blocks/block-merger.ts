@@ -8,8 +8,15 @@ import type { Codec } from '../../platform/codec.ts';
 import { digestSizeBytes } from '../../platform/digest.ts';
 import { CorruptionError } from '../storage-errors.ts';
 import { getUint64, toHex, setUint64, toDataView } from '../record.ts';
-import { encodeBlock, type Uint64 } from './block-encoding.ts';
-import { formatBlockId, readBlockId, headerOffsets, sectionHeaderBytes, sectionTags } from './block-format.ts';
+import { encodeRecordCount, encodeBlock, type Uint64 } from './block-encoding.ts';
+import {
+  formatBlockId,
+  readBlockId,
+  headerOffsets,
+  readRecordCount,
+  sectionHeaderBytes,
+  sectionTags,
+} from './block-format.ts';
 import { BlockReader, type Slice } from './block-reader.ts';
 import { FingerprintTable } from './fingerprint.ts';
 import { FrameWriter } from './frame-writer.ts';
@@ -81,6 +88,7 @@ export class BlockMerger {
       extraSections: [
         [sectionTags.mergedIds, encodeIds(payloads.slice(1))],
         ...(exportList.length === 0 ? [] : [[sectionTags.exports, exportList] as const]),
+        ...encodeRecordCount(payloads.reduce((sum, payload) => sum + readRecordCount(payload), 0)),
       ],
     });
   }

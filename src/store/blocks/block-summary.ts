@@ -44,15 +44,37 @@ export interface TimeRange {
 }
 export const emptyTimeRange: TimeRange = { min: Infinity, max: -Infinity };
 
+/** The range of span start times that are near the time of their block, and the range of all other start times. */
+export interface SpanTimes {
+  readonly near: TimeRange;
+  readonly far: TimeRange;
+  /** The range of the times of log records, which the other two do not cover. Absent or empty if there are none. */
+  readonly records?: TimeRange;
+}
+
 /** Returns the two numbers to store for a range. The empty range is stored as 1, 0. */
 export const toStoredRange = ({ min, max }: TimeRange): [number, number] => (min > max ? [1, 0] : [min, max]);
 export const fromStoredRange = (min: number, max: number): TimeRange => (min > max ? emptyTimeRange : { min, max });
+export const isEmptyRange = ({ min, max }: TimeRange): boolean => min > max;
+
+/** Encodes each range as two u64. */
+export function encodeTimeRanges(ranges: readonly TimeRange[]): Uint8Array {
+  const bytes = new Uint8Array(16 * ranges.length);
+  const view = toDataView(bytes);
+  for (const [i, ms] of ranges.flatMap(toStoredRange).entries()) setUint64(view, 8 * i, ms);
+  return bytes;
+}
+
+export const readTimeRange = (reader: VarintReader): TimeRange =>
+  fromStoredRange(reader.readUint64(), reader.readUint64());
 
 /** The decoded contents of a summary, except for its Bloom filter. */
 export interface SummaryColumns extends SeriesColumns {
   /** The range of span start times near the block time, and the range of all others. */
   readonly near: TimeRange;
   readonly far: TimeRange;
+  /** The range of the times of log records. Absent if the block has none. */
+  readonly records?: TimeRange;
   /** Service and operation names, each truncated to `maxNameBytes`. */
   readonly strings: StringColumn;
   /** Attribute names. */
@@ -147,6 +169,7 @@ export interface TableSource {
   readonly blockTimeMs: number;
   readonly near: TimeRange;
   readonly far: TimeRange;
+  readonly records?: TimeRange;
   /** Writes the format-specific series columns, using `writeSeries` or `writeRollupColumns`. */
   readonly writeSeries: (table: ByteWriter) => void;
   readonly strings: StringTable;
@@ -167,16 +190,17 @@ interface StringTable {
  */
 export function encodeSummaryTable(source: TableSource): Uint8Array {
   const table = new ByteWriter();
-  const timestampBytes = Buffer.allocUnsafe(5 * 8);
-  const timestamps = [source.blockTimeMs, ...toStoredRange(source.near), ...toStoredRange(source.far)];
-  const view = toDataView(timestampBytes);
-  for (const [i, ms] of timestamps.entries()) setUint64(view, 8 * i, ms);
-  table.writeBytes(timestampBytes);
+  const blockTime = new Uint8Array(8);
+  setUint64(toDataView(blockTime), 0, source.blockTimeMs);
+  table.writeBytes(blockTime);
+  table.writeBytes(encodeTimeRanges([source.near, source.far]));
   source.writeSeries(table);
   source.strings.writeTo(table);
   source.names.writeTo(table);
   table.writeBytes(source.nameFlags.subarray(0, source.names.size));
   table.writeByte(Number(source.hasMoreNames));
+  if (source.records !== undefined && !isEmptyRange(source.records))
+    table.writeBytes(encodeTimeRanges([source.records]));
   return table.bytes;
 }
 
@@ -192,6 +216,7 @@ function decodeSummaryTable(table: Uint8Array, format: SummaryFormat): ParsedTab
   const names = reader.readStringColumn();
   const nameFlags = reader.readBytes(names.length);
   const hasMoreNames = reader.readByte() !== 0;
+  const records = reader.isAtEnd ? null : readTimeRange(reader);
   if (!reader.isValid || !reader.isAtEnd)
     throw new CorruptionError(location, 'column sizes do not match the data size');
   const [near, far] = [fromStoredRange(readTimeMs(1), readTimeMs(2)), fromStoredRange(readTimeMs(3), readTimeMs(4))];
@@ -202,7 +227,7 @@ function decodeSummaryTable(table: Uint8Array, format: SummaryFormat): ParsedTab
   for (let i = 1; i < service.length; i += 1)
     if (Math.max(service[i] as number, operation[i] as number) >= strings.length)
       throw new CorruptionError(location, 'series references an unknown name');
-  const columns = { near, far, strings, ...series, names, nameFlags, hasMoreNames };
+  const columns = { near, far, ...(records && { records }), strings, ...series, names, nameFlags, hasMoreNames };
   return {
     columns,
     rollups: storedColumns.rollups === null ? null : new BlockRollups(storedColumns.rollups, strings),

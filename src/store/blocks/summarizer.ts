@@ -3,6 +3,7 @@
  * per-span work runs in WebAssembly (wasm/summarise.ts).
  */
 import { nsPerMs } from '../../common/units.ts';
+import { isRecordScope } from '../../otlp/logs/stored-record.ts';
 import { resourceAttributesTag, scopeAttributesTag } from '../../otlp/span-fields.ts';
 import type { ByteWriter } from '../varint.ts';
 import {
@@ -32,6 +33,7 @@ import {
   nameEntryBytes,
   overflowDeployment,
   rareEntryBytes,
+  recordDeployment,
 } from './summary-constants.ts';
 import { computeShardBytes, filterShardCount } from './value-filter.ts';
 import { canonicalizeAttribute } from './canonical-value.ts';
@@ -102,7 +104,7 @@ export class Summarizer {
         wasm.addEnvelope(address, scopeAddress, resourceAttributesTag, ids.service);
       }
       address = scopeAddress + scopeBytes.length;
-      wasm.addScope(ids.service, ids.deployment);
+      wasm.addScope(ids.service, isRecordScope({ scopeBytes }) ? recordDeployment : ids.deployment);
       wasm.addEnvelope(scopeAddress, address, scopeAttributesTag, ids.service);
     }
     this.#addNonCanonicalAttributes(bytes, start);
@@ -179,6 +181,7 @@ export class Summarizer {
       blockTimeMs: this.#blockTimeMs,
       near: toTimeRange(wasm.nearMin, wasm.nearMax),
       far: toTimeRange(wasm.farMin, wasm.farMax),
+      records: toTimeRange(wasm.recordMin, wasm.recordMax),
       writeSeries: (writer) => {
         if (this.#format === 1) writeFormat1Series(writer, instance, series, serviceStringIds);
         else {

@@ -42,3 +42,5 @@ export const boolType = 8;
 export const nameEntryBytes = 24;
 export const rareEntryBytes = 12;
 export const rowEntryBytes = 32;
+/** Stands in for the deployment of a scope of log records, which belong to no series. */
+export const recordDeployment = -3;

@@ -10,11 +10,12 @@
  */
 import type { Codec } from '../../platform/codec.ts';
 import { runSync } from '../../platform/executor.ts';
+import { isRecordScope } from '../../otlp/logs/stored-record.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import { digestSizeBytes } from '../../platform/digest.ts';
 import { getUint64, toHex, toDataView } from '../record.ts';
-import { encodeBlock, type Uint64 } from './block-encoding.ts';
-import { headerOffsets } from './block-format.ts';
+import { encodeRecordCount, encodeBlock, type Uint64 } from './block-encoding.ts';
+import { sectionTags, headerOffsets } from './block-format.ts';
 import { BlockReader, type Slice } from './block-reader.ts';
 import { encodeSummary } from './block-summary.ts';
 import { type Fingerprint, FingerprintTable } from './fingerprint.ts';
@@ -35,6 +36,7 @@ export interface TraceSet {
 interface FilteredFrame {
   readonly slices: readonly { readonly fingerprint: Fingerprint; readonly bytes: Uint8Array }[];
   readonly spanCount: number;
+  readonly recordCount: number;
   readonly isChanged: boolean;
 }
 
@@ -102,14 +104,18 @@ export function* removeTraces(payload: Uint8Array, traces: TraceSet, codec: Code
     maxEnd: readUint64(view, headerOffsets.maxEnd),
     traces: fingerprints,
     frames: { closedFrames, sliceTraces, sliceLengths },
-    extraSections: [...(summarizer === null ? [] : encodeSummary(summarizer.finish(), codec)), ...reader.otherSections],
+    extraSections: [
+      ...(summarizer === null ? [] : encodeSummary(summarizer.finish(), codec)),
+      ...reader.otherSections.filter(([tag]) => tag !== sectionTags.recordCount),
+      ...encodeRecordCount(filteredFrames.reduce((sum, { recordCount }) => sum + recordCount, 0)),
+    ],
   });
 }
 
 function filterFrame(slices: Iterable<Slice>, traces: TraceSet, usedScopes: Set<number>): FilteredFrame {
   const fields = new SpanFields();
   const retainedSlices: FilteredFrame['slices'][number][] = [];
-  let spanCount = 0;
+  let [spanCount, recordCount] = [0, 0];
   let isChanged = false;
   for (const { fingerprint, raw, start, end, scopes } of slices) {
     const isCandidate = traces.hasFingerprint(fingerprint);
@@ -124,14 +130,14 @@ function filterFrame(slices: Iterable<Slice>, traces: TraceSet, usedScopes: Set<
         }
         retainedSpans.push(raw.subarray(recordStart, cursor.end));
       }
-      getScope(scopes, cursor.scope);
+      if (isRecordScope(getScope(scopes, cursor.scope))) recordCount += 1;
       usedScopes.add(cursor.scope);
       spanCount += 1;
     }
     const bytes = isCandidate ? Buffer.concat(retainedSpans) : raw.subarray(start, end);
     if (bytes.length > 0) retainedSlices.push({ fingerprint, bytes });
   }
-  return { slices: retainedSlices, spanCount, isChanged };
+  return { slices: retainedSlices, spanCount, recordCount, isChanged };
 }
 
 const readUint64 = (view: DataView, offset: number): Uint64 => ({

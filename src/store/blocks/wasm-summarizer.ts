@@ -29,7 +29,9 @@ type WasmGlobal =
   | ('pairsSize' | 'spans' | 'rare' | 'rareSize');
 
 type WasmExports = WasmFunctions & { readonly [name in WasmGlobal]: { value: number } } & {
-  readonly [time in 'nearMin' | 'nearMax' | 'farMin' | 'farMax']: { readonly value: bigint };
+  readonly [time in 'nearMin' | 'nearMax' | 'farMin' | 'farMax' | 'recordMin' | 'recordMax']: {
+    readonly value: bigint;
+  };
 } & { readonly memory: { readonly buffer: ArrayBuffer } };
 
 const instantiate = loadWebAssembly(summarizeWasmUrl);

@@ -27,7 +27,14 @@ import {
   writeChecksum,
 } from '../record.ts';
 import type { EntryStats } from '../log/entry.ts';
-import { toStoredRange, fromStoredRange, type TimeRange } from '../blocks/block-summary.ts';
+import {
+  emptyTimeRange,
+  encodeTimeRanges,
+  isEmptyRange,
+  readTimeRange,
+  type SpanTimes,
+} from '../blocks/block-summary.ts';
+import { VarintReader } from '../varint.ts';
 import { logIndex, optional, type Reader, type ReadersOf, shape, storedHash, string, wholeNumber } from '../shape.ts';
 import { storedMetadata } from '../log/log-metadata.ts';
 
@@ -281,27 +288,13 @@ export function verifyRecord(key: Uint8Array, record: Uint8Array, location: stri
   return verifyChecksum(record, location, crc32(key));
 }
 
-/**
- * The range of span start times that are near the time of their block (see `nearRangeMs`), and the range of all other
- * start times.
- */
-export interface SpanTimes {
-  readonly near: TimeRange;
-  readonly far: TimeRange;
-}
-
-export function encodeTimes({ near, far }: SpanTimes): Uint8Array {
-  const bytes = new Uint8Array(4 * 8);
-  for (const [i, ms] of [...toStoredRange(near), ...toStoredRange(far)].entries())
-    setUint64(toDataView(bytes), 8 * i, ms);
-  return bytes;
-}
+export const encodeTimes = ({ near, far, records = emptyTimeRange }: SpanTimes): Uint8Array =>
+  encodeTimeRanges(isEmptyRange(records) ? [near, far] : [near, far, records]);
 
 export function decodeTimes(bytes: Uint8Array): SpanTimes {
-  const view = toDataView(bytes);
-  if (bytes.length < 4 * 8) throw new CorruptionError('time range of an index window', 'data is truncated');
-  return {
-    near: fromStoredRange(getUint64(view, 0), getUint64(view, 8)),
-    far: fromStoredRange(getUint64(view, 16), getUint64(view, 24)),
-  };
+  const reader = new VarintReader(bytes);
+  const [near, far] = [readTimeRange(reader), readTimeRange(reader)];
+  const records = reader.isAtEnd ? null : readTimeRange(reader);
+  if (!reader.isValid) throw new CorruptionError('time range of an index window', 'data is truncated');
+  return { near, far, ...(records && { records }) };
 }

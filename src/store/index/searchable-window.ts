@@ -6,7 +6,7 @@
 import type { Codec } from '../../platform/codec.ts';
 import type { KeyValueOperation } from '../../platform/key-value.ts';
 import type { LogIndex } from '../../raft/types.ts';
-import { nearRangeMs, emptyTimeRange } from '../blocks/block-summary.ts';
+import { type SpanTimes, nearRangeMs, emptyTimeRange } from '../blocks/block-summary.ts';
 import { filterShardCount } from '../blocks/value-filter.ts';
 import type { Limiter } from '../../platform/semaphore.ts';
 import type { EntryStats } from '../log/entry.ts';
@@ -15,7 +15,6 @@ import {
   filterKey,
   rollupsKey,
   addRecordChecksum,
-  type SpanTimes,
   type StoredWindow,
   summaryKey,
   timesKey,
@@ -123,14 +122,15 @@ function toUnsummarizedWindow(window: StoredWindow): Omit<SearchableWindow, 'rol
   // scanning all such windows. A window that has rollups is not from an early version, and has probably lost its time
   // record. Its counts are reported as exact, so it must match any time range (rule S1 in docs/protocol.md).
   const latestMs = hasAllRollups ? latestTimestampMs : stats.timeMs;
+  const records = hasAllRollups ? { min: 0, max: latestMs } : emptyTimeRange;
   return {
     first,
     last,
     stats,
     resentSpans,
     hasAllRollups,
-    times: { near: { min: 0, max: latestMs + nearRangeMs.after }, far: emptyTimeRange },
-    summary: async () => WindowSummary.createPlaceholder(first, last, latestMs),
+    times: { near: { min: 0, max: latestMs + nearRangeMs.after }, far: emptyTimeRange, records },
+    summary: async () => WindowSummary.createPlaceholder(first, last, latestMs, records),
     filterShard: async () => noFilters,
   };
 }

@@ -418,7 +418,7 @@ export class TraceIndex {
         addPut(key, addRecordChecksum(key, postings));
       }
       if (!window.summary.isComplete) continue;
-      storedWindow.times = { near: window.summary.near, far: window.summary.far };
+      storedWindow.times = window.summary.times;
       operations.push(...createSummaryRecords(number, window.summary, this.#options.codec));
     }
     operations.push(...this.#createOldExportDeletions(storedWindows));

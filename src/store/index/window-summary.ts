@@ -8,13 +8,15 @@ import type { Codec } from '../../platform/codec.ts';
 import { asIndex, type LogIndex } from '../../raft/types.ts';
 import {
   type BlockSummary,
-  toStoredRange,
+  encodeTimeRanges,
   type FilterBytes,
   type SeriesLabels,
   getSeriesLabels,
   nearRangeMs,
   emptyTimeRange,
-  fromStoredRange,
+  isEmptyRange,
+  readTimeRange,
+  type SpanTimes,
   type SummaryColumns,
   type TimeRange,
 } from '../blocks/block-summary.ts';
@@ -39,6 +41,8 @@ export interface SummarizedBlock {
   readonly index: LogIndex;
   readonly near: TimeRange;
   readonly far: TimeRange;
+  /** The range of the times of its log records. */
+  readonly records: TimeRange;
   // Per series of the block: its ID in the window, its longest duration (see `toDurationStep`) and its frame mask.
   readonly series: Uint16Array;
   readonly longest: Uint8Array;
@@ -59,16 +63,17 @@ export class WindowSummary {
   readonly blocks: SummarizedBlock[] = [];
   near = emptyTimeRange;
   far = emptyTimeRange;
+  records = emptyTimeRange;
   #isComplete = true;
   /** Created when the first block is added, because a summary read from disk does not need the tables. */
   #tables: InternTables | null = null;
   /** The blocks' Bloom filters. Empty if the summary was read from disk. */
   readonly #filters: FilterBytes[] = [];
 
-  /** Returns a placeholder for a window that has not been summarized. `timeMs` is the time of its last entry. */
-  static createPlaceholder(first: LogIndex, last: LogIndex, timeMs: number): WindowSummary {
+  /** Returns a placeholder for a window that has not been summarized. `timeMs` is the time of its last entry, and `records` bounds the times of any log records. */
+  static createPlaceholder(first: LogIndex, last: LogIndex, timeMs: number, records = emptyTimeRange): WindowSummary {
     const summary = new WindowSummary();
-    for (let index = first; index <= last; index = asIndex(index + 1)) summary.addUnknownBlock(index, timeMs);
+    for (let index = first; index <= last; index = asIndex(index + 1)) summary.addUnknownBlock(index, timeMs, records);
     return summary;
   }
 
@@ -90,9 +95,9 @@ export class WindowSummary {
    * Adds an entry that may be a block with any spans. The only assumption is that the spans' timestamps are not in the
    * future.
    */
-  addUnknownBlock(index: LogIndex, timeMs: number): void {
+  addUnknownBlock(index: LogIndex, timeMs: number, records = emptyTimeRange): void {
     this.#isComplete = false;
-    this.#appendBlock({ ...unknownBlock, index, near: { min: 0, max: timeMs + nearRangeMs.after } });
+    this.#appendBlock({ ...unknownBlock, index, near: { min: 0, max: timeMs + nearRangeMs.after }, records });
     this.#filters.push(noFilter);
   }
 
@@ -115,6 +120,7 @@ export class WindowSummary {
       index,
       near: columns.near,
       far: columns.far,
+      records: columns.records ?? emptyTimeRange,
       series,
       longest: columns.longest.slice(firstSeries),
       frames: columns.frames.slice(firstSeries),
@@ -165,6 +171,12 @@ export class WindowSummary {
     this.blocks.push(block);
     this.near = unionRanges(this.near, block.near);
     this.far = unionRanges(this.far, block.far);
+    if (!isEmptyRange(block.records)) this.records = unionRanges(this.records, block.records);
+  }
+
+  get times(): SpanTimes {
+    const { near, far, records } = this;
+    return { near, far, ...(!isEmptyRange(records) && { records }) };
   }
 
   /** Returns one shard of every block's Bloom filter, concatenated. Not available on a summary read from disk. */
@@ -202,8 +214,7 @@ export class WindowSummary {
       writer.writeBytes(scratch);
     };
     for (const { index } of this.blocks) writeUint64(index);
-    for (const { near, far } of this.blocks)
-      for (const range of [near, far]) for (const ms of toStoredRange(range)) writeUint64(ms);
+    writer.writeBytes(encodeTimeRanges(this.blocks.flatMap(({ near, far }) => [near, far])));
     for (const { series } of this.blocks) writer.writeVarint(series.length);
     for (const { series } of this.blocks) for (const id of series) writer.writeVarint(id);
     for (const { longest } of this.blocks) writer.writeBytes(longest);
@@ -217,6 +228,7 @@ export class WindowSummary {
     for (const { shardBytes } of this.blocks) writer.writeVarint(shardBytes);
     // An empty list in place of the per-minute span counts that version 0.3 stored here.
     writer.writeVarint(0);
+    if (!isEmptyRange(this.records)) writer.writeBytes(encodeTimeRanges(this.blocks.map(({ records }) => records)));
     return writer.bytes;
   }
 
@@ -249,7 +261,7 @@ export class WindowSummary {
       let end = 0;
       return lengths.map((length) => backingArray.subarray(end, (end += length)));
     };
-    const readRange = (): TimeRange => fromStoredRange(readUint64(), readUint64());
+    const readRange = (): TimeRange => readTimeRange(reader);
     const indices = readColumn(blockCount, reader, readUint64);
     const ranges = readColumn(blockCount, reader, () => [readRange(), readRange()] as const);
     const seriesCounts = readColumn(blockCount, reader, readVarint);
@@ -264,11 +276,14 @@ export class WindowSummary {
     const hasMoreNames = readColumn(blockCount, reader, readByte);
     const salts = readColumn(blockCount, reader, readVarint);
     const shardBytes = readColumn(blockCount, reader, readVarint);
+    const hasRecords = !reader.isAtEnd && readVarint() === 0 && !reader.isAtEnd;
+    const records = hasRecords ? readColumn(blockCount, reader, readRange) : [];
     for (const [i, [near, far]] of ranges.entries())
       this.#appendBlock({
         index: asIndex(indices[i] as number),
         near,
         far,
+        records: records[i] ?? emptyTimeRange,
         series: series[i] as Uint16Array,
         longest: longest[i] as Uint8Array,
         frames: frames[i] as Uint8Array,
@@ -301,6 +316,7 @@ export const unknownBlock: SummarizedBlock = {
   index: asIndex(0),
   near: emptyTimeRange,
   far: emptyTimeRange,
+  records: emptyTimeRange,
   series: Uint16Array.of(catchAllSeries),
   longest: Uint8Array.of(255),
   frames: Uint8Array.of(255),

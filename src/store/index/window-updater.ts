@@ -96,7 +96,7 @@ export class WindowUpdater {
         ...(timesRecord === undefined ? [] : [timesRecord, deleteLegacyTimes]),
       ]);
       window.hasRollups = true;
-      window.times ??= { near: summary.near, far: summary.far };
+      window.times ??= summary.times;
     });
   }
 
@@ -162,7 +162,7 @@ export class WindowUpdater {
     const encoded = await executor.run(rebuiltWindow.encode());
     const replacement = StoredWindow.from(number, rebuiltWindow, encoded);
     replacement.hasRollups = true;
-    replacement.times = { near: summary.near, far: summary.far };
+    replacement.times = summary.times;
     replacement.resentSpans = window.resentSpans;
     replacement.hour = window.hour;
     // Overwrites the old Bloom filter shards in case the new window has none. Records must not be empty.

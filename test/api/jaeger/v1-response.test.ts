@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import { encodeV1Traces } from '../../../src/api/jaeger/v1-response.ts';
 import { openTraces } from '../../../src/api/query/full-trace-reader.ts';
 import type { TraceReadApi } from '../../../src/service/trace-store.ts';
+import { runSync } from '../../../src/platform/executor.ts';
 
 test('releases the large-lookup permit when the client disconnects', async () => {
   let heldCount = 0;
@@ -15,11 +16,15 @@ test('releases the large-lookup permit when the client disconnects', async () =>
     return { trace: new Uint8Array(0), next: null, expired: false, release };
   }) as unknown as TraceReadApi['read'];
   const format = { isRaw: true, isPretty: false, warning: null };
-  const chunks = encodeV1Traces(openTraces({ read }, ['01', '02'], null), format, {
-    toChunks: async function* () {
-      yield 'spans';
+  const chunks = encodeV1Traces(
+    openTraces({ read, executor: { run: async (job) => runSync(job) } }, ['01', '02'], null),
+    format,
+    {
+      toChunks: async function* () {
+        yield 'spans';
+      },
     },
-  });
+  );
   await chunks.next();
   expect(heldCount).toBe(1);
   await chunks.return();

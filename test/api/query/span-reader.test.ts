@@ -9,13 +9,15 @@ import type { TraceReadApi } from '../../../src/service/trace-store.ts';
 import { ConversationGenerator } from '../../support/agents/conversation-generator.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
+import { runSync } from '../../../src/platform/executor.ts';
 
 const clock = new ManualClock();
 const readers = new SpanReaderFactory({ clock, executor: { run: async (job) => runSync(job) } });
 
 /** Opens a fake trace that consists of the given pages. */
 async function openTrace(pages: readonly Uint8Array[]): Promise<FullTraceReader> {
-  const reads: Pick<TraceReadApi, 'read'> = {
+  const reads: Pick<TraceReadApi, 'read' | 'executor'> = {
+    executor: { run: async (job) => runSync(job) },
     async read(_id, _consistency, { after = null } = {}) {
       const pageIndex = after?.index ?? 0;
       return {

@@ -1,5 +1,6 @@
 /** The OTLP JSON encoding of a trace, derived from the table that the encoder uses. */
 import { z } from 'zod';
+import { resourceLogs } from '../../../otlp/logs/log-schema.ts';
 import { anyValue, type MessageSchema, resourceSpans, type ScalarType } from '../../../otlp/schema.ts';
 import { boolean, integer, number, object, string } from './object.ts';
 
@@ -34,4 +35,8 @@ export const otlpAnyValue: z.ZodType = z.lazy(() => convertMessage(anyValue));
 
 export const traceData = object({
   resourceSpans: [z.array(convertMessage(resourceSpans)).optional(), 'The spans, grouped by resource and scope.'],
+});
+
+export const logsData = object({
+  resourceLogs: [z.array(convertMessage(resourceLogs)).optional(), 'The log records, grouped by resource and scope.'],
 });

@@ -13,7 +13,8 @@ import {
   parentSpanIdTag, startTimeTag, statusCodeTag, statusTag,
 } from '../../../otlp/span-tags';
 import {
-  anyDeployment, durationBucketCount, labelsPerDeployment, maxNameBytes, nameEntryBytes, overflowAddress, rootBit, statusBit,
+  anyDeployment, durationBucketCount, labelsPerDeployment, maxNameBytes, nameEntryBytes, overflowAddress,
+  recordDeployment, rootBit, statusBit,
 } from '../summary-constants';
 import { addAttribute, addAttributes, resetAttributes } from './attributes';
 import { cursor, hashBytes, readVarint, skipValue } from './bytes';
@@ -59,6 +60,9 @@ export let nearMin: u64 = 0;
 export let nearMax: u64 = 0;
 export let farMin: u64 = 0;
 export let farMax: u64 = 0;
+// The range of the times of log records.
+export let recordMin: u64 = 0;
+export let recordMax: u64 = 0;
 export let spans: i32 = 0;
 /** A start time is near if it is in [nearStartNs, nearEndNs). */
 let nearStartNs: u64 = 0;
@@ -94,7 +98,7 @@ export function addEnvelope(start: usize, end: usize, attributesTag: u32, servic
 let addressCounts: usize = 0;
 let servicesCapacity: i32 = 0;
 
-/** Adds the next scope. `deployment` can also be `anyDeployment` or `overflowDeployment`. */
+/** Adds the next scope. `deployment` can also be `anyDeployment`, `overflowDeployment` or `recordDeployment`. */
 export function addScope(service: i32, deployment: i32): void {
   if (scopesSize === scopesCapacity) {
     const oldScopes = scopes;
@@ -192,6 +196,11 @@ function addSpan(start: usize, end: usize, scope: Scope): void {
       readVarint(field);
       field = skipValue(tag, cursor);
     }
+  }
+  if (scope.deployment === recordDeployment) {
+    recordMin = min(recordMin, startNs);
+    recordMax = max(recordMax, startNs);
+    return;
   }
   spans += 1;
   recordStartTime(startNs);
@@ -342,6 +351,8 @@ export function begin(firstNearMs: f64, lastNearMs: f64, withRollups: bool): voi
   nearMax = 0;
   farMin = u64.MAX_VALUE;
   farMax = 0;
+  recordMin = u64.MAX_VALUE;
+  recordMax = 0;
 }
 
 let inputBuffer: usize = 0;

@@ -1,0 +1,17 @@
+/** Reduces a stored log record to the attributes that a query reads, so that many records fit in memory. */
+import { readFields, readFieldValues } from '../encoded-fields.ts';
+import { eventAttributesTag, eventsTag, keyTag } from '../span-tags.ts';
+import { concatBytes, encodeBytesField } from '../wire.ts';
+
+/** Returns a copy that has only the attributes with these keys, or all attributes if `keys` is null. */
+export function projectRecord(record: Uint8Array, keys: ReadonlySet<string> | null): Uint8Array {
+  const event = keys && readFields(record).find(({ tag }) => tag === eventsTag);
+  if (keys === null || event == null) return Uint8Array.from(record);
+  const attributes = readFieldValues(event.value, eventAttributesTag).filter((attribute) =>
+    keys.has(Buffer.from(readFieldValues(attribute, keyTag).at(-1) ?? []).toString()),
+  );
+  const projectedEvent = concatBytes(
+    attributes.map((attribute) => encodeBytesField(eventAttributesTag >>> 3, attribute)),
+  );
+  return concatBytes([record.subarray(0, event.fieldOffset), encodeBytesField(eventsTag >>> 3, projectedEvent)]);
+}

@@ -1,0 +1,229 @@
+/**
+ * Converts an ExportLogsServiceRequest to a TracesData message of stored records (stored-record.ts), and validates the
+ * result with the walker for spans. Records therefore have the same limits as spans, and malformed protobuf rejects the
+ * whole request (rule C3 in docs/protocol.md).
+ */
+import { KiB, nsPerMs } from '../../common/units.ts';
+import { spanIdBytes } from '../constants.ts';
+import type { SpanLimits, SpanRejectionReason } from '../span-limits.ts';
+import * as spanTags from '../span-tags.ts';
+import { type DeletedTraces, type WalkedExport, walkExport } from '../walk.ts';
+import { WireWriter } from '../wire-writer.ts';
+import { makeTag, WireError, WireReader, wireTypes } from '../wire.ts';
+import { LogRecordFields } from './log-record-fields.ts';
+import { bodyKey, missingSpanId, recordScopeMarker, severityKey, storedRecordTags } from './stored-record.ts';
+
+/** The values of `--logs`. `events` selects the exceptions and events that have a span ID. */
+export const logPolicies = ['events', 'all', 'off'] as const;
+export type LogPolicy = (typeof logPolicies)[number];
+
+/** `not-selected`: the record is valid, but `--logs` does not store records of its kind. */
+export type RecordRejectionReason = SpanRejectionReason | 'not-selected';
+
+export interface TranslateLogsOptions {
+  readonly policy: Exclude<LogPolicy, 'off'>;
+  readonly limits: SpanLimits;
+  readonly deletedTraces: DeletedTraces | null;
+  /** Stands in for the time of a record that has none. */
+  readonly receivedAtMs: number;
+}
+
+export interface TranslatedLogs {
+  /** A TracesData message. `walked` locates its valid records. */
+  readonly request: Uint8Array;
+  readonly walked: WalkedExport;
+  /** The records that the policy does not select. They are in neither `request` nor `walked.rejected`. */
+  readonly unselected: { readonly count: number; readonly firstMessage: string | null };
+}
+
+/** Yields periodically. Throws WireError if the request is malformed. */
+export function* translateLogs(logs: Uint8Array, options: TranslateLogsOptions): Generator<void, TranslatedLogs, void> {
+  const translator = new LogTranslator(logs, options);
+  yield* translator.translate();
+  const { request, positions, unselected } = translator;
+  return { request, walked: yield* walkExport(request, options.limits, options.deletedTraces, positions), unselected };
+}
+
+/** `resource_logs` of the request, and `scope_logs` and `log_records` of the two levels below it. */
+const childTags = [1, 2, 2].map((field) => makeTag(field, wireTypes.bytes));
+const scopeLevel = 2;
+/** Skipped, because the walker would read spans from it (see `legacyScopeSpans`). */
+const legacyScopesField = 1000;
+const yieldIntervalBytes = 64 * KiB;
+
+const [bodyKeyBytes, severityKeyBytes] = [Buffer.from(bodyKey), Buffer.from(severityKey)];
+const defaultNames = { exception: Buffer.from('exception'), other: Buffer.from('log') };
+const [markerBytes, missingSpanIdBytes] = [Buffer.from(recordScopeMarker), Buffer.from(missingSpanId)];
+
+class LogTranslator {
+  /** For each translated record, its position among all records of the request. */
+  readonly positions: number[] = [];
+  readonly unselected: { count: number; firstMessage: string | null } = { count: 0, firstMessage: null };
+  readonly #source: Buffer;
+  readonly #reader: WireReader;
+  readonly #writer = new WireWriter();
+  readonly #fields: LogRecordFields;
+  readonly #options: TranslateLogsOptions;
+  readonly #receivedAt = Buffer.alloc(8);
+  #recordCount = 0;
+  #envelopeCount = 0;
+  #yieldOffset = yieldIntervalBytes;
+
+  constructor(logs: Uint8Array, options: TranslateLogsOptions) {
+    this.#source = Buffer.from(logs.buffer, logs.byteOffset, logs.length);
+    this.#reader = new WireReader(logs);
+    this.#fields = new LogRecordFields(this.#source);
+    this.#options = options;
+    this.#receivedAt.writeBigUInt64LE(BigInt(Math.round(options.receivedAtMs)) * nsPerMs);
+  }
+
+  get request(): Uint8Array {
+    return this.#writer.finish();
+  }
+
+  /** Translates the message in the reader's range. Level 0 is the request, and level 2 a ScopeLogs. */
+  *translate(level = 0): Generator<void, void, void> {
+    const [reader, writer] = [this.#reader, this.#writer];
+    const childTag = childTags[level] as number;
+    if (level === scopeLevel) writer.putRaw(markerBytes, 0, markerBytes.length);
+    while (reader.offset < reader.end) {
+      const fieldStart = reader.offset;
+      const tag = reader.readTag();
+      if (tag === childTag) {
+        const [length, outerEnd] = [reader.readLength(), reader.end];
+        reader.end = reader.offset + length;
+        if (level === scopeLevel) this.#translateRecord(childTag);
+        else {
+          this.#countEnvelope();
+          const contentStart = writer.open(childTag);
+          yield* this.translate(level + 1);
+          writer.close(contentStart);
+        }
+        [reader.offset, reader.end] = [reader.end, outerEnd];
+      } else {
+        if (tag >>> 3 === childTag >>> 3)
+          throw new WireError(`field ${tag >>> 3} has unexpected wire type ${tag & 7}`, fieldStart);
+        reader.skip(tag);
+        if (level > 0 && tag >>> 3 !== legacyScopesField) writer.putRaw(this.#source, fieldStart, reader.offset);
+      }
+      if (reader.offset < this.#yieldOffset) continue;
+      this.#yieldOffset = reader.offset + yieldIntervalBytes;
+      yield;
+    }
+  }
+
+  /** The walker has the same limit, but runs only after the whole request has been translated. */
+  #countEnvelope(): void {
+    const maxEnvelopes = 2 * this.#options.limits.spansPerRequestMax;
+    this.#envelopeCount += 1;
+    if (this.#envelopeCount > maxEnvelopes)
+      throw new WireError(
+        `the request has more than ${maxEnvelopes} resources and scopes: send smaller batches`,
+        this.#reader.offset,
+      );
+  }
+
+  #translateRecord(tag: number): void {
+    const { offset: start, end } = this.#reader;
+    const { spanBytesMax, spansPerRequestMax } = this.#options.limits;
+    const position = this.#recordCount;
+    this.#recordCount += 1;
+    // The walker rejects these records by their size or number alone, so the time to read them is saved.
+    if (end - start > spanBytesMax || this.positions.length >= spansPerRequestMax) {
+      if (this.positions.length <= spansPerRequestMax) this.positions.push(position);
+      this.#writer.putBytes(tag, this.#source, start, end);
+      return;
+    }
+    this.#fields.read(start, end);
+    const reason = this.#explainUnselected();
+    if (reason !== null) {
+      this.unselected.count += 1;
+      this.unselected.firstMessage ??= `log record ${position} ${reason}`;
+      return;
+    }
+    this.positions.push(position);
+    const contentStart = this.#writer.open(tag);
+    this.#writeRecord();
+    this.#writer.close(contentStart);
+  }
+
+  /** Returns null if the policy selects the current record. */
+  #explainUnselected(): string | null {
+    const { traceId, spanId, eventName, eventNameAttribute, isException } = this.#fields;
+    if (traceId.isUnset)
+      return 'has no trace ID: Quorate stores only the records of a trace, regardless of --logs, so send other logs to a log backend';
+    if (this.#options.policy === 'all') return null;
+    const hint = 'start the nodes with --logs all to store every record that has a trace ID';
+    if (spanId.isUnset) return `has no span ID: ${hint}`;
+    const isEvent = eventName.length > 0 || eventNameAttribute.length > 0;
+    return isEvent || isException ? null : `is neither an exception nor an event: ${hint}`;
+  }
+
+  #writeRecord(): void {
+    const [writer, source, fields] = [this.#writer, this.#source, this.#fields];
+    const { traceId, spanId, eventName, time, observedTime, severityNumber, flags, unknownFields } = fields;
+    writer.putBytes(spanTags.traceIdTag, source, traceId.start, traceId.end);
+    if (spanId.isUnset) writer.putBytes(spanTags.spanIdTag, missingSpanIdBytes, 0, spanIdBytes);
+    else writer.putBytes(spanTags.spanIdTag, source, spanId.start, spanId.end);
+    if (eventName.length > 0) writer.putBytes(spanTags.nameTag, source, eventName.start, eventName.end);
+    if (!severityNumber.isUnset) writer.putScalar(spanTags.kindTag, source, severityNumber.start, severityNumber.end);
+    const startTime = time.isUnset ? observedTime : time;
+    if (startTime.isUnset) writer.putScalar(spanTags.startTimeTag, this.#receivedAt, 0, this.#receivedAt.length);
+    else writer.putScalar(spanTags.startTimeTag, source, startTime.start, startTime.end);
+    if (!observedTime.isUnset) writer.putScalar(spanTags.endTimeTag, source, observedTime.start, observedTime.end);
+    const eventStart = writer.open(spanTags.eventsTag);
+    this.#writeEvent();
+    writer.close(eventStart);
+    if (!flags.isUnset) writer.putScalar(storedRecordTags.flags, source, flags.start, flags.end);
+    if (unknownFields.length > 0) this.#writeConcatenated(storedRecordTags.unknownFields, unknownFields);
+  }
+
+  #writeEvent(): void {
+    const [writer, source, fields] = [this.#writer, this.#source, this.#fields];
+    const { time, eventName, eventNameAttribute, attributes, severityText, body, droppedAttributesCount } = fields;
+    if (!time.isUnset) writer.putScalar(spanTags.eventTimeTag, source, time.start, time.end);
+    const name = eventName.length > 0 ? eventName : eventNameAttribute;
+    const defaultName = fields.isException ? defaultNames.exception : defaultNames.other;
+    if (name.length > 0) writer.putBytes(storedRecordTags.eventName, source, name.start, name.end);
+    else writer.putBytes(storedRecordTags.eventName, defaultName, 0, defaultName.length);
+    for (let index = 0; index < attributes.length; index += 2)
+      writer.putBytes(
+        spanTags.eventAttributesTag,
+        source,
+        attributes[index] as number,
+        attributes[index + 1] as number,
+      );
+    if (severityText.length > 0 || fields.hasSeverityAttribute) {
+      const attributeStart = this.#openAttribute(severityKeyBytes);
+      if (severityText.length > 0) {
+        const valueStart = writer.open(spanTags.valueTag);
+        writer.putBytes(spanTags.textTag, source, severityText.start, severityText.end);
+        writer.close(valueStart);
+      }
+      writer.close(attributeStart);
+    }
+    if (body.length > 0 || fields.hasBodyAttribute) {
+      const attributeStart = this.#openAttribute(bodyKeyBytes);
+      if (body.length > 0) this.#writeConcatenated(spanTags.valueTag, body);
+      writer.close(attributeStart);
+    }
+    if (!droppedAttributesCount.isUnset) {
+      const { start, end } = droppedAttributesCount;
+      writer.putScalar(storedRecordTags.eventDroppedAttributesCount, source, start, end);
+    }
+  }
+
+  #openAttribute(key: Buffer): number {
+    const contentStart = this.#writer.open(spanTags.eventAttributesTag);
+    this.#writer.putBytes(spanTags.keyTag, key, 0, key.length);
+    return contentStart;
+  }
+
+  /** Writes one field whose value is the concatenation of the ranges, which are pairs of start and end. */
+  #writeConcatenated(tag: number, ranges: readonly number[]): void {
+    const contentStart = this.#writer.open(tag);
+    for (let index = 0; index < ranges.length; index += 2)
+      this.#writer.putRaw(this.#source, ranges[index] as number, ranges[index + 1] as number);
+    this.#writer.close(contentStart);
+  }
+}

@@ -1,0 +1,63 @@
+/**
+ * Derives the condition that selects the log records on which a span condition depends. A record becomes an event of
+ * its span, so it can only make a test of attributes or text true, never false (rule S6 in docs/protocol.md).
+ */
+import { everySpan, type SpanCondition, type TraceCondition } from './query.ts';
+
+/** Selects all records. Unlike `everySpan`, it counts as a test of their content. */
+export const everyRecord: SpanCondition = { kind: 'checked', operands: everySpan, passes: () => true };
+
+export const hasAttribute = (key: string): SpanCondition => ({ kind: 'attribute', key, test: { kind: 'exists' } });
+
+/**
+ * If a span meets `condition` only together with its records, then one of them meets the result. With
+ * `includesNegated`, the same holds if a span fails `condition` only together with its records. Returns null if no
+ * record can have that effect.
+ */
+export function toRecordCondition(
+  condition: SpanCondition | TraceCondition,
+  { includesNegated = false } = {},
+): SpanCondition | null {
+  const listTests = (operand: SpanCondition | TraceCondition, isNegated: boolean): SpanCondition[] => {
+    switch (operand.kind) {
+      case 'and':
+      case 'or':
+        return operand.operands.flatMap((nested) => listTests(nested, isNegated));
+      case 'not':
+        return listTests(operand.operands, !isNegated);
+      case 'some':
+      case 'none':
+        return listTests(operand.spans, isNegated !== (operand.kind === 'none'));
+      case 'checked':
+        return operand === everyRecord
+          ? [everyRecord]
+          : operand.records === undefined
+            ? []
+            : listTests(operand.records, false);
+      case 'attribute':
+        return isNegated && !includesNegated ? [] : [operand];
+      case 'text':
+        // The speaker of a message can depend on the span.
+        return isNegated && !includesNegated ? [] : [{ kind: 'text', text: operand.text }];
+      default:
+        return [];
+    }
+  };
+  const tests = listTests(condition, false);
+  if (tests.includes(everyRecord)) return everyRecord;
+  return tests.length > 1 ? { kind: 'or', operands: tests } : (tests[0] ?? null);
+}
+
+/** Returns a condition that a span meets by itself if it meets `condition` together with any records. */
+export function withoutRecordTests(condition: SpanCondition, isNegated = false): SpanCondition {
+  switch (condition.kind) {
+    case 'and':
+    case 'or':
+      return { ...condition, operands: condition.operands.map((operand) => withoutRecordTests(operand, isNegated)) };
+    case 'not':
+      return { kind: 'not', operands: withoutRecordTests(condition.operands, !isNegated) };
+    default:
+      if (toRecordCondition(condition) === null) return condition;
+      return { kind: isNegated ? 'or' : 'and', operands: [] };
+  }
+}

@@ -1,0 +1,76 @@
+/**
+ * The log records on which the result of a span scan depends (rule S6 in docs/protocol.md). A scan visits each span
+ * once, so it loads these records first, and joins them to their spans as it goes. Records without a span are ignored,
+ * because a scan counts spans.
+ */
+import { QuorateError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
+import { traceIdBytes } from '../../otlp/constants.ts';
+import { RecordJoiner } from '../../otlp/logs/record-joiner.ts';
+import { projectRecord } from '../../otlp/logs/project-record.ts';
+import { recordScopeMarker } from '../../otlp/logs/stored-record.ts';
+import type { SpanCondition } from '../language/query.ts';
+import type { BlockAddress, ReadView } from '../read-view.ts';
+import type { TimeRangeNs } from '../time-range.ts';
+import type { CandidateBlock } from './candidate-blocks.ts';
+import type { SpanVisitor } from './span-slice.ts';
+
+export interface RecordOverlay {
+  readonly joiner: RecordJoiner;
+  /** Whether a block may hold a span of one of the records. */
+  readonly affects: (block: Pick<CandidateBlock, 'window' | 'index'>) => boolean;
+}
+
+/** The scan that finds the records. */
+export interface RecordSource {
+  readonly condition: SpanCondition;
+  readonly time: TimeRangeNs;
+  readonly findCandidates: (window: CandidateBlock['window']) => Promise<CandidateBlock[]>;
+  readonly visit: (blocks: readonly CandidateBlock[], visitRecord: SpanVisitor) => Promise<void>;
+}
+
+/** With more traces, finding their blocks in the index takes longer than assuming that every block is affected. */
+const maxLookups = 2_000;
+/** The joiner's memory for one record, in addition to its bytes. */
+const recordOverheadBytes = 400;
+const noScope = { resourceBytes: new Uint8Array(0), scopeBytes: recordScopeMarker };
+
+/** Resolves with null if no record matches. Rejects with `unavailable` if there are too many. */
+export async function loadRecordOverlay(view: ReadView, source: RecordSource): Promise<RecordOverlay | null> {
+  const joiner = new RecordJoiner({ mergesExceptions: false });
+  const traceIds = new Set<string>();
+  const keys = listAttributeKeys(source.condition);
+  let memoryBytes = 0;
+  const addRecord: SpanVisitor = (_, bytes, { start, end, traceIdOffset }) => {
+    const record = projectRecord(bytes.subarray(start, end), keys);
+    memoryBytes += 2 * record.length + recordOverheadBytes;
+    if (memoryBytes > limits.joinedRecordBytesMax)
+      throw new QuorateError(
+        'unavailable',
+        'too many log records match to count their spans: use a more specific query or a later start time',
+        { limit: 'joinedRecordBytesMax' },
+      );
+    joiner.add(noScope, record);
+    if (traceIds.size <= maxLookups) traceIds.add(bytes.toString('hex', traceIdOffset, traceIdOffset + traceIdBytes));
+  };
+  const deadlineMs = view.clock.monotonicMs() + limits.searchStreamMs;
+  for (const window of view.windows(source.time, 'records')) {
+    if (view.clock.monotonicMs() >= deadlineMs)
+      throw new QuorateError('unavailable', 'query timed out while reading log records: use a later start time');
+    await source.visit(await source.findCandidates(window), addRecord);
+  }
+  if (joiner.isEmpty) return null;
+  if (traceIds.size > maxLookups) return { joiner, affects: () => true };
+  const blocks = new Set<string>();
+  const toKey = ({ source: { log }, index }: BlockAddress): string => `${log} ${index}`;
+  for (const traceId of traceIds)
+    for (const block of await view.findBlocks(Buffer.from(traceId, 'hex'))) blocks.add(toKey(block));
+  return { joiner, affects: ({ window, index }) => blocks.has(toKey({ source: window, index })) };
+}
+
+/** Returns the attributes that a condition from `toRecordCondition` reads, or null if it may read any part. */
+function listAttributeKeys(condition: SpanCondition): ReadonlySet<string> | null {
+  const tests = condition.kind === 'or' ? condition.operands : [condition];
+  const keys = tests.flatMap((test) => (test.kind === 'attribute' && test.key !== null ? [test.key] : []));
+  return keys.length === tests.length ? new Set(keys) : null;
+}
