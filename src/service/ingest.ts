@@ -127,12 +127,9 @@ export class IngestBatcher {
    * with `bad-request` if the request is malformed, in which case nothing is stored. Rejects with `unavailable` if the
    * outcome is unknown, no later than the write deadline, regardless of the queue length.
    */
-  async write(request: Uint8Array, origin: ExportOrigin = {}): Promise<WriteResult> {
+  write(request: Uint8Array, origin: ExportOrigin = {}): Promise<WriteResult> {
     const knownDeletionIndex = this.#options.getTombstones()?.newestIndex;
-    const walked = await this.#walkExport(request);
-    if (walked.scopes.some(isRecordScope))
-      throw new QuorateError('bad-request', 'the request contains stored log records: send logs to /v1/logs');
-    return this.#store({ request, walked }, origin, knownDeletionIndex);
+    return this.#store(this.#walkExport(request), origin, knownDeletionIndex);
   }
 
   /** Like `write`, for an ExportLogsServiceRequest. Rejects with `unavailable` below the format level for records. */
@@ -160,10 +157,11 @@ export class IngestBatcher {
   }
 
   async #store(
-    { request, walked }: ExportWithSpans,
+    parsedExport: ExportWithSpans | Promise<ExportWithSpans>,
     origin: ExportOrigin,
     knownDeletionIndex: LogIndex | undefined,
   ): Promise<WriteResult> {
+    const { request, walked } = await parsedExport;
     const { spanCount, rejected } = walked;
     const { redactor, executor } = this.#options;
     // Redact first, so that sensitive data never enters a block.
@@ -252,12 +250,17 @@ export class IngestBatcher {
     });
   }
 
-  async #walkExport(request: Uint8Array): Promise<WalkedExport> {
+  async #walkExport(request: Uint8Array): Promise<ExportWithSpans> {
     const spanLimits = this.#options.limits;
     try {
       const tombstones = this.#options.getTombstones();
-      if (request.length <= maxSyncWalkBytes) return walkExportSync(request, spanLimits, tombstones);
-      return await this.#options.executor.run(walkExport(request, spanLimits, tombstones));
+      const walked =
+        request.length <= maxSyncWalkBytes
+          ? walkExportSync(request, spanLimits, tombstones)
+          : await this.#options.executor.run(walkExport(request, spanLimits, tombstones));
+      if (walked.scopes.some(isRecordScope))
+        throw new QuorateError('bad-request', 'the request contains stored log records: send logs to /v1/logs');
+      return { request, walked };
     } catch (error) {
       if (error instanceof WireError)
         throw new QuorateError(
