@@ -344,7 +344,10 @@ export interface DeletionCoverage {
 }
 
 /** The response to `POST /api/v1/deletions`. */
-export interface DeletionResult extends Deletion, Partial<DeletionCoverage> {}
+export interface DeletionResult extends Deletion, Partial<DeletionCoverage> {
+  /** For a deletion by ID, whether the trace had spans or log records. Releases before 0.9.0 omit it. */
+  readonly found?: boolean;
+}
 
 /** The result of a dry run of a deletion. */
 export interface DeletionPreview extends Partial<DeletionCoverage> {

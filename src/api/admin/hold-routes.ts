@@ -15,7 +15,9 @@ export async function holdRoutes(
   const serve = createRouter(server, clock);
 
   const isStored = async (traceId: string): Promise<boolean> => {
-    const { trace, release } = await store.getScopedReadApi(null).read(Buffer.from(traceId, 'hex'), null);
+    const { trace, release } = await store
+      .getScopedReadApi(null)
+      .read(Buffer.from(traceId, 'hex'), null, { contents: 'both' });
     release();
     return trace !== null;
   };

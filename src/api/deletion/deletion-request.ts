@@ -44,6 +44,8 @@ export function parseDeletionCondition(
 /** The traces to delete, and the gaps of the search that found them. */
 export interface ResolvedDeletion extends Omit<DeletionCommand, 'by'> {
   readonly gaps: readonly DeletionGap[];
+  /** For a deletion by ID, whether the trace has spans or log records. */
+  readonly found?: boolean;
 }
 
 type FindMatches = (selection: DeletionCriteria) => AsyncGenerator<DeletionMatches, void, void>;
@@ -87,6 +89,7 @@ export async function resolveDeletion(
 ): Promise<ResolvedDeletion> {
   const traceIds = new TraceIdList();
   const totals = await collectTotals(accumulateMatches(find(selection), traceIds));
+  const idFields = traceId === null ? {} : { found: traceIds.size > 0 };
   // A trace that has expired from the cluster can still exist in backups, and only a tombstone removes it from the
   // backups.
   if (traceId !== null && traceIds.size === 0) traceIds.add([traceId]);
@@ -95,7 +98,7 @@ export async function resolveDeletion(
   );
   if (traceIds.size === 0 && totals.unfinished === undefined) throw noMatchError(coverage);
   if (confirmedCount === undefined || confirmedCount === traceIds.size || confirmedCount === totals.unfinished?.confirm)
-    return { traceIds: traceIds.bytes, spans: totals.spans, ticket, gaps: coverage.gaps };
+    return { traceIds: traceIds.bytes, spans: totals.spans, ticket, gaps: coverage.gaps, ...idFields };
   throw new QuorateError(
     'conflict',
     `nothing was deleted because the number of matching traces is ${traceIds.size}, not the confirmed ${confirmedCount}: preview the deletion again`,

@@ -10,7 +10,13 @@ import type { DeletionPreviewChunk, DeletionPreview, DeletionResult } from '../.
 import type { ApiOptions } from '../api-options.ts';
 import { ndjsonContentType, sendStream, onCancel } from '../http/streaming.ts';
 import type { DeletionBackend } from './deletion-backend.ts';
-import { accumulateMatches, collectTotals, resolveDeletion, pickTotals } from './deletion-request.ts';
+import {
+  accumulateMatches,
+  collectTotals,
+  type ResolvedDeletion,
+  resolveDeletion,
+  pickTotals,
+} from './deletion-request.ts';
 import { createRouter, checkServiceScope } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
 import { traceIdBytes } from '../../otlp/constants.ts';
@@ -45,7 +51,7 @@ export async function deletionRoutes(
 
   serve(routes.deleteTraces, async ({ body, query, principal, request }, reply): Promise<DeletionResult> => {
     const actor = principal.name === anonymousName ? null : principal.name;
-    const { gaps, ...resolvedDeletion } =
+    const { gaps, found, ...resolvedDeletion }: ResolvedDeletion =
       body instanceof Uint8Array
         ? { traceIds: body, spans: query.spans, ticket: query.ticket, gaps: [] }
         : await resolveDeletion(body, (selection) =>
@@ -58,7 +64,7 @@ export async function deletionRoutes(
     request.outcome = { traces: traceCount, spans: resolvedDeletion.spans };
     const deletion = await deletionBackend.deleteTraces({ ...resolvedDeletion, by: actor }, principal);
     request.outcome = { deletion: deletion.deletion, traces: traceCount, spans: resolvedDeletion.spans };
-    return { ...deletion, ...summarizeGaps([...gaps, ...readGaps(deletion)]) };
+    return { ...deletion, ...(found !== undefined && { found }), ...summarizeGaps([...gaps, ...readGaps(deletion)]) };
   });
 
   // The web UI calls this route to decide whether to show its delete button. Probing with a real deletion request would

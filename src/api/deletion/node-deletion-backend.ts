@@ -6,6 +6,7 @@ import type { FileFault } from '../../common/archive-faults.ts';
 import { createBugError, QuorateError } from '../../common/errors.ts';
 import type { Deletion, DeletionGap } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
+import { includePlaceholders } from '../../query/language/record-condition.ts';
 import type { TimeRangeNs } from '../../query/time-range.ts';
 import type { SearchService } from '../../service/searches.ts';
 import { findTracesToDelete } from '../../service/deletion/traces-to-delete.ts';
@@ -65,7 +66,7 @@ export function createNodeDeletionBackend({ archive, cluster, store, deletions, 
       const undrainedPeers = barrier.undrainedMembers.filter((id) => id !== store.id);
       for await (const { skippedFiles, hasExpired, ...batch } of findTracesToDelete(
         searches,
-        { query: plan.query, time },
+        { query: { ...plan.query, traces: includePlaceholders(plan.query.traces) }, time },
         signal,
       ))
         yield {

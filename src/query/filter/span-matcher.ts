@@ -61,7 +61,7 @@ export function compileSpanCondition(condition: SpanCondition): SpanMatcher {
 
 /** Tests a record without its resource and scope, which its span does not inherit. */
 function compileRecordPredicate(condition: SpanCondition): ReturnType<ScopePredicate> {
-  const recordCondition = toRecordCondition(condition);
+  const recordCondition = toRecordCondition(condition, { ignoresScope: true });
   const noBytes = new Uint8Array(0);
   return (
     recordCondition !== null && compile(recordCondition)(decodeScope({ resourceBytes: noBytes, scopeBytes: noBytes }))

@@ -49,6 +49,8 @@ export type SpanCondition =
       readonly projection?: SpanProjection;
       /** If `passes` reads the span's events: selects the log records that can change its result. */
       readonly records?: SpanCondition | undefined;
+      /** Lets a placeholder meet `operands` through its resource and scope. See `includePlaceholders`. */
+      readonly includesPlaceholders?: true;
     };
 
 export const everySpan: SpanCondition = { kind: 'and', operands: [] };

@@ -3,6 +3,7 @@
  * its span, so it can only make a test of attributes or text true, never false (rule S6 in docs/protocol.md).
  */
 import { everySpan, type SpanCondition, type TraceCondition } from './query.ts';
+import { splitByTraceIds } from './trace-id-conditions.ts';
 
 /** Selects all records. Unlike `everySpan`, it counts as a test of their content. */
 export const everyRecord: SpanCondition = { kind: 'checked', operands: everySpan, passes: () => true };
@@ -12,11 +13,11 @@ export const hasAttribute = (key: string): SpanCondition => ({ kind: 'attribute'
 /**
  * If a span meets `condition` only together with its records, then one of them meets the result. With
  * `includesNegated`, the same holds if a span fails `condition` only together with its records. Returns null if no
- * record can have that effect.
+ * record can have that effect. With `ignoresScope`, the result does not depend on a record's resource and scope.
  */
 export function toRecordCondition(
   condition: SpanCondition | TraceCondition,
-  { includesNegated = false } = {},
+  { includesNegated = false, ignoresScope = false } = {},
 ): SpanCondition | null {
   const listTests = (operand: SpanCondition | TraceCondition, isNegated: boolean): SpanCondition[] => {
     switch (operand.kind) {
@@ -29,6 +30,8 @@ export function toRecordCondition(
       case 'none':
         return listTests(operand.spans, isNegated !== (operand.kind === 'none'));
       case 'checked':
+        if (operand.includesPlaceholders === true)
+          return ignoresScope ? [everyRecord] : [operand, ...listTests(operand.operands, isNegated)];
         return operand === everyRecord
           ? [everyRecord]
           : operand.records === undefined
@@ -61,3 +64,30 @@ export function withoutRecordTests(condition: SpanCondition, isNegated = false):
       return { kind: isNegated ? 'or' : 'and', operands: [] };
   }
 }
+
+/**
+ * Returns a condition that is the same for spans, but that the placeholder for a missing span can also meet through the
+ * trace ID, resource or scope of its records. In a search, only their content counts.
+ */
+export function includePlaceholders(condition: TraceCondition): TraceCondition {
+  if (condition.kind === 'and' || condition.kind === 'or')
+    return { ...condition, operands: condition.operands.map(includePlaceholders) };
+  return condition.kind === 'some' ? { ...condition, spans: extendToPlaceholders(condition.spans) } : condition;
+}
+
+function extendToPlaceholders(condition: SpanCondition): SpanCondition {
+  const { ids, residual } = splitByTraceIds(condition);
+  const isKnown = isKnownForPlaceholders(condition);
+  if (condition.kind === 'or' && (ids.length > 0 || !isKnown))
+    return { kind: 'or', operands: condition.operands.map(extendToPlaceholders) };
+  if (!isKnown) return condition;
+  // Trace IDs must stay outside `checked`, so that the traces are still found through the index.
+  if (residual === null) return { kind: 'and', operands: [condition, everyRecord] };
+  return { kind: 'checked', operands: condition, passes: () => true, projection: {}, includesPlaceholders: true };
+}
+
+/** The name, status and duration of a missing span are unknown, and so is the absence of an attribute. */
+const isKnownForPlaceholders = (condition: SpanCondition): boolean =>
+  condition.kind === 'and' || condition.kind === 'or'
+    ? condition.operands.every(isKnownForPlaceholders)
+    : ['trace-id', 'service', 'version', 'attribute', 'text'].includes(condition.kind);

@@ -49,6 +49,7 @@ export interface LocalLogOptions {
 /** The number and size of a set of blocks. */
 export interface BlockTotals {
   readonly blocks: number;
+  /** Includes log records, so that a backlog of records is never reported as empty. */
   readonly spans: number;
   readonly bytes: number;
 }

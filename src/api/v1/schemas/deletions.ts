@@ -82,6 +82,12 @@ export const deletion = schemaFor<Deletion>()(
   }),
 );
 
-export const deletionResult = schemaFor<DeletionResult>()(deletion.extend(deletionCoverage.shape));
+export const deletionResult = schemaFor<DeletionResult>()(
+  deletion.extend(deletionCoverage.shape).extend(
+    object({
+      found: [boolean.optional(), 'For a deletion by ID, whether the trace had spans or log records.'],
+    }).shape,
+  ),
+);
 export const deletionList = object({ deletions: [z.array(deletion), 'The deletions, newest first.'] });
 export const deletionPermission = object({ allowed: [boolean, 'Whether this client may delete traces.'] });

@@ -63,7 +63,7 @@ export const traceDelete = defineCommand({
     const { complete: isComplete, gaps } = summarizeGaps(
       result.archive === null ? (result.gaps ?? []) : readGaps(result),
     );
-    if (result.spans > 0) printResult(result, isComplete);
+    if (result.found ?? result.spans > 0) printResult(result, isComplete);
     else
       process.stdout.write(
         `Trace ${traceId} was not found. Its ID was recorded as deletion ${result.deletion}, so the trace will be purged from backups and its new spans will be rejected. If you expected it to exist, check the ID.\n`,
@@ -161,7 +161,13 @@ function formatMatches({
   unfinished: unfinishedDeletion,
 }: DeletionPreview): string {
   const lines: string[] = [];
-  if (traces > 0) {
+  if (traces > 0 && spans === 0)
+    lines.push(
+      traces === 1
+        ? '1 trace matches. It has only log records, which will be deleted.'
+        : `${formatTraceCount(traces)} match. They have only log records, which will be deleted.`,
+    );
+  else if (traces > 0) {
     const matches = `${pluralize(matchingSpanCount, 'span')} in ${formatTraceCount(traces)} ${matchingSpanCount === 1 ? 'matches' : 'match'}.`;
     const subject =
       spans === 1 ? 'It' : `All ${pluralize(spans, 'span')} of ${traces === 1 ? 'this trace' : 'these traces'}`;
