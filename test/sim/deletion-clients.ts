@@ -7,7 +7,9 @@ import type { LogIndex } from '../../src/raft/types.ts';
 import { createSmallExport } from '../support/otlp-workload.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import type { ClientOptions, ClientTarget } from './client.ts';
+import { sendExport } from './export-request.ts';
 import { scanTraceIds } from './deleted-traces.ts';
+import type { RecordGenerator } from './log-records.ts';
 import type { SimRandom } from './platform/random.ts';
 
 /** A node's durable identity and commit index. */
@@ -18,6 +20,8 @@ export interface DurableNodeState {
 
 export interface DeletionClientsOptions extends ClientOptions {
   readonly random: SimRandom;
+  /** Null if the clients send no log records. */
+  readonly records: RecordGenerator | null;
   /** Waits for a response until the client's timeout. Resolves to null on a timeout or a rejection. */
   readonly awaitResponse: <Result>(target: ClientTarget, response: Promise<Result>) => Promise<Result | null>;
   /** Returns null if the node's disk is damaged or lost. */
@@ -26,7 +30,8 @@ export interface DeletionClientsOptions extends ClientOptions {
 
 interface TrackedTrace {
   readonly id: string;
-  readonly spanIds: string[];
+  /** For each span and log record that was sent, the attribute that identifies it. */
+  readonly attributes: { readonly key: 'span' | 'record'; readonly id: string }[];
   /**
    * Exempt from random deletion, so that it ages into old blocks and the archive. Faults delete it through `deleteNow`.
    */
@@ -122,9 +127,9 @@ export class DeletionClients {
     return this.#traces.length === 0 || random.below(2) === 0 ? undefined : random.pick(this.#traces);
   }
 
-  /** Sends more spans of an existing trace, or starts a new one. */
+  /** Sends more spans or log records of an existing trace, or starts a new one. */
   async #write(client: string, target: ClientTarget, existing: TrackedTrace | undefined): Promise<void> {
-    const { random, awaitResponse, recordOperation, scheduler } = this.#options;
+    const { random, records, awaitResponse, recordOperation, reportViolation, scheduler } = this.#options;
     const { traceId, spanIds, body } = createSmallExport(this.#spanRandom, {
       spans: 1 + random.below(3),
       hasIdAttribute: true,
@@ -132,15 +137,21 @@ export class DeletionClients {
     });
     const trace = existing ?? {
       id: traceId,
-      spanIds: [],
+      attributes: [],
       isLongLived: random.chance(longLivedShare),
       deletedBy: null,
       hiddenOn: new Set(),
     };
     if (existing === undefined) this.#traces.push(trace);
-    trace.spanIds.push(...spanIds);
+    const logs = records !== null && random.below(2) === 0 ? records.createExport(trace.id, spanIds) : null;
+    for (const id of logs?.spanIds ?? spanIds) trace.attributes.push({ key: logs === null ? 'span' : 'record', id });
+    const isDeleted = trace.deletedBy !== null;
     const startMs = scheduler.nowMs;
-    const result = await awaitResponse(target, target.store.write(body));
+    const result = await awaitResponse(target, sendExport(target.store, logs ?? { body }));
+    if (logs !== null && isDeleted && result?.mode === 'cp' && result.accepted > 0)
+      reportViolation(
+        `Y1: ${target.id} accepted log records of trace ${trace.id}, which entry ${trace.deletedBy} deleted`,
+      );
     recordOperation({
       client,
       node: target.id,
@@ -200,10 +211,10 @@ export class DeletionClients {
     const consistency = isStale ? 'stale' : 'linearizable';
     const isSearch = random.below(3) === 0;
     const result = isSearch
-      ? await this.#search(target, random.pick(trace.spanIds), consistency)
+      ? await this.#search(target, random.pick(trace.attributes), consistency)
       : await awaitResponse(
           target,
-          target.store.read(Buffer.from(trace.id, 'hex'), consistency).then((page) => {
+          target.store.read(Buffer.from(trace.id, 'hex'), consistency, { contents: 'both' }).then((page) => {
             page.release();
             return { isVisible: page.trace !== null };
           }),
@@ -226,11 +237,11 @@ export class DeletionClients {
 
   #search(
     target: ClientTarget,
-    spanId: string,
+    { key, id }: TrackedTrace['attributes'][number],
     consistency: 'stale' | 'linearizable',
   ): Promise<{ readonly isVisible: boolean } | null> {
-    const test = { kind: 'equals', text: spanId, isString: true } as const;
-    const traces = { kind: 'some', spans: { kind: 'attribute', key: 'span', test } } as const;
+    const test = { kind: 'equals', text: id, isString: true } as const;
+    const traces = { kind: 'some', spans: { kind: 'attribute', key, test } } as const;
     const request = { query: { traces, lastMs: null }, time: allTime, limit: 2, after: null, timeBudgetMs: 400 };
     const page = target.store.searches.readPage(request, consistency);
     return this.#options.awaitResponse(

@@ -1,9 +1,14 @@
 /** A log entry as the checkers see it on a simulated disk, whether or not it is packed. */
-import { minFormatLevelForRollups, getRequiredFormatLevel } from '../../src/raft/format-level.ts';
+import {
+  minFormatLevelForLogRecords,
+  minFormatLevelForRollups,
+  getRequiredFormatLevel,
+} from '../../src/raft/format-level.ts';
 import type { Configuration, Entry, EntryKind, LogIndex } from '../../src/raft/types.ts';
 import { BlockReader } from '../../src/store/blocks/block-reader.ts';
 import { decodeConfiguration } from '../../src/store/log/configuration-record.ts';
 import { decodeEntry, hashPayload } from '../../src/store/log/entry.ts';
+import { containsRecords } from './log-records.ts';
 import { simCodec } from './platform/codec.ts';
 
 export interface EntryOnDisk {
@@ -28,6 +33,7 @@ export interface EntryOnDisk {
 
 /** Blocks list their exports since the format level that introduced rollups, so the list identifies that level. */
 function getFormatLevel(entry: Pick<Entry, 'kind' | 'payload'>): number {
+  if (entry.kind === 'block' && containsRecords(entry.payload)) return minFormatLevelForLogRecords;
   const listsExports = entry.kind === 'block' && new BlockReader(entry.payload, simCodec).exportList.length > 0;
   return listsExports ? minFormatLevelForRollups : getRequiredFormatLevel(entry);
 }

@@ -21,10 +21,11 @@ const seeds = readPlantSeeds();
 const controls = new Map<string, Promise<SeedOutcome>>();
 
 /** Runs the seed without the bug. Many bugs share a seed, so each result is cached. */
-function runControl(seed: number, { modes, faultMs }: PlantedBug): Promise<SeedOutcome> {
-  const key = `${seed} ${modes} ${faultMs}`;
+function runControl(seed: number, { modes, records, faultMs }: PlantedBug): Promise<SeedOutcome> {
+  const key = `${seed} ${modes} ${records} ${faultMs}`;
   const outcome =
-    controls.get(key) ?? runSeed(seed, { ...(modes && { modes }), ...(faultMs !== undefined && { faultMs }) });
+    controls.get(key) ??
+    runSeed(seed, { records: records === true, ...(modes && { modes }), ...(faultMs !== undefined && { faultMs }) });
   controls.set(key, outcome);
   return outcome;
 }

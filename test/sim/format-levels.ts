@@ -2,7 +2,7 @@
  * Checks the invariants of a rolling upgrade to a binary that reads a newer format level (rule B4; invariants U1, U3
  * and U4). It observes only which binary each machine runs, what is on its disk, and which messages reach it.
  */
-import { type FormatRange, supportedFormatLevels } from '../../src/raft/format-level.ts';
+import { type FormatRange, minFormatLevelForLogRecords, supportedFormatLevels } from '../../src/raft/format-level.ts';
 import { getMessageFormatLevel } from '../../src/replication/transport/message-level.ts';
 import type { PeerMessage } from '../../src/replication/transport/transport.ts';
 import type { EntryOnDisk } from './entry-on-disk.ts';
@@ -12,18 +12,18 @@ import { assertInvariant } from './invariant-checker.ts';
 
 export const newFormats = supportedFormatLevels;
 const oldestSimulatedLevel = 2;
-/** One range for each earlier release, because an upgrade may skip some. */
-const oldFormats: readonly FormatRange[] = Array.from(
-  { length: supportedFormatLevels.newest - oldestSimulatedLevel },
-  (_, releasesBack) => ({
-    oldest: supportedFormatLevels.oldest,
-    newest: supportedFormatLevels.newest - 1 - releasesBack,
-  }),
-);
 
-/** Draws the binary from which a cluster is upgraded. About half of the clusters come from the previous level. */
-export const drawOldFormats = (random: SimRandom): FormatRange =>
-  random.pick(random.chance(0.4) ? oldFormats.slice(0, 1) : oldFormats);
+/**
+ * Draws the binary from which a cluster is upgraded. About half of the clusters come from the previous level, and the
+ * others skip releases. Level 8 adds only log records, so a run without them has nothing to upgrade at level 7.
+ */
+export function drawOldFormats(random: SimRandom, hasRecords: boolean): FormatRange {
+  const { oldest, newest } = supportedFormatLevels;
+  const levels = Array.from({ length: newest - oldestSimulatedLevel }, (_, index) => newest - 1 - index).filter(
+    (level) => hasRecords || level + 1 !== minFormatLevelForLogRecords,
+  );
+  return { oldest, newest: random.pick(random.chance(0.4) ? levels.slice(0, 1) : levels) };
+}
 
 /** Checks an entry that has become durable on `node`. */
 export function checkWrittenFormat(

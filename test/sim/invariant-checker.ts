@@ -26,6 +26,7 @@ import type { ConfigurationTracker } from './configuration-tracker.ts';
 import type { DiskView } from './disk-view.ts';
 import type { EntryOnDisk } from './entry-on-disk.ts';
 import type { ViolationMessage } from './invariants.ts';
+import { readRecordId } from './log-records.ts';
 import type { SimProcess } from './platform/process.ts';
 
 export class Violation extends Error {
@@ -85,7 +86,7 @@ export class InvariantChecker {
   /** IDs of all committed blocks. */
   readonly #blockIds = new Set<string>();
   readonly #blocks: { readonly index: LogIndex; readonly hash: string }[] = [];
-  /** The first committed block that holds each span. */
+  /** The first committed block that holds each span or log record. */
   readonly #firstBlocks = new Map<string, LogIndex>();
   /** The base of each committed trim, by its index. */
   readonly #trims = new Map<number, LogBase>();
@@ -210,12 +211,15 @@ export class InvariantChecker {
     return spanIds.filter((spanId) => (this.#firstBlocks.get(spanId) ?? Infinity) <= base);
   }
 
-  /** Finds span IDs by their protobuf tag and length, independently of the product's parser. Simulated frames are not compressed. */
+  /**
+   * Finds spans and log records by the protobuf tag and length of their span IDs, independently of the product's parser.
+   * Simulated frames are not compressed.
+   */
   #indexSpans({ index, payload }: Entry): void {
     const bytes = Buffer.from(payload.buffer, payload.byteOffset, payload.length);
     for (let offset = bytes.indexOf(spanIdPrefix); offset >= 0; offset = bytes.indexOf(spanIdPrefix, offset + 1)) {
       const start = offset + spanIdPrefix.length;
-      const spanId = bytes.toString('hex', start, start + spanIdBytes);
+      const spanId = readRecordId(bytes, start) ?? bytes.toString('hex', start, start + spanIdBytes);
       if (!this.#firstBlocks.has(spanId)) this.#firstBlocks.set(spanId, index);
     }
   }

@@ -74,6 +74,7 @@ export const invariants = {
   R10: 'A request that does not fit into the memory budget is rejected before its body is read. Every byte that a node retains was reserved first.',
   R11: 'A span that exceeds a limit is rejected entirely, and the response names the limit. The other spans of the request are stored. Nothing is truncated.',
   R12: 'An acknowledged span is in a committed block, and therefore on a majority of the disks.',
+  R13: 'Log records have the same guarantees as spans, in both modes. A lookup of records returns each of them once, and a lookup of spans returns none. Records never count as spans.',
 
   // Search
   Q1: 'A search finds exactly the traces that a scan of all spans would find. A summary never rules out a span that is in its block. Only blocks that are not summarized yet can hide spans, and only spans that start more than a minute after they were stored.',

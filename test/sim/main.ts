@@ -28,6 +28,7 @@ const { values } = parseArgs({
     jobs: { type: 'string' },
     nodes: { type: 'string' },
     modes: { type: 'boolean', default: false },
+    records: { type: 'string' },
     'fault-ms': { type: 'string' },
     only: { type: 'string' },
     timeline: { type: 'string' },
@@ -52,10 +53,13 @@ function getPositiveInteger(name: keyof typeof values): number | undefined {
 
 const nodes = getPositiveInteger('nodes');
 const faultMs = getPositiveInteger('fault-ms');
+if (![undefined, '0', '1'].includes(values.records))
+  throw new Error(`--records must be 0 or 1, got "${values.records}"`);
 /** Options that are fixed rather than drawn from the seed. */
 const fixedOptions = {
   ...(nodes === undefined ? {} : { nodes }),
   ...(values.modes ? { modes: true as const } : {}),
+  ...(values.records === undefined ? {} : { records: values.records === '1' }),
   ...(faultMs === undefined ? {} : { faultMs }),
 };
 const shrinkLimits = { maxRuns: 300, maxWallMs: 120_000 };

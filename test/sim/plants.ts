@@ -18,6 +18,8 @@ export interface PlantedBug extends Plant {
   readonly caughtBy: readonly InvariantName[];
   /** Set if the bug shows only in runs with mode switches. */
   readonly modes?: true;
+  /** Set if the bug shows only in runs with log records. The other bugs run without them. */
+  readonly records?: true;
   /** Duration of the fault phase; a minute by default. Later faults can mask the bug's effect. */
   readonly faultMs?: number;
 }
@@ -1122,5 +1124,45 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: '(entryIndex) => entryIndex > index',
     replace: '() => false',
     caughtBy: ['X13'],
+  },
+  {
+    id: 'records-before-level',
+    name: 'log records are accepted below their format level',
+    from: 'rule B4',
+    file: 'src/service/ingest.ts',
+    find: 'getFormatLevel() < minFormatLevelForLogRecords)',
+    replace: 'getFormatLevel() < 0)',
+    caughtBy: ['U3', 'U4'],
+    records: true,
+  },
+  {
+    id: 'records-in-rollups',
+    name: 'the summary of a block counts log records as spans',
+    from: 'rule S5',
+    file: 'src/store/blocks/summarizer.ts',
+    find: 'isRecordScope({ scopeBytes }) ? recordDeployment : ids.deployment',
+    replace: 'ids.deployment',
+    caughtBy: ['Q6'],
+    records: true,
+  },
+  {
+    id: 'records-not-searched',
+    name: 'a search does not scan the log records',
+    from: 'rule S1',
+    file: 'src/query/search/search.ts',
+    find: 'if (recordCondition === null) return;',
+    replace: 'if (recordCondition === null || residual !== null) return;',
+    caughtBy: ['Q4'],
+    records: true,
+  },
+  {
+    id: 'records-looked-up-as-spans',
+    name: 'a lookup of spans also returns log records',
+    from: 'invariant R13',
+    file: 'src/service/trace-store.ts',
+    find: 'permissions.select(contents);',
+    replace: "permissions.select(contents === 'spans' ? 'both' : contents);",
+    caughtBy: ['R13'],
+    records: true,
   },
 ];

@@ -27,6 +27,7 @@ export async function runPlantedBug(
 ): Promise<PlantedBugResult> {
   const { code, output } = await runPlanted(bug, 'test/sim/main.ts', [
     ...(bug.modes === true ? ['--modes'] : []),
+    ...['--records', bug.records === true ? '1' : '0'],
     ...(bug.faultMs === undefined ? [] : ['--fault-ms', String(bug.faultMs)]),
     ...(overrides.options ?? ['--seed', String(readPlantSeeds()[bug.id] ?? 1)]),
     ...(overrides.shouldShrink === true ? [] : ['--no-shrink']),

@@ -1,12 +1,14 @@
 /**
- * Simulated clients that check searches (invariants Q3 and Q4): a search for an acknowledged span finds its trace, and
- * pages fetched from different nodes contain every trace once. Expired spans may be missing.
+ * Simulated clients that check searches (invariants Q3 and Q4): a search for an acknowledged span or log record finds
+ * its trace, and pages fetched from different nodes contain every trace once. Expired spans may be missing.
  */
-import type { TraceCondition } from '../../src/query/language/query.ts';
+import type { SpanCondition, TraceCondition } from '../../src/query/language/query.ts';
 import type { TraceSummary } from '../../src/query/filter/trace-matcher.ts';
 import type { Consistency } from '../../src/service/consistency.ts';
 import type { SearchService, SearchPageRequest } from '../../src/service/searches.ts';
 import type { ClientOptions, ClientTarget } from './client.ts';
+import { type Contents, toSetName } from './export-request.ts';
+import type { RecordGenerator } from './log-records.ts';
 import type { SimRandom } from './platform/random.ts';
 
 export interface SearchClientsOptions extends ClientOptions {
@@ -15,6 +17,9 @@ export interface SearchClientsOptions extends ClientOptions {
   readonly awaitResponse: <Result>(target: ClientTarget, response: Promise<Result>) => Promise<Result | null>;
   /** The IDs of all spans that were sent, by trace. */
   readonly sent: ReadonlyMap<string, readonly string[]>;
+  /** The same for log records. */
+  readonly sentRecords: ReadonlyMap<string, readonly string[]>;
+  readonly records: RecordGenerator | null;
   /** Returns those of the given spans that have expired by now. */
   readonly filterExpired: (spanIds: readonly string[]) => readonly string[];
 }
@@ -35,13 +40,18 @@ interface SearchResult {
 
 const allTime = { fromNs: 0n, toNs: (1n << 64n) - 1n };
 const anyTrace: TraceCondition = { kind: 'some', spans: { kind: 'and', operands: [] } };
+const hasId = (key: string, id: string): SpanCondition => ({
+  kind: 'attribute',
+  key,
+  test: { kind: 'equals', text: id, isString: true },
+});
 /** Every page makes progress, so a search over a few dozen traces ends well before this. */
 const maxPages = 500;
 
 export class SearchClients {
   readonly #options: SearchClientsOptions;
-  /** The spans that every linearizable search must find from now on, by trace. */
-  readonly #committed = new Map<string, Set<string>>();
+  /** The spans and records that every linearizable search must find from now on, by trace. */
+  readonly #committed = { spans: new Map<string, Set<string>>(), records: new Map<string, Set<string>>() };
   readonly counts = { searches: 0, pagedSearches: 0 };
 
   constructor(options: SearchClientsOptions) {
@@ -49,9 +59,9 @@ export class SearchClients {
   }
 
   /** Records spans that were acknowledged to a client, or returned by a linearizable read. */
-  recordCommitted(trace: string, spanIds: Iterable<string>): void {
-    const committedIds = this.#committed.get(trace) ?? new Set();
-    this.#committed.set(trace, committedIds);
+  recordCommitted(trace: string, spanIds: Iterable<string>, contents: Contents): void {
+    const committedIds = this.#committed[contents].get(trace) ?? new Set();
+    this.#committed[contents].set(trace, committedIds);
     for (const spanId of spanIds) committedIds.add(spanId);
   }
 
@@ -72,20 +82,28 @@ export class SearchClients {
     return targets[this.#options.random.below(Math.max(1, targets.length))];
   }
 
-  /** Searches for a span by an attribute that no other span has. */
+  /** Searches for a span by an attribute that only this span, or only one of its log records, has. */
   async #findSpan(client: string, target: ClientTarget): Promise<void> {
-    const { random, apObserver, sent, filterExpired, reportViolation } = this.#options;
+    const { random, apObserver, records, filterExpired, reportViolation } = this.#options;
+    const contents = records !== null && random.below(2) === 0 ? 'records' : 'spans';
+    const [sent, key] = contents === 'spans' ? [this.#options.sent, 'span'] : [this.#options.sentRecords, 'record'];
     // Prefer a trace that is still growing.
     const traces = [...sent.keys()].slice(random.below(3) === 0 ? 0 : -4);
     const trace = traces[random.below(Math.max(1, traces.length))] ?? '';
     const spanIds = sent.get(trace) ?? [];
     if (spanIds.length === 0) return;
     const spanId = random.pick(spanIds);
-    const isCommitted = this.#committed.get(trace)?.has(spanId) === true;
+    const isCommitted = this.#committed[contents].get(trace)?.has(spanId) === true;
     const start = apObserver?.beginRead();
-    const test = { kind: 'equals', text: spanId, isString: true } as const;
-    const condition: TraceCondition = { kind: 'some', spans: { kind: 'attribute', key: 'span', test } };
     const requestedConsistency = apObserver === null || random.below(4) === 0 ? 'linearizable' : null;
+    // If the span of a record must be visible too, require one span to have the attributes of both.
+    const ownerId = requestedConsistency === null ? undefined : records?.getSpanId(spanId);
+    const ownerIds = ownerId !== undefined && this.#committed.spans.get(trace)?.has(ownerId) === true ? [ownerId] : [];
+    const operands = [hasId(key, spanId), ...ownerIds.map((id) => hasId('span', id))];
+    const condition: TraceCondition = {
+      kind: 'some',
+      spans: ownerIds.length === 0 ? hasId(key, spanId) : { kind: 'and', operands },
+    };
     const result = await this.#search(client, target, condition, {
       requestedConsistency,
       getOtherTargets: () => [],
@@ -93,21 +111,29 @@ export class SearchClients {
     });
     if (result === null) return;
     const [match, ...extraMatches] = result.traces;
-    const description = `a search for span ${spanId} of trace ${trace} on ${target.id}`;
+    const description = `a search for ${key} ${spanId} of trace ${trace} on ${target.id}`;
     if (extraMatches.length > 0 || (match !== undefined && match.traceId !== trace))
       return reportViolation(`Q1: ${description} finds ${result.traces.map(({ traceId }) => traceId).join(', ')}`);
     const { consistency, undrainedMembers, epoch } = result;
-    const isFound = match !== undefined || filterExpired([spanId]).length > 0;
+    const isFound = match !== undefined || filterExpired([spanId, ...ownerIds]).length > 0;
     if (consistency === 'linearizable') {
       if (!isFound && isCommitted)
-        return reportViolation(`Q4: ${description} finds nothing, but the span was acknowledged before`);
-      if (match !== undefined) this.recordCommitted(trace, [spanId]);
+        return reportViolation(`Q4: ${description} finds nothing, but the ${key} was acknowledged before`);
+      if (match !== undefined) this.recordCommitted(trace, [spanId], contents);
     }
     // A block can leave the local log between two pages, and is then above the index that the pages cover (rule S3).
     if (start === undefined || (consistency === 'stale' && result.pages > 1)) return;
     // Apply the AP read checks to this span only.
     const visibleIds = new Set((sent.get(trace) ?? []).filter((id) => id !== spanId || isFound));
-    apObserver?.checkRead({ trace, node: target.id, start, consistency, spanIds: visibleIds, undrainedMembers, epoch });
+    apObserver?.checkRead({
+      trace: toSetName(trace, contents),
+      node: target.id,
+      start,
+      consistency,
+      spanIds: visibleIds,
+      undrainedMembers,
+      epoch,
+    });
   }
 
   /**
@@ -122,7 +148,7 @@ export class SearchClients {
     const { random, filterExpired, reportViolation, sent, apObserver } = this.#options;
     // In the final check, the cluster may be in AP mode, but every local log has been replicated.
     const requestedConsistency = client === 'at last' && apObserver !== null ? null : 'linearizable';
-    const committedBefore = new Map([...this.#committed].map(([trace, spanIds]) => [trace, [...spanIds]]));
+    const committedBefore = new Map([...this.#committed.spans].map(([trace, spanIds]) => [trace, [...spanIds]]));
     const limit = 1 + random.below(8);
     const result = await this.#search(client, first, anyTrace, { requestedConsistency, getOtherTargets, limit });
     if (result === null) return null;

@@ -63,12 +63,13 @@ export async function shrink(
 }
 
 /** Returns the command that reproduces the run. */
-export function formatCommand({ seed, nodes, modes, faultMs, only }: SimulationOptions): string {
+export function formatCommand({ seed, nodes, modes, records, faultMs, only }: SimulationOptions): string {
   return [
     `make sim SEED=${seed}`,
     ...(nodes === undefined ? [] : [`NODES=${nodes}`]),
     ...(modes === undefined ? [] : ['MODES=1']),
     ...(faultMs === undefined ? [] : [`FAULT_MS=${faultMs}`]),
     ...(only === undefined ? [] : [`ONLY=${only.join(',') || 'none'}`]),
+    ...(records === undefined ? [] : [`RECORDS=${Number(records)}`]),
   ].join(' ');
 }

@@ -15,6 +15,7 @@ import { SimArchive } from './sim-archive.ts';
 import { PurgeChecker } from './purge-checker.ts';
 import { FaultAtlas } from './fault-atlas.ts';
 import type { ApObserver, ClientTarget } from './client.ts';
+import { toSetName } from './export-request.ts';
 import { CountedSpans } from './counted-spans.ts';
 import type { PackChange } from './disk-view.ts';
 import { checkReceivedFormat, checkWrittenFormat, drawOldFormats, newFormats } from './format-levels.ts';
@@ -47,6 +48,8 @@ export interface SimulationOptions {
   readonly nodes?: number;
   /** Forces a run with mode switches. By default, drawn from the seed. */
   readonly modes?: true;
+  /** Whether the clients also send log records. By default, drawn from the seed. */
+  readonly records?: boolean;
   /** Duration of the fault phase, in virtual milliseconds. */
   readonly faultMs?: number;
   /** Injects only the faults with these IDs, as shown in the verbose output. */
@@ -110,6 +113,7 @@ export const coverageMarks = [
   'told change',
   'archived file',
   'deleted trace',
+  'log record',
   'copy of a held trace',
   'pack',
   'skipped range',
@@ -177,6 +181,8 @@ const upgradeShare = 0.15;
 const largeBlocksShare = 0.1;
 /** Fraction of seeds in which the nodes pack their logs. */
 const packsShare = 0.8;
+/** Fraction of seeds in which the clients also send log records. */
+const recordsShare = 0.5;
 /** Allows for a partial pack to become due, for a blocked entry to be retried, and for the scrub. */
 const packingTimeoutMs = 2 * maxPackAfterMs + scrubTimeoutMs;
 const formatUpgradeTimeoutMs = 10_000;
@@ -191,6 +197,7 @@ class Simulation {
   readonly #retention: SimRetention;
   readonly #hasLargeBlocks: boolean;
   readonly #hasPacks: boolean;
+  readonly #hasRecords: boolean;
   readonly #archive: SimArchive;
   readonly #countedSpans = new CountedSpans();
   readonly #scheduler = new SimScheduler();
@@ -241,12 +248,13 @@ class Simulation {
     this.#retention = drawRetention(this.#random.fork('retention'));
     this.#hasLargeBlocks = this.#random.fork('blocks').chance(largeBlocksShare);
     this.#hasPacks = this.#random.fork('packs').chance(packsShare);
+    this.#hasRecords = options.records ?? this.#random.fork('records').chance(recordsShare);
     this.#isUpgrading = options.modes !== true && this.#random.fork('upgrade').chance(upgradeShare);
     const modeRandom = this.#random.fork('mode');
     const changesMode = options.modes === true || (!this.#isUpgrading && modeRandom.chance(modesShare));
     this.#initialMode = changesMode ? modeRandom.pick(modes) : 'cp';
     for (const id of ids) this.#nodes.push(this.#createNode(id, members.includes(id) ? members : [], links));
-    const oldFormat = drawOldFormats(this.#random.fork('release'));
+    const oldFormat = drawOldFormats(this.#random.fork('release'), this.#hasRecords);
     if (this.#isUpgrading) for (const node of this.#nodes.slice(0, size)) node.formats = oldFormat;
     this.#configurations = new ConfigurationTracker(members);
     this.#atlas = new FaultAtlas(this.#nodes, this.#configurations);
@@ -314,6 +322,7 @@ class Simulation {
       recordOperation: (operation) => this.#journal.add({ kind: 'client', ...operation }),
       countedSpans: this.#countedSpans,
       hasHolds: this.#archive.hasHolds,
+      hasRecords: this.#hasRecords,
       hasLargeBlocks: this.#hasLargeBlocks,
       getDurableState: (id) => {
         const node = this.#getNode(asNodeId(id));
@@ -542,6 +551,7 @@ class Simulation {
       ['told change', this.#workload.changes.counts.published > 0],
       ['archived file', this.#archive.fileCount > 0],
       ['deleted trace', this.#workload.deletions.counts.lookups > 0],
+      ['log record', this.#workload.counts.recordsRead > 0],
       ['copy of a held trace', this.#archive.heldCopyCount > 0],
       ['crash while packing', this.#nemesis.counts.has('crash while packing')],
     ];
@@ -598,11 +608,14 @@ class Simulation {
       await this.#retryFinalCheck(target, 'count spans', () => counters.countAll(target));
       await this.#retryFinalCheck(target, 'list its events', () => changes.checkEvents(target));
       await this.#retryFinalCheck(target, 'look for deleted traces', () => deletions.checkAllHidden(target));
-      for (const trace of this.#workload.traces) {
-        const read = (): Promise<ReadonlySet<string> | null> => this.#workload.read('at last', target, trace);
-        const spanIds = await this.#retryFinalCheck(target, `read trace ${trace}`, read);
-        if (isWholeCluster && spanIds !== null) this.#apChecker?.checkFinalRead(target.id, trace, spanIds);
-      }
+      for (const contents of this.#hasRecords ? (['spans', 'records'] as const) : (['spans'] as const))
+        for (const trace of this.#workload.traces) {
+          const setName = toSetName(trace, contents);
+          const read = (): Promise<ReadonlySet<string> | null> =>
+            this.#workload.read('at last', target, trace, contents);
+          const spanIds = await this.#retryFinalCheck(target, `read trace ${setName}`, read);
+          if (isWholeCluster && spanIds !== null) this.#apChecker?.checkFinalRead(target.id, setName, spanIds);
+        }
     }
     if (isWholeCluster) await this.#checkPurged(nodes);
     this.#throwIfFailed();

@@ -15,12 +15,14 @@ import type { HistoryRecorder } from '../support/history.ts';
 import { createSmallExport } from '../support/otlp-workload.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import type { ClientOptions, ClientTarget } from './client.ts';
+import { type Contents, type ExportRequest, sendExport, toSetName } from './export-request.ts';
 import type { SimRandom } from './platform/random.ts';
 import { CountClients } from './count-clients.ts';
 import type { CountedSpans } from './counted-spans.ts';
 import { DeletionClients, type DeletionClientsOptions } from './deletion-clients.ts';
 import { HoldClients } from './hold-clients.ts';
 import { ChangeClients } from './change-clients.ts';
+import { readRecordId, RecordGenerator } from './log-records.ts';
 import { SearchClients } from './search-clients.ts';
 
 export interface WorkloadOptions extends ClientOptions, Pick<DeletionClientsOptions, 'getDurableState'> {
@@ -32,6 +34,7 @@ export interface WorkloadOptions extends ClientOptions, Pick<DeletionClientsOpti
   readonly filterExpired: (spanIds: readonly string[], base?: LogIndex) => readonly string[];
   readonly countedSpans: CountedSpans;
   readonly hasHolds: boolean;
+  readonly hasRecords: boolean;
   /** See `SimNodeOptions`. */
   readonly hasLargeBlocks: boolean;
 }
@@ -57,12 +60,6 @@ const exportsPerTrace = 30;
 const maxThinkTimeMs = 60;
 const maxBurstGapMs = 12_000;
 
-export interface ExportRequest {
-  readonly trace: string;
-  readonly body: Uint8Array;
-  readonly spanIds: readonly string[];
-}
-
 export class SimWorkload {
   readonly #options: WorkloadOptions;
   readonly #spanRandom: SeededRandom;
@@ -70,6 +67,10 @@ export class SimWorkload {
   readonly #traces: string[] = [];
   /** The IDs of the spans that were sent, by trace. */
   readonly #spanIds = new Map<string, string[]>();
+  /** The IDs of the log records that were sent, by trace. */
+  readonly #recordIds = new Map<string, string[]>();
+  /** Null if the clients send no log records. */
+  readonly #records: RecordGenerator | null;
   readonly #growing: { id: string; exports: number }[] = [];
   /** Exports with an unknown outcome, which clients will resend. */
   readonly #pendingRetries: ExportRequest[] = [];
@@ -90,16 +91,20 @@ export class SimWorkload {
     staleReads: 0,
     splitExports: 0,
     refusedForSpace: 0,
+    recordsRead: 0,
   };
 
   constructor(options: WorkloadOptions) {
     this.#options = options;
     this.#spanRandom = new SeededRandom(options.random.below(2 ** 31));
+    this.#records = options.hasRecords ? new RecordGenerator(options.random.fork('records')) : null;
     this.searches = new SearchClients({
       ...options,
       random: options.random.fork('searches'),
       awaitResponse: (target, response) => this.#withTimeout(response.catch(ignoreRejection), null, target),
       sent: this.#spanIds,
+      sentRecords: this.#recordIds,
+      records: this.#records,
     });
     this.counters = new CountClients({
       ...options,
@@ -115,6 +120,7 @@ export class SimWorkload {
     this.deletions = new DeletionClients({
       ...options,
       random: options.random.fork('hidden'),
+      records: this.#records,
       awaitResponse: (target, response) => this.#withTimeout(response.catch(ignoreRejection), null, target),
     });
     this.#holds = new HoldClients({
@@ -204,7 +210,36 @@ export class SimWorkload {
     if (target === undefined) return;
     const { random } = this.#options;
     const retry = random.below(4) === 0 ? this.#pendingRetries.shift() : undefined;
-    await this.write(client, target, retry ?? this.nextRequest());
+    const request = retry ?? this.nextRequest();
+    if (this.#records === null || retry !== undefined || random.below(3) > 0) await this.write(client, target, request);
+    else
+      await this.#writeWithRecords(client, target, request, this.#records.createExport(request.trace, request.spanIds));
+  }
+
+  /** Sends the records before, with or after their spans, or without them. An acknowledged export may be resent too. */
+  async #writeWithRecords(
+    client: string,
+    target: ClientTarget,
+    spans: ExportRequest,
+    records: ExportRequest,
+  ): Promise<void> {
+    const { random } = this.#options;
+    const rounds = random.pick([
+      [[records], [spans]],
+      [[spans, records]],
+      [[spans], [records]],
+      [[records]],
+      [[records, spans], [records]],
+    ]);
+    for (const [round, requests] of rounds.entries()) {
+      const roundTarget = round === 0 ? target : this.#pick();
+      if (roundTarget === undefined || !this.#isRunning) return;
+      await Promise.all(requests.map((request) => this.write(client, roundTarget, request)));
+    }
+  }
+
+  #getSentIds(contents: Contents): Map<string, string[]> {
+    return contents === 'spans' ? this.#spanIds : this.#recordIds;
   }
 
   /** Returns the next export of a growing trace. Some exports are too large for a single block. */
@@ -224,14 +259,14 @@ export class SimWorkload {
   async write(client: string, target: ClientTarget, request: ExportRequest): Promise<boolean> {
     const { history, scheduler, onAcknowledged, recordOperation } = this.#options;
     const startMs = scheduler.nowMs;
-    const sent = this.#spanIds.get(request.trace) ?? [];
-    this.#spanIds.set(request.trace, sent);
+    const { contents = 'spans' } = request;
+    const setName = toSetName(request.trace, contents);
+    const sent = this.#getSentIds(contents).get(request.trace) ?? [];
+    this.#getSentIds(contents).set(request.trace, sent);
     sent.push(...request.spanIds.filter((spanId) => !sent.includes(spanId)));
-    const pendingAdds = request.spanIds.map((span) =>
-      history.add(`${client} through ${target.id}`, request.trace, span),
-    );
+    const pendingAdds = request.spanIds.map((span) => history.add(`${client} through ${target.id}`, setName, span));
     const outcome = await this.#withTimeout(
-      target.store.write(request.body).then(
+      sendExport(target.store, request).then(
         ({ mode }) => (mode === 'ap' ? ('alone' as const) : ('ok' as const)),
         (error: unknown) => {
           if (!(error instanceof QuorateError)) throw error;
@@ -251,8 +286,8 @@ export class SimWorkload {
       if (request.spanIds.length >= 30) this.counts.splitExports += 1;
       if (outcome === 'ok') {
         onAcknowledged(request.spanIds, target.id);
-        this.searches.recordCommitted(request.trace, request.spanIds);
-      } else this.#options.apObserver?.onLocalAck(target.id, request.trace, request.spanIds);
+        this.searches.recordCommitted(request.trace, request.spanIds, contents);
+      } else this.#options.apObserver?.onLocalAck(target.id, setName, request.spanIds);
     } else if (outcome === 'unknown') {
       this.counts.unknown += 1;
       this.#pendingRetries.push(request);
@@ -269,23 +304,31 @@ export class SimWorkload {
       random.below(6) === 0
         ? this.#traces[random.below(this.#traces.length)]
         : this.#growing[random.below(this.#growing.length)]?.id;
-    if (trace !== undefined) await this.read(client, target, trace);
+    const contents = this.#records !== null && random.below(3) === 0 ? 'records' : 'spans';
+    if (trace !== undefined) await this.read(client, target, trace, contents);
   }
 
   /**
-   * Reads a trace, linearizably if the mode allows. Returns its span IDs, including expired ones, or null if the read
-   * was rejected.
+   * Reads a trace, linearizably if the mode allows. Returns the IDs of its spans or records, including expired ones, or
+   * null if the read was rejected.
    */
-  async read(client: string, target: ClientTarget, trace: string): Promise<ReadonlySet<string> | null> {
+  async read(
+    client: string,
+    target: ClientTarget,
+    trace: string,
+    contents: Contents,
+  ): Promise<ReadonlySet<string> | null> {
     const { history, scheduler, recordOperation, apObserver, random } = this.#options;
     const startMs = scheduler.nowMs;
-    const pending = history.read(`${client} through ${target.id}`, trace, 'linearizable');
+    const setName = toSetName(trace, contents);
+    const pending = history.read(`${client} through ${target.id}`, setName, 'linearizable');
     const start = apObserver?.beginRead();
     const requestedConsistency = apObserver === null || random.below(4) === 0 ? 'linearizable' : null;
     const response = await this.#readPages(
       target,
       Buffer.from(trace, 'hex'),
       client === 'at last' && apObserver ? null : requestedConsistency,
+      contents,
     );
     this.counts.reads += 1;
     recordOperation({
@@ -297,16 +340,16 @@ export class SimWorkload {
     });
     if (response === null) return null;
     if (response.pages > 1) this.counts.pagedReads += 1;
-    const visibleIds = this.#includeExpired(trace, response, target);
+    const visibleIds = this.#includeExpired(trace, contents, response, target);
     const { consistency, undrainedMembers } = response;
     if (consistency === 'linearizable') {
       pending.complete(visibleIds);
-      this.searches.recordCommitted(trace, visibleIds);
+      this.searches.recordCommitted(trace, visibleIds, contents);
     } else this.counts.staleReads += 1;
     const spanIds = new Set(visibleIds);
     const { epoch } = target.store.cluster.mode;
     if (start !== undefined)
-      apObserver?.checkRead({ trace, node: target.id, start, consistency, spanIds, undrainedMembers, epoch });
+      apObserver?.checkRead({ trace: setName, node: target.id, start, consistency, spanIds, undrainedMembers, epoch });
     return spanIds;
   }
 
@@ -314,12 +357,23 @@ export class SimWorkload {
    * Returns what the read would have returned without expiry: it adds the spans committed at or below the read's base
    * (rule D3).
    */
-  #includeExpired(trace: string, { trace: bytes, base, expired }: AssembledTrace, target: ClientTarget): string[] {
-    const visibleIds = readSpanIds(bytes);
-    const expiredIds = base === 0 ? [] : this.#options.filterExpired(this.#spanIds.get(trace) ?? [], base);
+  #includeExpired(
+    trace: string,
+    contents: Contents,
+    { trace: bytes, base, expired }: AssembledTrace,
+    target: ClientTarget,
+  ): string[] {
+    const { filterExpired, reportViolation } = this.#options;
+    const { [contents]: visibleIds, ...others } = readIds(bytes);
+    if (Object.values(others).flat().length > 0 || new Set(visibleIds).size < visibleIds.length)
+      reportViolation(`R13: a lookup of the ${contents} of ${trace} on ${target.id} has duplicates or other contents`);
+    if (contents === 'records') this.counts.recordsRead += visibleIds.length;
+    const listExpired = (listed: Contents): readonly string[] =>
+      base === 0 ? [] : filterExpired(this.#getSentIds(listed).get(trace) ?? [], base);
+    const expiredIds = listExpired(contents);
     if (expired) this.counts.expiredReads += 1;
-    if (expired && expiredIds.length === 0)
-      this.#options.reportViolation(`R6: ${target.id} says that part of ${trace} has expired, but none of it has`);
+    if (expired && listExpired('spans').length + listExpired('records').length === 0)
+      reportViolation(`R6: ${target.id} says that part of ${trace} has expired, but none of it has`);
     return [...visibleIds, ...expiredIds.filter((spanId) => !visibleIds.includes(spanId))];
   }
 
@@ -331,6 +385,7 @@ export class SimWorkload {
     target: ClientTarget,
     traceId: Uint8Array,
     requestedConsistency: Consistency | null,
+    contents: Contents,
   ): Promise<AssembledTrace | null> {
     const pages: Uint8Array[] = [];
     const undrainedMembers = new Set<string>();
@@ -340,7 +395,7 @@ export class SimWorkload {
     let expired = false;
     do {
       const page: TraceReadResult | null = await this.#withTimeout(
-        target.store.read(traceId, requestedConsistency, { after }).catch(ignoreRejection),
+        target.store.read(traceId, requestedConsistency, { after, contents }).catch(ignoreRejection),
         null,
         target,
       );
@@ -392,10 +447,14 @@ function ignoreRejection(error: unknown): null {
 }
 
 /** TracesData and ExportTraceServiceRequest have the same wire format. */
-function readSpanIds(trace: Uint8Array): string[] {
+function readIds(trace: Uint8Array): Record<Contents, string[]> {
   const { spanCount, spans } = walkExportSync(trace, limits);
-  return Array.from({ length: spanCount }, (_, span) => {
-    const offset = spans.spanIdOffset[span] ?? 0;
-    return Buffer.from(trace.subarray(offset, offset + 8)).toString('hex');
-  });
+  const bytes = Buffer.from(trace.buffer, trace.byteOffset, trace.length);
+  const ids: Record<Contents, string[]> = { spans: [], records: [] };
+  for (const offset of spans.spanIdOffset.subarray(0, spanCount)) {
+    const recordId = readRecordId(bytes, offset);
+    if (recordId === null) ids.spans.push(bytes.toString('hex', offset, offset + 8));
+    else ids.records.push(recordId);
+  }
+  return ids;
 }
