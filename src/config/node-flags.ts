@@ -263,13 +263,14 @@ const redactionSettings = {
   'redact-prompts': {
     placeholder: '',
     description:
-      'Removes all text from GenAI spans before they are stored, including error messages and custom attributes. Numbers and the names of models, agents, tools, users and conversations are kept. See agents.md.',
+      'Removes all text from GenAI spans and from all log records before they are stored, including error messages and custom attributes. Numbers and the names of models, agents, tools, users and conversations are kept. See agents.md.',
     parse: createBooleanParser('redact-prompts'),
     default: 'false',
   },
   'redact-keep': {
     placeholder: 'KEY,...',
-    description: 'Additional attributes that --redact-prompts keeps on GenAI spans, for example tenant.id,app.*.',
+    description:
+      'Additional attributes that --redact-prompts keeps on GenAI spans and log records, for example tenant.id,app.*.',
     parse: parseAttributeNames,
     default: '<none>',
   },

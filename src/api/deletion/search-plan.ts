@@ -8,6 +8,7 @@
 import type { DeletionGap } from '../../common/api-types.ts';
 import { addressKeys } from '../../otlp/address-keys.ts';
 import { AttributeNames } from '../../otlp/attribute-names.ts';
+import { bodyKey } from '../../otlp/logs/stored-record.ts';
 import { maskCardNumbers } from '../../otlp/redaction/card-numbers.ts';
 import {
   computeRedactionHash,
@@ -143,7 +144,7 @@ export class DeletionSearchPlan {
     const passingConditions: SpanCondition[] = [];
     const undecidedConditions: SpanCondition[] = [];
     const isExistenceTest = condition.kind === 'attribute' && condition.test.kind === 'exists';
-    if (hashing !== 'none' && !isExistenceTest && !isDecidedByHash(condition)) {
+    if (hashing !== 'none' && !isExistenceTest && (!isDecidedByHash(condition) || this.#readsHashedBody(condition))) {
       this.#reportGap('hashed-attribute', name);
       undecidedConditions.push(withTest(condition, hashFormatTest));
     }
@@ -192,6 +193,11 @@ export class DeletionSearchPlan {
     return keys.some((key) => hasNestedRule(rules, key)) ? 'part' : 'none';
   }
 
+  /** The body of a log record is often a map, which is hashed as a whole, so its entries have no hashes of their own. */
+  #readsHashedBody(condition: ValueCondition): boolean {
+    return this.#hashedNames.has(Buffer.from(bodyKey)) && (getAttributeKeys(condition)?.includes(bodyKey) ?? true);
+  }
+
   /**
    * Lets a pattern read more of each value than it does in a search, and reports a gap if a value is longer than that.
    */
@@ -213,7 +219,7 @@ type PlanGapReason = keyof typeof gapMessageFormatters;
 
 const gapMessageFormatters = {
   'hashed-attribute': (names: string) =>
-    `The condition on ${names} cannot be checked against values that --redact-hash stores as a hash. Use key="exact value", without a pattern, prefix or comparison.`,
+    `The condition on ${names} cannot be checked against values that --redact-hash stores as a hash. Use key="exact value", without a pattern, prefix or comparison. The entries of a hashed map cannot be matched at all.`,
   'hash-key': (names: string) =>
     `The condition on ${names} was also checked against the hash of its value. Spans that were hashed with a different --redact-key-file are not found.`,
   'removed-attribute': (names: string) =>
@@ -245,9 +251,9 @@ function getAttributeKeys(condition: ValueCondition): readonly string[] | null {
 const getConditionName = (condition: ValueCondition): string =>
   condition.kind === 'attribute' ? (condition.key ?? anyAttribute) : `${condition.kind}:`;
 
-/** Whether a rule such as `login.password` names an entry of the map `key`. */
+/** Whether a rule such as `login.password` names an entry of the map `key`. Any rule can name an entry of a body. */
 const hasNestedRule = (rules: readonly string[], key: string): boolean =>
-  rules.some((rule) => rule.startsWith(`${key}.`));
+  rules.some((rule) => key === bodyKey || rule.startsWith(`${key}.`));
 
 const getExactValue = (condition: ValueCondition): string | null =>
   condition.kind !== 'text' && condition.test.kind === 'equals' ? condition.test.text : null;

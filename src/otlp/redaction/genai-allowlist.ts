@@ -13,6 +13,7 @@ import {
   allowedEventNames,
   labelNames,
   numericNames,
+  recordMetadataNames,
 } from './genai-names.ts';
 import { arrayTag, boolTag, doubleTag, elementTag, integerTag, keyTag, textTag, valueTag } from '../span-tags.ts';
 import { WireReader } from '../wire.ts';
@@ -44,6 +45,7 @@ const labelKeys = new AttributeNames(labelNames);
 const identifierKeys = new AttributeNames(identifierNames);
 const numericKeys = new AttributeNames(numericNames);
 const tokenCountKeys = new AttributeNames(genAiKeys.inputDetails);
+const recordMetadataKeys = new AttributeNames(recordMetadataNames);
 const contentKeys = new AttributeNames(contentNames);
 const evaluationKeys = new AttributeNames(['evaluations.*']);
 /** The conventions name these spans after the agent, whose name is kept anyway. */
@@ -137,6 +139,19 @@ function isAllowedArray(kind: AllowedStringKind, array: Uint8Array): boolean {
 /** Event names are often log messages or streamed tokens, so only names defined by a convention are kept. */
 export const isAllowedEventName = (name: Uint8Array): boolean =>
   allowedEvents.has(name) || (isGenAiName(name) && /^[\w.:-]{1,128}$/.test(decodeLatin1(name)));
+
+/** Whether the text has the form of an event name, a severity or an ID, and not that of a message. */
+export const isSingleWord = (text: Uint8Array): boolean =>
+  text.length <= maxNameBytes && /^[\w.:-]+$/.test(decodeLatin1(text));
+
+/** Whether a log record keeps this KeyValue in addition to those that `isAllowedAttribute` accepts. */
+export function isRecordMetadata(attribute: Uint8Array): boolean {
+  const [key, value, ...otherFields] = readFields(attribute);
+  if (key?.tag !== keyTag || value?.tag !== valueTag || otherFields.length > 0) return false;
+  if (!recordMetadataKeys.has(key.value)) return false;
+  const [text, ...otherValues] = readFields(value.value);
+  return text?.tag === textTag && otherValues.length === 0 && isSingleWord(text.value);
+}
 
 /**
  * Some SDKs name a span after its prompt, so a name is kept only if it is too short to be a sentence, or names an

@@ -4,10 +4,19 @@
  * The filter fails closed. It is driven by the OTLP schema, and a string field that has no rule here is removed, as is
  * any field that the schema does not define. Resources, other scopes and other spans lose only attributes that have
  * GenAI names.
+ *
+ * Every log record is filtered like a GenAI span. A record arrives without its span, so nothing shows that it does not
+ * belong to a model call, or that its body or exception message does not quote a prompt.
  */
 import type { AttributeNames } from '../attribute-names.ts';
 import { decodeLatin1 } from '../encoded-fields.ts';
-import { isAllowedAttribute, isAllowedEventName, isAllowedSpanName } from './genai-allowlist.ts';
+import {
+  isAllowedAttribute,
+  isAllowedEventName,
+  isAllowedSpanName,
+  isRecordMetadata,
+  isSingleWord,
+} from './genai-allowlist.ts';
 import { classifyAttribute, classifySpan, verdicts } from './genai-detection.ts';
 import { getExemptNames, type RedactionRules } from './redaction-rules.ts';
 import { keyValue, type MessageSchema, resourceSpans, scopeSpans, span } from '../schema.ts';
@@ -19,14 +28,15 @@ type Replacement = Uint8Array | null | undefined;
 type StringRule = (text: Uint8Array) => Replacement;
 
 type FieldRule =
-  | { readonly kind: 'number' | 'id' | 'attribute' }
+  | { readonly kind: 'number' | 'id' }
+  | { readonly kind: 'attribute'; readonly isInRecord: boolean }
   | { readonly kind: 'message'; readonly fields: FieldRules }
   | { readonly kind: 'text'; readonly replace: StringRule };
 
 /** Indexed by field number. */
 type FieldRules = readonly (FieldRule | undefined)[];
 
-const redactedName = Buffer.from('redacted');
+export const redactedName = Buffer.from('redacted');
 const maxIdBytes = 16;
 
 const keepString: StringRule = () => undefined;
@@ -42,7 +52,13 @@ const stringRules: Readonly<Record<string, StringRule>> = {
   'Event.name': (name) => (isAllowedEventName(name) ? undefined : redactedName),
 };
 
+const keepSingleWord: StringRule = (name) => (isSingleWord(name) ? undefined : redactedName);
+
+/** Both names of a stored record hold its event name, which identifies a type of event. */
+const recordStringRules: typeof stringRules = { 'Span.name': keepSingleWord, 'Event.name': keepSingleWord };
+
 const spanRules = compileRules(span);
+const recordRules = compileRules(span, true);
 const scopeRules = compileRules(scopeSpans);
 const resourceRules = compileRules(resourceSpans);
 
@@ -61,6 +77,11 @@ export class GenAiFilter {
     const verdict = hasGenAiScope ? verdicts.genAi : classifySpan(bytes, start, end);
     if (verdict === verdicts.ordinary) return null;
     return this.#filterMessage(spanRules, bytes.subarray(start, end), verdict === verdicts.genAi);
+  }
+
+  /** Filters a stored log record (../logs/stored-record.ts). */
+  filterRecord(record: Uint8Array): Uint8Array | null {
+    return this.#filterMessage(recordRules, record, true);
   }
 
   filterScope(scopeBytes: Uint8Array, isGenAi: boolean): Uint8Array | null {
@@ -105,6 +126,7 @@ export class GenAiFilter {
       case 'attribute':
         if (!isGenAi && classifyAttribute(message, start, end) === verdicts.ordinary) return undefined;
         if (isAllowedAttribute(message, start, end, this.#exemptNames)) return undefined;
+        if (rule.isInRecord && isRecordMetadata(message.subarray(start, end))) return undefined;
         this.#counts.removed += 1;
         return null;
       case 'message':
@@ -120,13 +142,14 @@ export class GenAiFilter {
   }
 }
 
-function compileRules(schema: MessageSchema): FieldRules {
+function compileRules(schema: MessageSchema, isInRecord = false): FieldRules {
+  const textRules = isInRecord ? recordStringRules : stringRules;
   const rules: (FieldRule | undefined)[] = [];
   for (const { number, name, type, message } of schema.fields) {
-    if (message === keyValue) rules[number] = { kind: 'attribute' };
-    else if (message !== null) rules[number] = { kind: 'message', fields: compileRules(message) };
+    if (message === keyValue) rules[number] = { kind: 'attribute', isInRecord };
+    else if (message !== null) rules[number] = { kind: 'message', fields: compileRules(message, isInRecord) };
     else if (type === 'string' || type === 'bytes')
-      rules[number] = { kind: 'text', replace: stringRules[`${schema.name}.${name}`] ?? removeString };
+      rules[number] = { kind: 'text', replace: textRules[`${schema.name}.${name}`] ?? removeString };
     else rules[number] = { kind: type === 'id' ? 'id' : 'number' };
   }
   return rules;

@@ -7,6 +7,7 @@
  */
 import { addressKeys } from '../address-keys.ts';
 import { genAiKeys, callKindKeys } from '../agents/genai-keys.ts';
+import { bodyKey, severityKey } from '../logs/stored-record.ts';
 
 const toNamespacePatterns = (namespaces: readonly string[]): string[] => namespaces.map((name) => `${name}.*`);
 
@@ -205,8 +206,16 @@ export const contentNames: readonly string[] = [
   ...['ai.response.text', 'ai.response.object', 'ai.response.reasoning', 'ai.response.toolCalls'],
   ...['langfuse.observation.input', 'langfuse.observation.output', 'langfuse.trace.input', 'langfuse.trace.output'],
   // Attributes of events.
-  ...['content', 'message', 'output', 'tool_calls'],
+  ...['content', 'message', 'output', 'tool_calls', bodyKey],
 ].flatMap((name) => [name, `${name}.*`]);
 
 /** Event names that are kept although they are outside the GenAI namespaces. */
 export const allowedEventNames: readonly string[] = ['exception'];
+
+/** Additional attributes that a log record keeps, provided that the value is a single word. */
+export const recordMetadataNames: readonly string[] = [
+  ...['event.name', severityKey],
+  // Codex and Claude Code, which also send numbers as strings.
+  ...['event.kind', 'call_id', 'success', 'decision', 'error_type', 'duration_ms', 'prompt_length', 'output_length'],
+  ...['input', 'output', 'cached', 'reasoning', 'tool'].map((kind) => `${kind}_token_count`),
+];

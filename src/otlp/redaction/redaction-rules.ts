@@ -16,7 +16,7 @@ export interface RedactionRules {
   readonly hashKey: Uint8Array;
   /** Whether card numbers are masked in all strings. */
   readonly cards: boolean;
-  /** Whether GenAI spans are reduced to their metadata (genai-filter.ts). */
+  /** Whether GenAI spans and all log records are reduced to their metadata (genai-filter.ts). */
   readonly prompts: boolean;
   /** Names of attributes that `prompts` keeps in addition to its allowlist. */
   readonly keep?: readonly string[];

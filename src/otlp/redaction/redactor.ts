@@ -9,12 +9,19 @@
 import { KiB } from '../../common/units.ts';
 import { AttributeNames } from '../attribute-names.ts';
 import { mayContainCardNumber, maskCardNumbers } from './card-numbers.ts';
-import { bodyKey, isRecordScope, recordScopeMarker, withoutRecordMarker } from '../logs/stored-record.ts';
+import {
+  bodyKey,
+  isRecordScope,
+  recordScopeMarker,
+  storedRecordTags,
+  withoutRecordMarker,
+} from '../logs/stored-record.ts';
 import { readFields, readFieldValues } from '../encoded-fields.ts';
 import { isGenAiScope } from './genai-detection.ts';
-import { GenAiFilter } from './genai-filter.ts';
+import { GenAiFilter, redactedName } from './genai-filter.ts';
 import { computeRedactionHash, type RedactionRules } from './redaction-rules.ts';
 import { keyValue, type MessageSchema, resourceSpans, scopeSpans, span as spanSchema } from '../schema.ts';
+import { eventAttributesTag, eventsTag, nameTag } from '../span-tags.ts';
 import { SpanFields } from '../span-fields.ts';
 import type { SpanTable } from '../span-table.ts';
 import { isPlainKeyValue } from '../structure-validator.ts';
@@ -52,6 +59,7 @@ const maxCachedHashes = 10_000;
 const maxCachedValueBytes = 256;
 const noBytes = new Uint8Array(0);
 const dot = Buffer.from('.');
+const eventNameKey = Buffer.from('event.name');
 const bodyPrefix = Buffer.from(`${bodyKey}.`);
 /** Field numbers of KeyValue, ArrayValue and AnyValue. */
 const keyField = 1;
@@ -104,7 +112,7 @@ export class Redactor {
         resources.get(resourceBytes) ??
         this.#redactBuffer(resourceSpans, genAiFilter?.filterResource(resourceBytes) ?? resourceBytes);
       resources.set(resourceBytes, resource);
-      const isGenAi = genAiFilter !== null && isGenAiScope(scopeBytes);
+      const isGenAi = genAiFilter !== null && (isRecord || isGenAiScope(scopeBytes));
       isGenAiByScope.push(isGenAi);
       const scope = this.#redactBuffer(scopeSpans, genAiFilter?.filterScope(scopeBytes, isGenAi) ?? scopeBytes);
       scopes.push({
@@ -126,8 +134,9 @@ export class Redactor {
         yield;
       }
       this.#isInRecord = isRecordScope(walked.scopes[spans.scope[row] as number] as Scope);
-      const filteredSpan =
-        genAiFilter?.filterSpan(request, start, end, isGenAiByScope[spans.scope[row] as number] === true) ?? null;
+      const filteredSpan = this.#isInRecord
+        ? this.#filterRecord(request.subarray(start, end))
+        : (genAiFilter?.filterSpan(request, start, end, isGenAiByScope[spans.scope[row] as number] === true) ?? null);
       const redactedSpan =
         filteredSpan === null
           ? this.#redactMessage(spanSchema, request, { start, end, path: noBytes })
@@ -137,6 +146,12 @@ export class Redactor {
     }
     if (changedSpans.size === 0) return { request, walked: { ...walked, scopes } };
     return this.#repack(request, { ...walked, scopes }, { changed: changedSpans, bytes: totalBytes });
+  }
+
+  /** Applies the rules that are specific to log records. Returns null if nothing changes. */
+  #filterRecord(record: Uint8Array): Uint8Array | null {
+    const renamed = this.#matchesRule(eventNameKey, 0, eventNameKey.length) ? redactCopiedEventName(record) : null;
+    return this.#genAiFilter?.filterRecord(renamed ?? record) ?? renamed;
   }
 
   /** Copies all spans, changed or not, into a new buffer and updates their offsets. */
@@ -306,6 +321,36 @@ export class Redactor {
 /** Returns the value of the last occurrence of a field, or empty bytes if it is absent. */
 const findLastValue = (message: Uint8Array, field: number): Uint8Array =>
   readFieldValues(message, makeTag(field, wireTypes.bytes)).at(-1) ?? noBytes;
+
+/**
+ * A stored record can have a copy of the attribute `event.name` as the name of its event, which a rule for that
+ * attribute must cover too. Returns null if there is no copy.
+ */
+function redactCopiedEventName(record: Uint8Array): Uint8Array | null {
+  const event = readFieldValues(record, eventsTag).at(-1) ?? noBytes;
+  const name = readFieldValues(event, storedRecordTags.eventName).at(-1) ?? noBytes;
+  const isCopy = readFieldValues(event, eventAttributesTag).some(
+    (attribute) =>
+      eventNameKey.equals(findLastValue(attribute, keyField)) &&
+      Buffer.compare(findLastValue(findLastValue(attribute, valueField), valueFields.text), name) === 0,
+  );
+  if (!isCopy) return null;
+  const renamed = replaceField(record, eventsTag, replaceField(event, storedRecordTags.eventName, redactedName));
+  // SDKs that send both the field and the attribute give them the same value.
+  return replaceField(renamed, nameTag, redactedName);
+}
+
+/** Replaces the value of a length-delimited field that occurs at most once. */
+function replaceField(message: Uint8Array, tag: number, value: Uint8Array): Uint8Array {
+  const field = readFields(message).find((candidate) => candidate.tag === tag);
+  if (field === undefined) return message;
+  const end = field.value.byteOffset + field.value.length - message.byteOffset;
+  return Buffer.concat([
+    message.subarray(0, field.fieldOffset),
+    encodeBytesField(tag >>> 3, value),
+    message.subarray(end),
+  ]);
+}
 
 /** Converts a value to a string, so that 42 and "42" have the same hash. A map is hashed in its encoded form. */
 function toHashInput(field: number, bytes: Uint8Array): Uint8Array {

@@ -5,6 +5,7 @@
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import type { DeletionGapReason } from '../../../src/common/api-types.ts';
 import type { RedactionRules } from '../../../src/otlp/redaction/redaction-rules.ts';
+import { toAnyValue } from '../../support/json-logs.ts';
 import { TestNode } from '../test-node.ts';
 import { previewDeletion, listBlockingReasons, postJson } from './deletion-client.ts';
 
@@ -17,6 +18,8 @@ interface Scenario {
   readonly rules: Partial<RedactionRules> | null;
   /** The attributes of each trace's only span, keyed by a trace name of at most 16 characters. */
   readonly traces: Readonly<Record<string, Attributes>>;
+  /** The body of each trace's only log record. */
+  readonly bodies?: Attributes;
   readonly rows: readonly Row[];
 }
 
@@ -164,6 +167,53 @@ const scenarios: Readonly<Record<string, Scenario>> = {
       ['operation:/Ada/', '', removed],
     ],
   },
+  '--redact and log records': {
+    rules: { remove: ['user.email'] },
+    traces: {},
+    bodies: { ada: { user: { email: 'ada@example.com' } }, bob: 'hello' },
+    rows: [
+      ['log.body=hello', 'bob', removed],
+      ['log.body=ada@example.com', '', removed],
+      ['-log.body=ada@example.com', '', removed],
+      ['text:ada@', '', removed],
+    ],
+  },
+  '--redact-hash and log records': {
+    rules: { hash: ['user.id'] },
+    traces: {},
+    bodies: { ada: { user: { id: '4711' } }, bob: 'hello' },
+    rows: [
+      ['log.body=4711', 'ada'],
+      ['log.body=hello', 'bob'],
+      ['log.body=47*', '', hashed],
+      ['text:4711', 'ada', hashed],
+    ],
+  },
+  '--redact-hash log.body': {
+    rules: { hash: ['log.body'] },
+    traces: {},
+    bodies: { ada: { greeting: 'hello' }, bob: 'hello' },
+    rows: [
+      ['log.body=hello', 'bob', hashed],
+      ['*=hello', 'bob', hashed],
+    ],
+  },
+  '--redact-cards and log records': {
+    rules: { cards: true },
+    traces: {},
+    bodies: { ada: { card } },
+    rows: [[`log.body=${card}`, '', masked]],
+  },
+  '--redact-prompts and log records': {
+    rules: { prompts: true },
+    traces: {},
+    bodies: { ada: 'Ada' },
+    rows: [
+      ['log.body=Ada', '', removed],
+      ['text:Ada', '', removed],
+      ['exception.message=Ada', '', removed],
+    ],
+  },
 };
 
 const createRules = (rules: Partial<RedactionRules>): RedactionRules => ({
@@ -197,11 +247,23 @@ async function storeTraces(node: TestNode, traces: Scenario['traces']): Promise<
   }
 }
 
-describe.each(Object.entries(scenarios))('with %s', (_, { rules, traces, rows }) => {
+async function storeRecords(node: TestNode, bodies: Attributes): Promise<void> {
+  for (const [name, body] of Object.entries(bodies)) {
+    const record = {
+      ...{ traceId: toTraceId(name), spanId: '1'.repeat(16), timeUnixNano: '1700000000000000000' },
+      ...{ eventName: 'note', body: toAnyValue(body) },
+    };
+    const request = { resourceLogs: [{ scopeLogs: [{ logRecords: [record] }] }] };
+    expect(await (await postJson(node, '/v1/logs', request)).json()).toEqual({});
+  }
+}
+
+describe.each(Object.entries(scenarios))('with %s', (_, { rules, traces, bodies = {}, rows }) => {
   let node: TestNode;
   beforeAll(async () => {
     node = await TestNode.start({ redaction: rules && createRules(rules) });
     await storeTraces(node, traces);
+    await storeRecords(node, bodies);
   });
   afterAll(() => node.stop());
 
