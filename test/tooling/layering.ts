@@ -89,6 +89,8 @@ const rules: Readonly<Record<string, ImportRule>> = {
       'src/otlp/span-tree.ts',
       'src/otlp/format-value.ts',
       'src/otlp/span-outcome.ts',
+      'src/otlp/logs/record-joiner.ts',
+      'src/otlp/logs/stored-record.ts',
     ],
     packages: [],
   },

@@ -4,6 +4,7 @@
  */
 import { formatDuration, pluralize } from '../../common/format.ts';
 import type { ModelUsage } from '../../common/api-types.ts';
+import { applyStepRecords } from '../../otlp/agents/conversation-step.ts';
 import type { ConversationStep, TraceSteps } from '../../otlp/agents/conversation.ts';
 import type { MessagePart } from '../../otlp/agents/messages.ts';
 import type { AttributeValue, DecodedSpan } from '../../otlp/read-trace.ts';
@@ -70,7 +71,10 @@ export class ConversationPage {
       const title = hasTitle
         ? []
         : ['', `Trace ${span.traceId}${conversationLabel} at ${formatIsoTime(startNs)}: ${usageSummary}.`];
-      const lines = [...title, ...this.#formatStep(step, span, { startNs, spansById, executedCallIds })];
+      const lines = [
+        ...title,
+        ...this.#formatStep(step, applyStepRecords(span, step), { startNs, spansById, executedCallIds }),
+      ];
       const length = lines.reduce((sum, line) => sum + line.length + 1, 0);
       if (this.#length + length > maxPageLength - reservedLength) {
         this.#nextStep = this.#stepCount;
@@ -159,6 +163,11 @@ export class ConversationPage {
     for (const { role, parts } of messages)
       for (const part of parts)
         addPart(lines, standardRoles.has(role) ? role : formatName(role), part, executedCallIds);
+    for (const { name, score, label, explanation } of step.evaluations)
+      lines.addText(
+        `Evaluation ${formatName(name)}`,
+        [score, label, explanation].filter((value) => value !== null).join(', '),
+      );
     this.#isTruncated ||= lines.isTruncated;
     return lines.toArray();
   }

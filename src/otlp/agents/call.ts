@@ -2,14 +2,16 @@
  * Interprets a span as a call to a model, a tool or an agent, independently of the SDK that recorded it. Shared with
  * the web UI, so it must not use Node.js APIs.
  */
-import type { Attributes, AttributeValue, DecodedSpan } from '../read-trace.ts';
+import { placeholderKey } from '../logs/record-joiner.ts';
+import type { AttributeValue, DecodedSpan } from '../read-trace.ts';
 import { findFirstValue, isMap, scalarToString, parseEmbeddedJson, type ValueMap } from './json-value.ts';
-import { parseIndexedMessages, type ChatMessage, parseMessages, parseToolResult } from './messages.ts';
+import { type GenAiEvent, isMessageEvent, readChoiceEvents, readInputEvents } from './message-events.ts';
+import { identifyMessage, parseIndexedMessages, type ChatMessage, parseMessages, parseToolResult } from './messages.ts';
 import { type CallKind, type GenAiField, genAiKeys, callKindKeys } from './genai-keys.ts';
 
 /** The span fields from which a call is read. */
 export type GenAiSpan = Pick<DecodedSpan, 'name' | 'attributes'> & {
-  readonly events: readonly { readonly name: string; readonly attributes: Attributes }[];
+  readonly events: readonly GenAiEvent[];
 };
 
 /** The description of a call, without its message content. */
@@ -78,10 +80,12 @@ export function readGenAiCall(span: GenAiSpan): GenAiCall | null {
 /** Like `readGenAiCall`, but skips the message content, which can be large. */
 export const readCallMetadata = (span: GenAiSpan): CallMetadata | null => extractMetadata(span, mergeAttributes(span));
 
-function extractMetadata({ name }: GenAiSpan, attributes: ValueMap): CallMetadata | null {
+function extractMetadata({ name, events }: GenAiSpan, attributes: ValueMap): CallMetadata | null {
   const readField = (field: GenAiField): AttributeValue => findFirstValue(attributes, genAiKeys[field]);
   const tokens = readTokens(readField);
-  const kind = detectCallKind(attributes) ?? (readField('tool') === null ? null : 'tool');
+  // Frameworks also put messages on spans that are not calls, so messages are evidence only if the span is missing.
+  const isLostModelCall = attributes.get(placeholderKey) === true && events.some(isMessageEvent);
+  const kind = detectCallKind(attributes) ?? (readField('tool') === null ? (isLostModelCall ? 'model' : null) : 'tool');
   if (kind === null && tokens.read + tokens.written === 0) return null;
   const entityName = scalarToString(attributes.get('traceloop.entity.name'));
   return {
@@ -223,11 +227,12 @@ function readInputMessages({ events }: GenAiSpan, attributes: ValueMap): ChatMes
     parseIndexedMessages(attributes, 'gen_ai.prompt', 'user') ??
     parseIndexedMessages(attributes, 'llm.input_messages', 'user') ??
     parseMessages(attributes.get('gen_ai.prompt') ?? null, 'user') ??
-    events.flatMap(({ name, attributes: eventAttributes }) => {
-      const role = /^gen_ai\.(system|user|assistant|tool)\.message$/.exec(name)?.[1];
-      return role === undefined ? [] : (parseMessages(new Map([['role', role], ...eventAttributes]), 'user') ?? []);
-    });
-  return [...instructions.map(({ parts }) => ({ role: 'system', parts })), ...input];
+    readInputEvents(events);
+  const systemMessages = instructions.map(({ parts }) => ({ role: 'system', parts }));
+  // The instructions can arrive both as an attribute and as a message.
+  const isRepeated = (message: ChatMessage): boolean =>
+    message.role === 'system' && systemMessages.some((other) => identifyMessage(other) === identifyMessage(message));
+  return [...systemMessages, ...input.filter((message) => !isRepeated(message))];
 }
 
 function readOutputMessages({ events }: GenAiSpan, attributes: ValueMap): ChatMessage[] {
@@ -237,9 +242,7 @@ function readOutputMessages({ events }: GenAiSpan, attributes: ValueMap): ChatMe
     parseIndexedMessages(attributes, 'llm.output_messages', 'assistant') ??
     parseMessages(attributes.get('gen_ai.completion') ?? null, 'assistant') ??
     readAiSdkResponse(attributes) ??
-    events
-      .filter(({ name }) => name === 'gen_ai.choice')
-      .flatMap((event) => parseMessages(new Map(event.attributes).get('message') ?? null, 'assistant') ?? [])
+    readChoiceEvents(events)
   );
 }
 

@@ -6,8 +6,12 @@
 import { statusCode } from '../constants.ts';
 import type { AttributeValue, DecodedSpan } from '../read-trace.ts';
 import { walkTree } from '../span-tree.ts';
+import { readAgentEvents } from './agent-events.ts';
 import { type GenAiCall, type GenAiSpan, readGenAiCall, type TokenCounts, type ToolUse } from './call.ts';
-import { type Evaluation, readEvaluations } from './evaluations.ts';
+import { type ConversationStep, createEmptyStep, mergeToolUse, type MutableStep } from './conversation-step.ts';
+import { readEvaluations, type ReportedEvaluation } from './evaluations.ts';
+import { type LocatedEvent, mergeEventSteps, type SpanStep } from './event-steps.ts';
+import { scalarToString } from './json-value.ts';
 import type { ChatMessage, MessagePart } from './messages.ts';
 import { findModelCalls, type ReportingSpan, sumTokens } from './model-calls.ts';
 
@@ -17,33 +21,7 @@ export type TracedSpan = GenAiSpan &
     'spanId' | 'parentSpanId' | 'startTimeUnixNano' | 'endTimeUnixNano' | 'droppedAttributesCount' | 'status'
   >;
 
-/** A model call or a tool call. Internal steps of frameworks are omitted. The API returns these fields as JSON. */
-export interface ConversationStep {
-  readonly spanId: string;
-  /** The path from the outermost agent to the acting one. Empty if the SDK names no agent. */
-  readonly agents: readonly string[];
-  readonly model: string | null;
-  /**
-   * The messages added since the previous model call, followed by the response. A tool result is moved to the tool's
-   * step, if there is one.
-   */
-  readonly said: readonly ChatMessage[];
-  /** The number of omitted messages from earlier turns. */
-  readonly earlier: number;
-  /**
-   * Set if the history of the previous call was altered. That history had `of` messages, and only the first `kept` of
-   * them were resent unchanged.
-   */
-  readonly rewritten: { readonly kept: number; readonly of: number } | null;
-  /** Null for a model call. */
-  readonly tool: ToolUse | null;
-  /** The tokens of this step alone. */
-  readonly tokens: TokenCounts;
-  /** The ID of the deepest failed span under this tool call. */
-  readonly failedBelow: string | null;
-  /** Evaluations of the response. An evaluation on an agent's span applies to that agent's last response. */
-  readonly evaluations: readonly Evaluation[];
-}
+export type { ConversationStep };
 
 export interface TraceSteps {
   readonly steps: readonly ConversationStep[];
@@ -55,14 +33,12 @@ export interface TraceSteps {
   readonly isPartial: boolean;
 }
 
-type MutableStep = { -readonly [Key in keyof ConversationStep]: ConversationStep[Key] };
-
 /** A span as seen during the depth-first traversal. */
 interface VisitedSpan extends ReportingSpan {
   readonly step: MutableStep | null;
   /** The step to which the tokens of this span are attributed. */
   readonly owner: MutableStep | null;
-  readonly evaluations: readonly Evaluation[];
+  readonly evaluations: readonly ReportedEvaluation[];
 }
 
 /** The state that a span inherits from its ancestors. */
@@ -110,17 +86,22 @@ export class ConversationReader {
     const contexts: AncestorContext[] = [];
     const visitedSpans: VisitedSpan[] = [];
     const toolCalls = new ToolCallTracker();
-    const steps: MutableStep[] = [];
+    const spanSteps: SpanStep[] = [];
+    const agentEvents: LocatedEvent[] = [];
     let isPartial = false;
     let conversation: string | null = null;
     for (const { span, depth } of walkTree(spans, ({ startTimeUnixNano }) => startTimeUnixNano)) {
       const parent = depth === 0 ? rootContext : (contexts[depth - 1] ?? rootContext);
       const call = readGenAiCall(span);
       const step = call === null ? null : this.#createStep(span, call, parent, toolCalls);
-      contexts[depth] = call === null ? parent : createChildContext(parent, span, call, step);
-      if (step !== null) steps.push(step);
-      const evaluations = call === null ? [] : readEvaluations(span);
-      const { name, startTimeUnixNano: startNs, endTimeUnixNano: endNs } = span;
+      const context = call === null ? parent : createChildContext(parent, span, call, step);
+      contexts[depth] = context;
+      const { spanId, name, startTimeUnixNano: startNs, endTimeUnixNano: endNs } = span;
+      if (step !== null) spanSteps.push({ step, startNs, requestId: readRequestId(span) ?? call?.responseId ?? null });
+      for (const event of readAgentEvents(span.events))
+        agentEvents.push({ event, spanId, spanStartNs: startNs, agents: context.agents });
+      // An evaluator can attach its record to any span.
+      const evaluations = readEvaluations(call === null ? { ...span, attributes: [] } : span);
       // Drop the messages, which can be large.
       const metadata = call && { ...call, tool: null, input: [], output: [] };
       const enclosingModelStep = parent.enclosingStep?.tool === null ? parent.enclosingStep : null;
@@ -151,7 +132,8 @@ export class ConversationReader {
     const modelCalls = findModelCalls(visitedSpans);
     for (const [step, stepCalls] of Map.groupBy(modelCalls, ({ spans: [span] }) => span.owner))
       if (step !== null) step.tokens = sumTokens(stepCalls);
-    return { steps, tokens: sumTokens(modelCalls), conversation, isPartial };
+    conversation ??= agentEvents.find(({ event }) => event.conversation !== null)?.event.conversation ?? null;
+    return { steps: mergeEventSteps(spanSteps, agentEvents), tokens: sumTokens(modelCalls), conversation, isPartial };
   }
 
   #createStep(
@@ -161,18 +143,7 @@ export class ConversationReader {
     toolCalls: ToolCallTracker,
   ): MutableStep | null {
     const { enclosingStep } = parent;
-    const step: MutableStep = {
-      spanId: span.spanId,
-      agents: getAgentPath(parent, span, call),
-      model: call.model,
-      tokens: sumTokens([]),
-      said: [],
-      earlier: 0,
-      rewritten: null,
-      tool: null,
-      failedBelow: null,
-      evaluations: [],
-    };
+    const step = createEmptyStep(span.spanId, getAgentPath(parent, span, call), call.model);
     if (call.tool !== null) {
       // Both the client and the server of a tool can report the same call.
       if (enclosingStep?.tool?.name === call.tool.name) {
@@ -227,6 +198,9 @@ export class ConversationReader {
   }
 }
 
+const readRequestId = ({ attributes }: TracedSpan): string | null =>
+  scalarToString(attributes.find(([key]) => key === 'request_id')?.[1]);
+
 function getAgentPath(
   { agents }: AncestorContext,
   { name }: TracedSpan,
@@ -247,13 +221,6 @@ function createChildContext(
   if (step === null) return context;
   return { ...context, enclosingStep: step, tool: step.tool === null ? parent.tool : { step, failedDepth: -1 } };
 }
-
-const mergeToolUse = (existing: ToolUse, other: ToolUse): ToolUse => ({
-  name: existing.name,
-  id: existing.id ?? other.id,
-  args: existing.args ?? other.args,
-  result: existing.result ?? other.result,
-});
 
 /**
  * Returns the system instructions and the messages from the last user prompt on. All others belong to earlier turns.
@@ -316,21 +283,36 @@ class ToolCallTracker {
   }
 }
 
-/** Attaches each evaluation to the last model response in the subtree of its span. */
+/**
+ * Attaches each evaluation to the response whose ID it names, or else to the last model response in the subtree of its
+ * span.
+ */
 function attachEvaluations(visitedSpans: readonly VisitedSpan[]): void {
-  for (const [index, { depth, evaluations }] of visitedSpans.entries()) {
-    if (evaluations.length === 0) continue;
-    let responseStep: MutableStep | null = null;
-    for (
-      let descendant = index;
-      descendant === index || (visitedSpans[descendant]?.depth ?? 0) > depth;
-      descendant += 1
-    ) {
-      const step = visitedSpans[descendant]?.step ?? null;
-      if (step?.tool === null) responseStep = step;
-    }
-    if (responseStep !== null) responseStep.evaluations = [...responseStep.evaluations, ...evaluations];
+  const stepsByResponseId = new Map<string | null, MutableStep>();
+  for (const { owner, metadata } of visitedSpans)
+    if (owner?.tool === null && metadata?.responseId) stepsByResponseId.set(metadata.responseId, owner);
+  const identifiedSteps = new Set(stepsByResponseId.values());
+  for (const [index, { evaluations }] of visitedSpans.entries()) {
+    const lastStep = evaluations.length === 0 ? null : findLastResponse(visitedSpans, index);
+    // An unknown ID names a response in another trace, unless the call did not report its ID.
+    const stepForUnknownId = lastStep !== null && identifiedSteps.has(lastStep) ? null : lastStep;
+    const evaluationsByStep = Map.groupBy(evaluations, ({ responseId }) =>
+      responseId === null ? lastStep : (stepsByResponseId.get(responseId) ?? stepForUnknownId),
+    );
+    for (const [step, reports] of evaluationsByStep)
+      if (step !== null) step.evaluations = [...step.evaluations, ...reports.map(({ evaluation }) => evaluation)];
   }
+}
+
+/** Returns the last model response in the subtree of a span, or else the response that encloses the span. */
+function findLastResponse(visitedSpans: readonly VisitedSpan[], index: number): MutableStep | null {
+  const { depth, owner } = visitedSpans[index] as VisitedSpan;
+  let responseStep = owner?.tool === null ? owner : null;
+  for (let descendant = index + 1; (visitedSpans[descendant]?.depth ?? 0) > depth; descendant += 1) {
+    const step = visitedSpans[descendant]?.step ?? null;
+    if (step?.tool === null) responseStep = step;
+  }
+  return responseStep;
 }
 
 function commonPrefixLength(previous: readonly number[], current: readonly number[]): number {

@@ -1,6 +1,6 @@
 /**
- * Reads the evaluations of a model response (by users, rules or other models) from span events and OpenInference
- * attributes.
+ * Reads the evaluations of a model response (by users, rules or other models) from span events, log records and
+ * OpenInference attributes.
  */
 import type { AttributeValue } from '../read-trace.ts';
 import type { GenAiSpan } from './call.ts';
@@ -15,10 +15,16 @@ export interface Evaluation {
   readonly explanation: string | null;
 }
 
+export interface ReportedEvaluation {
+  readonly evaluation: Evaluation;
+  /** The ID of the evaluated response, if the evaluator names it. */
+  readonly responseId: string | null;
+}
+
 const eventName = 'gen_ai.evaluation.result';
 const indexedKeyPattern = /^evaluations\.(\d+)\.evaluation\.(\w+)$/;
 
-export function readEvaluations({ attributes, events }: GenAiSpan): Evaluation[] {
+export function readEvaluations({ attributes, events }: GenAiSpan): ReportedEvaluation[] {
   const fieldsByIndex = new Map<string, Map<string, AttributeValue>>();
   for (const [key, value] of attributes) {
     const [, index, field] = indexedKeyPattern.exec(key) ?? [];
@@ -26,20 +32,28 @@ export function readEvaluations({ attributes, events }: GenAiSpan): Evaluation[]
     const existing = fieldsByIndex.get(index) ?? new Map<string, AttributeValue>();
     fieldsByIndex.set(index, existing.set(field, value));
   }
+  // An SDK can copy a record to a span event, which then has the same time.
+  const distinctEvents = new Map<string, ReportedEvaluation>();
+  for (const { name, attributes: eventAttributes, timeUnixNano } of events) {
+    if (name !== eventName) continue;
+    const fields = new Map(eventAttributes);
+    const report = {
+      evaluation: toEvaluation(fields, {
+        name: 'gen_ai.evaluation.name',
+        score: 'gen_ai.evaluation.score.value',
+        label: 'gen_ai.evaluation.score.label',
+        explanation: 'gen_ai.evaluation.explanation',
+      }),
+      responseId: scalarToString(fields.get('gen_ai.response.id')),
+    };
+    distinctEvents.set(`${timeUnixNano} ${JSON.stringify(report)}`, report);
+  }
   return [
-    ...events
-      .filter(({ name }) => name === eventName)
-      .map(({ attributes: eventAttributes }) =>
-        toEvaluation(new Map(eventAttributes), {
-          name: 'gen_ai.evaluation.name',
-          score: 'gen_ai.evaluation.score.value',
-          label: 'gen_ai.evaluation.score.label',
-          explanation: 'gen_ai.evaluation.explanation',
-        }),
-      ),
-    ...Array.from(fieldsByIndex.values(), (fields) =>
-      toEvaluation(fields, { name: 'name', score: 'score', label: 'label', explanation: 'explanation' }),
-    ),
+    ...distinctEvents.values(),
+    ...Array.from(fieldsByIndex.values(), (fields) => ({
+      evaluation: toEvaluation(fields, { name: 'name', score: 'score', label: 'label', explanation: 'explanation' }),
+      responseId: null,
+    })),
   ];
 }
 

@@ -28,6 +28,7 @@ export const genAiKeys = {
     'ai.telemetry.metadata.sessionId',
     'traceloop.association.properties.session_id',
     'langfuse.session.id',
+    'conversation.id',
   ],
   user: [
     'user.id',

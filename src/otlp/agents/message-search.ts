@@ -3,7 +3,8 @@
  * messages since the last user prompt are searched. A text therefore matches only in the turn that introduced it.
  */
 import type { AttributeValue } from '../read-trace.ts';
-import { type GenAiSpan, readGenAiCall } from './call.ts';
+import { readAgentEvents } from './agent-events.ts';
+import { type GenAiSpan, readGenAiCall, type ToolUse } from './call.ts';
 import { extractLastTurn } from './conversation.ts';
 import { isList, isMap } from './json-value.ts';
 import type { MessagePart } from './messages.ts';
@@ -14,19 +15,23 @@ export type Speaker = (typeof speakers)[number];
 
 /** Whether the call's messages contain `text`. A null `speakerFilter` matches any speaker. */
 export function containsMessageText(span: GenAiSpan, text: string, speakerFilter: Speaker | null): boolean {
-  const call = readGenAiCall(span);
-  if (call === null) return false;
   const contains = (value: AttributeValue): boolean => {
     if (typeof value === 'string') return value.includes(text);
     if (isMap(value)) return [...value].some(([key, inner]) => key.includes(text) || contains(inner));
     return isList(value) ? value.some(contains) : typeof value !== 'object' && String(value).includes(text);
   };
   const matchesSpeaker = (speaker: Speaker): boolean => speakerFilter === null || speakerFilter === speaker;
-  if (call.tool !== null)
-    return (
-      (matchesSpeaker('assistant') && contains(call.tool.args)) ||
-      (matchesSpeaker('tool') && contains(call.tool.result))
-    );
+  const matchesToolUse = ({ args, result }: ToolUse): boolean =>
+    (matchesSpeaker('assistant') && contains(args)) || (matchesSpeaker('tool') && contains(result));
+  const hasMatchingEvent = readAgentEvents(span.events).some((event) =>
+    event.kind === 'tool'
+      ? matchesToolUse(event.tool)
+      : matchesSpeaker(event.kind === 'prompt' ? 'user' : 'assistant') && contains(event.text),
+  );
+  if (hasMatchingEvent) return true;
+  const call = readGenAiCall(span);
+  if (call === null) return false;
+  if (call.tool !== null) return matchesToolUse(call.tool);
   return [...extractLastTurn(call.input).said, ...call.output].some(({ role, parts }) =>
     parts.some((part) => {
       const speaker = getSpeaker(role, part);

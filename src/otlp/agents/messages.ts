@@ -3,6 +3,7 @@
  * the AI SDK. The parts of a message take precedence over its role, because some senders give tool results the role
  * `user`.
  */
+import { formatValueAsJson } from '../format-value.ts';
 import type { AttributeValue } from '../read-trace.ts';
 import { findFirstValue, isList, isMap, scalarToString, parseEmbeddedJson, type ValueMap } from './json-value.ts';
 
@@ -21,6 +22,10 @@ export type MessagePart<Value = AttributeValue> =
   /** An image, audio or a document. `source` is its URL or its base64 content, or null if it was sent another way. */
   | { readonly kind: 'file'; readonly type: string; readonly source: string | null }
   | { readonly kind: 'other'; readonly value: Value };
+
+/** Returns a string that is equal for equal messages. */
+export const identifyMessage = ({ role, parts }: ChatMessage): string =>
+  formatValueAsJson([role, ...parts.map((part) => Object.values(part) as AttributeValue[])]);
 
 const roleAliases: ReadonlyMap<string, string> = new Map([
   ...['human', 'user'].map((name) => [name, 'user'] as const),

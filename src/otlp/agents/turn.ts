@@ -7,6 +7,7 @@ import type { AttributeValue, DecodedSpan } from '../read-trace.ts';
 import { computeDurationNs, hasFailed, describeFailure } from '../span-outcome.ts';
 import { formatValueAsJson } from '../format-value.ts';
 import type { ToolUse } from './call.ts';
+import { applyStepRecords } from './conversation-step.ts';
 import type { ConversationStep, TracedSpan, TraceSteps } from './conversation.ts';
 import type { ChatMessage, MessagePart } from './messages.ts';
 
@@ -27,7 +28,7 @@ export interface TurnsResponse {
   readonly truncated: boolean;
 }
 
-export interface TurnStep extends Omit<ConversationStep, 'said' | 'tool' | 'failedBelow'> {
+export interface TurnStep extends Omit<ConversationStep, 'said' | 'tool' | 'failedBelow' | 'record' | 'recordError'> {
   readonly startNs: string;
   readonly durationNs: string;
   /** The failure message. Null if the span succeeded. */
@@ -60,10 +61,12 @@ export function* toTurnSteps(
 }
 
 function toTurnStep(
-  { said: messages, tool, ...step }: ConversationStep,
-  span: TurnSpan,
+  conversationStep: ConversationStep,
+  enclosingSpan: TurnSpan,
   failedSpan: TurnSpan | undefined,
 ): TurnStep {
+  const { said: messages, tool, record: _record, recordError: _recordError, ...step } = conversationStep;
+  const span = applyStepRecords(enclosingSpan, conversationStep);
   return {
     ...step,
     startNs: String(span.startTimeUnixNano),

@@ -6,6 +6,7 @@
 import { limits } from '../../common/limits.ts';
 import { nsPerMs } from '../../common/units.ts';
 import { overlapsInTime, type ReportingSpan } from '../../otlp/agents/model-calls.ts';
+import { isRecordScope, withoutRecordMarker } from '../../otlp/logs/stored-record.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import { SpanDeduplicator } from '../aggregate/span-deduplicator.ts';
 import { TraceSpanFeeder } from '../aggregate/span-histogram.ts';
@@ -150,7 +151,10 @@ export class ModelCallCounter {
 
   #matches({ scope, bytes, start, end }: SpanSlice): boolean {
     this.#fields.read(bytes, start, end);
-    return this.#matcher.forScope(scope).matches(bytes, this.#fields);
+    // A placeholder whose records describe a call is tested like the span that it stands for.
+    return this.#matcher
+      .forScope(isRecordScope(scope) ? withoutRecordMarker(scope) : scope)
+      .matches(bytes, this.#fields);
   }
 
   #isDuplicate({ responseId, spans: [{ name, startNs, endNs }] }: TraceCall<SpanSlice>): boolean {

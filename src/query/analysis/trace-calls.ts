@@ -10,13 +10,14 @@ import {
   sumTokens,
 } from '../../otlp/agents/model-calls.ts';
 import { spanIdBytes, statusCode } from '../../otlp/constants.ts';
+import { isRecordScope } from '../../otlp/logs/stored-record.ts';
 import type { DecodedSpan } from '../../otlp/read-trace.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import { walkTree } from '../../otlp/span-tree.ts';
 import { compileSpanCondition } from '../filter/span-matcher.ts';
 import { buildCallCondition, usageReportCondition } from '../language/agent-keywords.ts';
 import type { SpanSlice } from '../scan/span-slice.ts';
-import { decodeShortFields } from '../traceql/span-decoder.ts';
+import { decodeShortFields, decodeStoredSpan } from '../traceql/span-decoder.ts';
 import { replaceLongValue, mergeUsage } from './usage-accumulator.ts';
 
 /** Returns the cost in US dollars of a call whose spans report none, or null if it is unknown. */
@@ -50,6 +51,10 @@ export const toCallSpan = <Source>(span: DecodedSpan, source: Source): CallSpan<
   metadata: readCallMetadata(span),
 });
 
+/** Skips long fields, except in a placeholder, whose metadata is in the same records as its messages. */
+export const decodeCallMetadata = (slice: SpanSlice): DecodedSpan =>
+  isRecordScope(slice.scope) ? decodeStoredSpan(slice) : decodeShortFields(slice);
+
 /** Decodes only the spans that can affect the calls. The others just connect the tree. */
 export function* readCallSpans(spans: readonly SpanSlice[]): Generator<void, CallSpan<SpanSlice>[], void> {
   const fields = new SpanFields();
@@ -60,7 +65,7 @@ export function* readCallSpans(spans: readonly SpanSlice[]): Generator<void, Cal
     fields.read(bytes, start, end);
     const { spanIdOffset, parentSpanIdOffset, parentSpanIdLength, startNs, endNs } = fields;
     if (callSpanMatcher.forScope(scope).matches(bytes, fields))
-      result.push(toCallSpan(decodeShortFields(source), source));
+      result.push(toCallSpan(decodeCallMetadata(source), source));
     else {
       const spanId = bytes.toString('hex', spanIdOffset, spanIdOffset + spanIdBytes);
       const parentSpanId = bytes.toString('hex', parentSpanIdOffset, parentSpanIdOffset + parentSpanIdLength);

@@ -3,7 +3,9 @@
  * Traces without agent calls are recognized by their attributes and skipped without being decoded.
  */
 import type { TurnOverview } from '../../common/api-types.ts';
-import { type CallMetadata, readGenAiCall } from '../../otlp/agents/call.ts';
+import { type AgentEvent, readAgentEvents } from '../../otlp/agents/agent-events.ts';
+import { type CallMetadata, readCallMetadata, readGenAiCall } from '../../otlp/agents/call.ts';
+import { isRecordScope } from '../../otlp/logs/stored-record.ts';
 import type { DecodedSpan } from '../../otlp/read-trace.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import { hasFailed, describeFailure } from '../../otlp/span-outcome.ts';
@@ -12,13 +14,14 @@ import { compileSpanCondition } from '../filter/span-matcher.ts';
 import {
   type CallSpan,
   type CallCostEstimator,
+  decodeCallMetadata,
   findTraceCalls,
   isBillable,
   priceCall,
   toCallSpan,
 } from './trace-calls.ts';
 import type { SpanSlice } from '../scan/span-slice.ts';
-import { decodeShortFields, decodeStoredSpan } from '../traceql/span-decoder.ts';
+import { decodeStoredSpan } from '../traceql/span-decoder.ts';
 
 const spansPerYield = 64;
 /** Larger traces would take too long, and are skipped. */
@@ -58,8 +61,10 @@ export class TurnCollector {
     if (spans.length > maxSpansPerTrace || !(yield* this.#hasCalls(spans))) return;
     const agentCalls: AgentCall[] = [];
     const tree: CallSpan<null>[] = [];
+    const events: AgentEvent[] = [];
     for (const slice of spans) {
-      const span = decodeShortFields(slice);
+      const span = mayHavePromptRecord(slice) ? decodeStoredSpan(slice) : decodeCallMetadata(slice);
+      for (const event of readAgentEvents(span.events)) events.push(event);
       const callSpan = toCallSpan(span, null);
       tree.push(callSpan);
       const { metadata } = callSpan;
@@ -67,14 +72,20 @@ export class TurnCollector {
       yield;
     }
     agentCalls.sort((a, b) => (a.startNs < b.startNs ? -1 : a.startNs > b.startNs ? 1 : 0));
-    this.#turns.set(traceId, { ...(yield* extractPrompts(agentCalls)), ...this.#summarize(agentCalls, tree) });
+    const turn = { ...(yield* extractPrompts(agentCalls)), ...this.#summarize(agentCalls, tree) };
+    this.#turns.set(traceId, completeFromEvents(turn, events));
   }
 
   *#hasCalls(spans: readonly SpanSlice[]): Generator<void, boolean, void> {
-    for (const [index, { scope, bytes, start, end }] of spans.entries()) {
+    for (const [index, slice] of spans.entries()) {
+      const { scope, bytes, start, end } = slice;
       if (index % spansPerYield === 0) yield;
       this.#fields.read(bytes, start, end);
       if (callMatcher.forScope(scope).matches(bytes, this.#fields)) return true;
+      if (!isRecordScope(scope)) continue;
+      const placeholder = decodeStoredSpan(slice);
+      if (readCallMetadata(placeholder) !== null || readAgentEvents(placeholder.events).length > 0) return true;
+      yield;
     }
     return false;
   }
@@ -124,6 +135,28 @@ function* extractPrompts(
     if (messages.length > 0) return { asked: toExcerpt(messages.at(-1)), first: toExcerpt(messages[0]) };
   }
   return { asked: null, first: null };
+}
+
+/** The record of a prompt can be too long for `decodeCallMetadata`. */
+const mayHavePromptRecord = ({ bytes, start, end }: SpanSlice): boolean =>
+  end - start <= maxPromptSpanBytes && bytes.subarray(start, end).includes('.user_prompt');
+
+/** Fills in what only the records of Codex or Claude Code report. */
+function completeFromEvents(turn: TurnOverview, events: readonly AgentEvent[]): TurnOverview {
+  const sortedEvents = events.toSorted((a, b) => Number((a.endNs ?? 0n) - (b.endNs ?? 0n)));
+  const [prompt = null] = sortedEvents.flatMap((event) => (event.kind === 'prompt' ? toExcerpt(event.text) : []));
+  const [failure = null] = sortedEvents.flatMap((event) =>
+    event.kind === 'tool' && event.error !== null
+      ? { name: event.tool.name, error: toExcerpt(event.error || 'no message') }
+      : [],
+  );
+  return {
+    ...turn,
+    asked: turn.asked ?? prompt,
+    first: turn.first ?? prompt,
+    conversation: turn.conversation ?? sortedEvents[0]?.conversation ?? null,
+    failed: turn.failed ?? failure,
+  };
 }
 
 const toExcerpt = (text = ''): string => text.slice(0, maxExcerptCharacters).toWellFormed();

@@ -9,6 +9,7 @@ import { SpanColumnTable } from '../../../ui/trace/span-columns.ts';
 import { findSpanById, buildTrace } from '../../../ui/trace/trace.ts';
 import { type SdkFormatName, sdkFormatNames } from '../../support/agents/sdk-formats.ts';
 import { ConversationGenerator } from '../../support/agents/conversation-generator.ts';
+import { type PlainAttributes, toKeyValues } from '../../support/json-logs.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { createColumns } from './fixtures.ts';
 
@@ -161,4 +162,21 @@ test('maps spans to their step, and a step to its enclosing tool call', () => {
   const step = findSpanById(trace, run.steps[stepIndex]?.spanId ?? '');
   expect([findStepForSpan(run, trace, step), findStepForSpan(run, trace, -1)]).toEqual([stepIndex, -1]);
   expect(getEnclosingTools(run, stepIndex)).toEqual([run.steps[stepIndex]?.inside]);
+});
+
+test('shows a conversation that only the log records of a span contain', () => {
+  const createEvent = (timeUnixNano: string, values: PlainAttributes): object => ({
+    timeUnixNano,
+    attributes: toKeyValues(values),
+  });
+  const ids = { traceId: 'ab'.repeat(16), startTimeUnixNano: '1', endTimeUnixNano: '9' };
+  const events = [
+    createEvent('2', { 'event.name': 'codex.user_prompt', prompt: 'Fix it.' }),
+    createEvent('3', { 'event.name': 'codex.tool_result', tool_name: 'shell', call_id: 'a', arguments: 'make' }),
+    createEvent('4', { 'event.name': 'codex.agent_response', response: 'Done.' }),
+  ];
+  const body = { resourceSpans: [{ scopeSpans: [{ spans: [{ ...ids, spanId: '01'.repeat(8), events }] }] }] };
+  const columns = new SpanColumnTable();
+  columns.addPage(decodeJsonExport(Buffer.from(JSON.stringify(body))).request);
+  expect(formatTranscript(requireRun(columns))).toEqual(['User: Fix it.', 'Tool: shell(make)', 'Assistant: Done.']);
 });

@@ -11,6 +11,8 @@ import { bytesEqual } from '../string-table.ts';
 type AttributeValue = TurnSpan['attributes'][number][1];
 
 const attributesTag = makeTag(9, wireTypes.bytes);
+const eventsTag = makeTag(11, wireTypes.bytes);
+const eventAttributesTag = makeTag(3, wireTypes.bytes);
 const keyTag = makeTag(1, wireTypes.bytes);
 const valueTag = makeTag(2, wireTypes.bytes);
 
@@ -20,17 +22,25 @@ interface CallMarker {
   readonly values: ReadonlySet<string> | null;
 }
 
-/** Attributes that identify a model or tool call. */
-const callMarkersByKeyLength = Map.groupBy(
-  [
-    ...callKindKeys.map(([key, kinds]): CallMarker => {
-      const callKinds = Object.entries(kinds).filter(([, kind]) => kind === 'model' || kind === 'tool');
-      return { key: encodeUtf8(key), values: new Set(callKinds.map(([name]) => name)) };
-    }),
-    ...genAiKeys.tool.map((key): CallMarker => ({ key: encodeUtf8(key), values: null })),
-  ],
-  ({ key }) => key.length,
-);
+/** Keyed by the length of the attribute's key. */
+type CallMarkers = ReadonlyMap<number, readonly CallMarker[]>;
+
+/** Indexes the attributes that identify a model or tool call, and `otherKeys`. */
+const indexMarkers = (otherKeys: readonly string[]): CallMarkers =>
+  Map.groupBy(
+    [
+      ...callKindKeys.map(([key, kinds]): CallMarker => {
+        const callKinds = Object.entries(kinds).filter(([, kind]) => kind === 'model' || kind === 'tool');
+        return { key: encodeUtf8(key), values: new Set(callKinds.map(([name]) => name)) };
+      }),
+      ...[...genAiKeys.tool, ...otherKeys].map((key): CallMarker => ({ key: encodeUtf8(key), values: null })),
+    ],
+    ({ key }) => key.length,
+  );
+
+const spanMarkers = indexMarkers([]);
+/** Log records can hold a conversation that no span attribute reveals. */
+const eventMarkers = indexMarkers([...genAiKeys.provider, 'prompt', 'response']);
 
 function encodeUtf8(text: string): Uint8Array {
   return new TextEncoder().encode(text);
@@ -44,18 +54,20 @@ export function hasAgentCalls({ count, envelopes, arrays }: SpanColumnTable): bo
   for (let span = 0; span < count; span += 1) {
     const { page } = envelopes[arrays.envelope[span] as number] as SpanEnvelope;
     const reader = new WireReader(page, arrays.start[span], arrays.end[span]);
-    for (const [start, end] of scanFields(reader, attributesTag)) if (isCallAttribute(page, start, end)) return true;
+    for (const [start, end] of scanFields(reader, attributesTag))
+      if (isCallAttribute(spanMarkers, page, start, end)) return true;
+    for (const event of scanFields(new WireReader(page, arrays.start[span], arrays.end[span]), eventsTag))
+      for (const [start, end] of scanFields(new WireReader(page, ...event), eventAttributesTag))
+        if (isCallAttribute(eventMarkers, page, start, end)) return true;
   }
   return false;
 }
 
-function isCallAttribute(page: Uint8Array, start: number, end: number): boolean {
+function isCallAttribute(markers: CallMarkers, page: Uint8Array, start: number, end: number): boolean {
   // Fast path: the key is the first field, and its length rules out nearly all attributes.
-  if (page[start] === keyTag && !callMarkersByKeyLength.has(page[start + 1] as number)) return false;
+  if (page[start] === keyTag && !markers.has(page[start + 1] as number)) return false;
   const [keyStart, keyEnd] = findLastField(new WireReader(page, start, end), keyTag);
-  const marker = callMarkersByKeyLength
-    .get(keyEnd - keyStart)
-    ?.find(({ key }) => bytesEqual(key, page, keyStart, keyEnd));
+  const marker = markers.get(keyEnd - keyStart)?.find(({ key }) => bytesEqual(key, page, keyStart, keyEnd));
   if (marker === undefined) return false;
   const value = readMessage(
     anyValue,
@@ -107,6 +119,7 @@ function decodeSpan({ envelopes, arrays, strings }: SpanColumnTable, span: numbe
     droppedAttributesCount: Number(spanMessage['droppedAttributesCount'] ?? 0),
     events: getMessages(spanMessage, 'events').map((event) => ({
       name: getString(event, 'name'),
+      timeUnixNano: (event['timeUnixNano'] as bigint | undefined) ?? 0n,
       attributes: decodeAttributes(event, 'attributes'),
     })),
     status: { code: Number(status['code'] ?? 0), message: getString(status, 'message') },

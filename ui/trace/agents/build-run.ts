@@ -19,7 +19,10 @@ export function buildAgentRun(columns: SpanColumnTable, maxBytes: number): Agent
   if (steps.length === 0) return null;
   const spansById = new Map(spans.map((span) => [span.spanId, span]));
   const toolStepBySpanId = new Map(
-    steps.flatMap(({ spanId, tool }, stepIndex) => (tool === null ? [] : [[spanId, stepIndex]])),
+    // The span of a log record does not represent the tool, so its children did not run inside the tool.
+    steps.flatMap(({ spanId, tool, record }, stepIndex) =>
+      tool === null || record !== undefined ? [] : [[spanId, stepIndex]],
+    ),
   );
   let activeAgent: string | undefined;
   /** Returns the step's agent if it differs from the previous step's agent, and otherwise null. */
