@@ -28,6 +28,7 @@ import { createFederationOptions, FederatedReads } from './gateway/federation/fe
 import { federatedRoutes, type FederatedRoutesOptions } from './gateway/federation/federated-routes.ts';
 import { forwardToCell } from './gateway/federation/single-cell.ts';
 import { localRoutes } from './gateway/local-routes.ts';
+import { LogSender } from './gateway/log-sender.ts';
 import { SignalProxy } from './gateway/signal-proxy.ts';
 import { isClusterRoute, proxyRoutes } from './gateway/proxy-routes.ts';
 import { ResendDetector } from './gateway/resend-detector.ts';
@@ -75,17 +76,28 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
     );
   }
   const token = auth.authorizer === null ? null : access.token;
+  const router = config.cells === null ? null : new TraceRouter({ clock, executor, metrics, limits, cells });
   const exportSender = new ExportSender({
     clock,
     token,
     cells,
-    ...(config.cells === null
-      ? {}
-      : {
-          resendDetector: new ResendDetector(clock),
-          router: new TraceRouter({ clock, executor, metrics, limits, cells }),
-        }),
+    ...(router === null ? {} : { resendDetector: new ResendDetector(clock), router }),
   });
+  const signalProxy = new SignalProxy(config.signals, { storesLogs: config.logs !== 'off' });
+  const logSender =
+    config.logs === 'off'
+      ? null
+      : new LogSender({
+          clock,
+          executor,
+          metrics,
+          limits,
+          cells,
+          router,
+          policy: config.logs,
+          sender: exportSender,
+          forward: config.signals.logs === null ? null : signalProxy.forwardLogs,
+        });
   const readDeps = createFederationOptions({
     clock,
     codec,
@@ -94,7 +106,12 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
     getLookupTargets: () => cells.all.flatMap((cell) => cell.lookupTargets),
   });
   const audit = new AuditLog({ clock, logger });
-  const ingestPipeline = new IngestPipeline({ store: exportSender, json, limits, metrics, warnings });
+  const store = {
+    admissionError: exportSender.admissionError,
+    write: exportSender.write.bind(exportSender),
+    writeLogs: logSender?.write ?? null,
+  };
+  const ingestPipeline = new IngestPipeline({ store, json, limits, metrics, warnings });
   const baseOptions = createServerOptions(config, {
     audit,
     auth,
@@ -111,7 +128,6 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
     ...baseOptions,
     authorizer: createGatewayAuthorizer(baseOptions.authorizer, auth.userResolver),
   };
-  const signalProxy = new SignalProxy(config.signals);
   const httpServer = await createHttpServer(options, async (server) => {
     closeUnauthorizedStreams(server, options);
     await server.register(signalProxy.routes);
@@ -126,7 +142,7 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
     };
     if (hasMultipleCells) {
       await server.register(federatedRoutes, federationOptions);
-      const deletionBackend = createFederatedDeletions({ cells, clock, executor, token });
+      const deletionBackend = createFederatedDeletions({ cells, clock, executor, token, reads: readDeps });
       await server.register(deletionRoutes, { ...options, deletionBackend });
     } else await server.register(federatedLookupRoutes, federationOptions);
     await server.register(proxyRoutes, {
@@ -151,7 +167,7 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
       },
       unconfirmedWriteError: new QuorateError(
         'unavailable',
-        'timed out waiting for a member to acknowledge the spans: retry later',
+        'timed out waiting for a member to acknowledge the export: retry later',
       ),
       getScopedReadApi: (services, { principal, signal }) => {
         const headers = getUpstreamCredentials(principal, token);

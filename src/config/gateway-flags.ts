@@ -9,6 +9,7 @@ import {
   rejectOidcWithoutAuth,
   rejectPortConflicts,
   type LogLevel,
+  type NodeConfig,
   nodeSettings,
   parseFile,
 } from './node-flags.ts';
@@ -24,7 +25,9 @@ export interface GatewayConfig {
   readonly members: readonly string[] | null;
   /** Path of the file that lists several clusters, or null if `members` is set. */
   readonly cells: string | null;
-  /** The OTLP/HTTP endpoints to which metrics and logs are forwarded. A signal without an endpoint is rejected. */
+  /** Which log records are sent to the nodes. With `all`, only the nodes' setting applies. */
+  readonly logs: NodeConfig['logs'];
+  /** The OTLP/HTTP endpoints to which metrics and logs are forwarded. */
   readonly signals: {
     readonly metrics: string | null;
     readonly logs: string | null;
@@ -60,9 +63,9 @@ function parseUrls(text: string): readonly string[] | InvalidValue {
 
 const { http, grpc, tls, auth } = nodeSettings;
 
-const createSignalUrlSetting = (signal: string, example: string) => ({
+const createSignalUrlSetting = (signal: string, example: string, note: string) => ({
   placeholder: 'URL',
-  description: `OTLP/HTTP endpoint to forward ${signal} to, for example ${example}. Without this flag, the gateway rejects ${signal}.`,
+  description: `OTLP/HTTP endpoint to forward ${signal} to, for example ${example}. ${note}`,
   parse: parseUrl,
   default: '<none>',
 });
@@ -104,9 +107,23 @@ export const gatewaySettings = {
     parse: parseFile,
     default: '<none>',
   },
-  'metrics-to': createSignalUrlSetting('metrics', 'http://prometheus:9090/api/v1/otlp'),
+  'metrics-to': createSignalUrlSetting(
+    'metrics',
+    'http://prometheus:9090/api/v1/otlp',
+    'Without this flag, the gateway rejects metrics.',
+  ),
   'metrics-headers': createSignalHeadersSetting('metrics'),
-  'logs-to': createSignalUrlSetting('logs', 'http://loki:3100/otlp'),
+  logs: {
+    ...nodeSettings.logs,
+    description:
+      'Which OTLP log records to send to the nodes: the exceptions and events of spans, all records that have a trace ID, or none. The nodes then apply their own --logs. See gateway.md.',
+    default: '<all, or off if --logs-to is given>',
+  },
+  'logs-to': createSignalUrlSetting(
+    'logs',
+    'http://loki:3100/otlp',
+    'To store records in Quorate as well, also set --logs.',
+  ),
   'logs-headers': createSignalHeadersSetting('logs'),
   http: {
     ...http,
@@ -140,7 +157,7 @@ export const gatewaySettings = {
   'spans-per-request-max': {
     ...nodeSettings['spans-per-request-max'],
     description:
-      'Maximum number of spans per request when routing to cells by trace ID. Excess spans are rejected. Use the same value as on the nodes.',
+      'Maximum number of spans or log records per request when routing to cells by trace ID, or when selecting records with --logs events. The excess is rejected. Use the same value as on the nodes.',
   },
 } as const satisfies Record<string, Setting<unknown>>;
 
@@ -165,6 +182,7 @@ export function readGatewayConfig(sources: SettingSources): GatewayConfig {
     members,
     cells,
     ...listenAddresses,
+    logs: values.logs ?? (values['logs-to'] === undefined ? 'all' : 'off'),
     signals: {
       metrics: values['metrics-to'] ?? null,
       logs: values['logs-to'] ?? null,

@@ -11,12 +11,12 @@
  * separately and gets its own response. Reads deduplicate any spans that this stores twice.
  */
 import type { Acknowledgement } from '../api/otlp/ingest-pipeline.ts';
-import { errorCodes, QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
 import { walkExportSync } from '../otlp/walk.ts';
 import { WireError } from '../otlp/wire.ts';
 import type { Clock } from '../platform/clock.ts';
 import { BatchDelayEstimator } from '../platform/batch-delay-estimator.ts';
+import { isRetryable } from './upstream-errors.ts';
 
 export interface ExportBatcherOptions {
   readonly clock: Clock;
@@ -87,6 +87,7 @@ export class ExportBatcher {
     const { clock, send } = this.#options;
     const requests = batch.map(({ request }) => request);
     const response = send(requests.length === 1 ? (requests[0] as Uint8Array) : Buffer.concat(requests));
+    // A retryable error can be returned to every client in the batch.
     const isResponseForAllClients = (await response.then(isFullSuccess, isRetryable)) || batch.length === 1;
     if (!isResponseForAllClients) this.#batchingDisabledUntilMs = clock.monotonicMs() + limits.apartMs;
     for (const { request, resolve } of batch) resolve(isResponseForAllClients ? response : send(request));
@@ -97,9 +98,6 @@ export class ExportBatcher {
 }
 
 const isFullSuccess = ({ rejectedSpans, message }: Acknowledgement): boolean => rejectedSpans === 0 && message === '';
-
-/** A retryable error can be returned to every client in the batch. */
-const isRetryable = (error: unknown): boolean => error instanceof QuorateError && errorCodes[error.code].retryable;
 
 /** Whether a node would accept every span of the export without a warning. */
 function canBatch(request: Uint8Array): boolean {

@@ -7,17 +7,18 @@ import type { Acknowledgement, ExportingClient } from '../api/otlp/ingest-pipeli
 import { failoverHeader } from '../api/auth/authorizer.ts';
 import { QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
+import type { Signal } from '../otlp/constants.ts';
 import { getContentType, decodeExportResponse } from '../otlp/responses.ts';
 import type { Clock } from '../platform/clock.ts';
 import type { CellPool } from './cells.ts';
 import { getUpstreamCredentials } from './credentials.ts';
 import { ExportBatcher } from './export-batcher.ts';
-import { toNodeError } from './upstream-errors.ts';
+import { toLogsUnsupportedError, toNodeError } from './upstream-errors.ts';
 import type { ResendDetector } from './resend-detector.ts';
 import type { TraceRouter } from './trace-router.ts';
 
 /** A specific cell, or the set of all cells. */
-type Destination = Pick<CellPool, 'request'>;
+export type Destination = Pick<CellPool, 'request'>;
 
 export interface ExportSenderOptions {
   readonly clock: Clock;
@@ -63,6 +64,11 @@ export class ExportSender {
     }
   }
 
+  /** Sends an ExportLogsServiceRequest. It is not batched, because nodes reject some records of most such exports. */
+  sendLogs(destination: Destination, logs: Uint8Array, { authorization }: ExportingClient): Promise<Acknowledgement> {
+    return this.#send(destination, { signal: 'logs', request: logs }, authorization, false);
+  }
+
   #getBatcher(destination: Destination, authorization: string | undefined, isResend: boolean): ExportBatcher {
     const key = JSON.stringify([authorization, isResend]);
     const batchers = this.#batchers.get(destination) ?? new Map<string, ExportBatcher>();
@@ -72,7 +78,7 @@ export class ExportSender {
       if (batchers.size >= limits.joinersMax) batchers.clear();
       batcher = new ExportBatcher({
         clock: this.#options.clock,
-        send: (batch) => this.#send(destination, batch, authorization, isResend),
+        send: (batch) => this.#send(destination, { signal: 'traces', request: batch }, authorization, isResend),
       });
       this.#batchers.set(destination, batchers.set(key, batcher));
     }
@@ -81,7 +87,7 @@ export class ExportSender {
 
   async #send(
     destination: Destination,
-    request: Uint8Array,
+    { signal, request }: { readonly signal: Signal; readonly request: Uint8Array },
     authorization: string | undefined,
     isResend: boolean,
   ): Promise<Acknowledgement> {
@@ -89,7 +95,7 @@ export class ExportSender {
     const controller = new AbortController();
     // A member responds within the write deadline. The margin allows for network delay.
     const cancelTimeout = clock.after(limits.writeDeadlineMs + limits.answerMarginMs, () =>
-      controller.abort(createTimeoutError()),
+      controller.abort(createTimeoutError(signal)),
     );
     // Omit the client's service restrictions, which apply only to reads.
     const credentials = getUpstreamCredentials(authorization === undefined ? {} : { authorization }, token);
@@ -97,7 +103,7 @@ export class ExportSender {
       const response = await destination.request({
         kind: 'export',
         method: 'POST',
-        path: '/v1/traces',
+        path: `/v1/${signal}`,
         headers: {
           'content-type': getContentType('protobuf'),
           ...credentials,
@@ -114,9 +120,10 @@ export class ExportSender {
       const usesGatewayToken = authorization === undefined && token !== null;
       // Return a retryable error: the client is not at fault, and would drop its spans after a 401 or 403.
       if (usesGatewayToken && (response.status === 401 || response.status === 403)) throw createGatewayTokenError();
+      if (signal === 'logs' && response.status === 404) throw toLogsUnsupportedError(body);
       if (response.status !== 200) throw toNodeError(response, body);
       const mode = response.headers['quorate-mode'];
-      if (mode !== 'ap' && mode !== 'cp') throw createNotANodeError();
+      if (mode !== 'ap' && mode !== 'cp') throw createNotANodeError(signal);
       return { mode, ...decodeExportResponse(body) };
     } finally {
       cancelTimeout();
@@ -127,15 +134,20 @@ export class ExportSender {
   }
 }
 
+const itemNames: Readonly<Record<Signal, string>> = { traces: 'spans', logs: 'log records' };
+
 const createGatewayTokenError = (): QuorateError =>
   new QuorateError(
     'unavailable',
     'the nodes rejected the gateway token: set --token-file to a token with the write and read roles',
   );
-const createNotANodeError = (): QuorateError =>
+const createNotANodeError = (signal: Signal): QuorateError =>
   new QuorateError(
     'unavailable',
-    'the upstream server is not a Quorate node, so no spans were stored: check --members or --cells',
+    `the upstream server is not a Quorate node, so no ${itemNames[signal]} were stored: check --members or --cells`,
   );
-const createTimeoutError = (): QuorateError =>
-  new QuorateError('unavailable', 'timed out waiting for a member to acknowledge the spans: retry later');
+const createTimeoutError = (signal: Signal): QuorateError =>
+  new QuorateError(
+    'unavailable',
+    `timed out waiting for a member to acknowledge the ${itemNames[signal]}: retry later`,
+  );

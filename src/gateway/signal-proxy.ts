@@ -1,6 +1,7 @@
 /**
- * Proxies OTLP metrics and logs to `--metrics-to` and `--logs-to`. Quorate does not store them, but applications send
- * all signals to one endpoint by default. Bodies are streamed through without buffering.
+ * Proxies OTLP metrics and logs to `--metrics-to` and `--logs-to`, because applications send all signals to one endpoint
+ * by default. Bodies are streamed through without buffering. Logs that are also stored go through the ingest pipeline
+ * instead, which calls `forwardLogs`.
  */
 import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
@@ -11,11 +12,18 @@ import { discardBody } from '../api/otlp/otlp-http.ts';
 import type { IncomingBody } from '../api/otlp/request-body.ts';
 import { QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
-import { getContentType, encodeExportResponse, type OtlpEncoding, encodeRpcStatus } from '../otlp/responses.ts';
+import {
+  decodeExportResponse,
+  getContentType,
+  encodeExportResponse,
+  type OtlpEncoding,
+  encodeRpcStatus,
+} from '../otlp/responses.ts';
+import { WireError } from '../otlp/wire.ts';
 import type { MemberResponse } from './member.ts';
 import { isTransientStatus, toEndpointError } from './upstream-errors.ts';
 
-/** The base URL of the OTLP endpoint for each signal, or null if the gateway does not accept that signal. */
+/** The base URL of the OTLP endpoint for each signal, or null if the gateway does not forward that signal. */
 export interface SignalTargets {
   readonly metrics: string | null;
   readonly logs: string | null;
@@ -36,15 +44,18 @@ export class SignalProxy {
     connect: { timeout: limits.connectTimeoutMs },
   });
   readonly #urls: ReadonlyMap<string, string>;
+  /** The signals whose routes this proxy serves. */
+  readonly #proxiedSignals: readonly string[];
   readonly #extraHeaders: ReadonlyMap<string, HeaderMap>;
   /** Number of requests whose response has not finished. */
   #inFlightCount = 0;
 
-  constructor({ metrics, logs, headers }: SignalTargets) {
+  constructor({ metrics, logs, headers }: SignalTargets, { storesLogs = false } = {}) {
     this.#extraHeaders = new Map(Object.entries(headers ?? {}));
     this.#urls = new Map(
       Object.entries({ metrics, logs }).flatMap(([name, url]) => (url === null ? [] : [[name, url]])),
     );
+    this.#proxiedSignals = [...this.#urls.keys()].filter((signal) => signal !== 'logs' || !storesLogs);
   }
 
   /** Registers `POST /v1/metrics` and `POST /v1/logs`. */
@@ -62,7 +73,7 @@ export class SignalProxy {
         .type(getContentType(encoding))
         .send(encodeRpcStatus(encoding, status));
     });
-    for (const signal of this.#urls.keys())
+    for (const signal of this.#proxiedSignals)
       server.post(`/v1/${signal}`, { config: { role: 'write' } }, async ({ raw }, reply) => {
         try {
           const response = await this.#send(signal, pickForwardedHeaders(raw.headers), raw);
@@ -86,7 +97,7 @@ export class SignalProxy {
   /** The equivalent gRPC handlers, keyed by method path. */
   get grpcHandlers(): ReadonlyMap<string, (body: IncomingBody) => Promise<Uint8Array>> {
     return new Map(
-      [...this.#urls.keys()].map((signal) => [
+      this.#proxiedSignals.map((signal) => [
         `/opentelemetry.proto.collector.${signal}.v1.${signal === 'logs' ? 'Logs' : 'Metrics'}Service/Export`,
         async ({ source, coding, declaredBytes }) => {
           const headers = {
@@ -105,7 +116,28 @@ export class SignalProxy {
     );
   }
 
-  async #send(signal: string, headers: Readonly<Record<string, string>>, body: Readable): Promise<MemberResponse> {
+  /** Sends an ExportLogsServiceRequest to `--logs-to`, and resolves with the backend's partial success. */
+  readonly forwardLogs = async (logs: Uint8Array): Promise<ReturnType<typeof decodeExportResponse>> => {
+    const contentType = getContentType('protobuf');
+    const response = await this.#send('logs', { 'content-type': contentType }, logs);
+    const body = await buffer(response.body).catch(() => {
+      throw new QuorateError('unavailable', 'the response from --logs-to was truncated: retry the request');
+    });
+    if (!isSuccess(response)) throw toEndpointError(response, body);
+    try {
+      return isOkWithContentType(response, contentType) ? decodeExportResponse(body) : fullSuccess;
+    } catch (error) {
+      // Some endpoints respond with plain text and no content type.
+      if (error instanceof WireError) return fullSuccess;
+      throw error;
+    }
+  };
+
+  async #send(
+    signal: string,
+    headers: Readonly<Record<string, string>>,
+    body: Readable | Uint8Array,
+  ): Promise<MemberResponse> {
     const baseUrl = this.#urls.get(signal) ?? '';
     const { origin, pathname } = new URL(baseUrl);
     if (this.#inFlightCount >= limits.otherSignalsMax)

@@ -1,11 +1,33 @@
 /** Splits an export into smaller ones. Spans, scopes and resources keep their bytes and order, so no part is larger than the export. */
+import { type ClientLimits, limits } from '../common/limits.ts';
+import { noSpanLimits, type SpanLimits } from '../otlp/span-limits.ts';
 import type { Scope, WalkedExport } from '../otlp/walk.ts';
 import { putBytes, putFieldHeader, bytesFieldSize } from '../otlp/wire.ts';
+import { type Executor, runSync } from '../platform/executor.ts';
 
 const resourceSpansField = 1;
 /** `scope_spans` in ResourceSpans, and `spans` in ScopeSpans. */
 const childField = 2;
 const spansPerYield = 4_096;
+
+/**
+ * Returns the limits for parsing an export that will be split. Nodes enforce their own limits. The limit on spans per
+ * request only bounds the memory used for parsing, and no node accepts spans above the size limit.
+ */
+export const createSplitLimits = ({ spansPerRequestMax }: Pick<ClientLimits, 'spansPerRequestMax'>): SpanLimits => ({
+  ...noSpanLimits,
+  spanBytesMax: limits.spanBytesMax,
+  spansPerRequestMax,
+});
+
+/** Runs a job that processes `request`, without yielding if the request is small. */
+export async function runExportJob<Result>(
+  executor: Pick<Executor, 'run'>,
+  request: Uint8Array,
+  job: Iterator<void, Result, void>,
+): Promise<Result> {
+  return request.length < limits.smallBytes ? runSync(job) : executor.run(job);
+}
 
 /** A message under construction: its own fields, its children, and the encoded size of both. */
 interface Message<Child> {

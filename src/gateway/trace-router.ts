@@ -1,24 +1,24 @@
 /**
- * Routes spans to cells by trace ID. A cell applies per-service --archive-keep rules only to its own spans, so a trace
- * is retained in full only if one cell has all of it.
+ * Routes spans and log records to cells by trace ID. A cell applies per-service --archive-keep rules only to its own
+ * spans, so a trace is retained in full only if one cell has all of it.
  *
  * Availability comes first: if the owner of a trace is down, full or slow, its spans fail over to the next cell in the
  * trace's rendezvous order, and a metric counts them. An export is acknowledged only after all its parts are.
  */
 import type { Acknowledgement } from '../api/otlp/ingest-pipeline.ts';
 import type { ServerMetrics } from '../api/metrics/server-metrics.ts';
-import { errorCodes, QuorateError } from '../common/errors.ts';
 import { type ClientLimits, limits } from '../common/limits.ts';
-import { noSpanLimits, type SpanLimits } from '../otlp/span-limits.ts';
+import type { SpanLimits } from '../otlp/span-limits.ts';
 import { type WalkedExport, walkExport } from '../otlp/walk.ts';
 import { WireError } from '../otlp/wire.ts';
 import type { Clock } from '../platform/clock.ts';
-import { type Executor, runSync } from '../platform/executor.ts';
+import type { Executor } from '../platform/executor.ts';
 import { Sleeper } from '../platform/timers.ts';
 import { computeFingerprintAt } from '../store/blocks/fingerprint.ts';
 import type { Cell } from './cell.ts';
 import { createCellSelector } from './rendezvous-hash.ts';
-import { extractSpans } from './split-export.ts';
+import { createSplitLimits, extractSpans, runExportJob } from './split-export.ts';
+import { awaitAllParts, isRetryable } from './upstream-errors.ts';
 
 export type RoutedCell = Pick<Cell, 'name' | 'weight' | 'canAcceptSpans' | 'mayHaveServiceRetention' | 'request'>;
 
@@ -53,10 +53,7 @@ export class TraceRouter {
   constructor(options: TraceRouterOptions) {
     const { cells, metrics } = options;
     this.#options = options;
-    // Nodes enforce their own limits. The limit on spans per request only bounds the memory used for parsing, and no
-    // node accepts spans above the size limit.
-    const { spansPerRequestMax } = options.limits;
-    this.#spanLimits = { ...noSpanLimits, spanBytesMax: limits.spanBytesMax, spansPerRequestMax };
+    this.#spanLimits = createSplitLimits(options.limits);
     metrics.registerGauge(
       'quorate_gateway_trace_routing',
       '1 while this gateway routes spans by trace ID, because a cell has per-service --archive-keep rules or has not reported its rules yet.',
@@ -65,7 +62,7 @@ export class TraceRouter {
     metrics.registerLabeledCounter(
       'cell',
       'quorate_gateway_failover_spans_total',
-      'Spans that belong in this cell by trace ID, but were sent to another one because it was down, full or slow.',
+      'Spans and log records that belong in this cell by trace ID, but were sent to another one because it was down, full or slow.',
       () => Object.fromEntries([...cells.writable.map(({ name }) => [name, 0] as const), ...this.#failoverSpanCounts]),
     );
   }
@@ -86,16 +83,19 @@ export class TraceRouter {
       throw error;
     });
     if (walkedExport === null || walkedExport.spanCount === 0) return null;
-    const delivery = { request, walkedExport, send, cells: this.#options.cells.writable };
-    const rows = Array.from({ length: walkedExport.spanCount }, (_, row) => row);
-    const rowsByOwner = await this.#runJob(request, assignRows(delivery, rows, delivery.cells));
-    const acknowledgement = await mergeAcknowledgements(
-      [...rowsByOwner].map(([owner, cellRows]) => this.#deliver(delivery, owner, cellRows)),
-    );
+    const acknowledgement = await this.route(request, walkedExport, send);
     const { count, firstMessage, countsByReason } = walkedExport.rejected;
     if (firstMessage === null) return acknowledgement;
     this.#options.metrics.countSpans(0, countsByReason);
     return { ...acknowledgement, rejectedSpans: acknowledgement.rejectedSpans + count, message: firstMessage };
+  }
+
+  /** Sends the valid spans or stored records of an export. The result does not include `walkedExport.rejected`. */
+  async route(request: Uint8Array, walkedExport: WalkedExport, send: SendPart): Promise<Acknowledgement> {
+    const delivery = { request, walkedExport, send, cells: this.#options.cells.writable };
+    const rows = Array.from({ length: walkedExport.spanCount }, (_, row) => row);
+    const rowsByOwner = await this.#runJob(request, assignRows(delivery, rows, delivery.cells));
+    return mergeAcknowledgements([...rowsByOwner].map(([owner, cellRows]) => this.#deliver(delivery, owner, cellRows)));
   }
 
   async #deliver(delivery: Delivery, owner: RoutedCell, rows: readonly number[]): Promise<Acknowledgement> {
@@ -149,8 +149,8 @@ export class TraceRouter {
     return { ...acknowledgement, message };
   }
 
-  async #runJob<Result>(request: Uint8Array, job: Iterator<void, Result, void>): Promise<Result> {
-    return request.length < limits.smallBytes ? runSync(job) : this.#options.executor.run(job);
+  #runJob<Result>(request: Uint8Array, job: Iterator<void, Result, void>): Promise<Result> {
+    return runExportJob(this.#options.executor, request, job);
   }
 }
 
@@ -173,17 +173,9 @@ function* assignRows(
   return groups;
 }
 
-const isRetryable = (error: unknown): error is QuorateError =>
-  error instanceof QuorateError && errorCodes[error.code].retryable;
-
-/**
- * Merges the acknowledgments of the parts of an export, and rejects if any part failed. A retryable error takes
- * precedence, because a permanent error makes the client drop all its spans.
- */
+/** Merges the acknowledgments of the parts of an export, and rejects if any part failed. */
 async function mergeAcknowledgements(parts: readonly Promise<Acknowledgement>[]): Promise<Acknowledgement> {
-  const results = await Promise.allSettled(parts);
-  const errors = results.flatMap((result): unknown[] => (result.status === 'rejected' ? [result.reason] : []));
-  if (errors.length > 0) throw errors.find(isRetryable) ?? errors[0];
+  await awaitAllParts(parts);
   const acknowledgements = await Promise.all(parts);
   return {
     mode: acknowledgements.some(({ mode }) => mode === 'ap') ? 'ap' : 'cp',

@@ -1,6 +1,6 @@
 /** Converts the error response of an upstream OTLP endpoint into the error that the gateway's client receives. */
 import { busyHeader } from '../api/http/error-responses.ts';
-import { type ErrorCode, QuorateError } from '../common/errors.ts';
+import { type ErrorCode, errorCodes, QuorateError } from '../common/errors.ts';
 import { decodeRpcStatus } from '../otlp/responses.ts';
 import { WireError } from '../otlp/wire.ts';
 import type { MemberResponse } from './member.ts';
@@ -19,6 +19,23 @@ const maxMessageBytes = 500;
 const transientStatuses: ReadonlySet<number> = new Set([408, 429, 502, 503, 504]);
 
 export const isTransientStatus = (status: number): boolean => transientStatuses.has(status);
+
+export const isRetryable = (error: unknown): error is QuorateError =>
+  error instanceof QuorateError && errorCodes[error.code].retryable;
+
+/**
+ * Waits for all requests that an export has caused, and rejects if any failed. A retryable error takes precedence,
+ * because a permanent error makes the client drop the whole export.
+ */
+export async function awaitAllParts(parts: readonly Promise<unknown>[]): Promise<void> {
+  const results = await Promise.allSettled(parts);
+  const errors = results.flatMap((result): unknown[] => (result.status === 'rejected' ? [result.reason] : []));
+  if (errors.length > 0) throw errors.find(isRetryable) ?? errors[0];
+}
+
+/** Converts the 404 of a node that runs with `--logs off`, or runs a release that does not store log records. */
+export const toLogsUnsupportedError = (body: Uint8Array): QuorateError =>
+  new QuorateError('no-such-path', parseErrorMessage(body) || 'the nodes do not accept log records');
 
 /**
  * Converts a node's error response. A status that nodes never return came from an intermediary, so it is treated as

@@ -57,14 +57,19 @@ export interface ReadView extends ScanPlatform {
 /** Access to traces that are stored in other clusters. One trace can have spans in several of them. */
 export interface RemoteTraces {
   readonly finders: readonly TraceFinder[];
-  /** Like `finders`, for traces with a matching log record. The times are those of the records. */
-  readonly recordFinders?: readonly TraceFinder[];
+  readonly recordFinders?: readonly RecordFinder[];
   /** Resolves with TracesData messages that together contain all spans and stored log records of the trace. */
   readonly read: (traceId: Uint8Array) => Promise<readonly Uint8Array[]>;
 }
 
 /** Finds the traces in one cluster that have a matching span starting in `time`. Yields pages, newest first. */
 export type TraceFinder = (spans: SpanCondition, time: TimeRangeNs) => AsyncGenerator<TraceIdPage, void, void>;
+
+/**
+ * Like `TraceFinder`, for traces with a log record that meets `records`. The times are those of the records. `spans` is
+ * the condition from which `records` was derived.
+ */
+export type RecordFinder = (records: SpanCondition, time: TimeRangeNs, spans: SpanCondition) => ReturnType<TraceFinder>;
 
 export interface TraceIdPage {
   readonly traces: readonly {

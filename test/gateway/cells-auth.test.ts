@@ -9,6 +9,8 @@ import { routes } from '../../src/api/v1/routes.ts';
 import { TestNode } from '../api/test-node.ts';
 import { createTestDirectory } from '../support/fixtures.ts';
 import { TestGateway } from './test-gateway.ts';
+import { sendLogs } from '../support/json-logs.ts';
+import { deriveTraceId } from '../support/json-spans.ts';
 
 const hashToken = (token: string): string => createHash('sha256').update(token).digest('hex');
 
@@ -18,6 +20,7 @@ test("a client restricted to one service finds that service's spans in all cells
   const tokens = [
     { name: 'gateway', sha256: hashToken('own'), roles: ['write', 'read'] },
     { name: 'shop', sha256: hashToken('all'), roles: ['write', 'read'] },
+    { name: 'operator', sha256: hashToken('admin'), roles: ['admin'] },
     { name: 'cart-team', sha256: hashToken('few'), roles: ['read'], services: ['cart'] },
   ];
   writeFileSync(auth, JSON.stringify({ tokens }));
@@ -58,6 +61,33 @@ test("a client restricted to one service finds that service's spans in all cells
     await send(`${gateway.url}/v1/traces`, 'few', {}),
   ];
   expect(rejected.map(({ status }) => status)).toEqual([401, 403]);
+
+  const records = ['cart', 'payment'].map((service) => ({
+    trace: 'logged',
+    span: service,
+    service,
+    eventName: 'noted',
+    values: { note: `from-${service}` },
+  }));
+  await sendLogs(gateway.url, records, { authorization: 'Bearer all' });
+  for (const path of ['/api/v1/traces/ID/logs', '/jaeger/api/traces/ID']) {
+    const text = await (await send(gateway.url + path.replace('ID', deriveTraceId('logged')), 'few')).text();
+    expect([text.includes('from-cart'), text.includes('from-payment')]).toEqual([true, false]);
+  }
+  for (const [token, count] of [
+    ['all', 1],
+    ['few', 0],
+  ] as const)
+    expect(await (await send(`${gateway.url}/api/v1/traces?q=note%3Dfrom-payment`, token)).json()).toHaveProperty(
+      'traces.length',
+      count,
+    );
+  // Without the read role, the gateway can evaluate only conditions that need no join.
+  for (const [where, status] of [
+    ['note=from-cart', 200],
+    ['name=pay note=from-cart', 403],
+  ] as const)
+    expect((await send(`${gateway.url}/api/v1/deletions/found`, 'admin', { where })).status).toBe(status);
 });
 
 test('holds, proofs and deletions across cells need an admin of all services, even if only the gateway has --auth', async () => {

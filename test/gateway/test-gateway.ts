@@ -30,6 +30,7 @@ export class TestGateway {
         http: ephemeralAddress,
         grpc: ephemeralAddress,
         corsOrigins: [],
+        logs: (config.signals?.logs ?? null) === null ? 'all' : 'off',
         signals: { metrics: null, logs: null },
         maxConnectionAgeMs: 300_000,
         auth: null,

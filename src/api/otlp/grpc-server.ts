@@ -427,7 +427,9 @@ class GrpcCall {
 
   #fail(thrown: unknown): void {
     const { logger, metrics } = this.#options;
-    const error = asQuorateError(thrown, logger);
+    const cause = asQuorateError(thrown, logger);
+    // A gateway relays the 404 of a node that does not accept logs. Its equivalent in gRPC is UNIMPLEMENTED.
+    const error = cause.code === 'no-such-path' ? new QuorateError('method-not-allowed', cause.message) : cause;
     const { status, headers } = this.#isExport ? toExportRejection(error) : { status: toRpcStatus(error), headers: {} };
     if (!this.#stream.headersSent) {
       if (this.#signal !== null) this.#recordExport(error.code, status.code);

@@ -68,6 +68,7 @@ export type CellParameters = Readonly<Record<string, string | number | bigint | 
 
 interface OpenOptions {
   readonly accept?: string;
+  readonly headers?: Readonly<Record<string, string>>;
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -147,7 +148,7 @@ export class CellFanOut {
     const responses = await Promise.all(
       this.cellNames.map(async (cell) => {
         const parameters = getParameters(cell);
-        return parameters === null ? null : this.fetchFromCell(cell, path, parameters, accept);
+        return parameters === null ? null : this.fetchFromCell(cell, path, parameters, { accept });
       }),
     );
     return responses.filter((response) => response !== null);
@@ -186,7 +187,7 @@ export class CellFanOut {
     cellName: string,
     path: string,
     parameters: CellParameters,
-    { accept = 'application/json', signal = this.#client?.signal }: OpenOptions = {},
+    { accept = 'application/json', headers: extraHeaders, signal = this.#client?.signal }: OpenOptions = {},
   ): Promise<{ readonly headers: IncomingHttpHeaders; readonly body: Readable }> {
     const cell = this.#cells.find((target) => target.name === cellName);
     if (cell === undefined) throw new QuorateError('unavailable', `cell ${cellName} is no longer configured`);
@@ -194,7 +195,7 @@ export class CellFanOut {
       kind: 'read',
       method: 'GET',
       path: `${path}?${toSearchParams({ ...parameters, consistency: this.#consistency }).toString()}`,
-      headers: { ...this.#client?.headers, accept },
+      headers: { ...this.#client?.headers, ...extraHeaders, accept },
       body: null,
       ...(signal === undefined ? {} : { signal }),
     });
@@ -211,14 +212,14 @@ export class CellFanOut {
     cellName: string,
     path: string,
     parameters: CellParameters,
-    accept = 'application/json',
+    options: Omit<OpenOptions, 'signal'> = {},
   ): Promise<CellResponse | null> {
     const client = this.#client;
     if (client?.missingCells.has(cellName) === true) return null;
     if (this.#pendingRequestCount === 0) this.#isReleased = false;
     this.#pendingRequestCount += 1;
     try {
-      const { headers, body } = await this.openCellStream(cellName, path, parameters, { accept });
+      const { headers, body } = await this.openCellStream(cellName, path, parameters, options);
       if (Number(headers['content-length'] ?? 0) > limits.largeLookupBytes) await this.#acquirePermit(body);
       return { cell: cellName, headers, body: await buffer(body) };
     } catch (thrown) {

@@ -7,11 +7,13 @@
  * other cells recorded (deletion-plan.ts).
  *
  * A cell sees only its own spans, so the condition must apply to single spans. Otherwise a trace could match within one
- * cell but not as a whole.
+ * cell but not as a whole. A span can still depend on log records in other cells. The gateway reads such traces, and
+ * its result overrides those of the cells.
  */
 import type { Readable } from 'node:stream';
 import type { DeletionBackend, DeletionMatches } from '../../api/deletion/deletion-backend.ts';
 import { createGap, readGaps } from '../../api/deletion/gaps.ts';
+import { latestNs } from '../../api/query/time-range.ts';
 import type { Principal } from '../../api/auth/authorizer.ts';
 import { badRequest, errorCodes, QuorateError } from '../../common/errors.ts';
 import type {
@@ -23,11 +25,15 @@ import type {
   DeletionResult,
 } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
+import type { DeletionCriteria } from '../../service/deletion/traces-to-delete.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Executor } from '../../platform/executor.ts';
 import { Sleeper } from '../../platform/timers.ts';
 import { hasOnlySpanConditions } from '../../query/language/query-rewrites.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
+import type { SpanCondition, TraceCondition } from '../../query/language/query.ts';
+import { toRecordCondition } from '../../query/language/record-condition.ts';
+import { toRecordTimeRange } from '../../query/time-range.ts';
 import { getUpstreamCredentials } from '../credentials.ts';
 import {
   type AdminCellClient,
@@ -38,6 +44,8 @@ import {
   toCellFailure,
 } from './cell-admin.ts';
 import { type CellDeletionRequest, DeletionPlan } from './deletion-plan.ts';
+import type { FanOutOptions } from './fan-out.ts';
+import { evaluateJoinedTraces, type JoinedResult, selectPlaceholders } from './split-records.ts';
 
 export interface FederatedDeletionOptions {
   readonly cells: CellDirectory;
@@ -45,23 +53,69 @@ export interface FederatedDeletionOptions {
   readonly executor: Pick<Executor, 'run'>;
   /** The gateway's token, or null if it has none. */
   readonly token: string | null;
+  readonly reads: FanOutOptions;
 }
 
 const path = '/api/v1/deletions';
 /** Nodes recognize nanoseconds by a length of at least 17 digits. */
 const formatNs = (ns: bigint): string => String(ns).padStart(17, '0');
 
-export function createFederatedDeletions({ cells, clock, executor, token }: FederatedDeletionOptions): DeletionBackend {
+export function createFederatedDeletions({
+  cells,
+  clock,
+  executor,
+  token,
+  reads,
+}: FederatedDeletionOptions): DeletionBackend {
   const createAdmin = (client: Principal): CellAdmin => new CellAdmin(cells, getUpstreamCredentials(client, token));
 
+  /** Evaluates the query on the traces that have a relevant log record in a different cell than its span. */
+  async function evaluateSplitTraces(
+    { query: { traces }, time }: DeletionCriteria,
+    client: Principal,
+    signal: AbortSignal,
+  ): Promise<ReadonlyMap<string, JoinedResult>> {
+    const admin = createAdmin(client);
+    const records = toRecordCondition(traces, { includesNegated: true });
+    const isDecidedByCells = time.fromNs === 0n && time.toNs >= latestNs && hasOnlyAlternativeTests(traces);
+    if (records === null || isDecidedByCells || admin.cells.length < 2) return new Map();
+    const where = formatQuery({ traces: { kind: 'some', spans: selectPlaceholders(records) }, lastMs: null });
+    const body = { where, from: formatNs(toRecordTimeRange(time).fromNs), to: formatNs(latestNs) };
+    const traceIds = new Set<string>();
+    for await (const { line } of searchCells(admin, body, signal))
+      if ('traceIds' in line) for (const id of line.traceIds) traceIds.add(id);
+    if (traceIds.size === 0) return new Map();
+    const createPermissionError = (): QuorateError =>
+      new QuorateError(
+        'forbidden',
+        'nothing was deleted, because the condition depends on log records that are in a different cell than their spans: use credentials that also have the read role for all services',
+      );
+    if (client.services !== null) throw createPermissionError();
+    const headers = getUpstreamCredentials(client, token);
+    const context = {
+      headers,
+      isPartialAllowed: false,
+      missingCells: new Set<string>(),
+      hasSentHeaders: false,
+      signal,
+    };
+    return evaluateJoinedTraces([...traceIds], { traces, time }, { ...reads, executor, client: context }).catch(
+      (error: unknown) => {
+        throw error instanceof QuorateError && error.code === 'forbidden' ? createPermissionError() : error;
+      },
+    );
+  }
+
   return {
-    async *find({ query, time }, client, signal) {
+    async *find(criteria, client, signal) {
+      const { query, time } = criteria;
       if (!hasOnlySpanConditions(query.traces))
         throw badRequest(
           'cannot delete by a trace-level condition across cells, because each cell sees only its own spans: use a condition on a single span, such as user.id=4711',
         );
       const admin = createAdmin(client);
       const plan = await DeletionPlan.load(admin, executor);
+      const joinedResults = await evaluateSplitTraces(criteria, client, signal);
       const conditionText = formatQuery({ traces: query.traces, lastMs: null });
       const body = { where: conditionText, from: formatNs(time.fromNs), to: formatNs(time.toNs) };
       const foundIds = new Set<string>();
@@ -78,7 +132,7 @@ export function createFederatedDeletions({ cells, clock, executor, token }: Fede
       for await (const { cell, line } of searchCells(admin, body, signal)) {
         for (const id of line.uncopied) unreplicatedNodes.add(`${cell}/${id}`);
         if ('traceIds' in line) {
-          const traceIds = line.traceIds.filter((id) => !foundIds.has(id));
+          const traceIds = line.traceIds.filter((id) => !foundIds.has(id) && joinedResults.get(id)?.isMatch !== false);
           for (const id of traceIds) foundIds.add(id);
           yield createChunk({
             traceIds,
@@ -91,7 +145,15 @@ export function createFederatedDeletions({ cells, clock, executor, token }: Fede
           previousTotals = { spans: 0, matching: 0 };
         }
       }
-      yield { ...createChunk({ traceIds: [], spans: 0, matching: 0 }), ...plan.describeUnfinishedDeletions(foundIds) };
+      const remaining = { traceIds: [] as string[], spans: 0, matching: 0 };
+      for (const [id, { isMatch, spans, matching }] of joinedResults) {
+        if (!isMatch || foundIds.has(id)) continue;
+        foundIds.add(id);
+        remaining.traceIds.push(id);
+        remaining.spans += spans;
+        remaining.matching += matching;
+      }
+      yield { ...createChunk(remaining), ...plan.describeUnfinishedDeletions(foundIds) };
     },
 
     async deleteTraces(clientRequest, client) {
@@ -130,6 +192,13 @@ export function createFederatedDeletions({ cells, clock, executor, token }: Fede
         .toSorted((a, b) => b.atMs - a.atMs);
     },
   };
+}
+
+/** Whether a joined span meets the condition exactly if the span itself or one of its records does. */
+function hasOnlyAlternativeTests(condition: TraceCondition | SpanCondition): boolean {
+  if (condition.kind === 'some') return hasOnlyAlternativeTests(condition.spans);
+  if (condition.kind === 'or') return condition.operands.every(hasOnlyAlternativeTests);
+  return condition.kind === 'attribute';
 }
 
 /** Yields the response lines of one cell after another. A cell's last line has its totals, and no `traceIds`. */

@@ -26,7 +26,7 @@ export async function federatedLookupRoutes(server: FastifyInstance, options: Fe
   });
   server.addHook('onRoute', (route) => {
     // All routes other than trace lookups are proxied in both modes.
-    route.constraints = { [constraintName]: route.url.endsWith('/:traceId') ? multipleTargets : 'never' };
+    route.constraints = { [constraintName]: /\/:traceId(?:\/logs)?$/.test(route.url) ? multipleTargets : 'never' };
   });
   await server.register(federatedRoutes, options);
 }

@@ -59,13 +59,16 @@ export class FederatedReads implements TraceReadApi {
   async read(
     traceId: Uint8Array,
     consistency: Consistency | null,
-    { after: cursor = null }: ReadOptions = {},
+    { after: cursor = null, contents = 'spans' }: ReadOptions = {},
   ): Promise<TraceReadResult> {
     const fanOut = new CellFanOut({ ...this.#options, cells: this.#options.getLookupTargets }, consistency);
     const release = (): void => fanOut.release();
     try {
-      const { slices, nextCursors, ...gaps } = await readTracePage(fanOut, traceId, decodePageCursors(cursor));
-      const trace = await this.#options.executor.run(mergeTrace(slices, traceId, this.#visibility.allowsScope));
+      const { slices, nextCursors, ...gaps } = await readTracePage(fanOut, traceId, decodePageCursors(cursor), {
+        includesRecords: contents !== 'spans',
+      });
+      const { allowsScope } = this.#visibility.select(contents);
+      const trace = await this.#options.executor.run(mergeTrace(slices, traceId, allowsScope));
       const isUnknown = trace.length === 0 && cursor === null && nextCursors.size === 0;
       return {
         ...fanOut.freshness,

@@ -1,7 +1,8 @@
 /**
  * Searches across cells. The spans that make a trace match can be in different cells, so no cell can decide alone.
  * Instead, each cell returns candidates: traces with a span that every match must have. The gateway then assembles each
- * candidate from all cells, and evaluates it with the search that nodes use (src/query/search/search.ts).
+ * candidate from all cells, and evaluates it with the search that nodes use (src/query/search/search.ts). A trace is
+ * also a candidate if a cell has a relevant log record of a span that it does not store.
  *
  * All pages of a search see a snapshot of the logs as of its first page. The page token carries the last index of each
  * log.
@@ -21,6 +22,7 @@ import {
 } from '../../query/analysis/compare-traces.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
 import { everySpan, type SpanCondition, type TraceCondition } from '../../query/language/query.ts';
+import { toRecordCondition } from '../../query/language/record-condition.ts';
 import { createReadView, type TraceIdPage } from '../../query/read-view.ts';
 import type { TimeSteps } from '../../query/scan/time-steps.ts';
 import type { SpanSlice } from '../../query/scan/span-slice.ts';
@@ -52,6 +54,7 @@ import {
   formatNsParameter,
 } from './fan-out.ts';
 import { computeFederatedUsage } from './federated-usage.ts';
+import { selectPlaceholders } from './split-records.ts';
 import { addCellToFaults, readAllPages } from './trace-pages.ts';
 
 /** Number of candidates in the first page requested from a cell. Later pages are larger. */
@@ -252,6 +255,9 @@ export class FederatedSearchService implements NodeSearches {
         finders: fanOut.cellNames.map(
           (cell) => (spans, time) => findCandidatesInCell(cell, { spans, time }, fanOut, state),
         ),
+        recordFinders: fanOut.cellNames.map(
+          (cell) => (_records, time, spans) => findSplitRecordsInCell(cell, { spans, time }, fanOut, state),
+        ),
         read: async (traceId) => {
           const { slices, skippedFiles } = await readAllPages(
             fanOut,
@@ -266,6 +272,22 @@ export class FederatedSearchService implements NodeSearches {
     });
     return { ...view, emptyPageDeadlineMs: toDeadlineMs(limits.searchStreamMs) };
   }
+}
+
+/**
+ * Finds the traces in which a record in this cell can make a span in another cell meet `spans`. If the span is in the
+ * same cell, `findCandidatesInCell` finds it. A placeholder starts at the time of one of its records.
+ */
+async function* findSplitRecordsInCell(
+  cell: string,
+  { spans, time }: { readonly spans: SpanCondition; readonly time: TimeRangeNs },
+  fanOut: CellFanOut,
+  state: SearchState,
+): AsyncGenerator<TraceIdPage, void, void> {
+  const records = toRecordCondition(toExpressibleCondition(spans));
+  if (records === null) return;
+  // The range of the records starts before that of the search, so it must not set `hasExpired`.
+  yield* findCandidatesInCell(cell, { spans: selectPlaceholders(records), time }, fanOut, { ...state });
 }
 
 async function* findCandidatesInCell(

@@ -7,6 +7,7 @@ import {
   deduplicateFaults,
 } from '../../common/archive-faults.ts';
 import { QuorateError } from '../../common/errors.ts';
+import { storedRecordsHeader } from '../../otlp/logs/stored-record.ts';
 import type { LogIndex } from '../../raft/types.ts';
 import type { CellFanOut, CellResponse } from './fan-out.ts';
 
@@ -23,22 +24,27 @@ interface TracePage {
   readonly skippedFiles?: readonly FileFault[];
 }
 
-/**
- * Reads the next page from each cell. `cursors` is null for the first page. `snapshotIndexes` has the last visible log
- * index of each cell.
- */
+interface PageOptions {
+  /** The last visible log index of each cell. */
+  readonly snapshotIndexes?: ReadonlyMap<string, LogIndex>;
+  /** Whether the slices also contain stored log records. */
+  readonly includesRecords: boolean;
+}
+
+/** Reads the next page from each cell. `cursors` is null for the first page. */
 export async function readTracePage(
   fanOut: CellFanOut,
   traceId: Uint8Array,
   cursors: PageCursors | null,
-  snapshotIndexes: ReadonlyMap<string, LogIndex> = new Map(),
+  { snapshotIndexes, includesRecords }: PageOptions,
 ): Promise<TracePage> {
+  const request = { accept: 'application/x-protobuf', headers: includesRecords ? { [storedRecordsHeader]: '1' } : {} };
   const path = `/api/v1/traces/${Buffer.from(traceId).toString('hex')}`;
   const faults: FileFault[] = [];
   const fetchPage = async (cell: string): Promise<CellResponse | null> => {
-    const parameters = { after: cursors?.get(cell) ?? null, asOf: snapshotIndexes.get(cell) ?? null };
+    const parameters = { after: cursors?.get(cell) ?? null, asOf: snapshotIndexes?.get(cell) ?? null };
     try {
-      const response = await fanOut.fetchFromCell(cell, path, parameters, 'application/x-protobuf');
+      const response = await fanOut.fetchFromCell(cell, path, parameters, request);
       faults.push(...addCellToFaults(cell, parseSkippedHeader(response?.headers['quorate-skipped-files']?.toString())));
       return response;
     } catch (error) {
@@ -83,8 +89,8 @@ export function addCellToFaults(target: string, faults: readonly FileFault[]): r
 }
 
 /**
- * Reads all pages of a trace. With `isArchiveRequired`, rejects with `unavailable` if an archive is down, and returns
- * faulty files in `skippedFiles` instead of rejecting because of them.
+ * Reads all pages of a trace, including its stored log records. With `isArchiveRequired`, rejects with `unavailable` if
+ * an archive is down, and returns faulty files in `skippedFiles` instead of rejecting because of them.
  */
 export async function readAllPages(
   fanOut: CellFanOut,
@@ -96,7 +102,7 @@ export async function readAllPages(
   const skippedFiles: FileFault[] = [];
   try {
     for (let cursors: PageCursors | null = null; cursors === null || cursors.size > 0;) {
-      const page: TracePage = await readTracePage(fanOut, traceId, cursors, snapshotIndexes);
+      const page: TracePage = await readTracePage(fanOut, traceId, cursors, { snapshotIndexes, includesRecords: true });
       if (isArchiveRequired && page.lacksArchive && page.skippedFiles === undefined)
         throw new QuorateError('unavailable', 'the archive is unavailable in one of the cells: retry later');
       slices.push(...page.slices);

@@ -15,17 +15,17 @@ import {
 
 /**
  * Returns the records of a TracesData message as a LogsData message, which is also an ExportLogsServiceRequest. Spans
- * are omitted. Yields periodically.
+ * are omitted. With `keepsDuplicates`, the result has exactly one record for each stored one. Yields periodically.
  */
-export function* restoreLogs(traces: Uint8Array): Generator<void, Uint8Array, void> {
+export function* restoreLogs(traces: Uint8Array, { keepsDuplicates = false } = {}): Generator<void, Uint8Array, void> {
   const groups: ScopedSpans[] = [];
   for (const { scope, spans } of splitByScope(traces)) {
     if (!isRecordScope(scope)) continue;
     // Copies of a record without a time differ in their time of receipt, which is not restored.
-    const records = new Map<string, Uint8Array>();
+    const records = new Map<string | number, Uint8Array>();
     for (const storedRecord of spans) {
       const record = restoreLogRecord(storedRecord);
-      records.set(decodeLatin1(record), record);
+      records.set(keepsDuplicates ? records.size : decodeLatin1(record), record);
       yield;
     }
     groups.push({ scope: withoutRecordMarker(scope), spans: [...records.values()] });

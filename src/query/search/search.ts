@@ -19,7 +19,7 @@ import { TraceMatcher, type TraceSummary } from '../filter/trace-matcher.ts';
 import { splitByTraceIds } from '../language/trace-id-conditions.ts';
 import type { SpanCondition, TraceCondition } from '../language/query.ts';
 import { toRecordCondition } from '../language/record-condition.ts';
-import type { TraceIdPage, ReadView, ScanWindow } from '../read-view.ts';
+import type { TraceIdPage, ReadView, RecordFinder, ScanWindow } from '../read-view.ts';
 import { BestFirstQueue } from '../scan/best-first-queue.ts';
 import { BlockScan } from '../scan/block-scan.ts';
 import { type CandidateBlock, findCandidateBlocks } from '../scan/candidate-blocks.ts';
@@ -233,14 +233,14 @@ class SearchRun {
       fromNs: fromNs <= time.fromNs ? recordTime.fromNs : fromNs,
       toNs: toNs >= time.toNs ? recordTime.toNs : toNs,
     };
-    this.#addScan(options.visibility.restrictSpans(recordCondition), scannedTime, 'records');
+    this.#addScan(options.visibility.restrictSpans(recordCondition), scannedTime, 'records', residual);
   }
 
-  /** Queues the windows and remote searches of a scan. */
-  #addScan(condition: SpanCondition, time: TimeRangeNs, contents: 'spans' | 'records'): void {
+  /** Queues the windows and remote searches of a scan. `spans` is the span condition that the scan serves. */
+  #addScan(condition: SpanCondition, time: TimeRangeNs, contents: 'spans' | 'records', spans = condition): void {
     const { remote } = this.#options;
     const windows = this.#options.windows(time, contents);
-    const finders = (contents === 'spans' ? remote?.finders : remote?.recordFinders) ?? [];
+    const finders: readonly RecordFinder[] = (contents === 'spans' ? remote?.finders : remote?.recordFinders) ?? [];
     if (windows.length === 0 && finders.length === 0) return;
     const { toNs } = this.#scanTime;
     const scan: Scan = {
@@ -264,7 +264,7 @@ class SearchRun {
         tieBreaker: kindOrder.remote,
         boundNs: toNs,
         scan,
-        pages: findTraces(condition, time),
+        pages: findTraces(condition, time, spans),
       });
   }
 

@@ -1,0 +1,73 @@
+/**
+ * Handles log records that are stored in a different cell than their span. The cell that has such a record shows it
+ * under a placeholder, so an ordinary query finds its trace. A cell that runs an earlier release finds nothing.
+ */
+import { placeholderKey } from '../../otlp/logs/record-joiner.ts';
+import { SpanFields } from '../../otlp/span-fields.ts';
+import type { Executor } from '../../platform/executor.ts';
+import type { SpanCondition, TraceCondition } from '../../query/language/query.ts';
+import { hasAttribute } from '../../query/language/record-condition.ts';
+import { extractFromMessages } from '../../query/scan/trace-spans.ts';
+import { TraceTallies } from '../../query/search/trace-tallies.ts';
+import type { TimeRangeNs } from '../../query/time-range.ts';
+import { Visibility } from '../../query/visibility.ts';
+import { CellFanOut, type FanOutOptions } from './fan-out.ts';
+import { readAllPages } from './trace-pages.ts';
+
+const traceConcurrency = 16;
+const spansPerYield = 32;
+
+/** Returns the condition for the placeholders that have a record which meets `records`. */
+export const selectPlaceholders = (records: SpanCondition): SpanCondition => ({
+  kind: 'and',
+  operands: [hasAttribute(placeholderKey), records],
+});
+
+export interface JoinedResult {
+  readonly isMatch: boolean;
+  readonly spans: number;
+  /** The number of spans that meet the query's primary span condition. */
+  readonly matching: number;
+}
+
+interface Selection {
+  readonly traces: TraceCondition;
+  readonly time: TimeRangeNs;
+}
+
+/**
+ * Reads traces from all cells, and evaluates a query on each. Omits a trace if an archive file that may have part of it
+ * is unreadable.
+ */
+export async function evaluateJoinedTraces(
+  traceIds: readonly string[],
+  selection: Selection,
+  options: FanOutOptions & { readonly executor: Pick<Executor, 'run'> },
+): Promise<ReadonlyMap<string, JoinedResult>> {
+  const results = new Map<string, JoinedResult>();
+  const evaluateTrace = (traceId: string): Promise<void> =>
+    CellFanOut.run(options, null, async (fanOut) => {
+      const id = Buffer.from(traceId, 'hex');
+      const { slices, skippedFiles } = await readAllPages(fanOut, id, new Map(), true);
+      if (skippedFiles.length === 0)
+        results.set(traceId, await options.executor.run(tallyTrace(slices, id, selection)));
+    });
+  for (let offset = 0; offset < traceIds.length; offset += traceConcurrency)
+    await Promise.all(traceIds.slice(offset, offset + traceConcurrency).map(evaluateTrace));
+  return results;
+}
+
+function* tallyTrace(
+  slices: readonly Uint8Array[],
+  traceId: Uint8Array,
+  { traces, time }: Selection,
+): Generator<void, JoinedResult, void> {
+  const [tallies, fields] = [new TraceTallies(traces, time, 1), new SpanFields()];
+  const spans = yield* extractFromMessages(slices, traceId, Visibility.all);
+  for (const [index, { scope, bytes, start, end }] of spans.entries()) {
+    fields.read(bytes, start, end);
+    tallies.add(0, scope, bytes, fields);
+    if (index % spansPerYield === 0) yield;
+  }
+  return { isMatch: tallies.isMatch(0), spans: tallies.countSpans(0), matching: tallies.countMatchingSpans(0) };
+}

@@ -1,0 +1,100 @@
+/**
+ * Takes the place of a node's store for exports of log records. Nodes always receive an ExportLogsServiceRequest on
+ * `/v1/logs`, never the stored form, which an earlier release would store as spans.
+ *
+ * An export is passed on unchanged unless the gateway must select its records (`--logs events`) or route them by trace
+ * ID. In those cases it is translated to the stored form, split like an export of spans, and each part is restored.
+ */
+import type { ServerMetrics } from '../api/metrics/server-metrics.ts';
+import type { Acknowledgement, ExportingClient } from '../api/otlp/ingest-pipeline.ts';
+import { badRequest } from '../common/errors.ts';
+import type { ClientLimits } from '../common/limits.ts';
+import { restoreLogs } from '../otlp/logs/restore-logs.ts';
+import { type LogPolicy, type TranslatedLogs, translateLogs } from '../otlp/logs/translate-logs.ts';
+import { WireError } from '../otlp/wire.ts';
+import type { Clock } from '../platform/clock.ts';
+import type { Executor } from '../platform/executor.ts';
+import type { Destination, ExportSender } from './export-sender.ts';
+import { createSplitLimits, extractSpans, runExportJob } from './split-export.ts';
+import type { TraceRouter } from './trace-router.ts';
+import { awaitAllParts } from './upstream-errors.ts';
+
+export interface LogSenderOptions {
+  readonly clock: Pick<Clock, 'nowMs'>;
+  readonly executor: Pick<Executor, 'run'>;
+  readonly metrics: Pick<ServerMetrics, 'countLogRecords'>;
+  readonly limits: Pick<ClientLimits, 'spansPerRequestMax'>;
+  /** The records to send to the nodes, which then apply their own `--logs`. */
+  readonly policy: Exclude<LogPolicy, 'off'>;
+  readonly cells: Destination;
+  readonly sender: Pick<ExportSender, 'sendLogs'>;
+  /** Null if there is only one cell. */
+  readonly router: Pick<TraceRouter, 'isRequired' | 'route'> | null;
+  /** Sends the whole export to `--logs-to`. Null if there is no log backend. */
+  readonly forward: ((logs: Uint8Array) => Promise<Omit<Acknowledgement, 'mode'>>) | null;
+}
+
+export class LogSender {
+  readonly #options: LogSenderOptions;
+
+  constructor(options: LogSenderOptions) {
+    this.#options = options;
+  }
+
+  /** Resolves once every destination has acknowledged the export. */
+  readonly write = async (logs: Uint8Array, client: ExportingClient): Promise<Acknowledgement> => {
+    const { forward } = this.#options;
+    if (forward === null) return this.#store(logs, client);
+    const [stored, forwarded] = [this.#store(logs, client), forward(logs)];
+    await awaitAllParts([stored, forwarded]);
+    // The backend has received every record, so only its own rejections are reported.
+    return { mode: (await stored).mode, ...(await forwarded) };
+  };
+
+  async #store(logs: Uint8Array, client: ExportingClient): Promise<Acknowledgement> {
+    const { cells, executor, metrics, policy, sender } = this.#options;
+    const router = this.#options.router?.isRequired === true ? this.#options.router : null;
+    if (router === null && policy === 'all') return sender.sendLogs(cells, logs, client);
+    const { request, walked, unselected } = await this.#translate(logs);
+    const { count: invalidCount, firstMessage, countsByReason } = walked.rejected;
+    const omittedCount = invalidCount + unselected.count;
+    if (omittedCount === 0 && (router === null || walked.spanCount === 0)) return sender.sendLogs(cells, logs, client);
+
+    const sendPart = async (part: Uint8Array, destination: Destination): Promise<Acknowledgement> => {
+      const restoredLogs = await runExportJob(executor, part, restoreLogs(part, { keepsDuplicates: true }));
+      const acknowledgement = await sender.sendLogs(destination, restoredLogs, client);
+      // The node numbers the records of its part, so its positions would mislead the client.
+      return { ...acknowledgement, message: acknowledgement.message.replaceAll(/\blog record \d+/g, 'a log record') };
+    };
+    const rows = Array.from({ length: walked.spanCount }, (_, row) => row);
+    // An empty part is sent too, because only a node knows the mode, and whether it accepts logs at all.
+    const acknowledgement =
+      router === null || rows.length === 0
+        ? await sendPart(await runExportJob(executor, request, extractSpans(request, walked, rows)), cells)
+        : await router.route(request, walked, sendPart);
+    metrics.countLogRecords(0, new Map([...countsByReason, ['not-selected', unselected.count]]));
+    const messages = [firstMessage, acknowledgement.message, unselected.firstMessage];
+    return {
+      mode: acknowledgement.mode,
+      rejectedSpans: acknowledgement.rejectedSpans + omittedCount,
+      message: messages.filter((message) => message !== null && message !== '').join('; '),
+    };
+  }
+
+  async #translate(logs: Uint8Array): Promise<TranslatedLogs> {
+    const { clock, executor, limits, policy } = this.#options;
+    const job = translateLogs(logs, {
+      policy,
+      limits: createSplitLimits(limits),
+      deletedTraces: null,
+      receivedAtMs: clock.nowMs(),
+      policyOwner: 'the gateway and the nodes',
+    });
+    try {
+      return await runExportJob(executor, logs, job);
+    } catch (error) {
+      if (!(error instanceof WireError)) throw error;
+      throw badRequest(`the request is malformed, or contains traces or metrics instead of logs: ${error.message}`);
+    }
+  }
+}

@@ -1,0 +1,123 @@
+/** A gateway joins log records to spans that are stored in another cell. */
+import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { mayHaveRecords, storedRecordsHeader } from '../../../src/otlp/logs/stored-record.ts';
+import { TestNode } from '../../api/test-node.ts';
+import { sendLogs } from '../../support/json-logs.ts';
+import { deriveTraceId, getJson, sendSpans, toNs } from '../../support/json-spans.ts';
+import { ProxiedCells, requestJson } from '../proxied-cells.ts';
+import { TestGateway } from '../test-gateway.ts';
+
+const startMs = Date.now() - 600_000;
+const at = (offsetMs: number): bigint => toNs(startMs + offsetMs);
+/** Ends before any record. */
+const range = { from: new Date(startMs - 1_000).toISOString(), to: new Date(startMs + 1_000).toISOString() };
+let setup: ProxiedCells<'a' | 'b'>;
+let url: string;
+/** Stores the same data as both cells together. */
+let reference: TestNode;
+
+/** Stores a span in cell a, and an exception of that span, if `type` is given, in cell b. */
+async function storeTrace(trace: string, name: string, type: string | null, offsetMs = 0): Promise<void> {
+  for (const { url: nodeUrl } of [setup.cells.a.node, reference])
+    await sendSpans(nodeUrl, [{ trace, id: 's', name, startNs: at(offsetMs), endNs: at(offsetMs + 10) }]);
+  if (type === null) return;
+  const values = { 'exception.type': type };
+  for (const { url: nodeUrl } of [setup.cells.b.node, reference])
+    await sendLogs(nodeUrl, [{ trace, span: 's', timeNs: at(300_000 - offsetMs), body: `${type} zebra`, values }]);
+}
+
+beforeAll(async () => {
+  [setup, reference] = await Promise.all([ProxiedCells.start({ a: null, b: null }), TestNode.start()]);
+  ({ url } = await setup.startGateway({ a: 'write', b: 'write' }));
+  await storeTrace('declined', 'charge', 'CardDeclined', 1);
+  await storeTrace('declined again', 'charge', 'CardDeclined', 2);
+  await storeTrace('refund', 'refund', 'CardDeclined', 3);
+  await storeTrace('paid', 'charge', null, 4);
+});
+afterEach(() => setup.clearFaults());
+afterAll(() => Promise.all([setup.stop(), reference.stop()]));
+
+test.each([
+  ['/api/v1/traces/ID', false],
+  ['/api/v1/traces/ID/logs', true],
+  ['/jaeger/api/traces/ID', true],
+  ['/tempo/api/v2/traces/ID', true],
+])('%s returns the same as a single node', async (template, hasRecord) => {
+  const path = template.replace('ID', deriveTraceId('declined'));
+  const [actual, expected] = await Promise.all(
+    [url, reference.url].map(async (base) => (await fetch(base + path)).text()),
+  );
+  expect(actual).toBe(expected);
+  expect(actual?.includes('CardDeclined')).toBe(hasRecord);
+});
+
+test('the header for stored records reaches the nodes, with cells and with a single cluster', async () => {
+  const gateway = await TestGateway.start({ members: [reference.url] });
+  onTestFinished(() => gateway.stop());
+  for (const base of [url, gateway.url])
+    for (const wantsRecords of [true, false]) {
+      const headers = { accept: 'application/x-protobuf', ...(wantsRecords && { [storedRecordsHeader]: '1' }) };
+      const response = await fetch(`${base}/api/v1/traces/${deriveTraceId('declined')}`, { headers });
+      expect(mayHaveRecords(new Uint8Array(await response.arrayBuffer()))).toBe(wantsRecords);
+    }
+});
+
+async function searchByPages(base: string, q: string): Promise<string[]> {
+  const traceIds: string[] = [];
+  for (let after: string | null = ''; after !== null;) {
+    const page: { traces: { traceId: string }[]; next: string | null } = await getJson(`${base}/api/v1/traces`, {
+      q,
+      ...range,
+      limit: '1',
+      ...(after !== '' && { after }),
+    });
+    traceIds.push(...page.traces.map(({ traceId }) => traceId));
+    after = page.next;
+  }
+  return traceIds;
+}
+
+test.each([
+  ['exception.type=CardDeclined', ['refund', 'declined again', 'declined']],
+  ['name=charge exception.type=CardDeclined', ['declined again', 'declined']],
+  ['name=charge text:zebra', ['declined again', 'declined']],
+  ['name=charge -exception.type=CardDeclined', ['paid']],
+])('a search and a deletion preview for %s use the joined traces', async (q, traces) => {
+  const expected = traces.map(deriveTraceId);
+  expect(await searchByPages(reference.url, q)).toEqual(expected);
+  expect(await searchByPages(url, q)).toEqual(expected);
+  for (const bounds of [{}, range]) {
+    const { body } = await requestJson(url, 'POST', '/api/v1/deletions/found', { where: q, ...bounds });
+    expect(body).toMatchObject({ traces: expected.length });
+  }
+});
+
+test('a TraceQL search on event fields uses the joined traces', async () => {
+  const q = '{ name = "refund" && event:name = "exception" && event.exception.type = "CardDeclined" }';
+  const { traces } = await getJson<{ traces: { traceID: string }[] }>(`${url}/tempo/api/search`, { q });
+  expect(traces.map(({ traceID }) => traceID.padStart(32, '0'))).toEqual([deriveTraceId('refund')]);
+});
+
+test('a search does not read a trace merely because a span meets one of its attribute tests', async () => {
+  const span = { trace: 'unrelated', id: 's', name: 'list', startNs: at(5), endNs: at(6), values: { tier: 'gold' } };
+  await sendSpans(setup.cells.a.node.url, [span]);
+  const lookups: string[] = [];
+  setup.cells.a.fault = ({ url: path = '' }) => {
+    if (path.startsWith('/api/v1/traces/')) lookups.push(path);
+    return null;
+  };
+  expect(await searchByPages(url, 'name=charge tier=gold')).toEqual([]);
+  expect(lookups).toEqual([]);
+});
+
+test('a deletion removes the spans and records of the traces that match when joined, and no others', async () => {
+  await storeTrace('deleted', 'sign-in', 'BadPassword');
+  await storeTrace('kept', 'sign-up', 'BadPassword');
+  const where = 'name=sign-in exception.type=BadPassword';
+  expect(await requestJson(url, 'POST', '/api/v1/deletions', { where, confirm: 1 })).toMatchObject({ status: 200 });
+  for (const [trace, status] of [
+    ['deleted', 404],
+    ['kept', 200],
+  ] as const)
+    expect((await fetch(`${url}/jaeger/api/traces/${deriveTraceId(trace)}`)).status).toBe(status);
+});
