@@ -4,8 +4,12 @@
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
+import { TestNode } from '../api/test-node.ts';
+import { TestGateway } from '../gateway/test-gateway.ts';
 import { startTestCluster } from '../support/fixtures.ts';
+import { sendLogs } from '../support/json-logs.ts';
+import { deriveTraceId } from '../support/json-spans.ts';
 import { createSmallExport } from '../support/otlp-workload.ts';
 import { eventually, type QuorateClient } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
@@ -35,12 +39,24 @@ test('a lone survivor serves writes and reads across its own crash, and its span
   for (const { traceId, spanIds } of [beforeKills, whileAlone, afterRestart])
     expect(new Set(await n3.fetchSpanIds(traceId, 'stale'))).toEqual(new Set(spanIds));
 
+  expect(await sendLogs(n3.url, [{ trace: 'alone', span: 'pay', eventName: 'order.paid' }])).toEqual({});
+
   // Keep n3 down, and recover its unreplicated spans from its disk with `quorate export`.
   await cluster.node('n3').kill('SIGKILL');
   const { data } = cluster.node('n3');
-  expect(await run('verify', '--data', data)).toMatch(/^[23] blocks may exist only on this disk/m);
+  expect(await run('verify', '--data', data)).toMatch(/^[34] blocks may exist only on this disk/m);
   for (const { id } of [n1, n2]) await cluster.node(id).start();
-  expect(await run('export', '--data', data, '--url', n1.url)).toMatch(/^Sent [46] spans in [23] blocks to /);
+  expect(await run('export', '--data', data, '--url', n1.url)).toMatch(
+    /^Sent [46] spans and 1 log record in [34] blocks to /,
+  );
+  expect(await (await fetch(`${n1.url}/api/v1/traces/${deriveTraceId('alone')}/logs`)).text()).toContain('order.paid');
+  const nodeWithoutLogs = await TestNode.start({ logs: 'off' });
+  onTestFinished(() => nodeWithoutLogs.stop());
+  await expect(run('export', '--data', data, '--url', nodeWithoutLogs.url)).rejects.toMatchObject({
+    code: 1,
+    stdout: expect.stringMatching(/^Sent [46] spans and 0 log records /),
+    stderr: expect.stringContaining('Rejected: 1 log record'),
+  });
 
   expect(await run('cluster', 'mode', 'cp', '--url', n2.url)).toMatch(
     /^The cluster is now in cp mode: .*\n.*n3 is unreachable/,
@@ -53,4 +69,22 @@ test('a lone survivor serves writes and reads across its own crash, and its span
   for (const client of cluster.clients)
     for (const { traceId, spanIds } of exports)
       expect((await client.fetchSpanIds(traceId)).toSorted()).toEqual([...spanIds].toSorted());
+});
+
+test('a gateway reads the log records of a trace from all members', async () => {
+  const cluster = await startTestCluster({ extendDeadlines: true, settings: { QUORATE_MODE: 'ap' } });
+  const gateway = await TestGateway.start({ members: cluster.clients.map(({ url }) => url) });
+  onTestFinished(() => gateway.stop());
+  const url = `${gateway.url}/api/v1/traces/${deriveTraceId('spread')}/logs`;
+  // A response that is merged from several members has no applied index.
+  await eventually('a merged response', async () => {
+    const { ok, headers } = await fetch(url);
+    return ok && !headers.has('quorate-applied-index');
+  });
+  for (const client of cluster.clients)
+    await sendLogs(client.url, [{ trace: 'spread', span: 'pay', eventName: `from ${client.id}` }]);
+  await eventually('the records of all members', async () => {
+    const logs = await (await fetch(url)).text();
+    return cluster.clients.every(({ id }) => logs.includes(`from ${id}`));
+  });
 });

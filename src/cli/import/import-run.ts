@@ -228,6 +228,7 @@ export class ImportRun {
       process.stdout.write(
         `Found ${pluralize(counts.found, 'trace')} in ${name}: ${formatCount(counts.found - skippedCount)} imported, ${formatCount(skippedCount)} skipped.\n`,
       );
+      if (name === 'Quorate') process.stdout.write('Only spans were imported. Any log records remain in the source.\n');
     }
     if (this.#hadLosses)
       process.stdout.write(
@@ -239,7 +240,7 @@ export class ImportRun {
       process.stdout.write(`Rejected: ${pluralize(rejectedSpans, 'span')}, because ${sanitizeForTerminal(reason)}.\n`);
     for (const [signal, exportCount] of this.#otherSignalCounts)
       process.stdout.write(
-        `Skipped: ${pluralize(exportCount, 'export')} with ${signal}. Quorate stores only traces.\n`,
+        `Skipped: ${pluralize(exportCount, 'export')} with ${signal}. This command imports only spans.\n`,
       );
     if (this.#hasLosses) process.exitCode = 1;
   }

@@ -2,6 +2,7 @@
 import { translateZipkinSpans, zipkinKinds } from '../../api/zipkin/translate-spans.ts';
 import { QuorateError } from '../../common/errors.ts';
 import { enumValuesByName, decodeJsonExport, JsonError } from '../../otlp/json/json-decode.ts';
+import { translateLogs } from '../../otlp/logs/translate-logs.ts';
 import { type MessageSchema, resourceSpans, scopeSpans, span as spanSchema, tracesData } from '../../otlp/schema.ts';
 import type { JsonObject, JsonValue } from '../../otlp/read-object.ts';
 import { walkExportSync, type WalkedExport } from '../../otlp/walk.ts';
@@ -91,7 +92,7 @@ function parseJsonLossless(text: string): unknown {
   }
 }
 
-const otherSignals = { resourceMetrics: 'metrics', resourceLogs: 'log lines', resourceProfiles: 'profiles' };
+const otherSignals = { resourceMetrics: 'metrics', resourceLogs: 'log records', resourceProfiles: 'profiles' };
 
 function fromValues(values: readonly JsonValue[], collectedSpans: CollectedSpans): Uint8Array[] {
   for (const value of values) collectValue(value, collectedSpans);
@@ -230,6 +231,10 @@ function fromProtobuf(bytes: Buffer, collectedSpans: CollectedSpans): Uint8Array
   const length = reader.readLength();
   const innerMessage = bytes.subarray(reader.offset, reader.offset + length);
   if (hasSpans(innerMessage)) return innerMessage;
+  if (hasLogRecords(bytes)) {
+    incrementCount(collectedSpans.otherSignalCounts, otherSignals.resourceLogs);
+    return new Uint8Array(0);
+  }
   try {
     const { request, rejected } = runSync(translateZipkinSpans(bytes, true, 0));
     if (rejected.firstMessage !== null)
@@ -244,6 +249,17 @@ function fromProtobuf(bytes: Buffer, collectedSpans: CollectedSpans): Uint8Array
 function hasSpans(bytes: Uint8Array): boolean {
   const walkedExport = tryWalkExport(bytes);
   return walkedExport !== null && walkedExport.spanCount > 0;
+}
+
+/** Requires a record with a valid trace ID, because the random IDs in a Zipkin message can parse as an empty record. */
+function hasLogRecords(bytes: Uint8Array): boolean {
+  const options = { policy: 'all', limits: noSpanLimits, deletedTraces: null, receivedAtMs: 0 } as const;
+  try {
+    return runSync(translateLogs(bytes, options)).walked.spanCount > 0;
+  } catch (error) {
+    if (error instanceof WireError) return false;
+    throw error;
+  }
 }
 
 /** Returns null if the bytes are not an OTLP export. The returned columns are valid only until the next call. */

@@ -10,6 +10,8 @@ import { iterateSpans } from '../../../src/otlp/read-trace.ts';
 import { listOfSpans } from '../../../src/api/zipkin/messages.ts';
 import { writeObject } from '../../../src/otlp/write-object.ts';
 import { encodeBytesField } from '../../../src/otlp/wire.ts';
+import { limits } from '../../../src/common/limits.ts';
+import { buildLogsExport } from '../../support/json-logs.ts';
 
 const createExport = (id: string, service = 'till') => ({
   resourceSpans: [
@@ -315,4 +317,23 @@ test('decodes everything before the truncation in a nested gzip file', async () 
   };
   const truncate = (file: Buffer): Buffer => file.subarray(0, 0.6 * file.length);
   expect(await countDecodedBytes(truncate(outer))).toBeGreaterThan(0.8 * (await countDecodedBytes(truncate(inner))));
+});
+
+test('log records are reported, and are not imported as spans', () => {
+  const record = { trace: 'pay', span: 'charge', timeNs: 1n, eventName: 'paid', body: 'receipt' };
+  const json = Buffer.from(JSON.stringify(buildLogsExport([record])));
+  const protobuf = Buffer.from(decodeJsonExport(json, limits, 'logs').request);
+  for (const [format, bytes] of [
+    ['json', json],
+    ['protobuf', protobuf],
+  ] as const) {
+    const { requests, rejected, otherSignalCounts } = translateRecords([
+      { format, bytes, location: '', problem: null },
+    ]);
+    expect([Buffer.concat(requests).length, rejected.size, [...otherSignalCounts]]).toEqual([
+      0,
+      0,
+      [['log records', 1]],
+    ]);
+  }
 });
