@@ -34,8 +34,8 @@ export interface Cluster extends AsyncDisposable {
   readonly url: string;
   readonly nodes: readonly ClusterNode[];
   /**
-   * Variables that make any OpenTelemetry SDK export its traces to the first node every 100 ms, and disable its metrics
-   * and logs.
+   * Variables that make any OpenTelemetry SDK export its traces and logs to the first node every 100 ms, and disable its
+   * metrics.
    */
   readonly environment: Readonly<Record<string, string>>;
   /** Stops all nodes. This also happens at the end of an `await using` scope, and when the process exits. */
@@ -83,9 +83,11 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Cluste
       OTEL_EXPORTER_OTLP_TRACES_ENDPOINT: `${url}/v1/traces`,
       OTEL_EXPORTER_OTLP_TRACES_PROTOCOL: 'http/protobuf',
       OTEL_BSP_SCHEDULE_DELAY: '100',
-      // Otherwise the SDK exports metrics and logs to port 4318, and blocks on that port at shutdown.
+      OTEL_EXPORTER_OTLP_LOGS_ENDPOINT: `${url}/v1/logs`,
+      OTEL_EXPORTER_OTLP_LOGS_PROTOCOL: 'http/protobuf',
+      OTEL_BLRP_SCHEDULE_DELAY: '100',
+      // Otherwise the SDK exports metrics to port 4318, and blocks on that port at shutdown.
       OTEL_METRICS_EXPORTER: 'none',
-      OTEL_LOGS_EXPORTER: 'none',
     },
     stop,
     [Symbol.asyncDispose]: stop,

@@ -54,9 +54,9 @@ export async function formatQuickStart(cluster: LocalCluster, accessFlags = ''):
   const killCommand = await getKillLeaderCommand(cluster);
   const lines = [
     ['Web UI', `${http}/`],
-    ['Send', `export OTEL_EXPORTER_OTLP_TRACES_ENDPOINT=${http}/v1/traces`],
-    ['', `export OTEL_EXPORTER_OTLP_TRACES_PROTOCOL=http/protobuf   # gRPC is at ${firstNode?.grpc}`],
-    ['', 'export OTEL_METRICS_EXPORTER=none OTEL_LOGS_EXPORTER=none'],
+    ['Send', `export OTEL_EXPORTER_OTLP_ENDPOINT=${http}`],
+    ['', `export OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf   # gRPC is at ${firstNode?.grpc}`],
+    ['', 'export OTEL_METRICS_EXPORTER=none'],
     ['Find', `${programName} trace search${urlFlag}${accessFlags}`],
     ...(killCommand === null
       ? []

@@ -1,6 +1,6 @@
 /**
- * A stock OpenTelemetry Collector with the configuration in docs/integrations.md forwards spans, and its persistent
- * queue preserves them.
+ * A stock OpenTelemetry Collector with the configuration in docs/integrations.md forwards spans and log records, and
+ * its persistent queue preserves them.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -12,6 +12,8 @@ import { pipeline } from 'node:stream';
 import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
 import { TestNode } from '../api/test-node.ts';
 import { type JsonMap, computeShiftSeconds, sendRecordedSpans } from '../support/corpus.ts';
+import { sendLogs } from '../support/json-logs.ts';
+import { deriveTraceId } from '../support/json-spans.ts';
 import { allocatePort } from '../../cluster/local-ports.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { install, type Skip } from './install.ts';
@@ -106,14 +108,25 @@ async function waitForSpans(node: TestNode): Promise<void> {
   );
 }
 
-test('the Collector forwards spans to Quorate', async ({ skip }) => {
+const record = { trace: 'collected', span: 'pay', eventName: 'order.paid', body: 'receipt 7' };
+
+async function waitForRecord(node: TestNode): Promise<void> {
+  const url = `${node.url}/api/v1/traces/${deriveTraceId(record.trace)}/logs`;
+  await eventually('the log record', async () => (await (await fetch(url)).text()).includes(record.body), {
+    timeoutMs: 60_000,
+  });
+}
+
+test('the Collector forwards spans and log records to Quorate', async ({ skip }) => {
   const installDirectory = await installCollector(skip);
   const node = await startNode();
   const port = await allocatePort();
   const [settings] = writeDocumentedSettings(port, node.grpcAddress);
   const collector = await startCollector(installDirectory, [settings], port);
   await sendRecordedSpans(collector.url, computeShiftSeconds());
+  await sendLogs(collector.url, [record]);
   await waitForSpans(node);
+  await waitForRecord(node);
   const log = await collector.stop('SIGTERM');
   expect(log).toContain('Shutdown complete');
   expect(log.split('\n').filter((line) => /\t(?:error|warn)\t/.test(line))).toEqual([]);
@@ -127,6 +140,7 @@ test('the persistent queue preserves spans while no node is reachable, even if t
   const files = writeDocumentedSettings(port, `127.0.0.1:${proxyPort}`);
   const killed = await startCollector(installDirectory, files, port);
   await sendRecordedSpans(killed.url, computeShiftSeconds());
+  await sendLogs(killed.url, [record]);
   await killed.stop('SIGKILL');
 
   const node = await startNode();
@@ -138,5 +152,6 @@ test('the persistent queue preserves spans while no node is reachable, even if t
   onTestFinished(() => void proxy.close());
   const collector = await startCollector(installDirectory, files, port);
   await waitForSpans(node);
+  await waitForRecord(node);
   await collector.stop('SIGTERM');
 });

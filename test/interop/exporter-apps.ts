@@ -144,7 +144,7 @@ fn main() {
 }
 `;
 
-type Command = readonly [program: string, ...args: string[]];
+export type Command = readonly [program: string, ...args: string[]];
 
 /** Prepares a single-file Java program. `artifacts` are its Maven dependencies, as GROUP:NAME:VERSION. */
 export async function prepareJava(

@@ -1,6 +1,6 @@
 /**
- * OpenTelemetry SDKs and Zipkin reporters, configured as in docs/integrations.md, deliver their spans without logging
- * anything.
+ * OpenTelemetry SDKs and Zipkin reporters, configured as in docs/integrations.md, deliver their spans and log
+ * records without reporting errors.
  */
 import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
@@ -9,6 +9,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { TestNode } from '../api/test-node.ts';
 import type { JsonMap } from '../support/corpus.ts';
 import { exporterApps, prepareJava } from './exporter-apps.ts';
+import { logApps, prepareJavaAgent } from './log-apps.ts';
 
 const run = promisify(execFile);
 const oneSpan = { START: '0', SPANS: '1' };
@@ -50,6 +51,85 @@ test.for(exporterApps)('$language', async ({ language, prepare }, { skip }) => {
   };
   expect(await run(program, args, { env: { ...env, ...zipkin } })).toEqual({ stdout: '', stderr: '' });
   expect(await fetchSpanNames('zipkin-python')).toEqual(['s0']);
+});
+
+/** Cloud resource detectors would contact metadata servers. */
+const withoutCloudDetectors = {
+  OTEL_EXPERIMENTAL_RESOURCE_DETECTORS: 'otel',
+  OTEL_RESOURCE_PROVIDERS_AWS_ENABLED: 'false',
+  OTEL_RESOURCE_PROVIDERS_AZURE_ENABLED: 'false',
+  OTEL_RESOURCE_PROVIDERS_GCP_ENABLED: 'false',
+};
+
+interface JaegerTraces {
+  readonly data: readonly {
+    readonly traceID: string;
+    readonly spans: readonly { readonly logs: readonly { readonly fields: { key: string; value: unknown }[] }[] }[];
+  }[];
+}
+
+/** Returns the fields of each event of the service's only span, and whether its trace has log records. */
+async function fetchEvents(service: string): Promise<{ events: Record<string, unknown>[]; hasRecords: boolean }> {
+  const { data } = (await (await fetch(`${node.url}/jaeger/api/traces?service=${service}`)).json()) as JaegerTraces;
+  const spans = data.flatMap((trace) => trace.spans);
+  expect(spans).toHaveLength(1);
+  const logs = await (await fetch(`${node.url}/api/v1/traces/${data[0]?.traceID}/logs`)).text();
+  return {
+    events: (spans[0]?.logs ?? []).map(({ fields }) =>
+      Object.fromEntries(fields.map(({ key, value }) => [key, value])),
+    ),
+    hasRecords: logs.includes('logRecords'),
+  };
+}
+
+test.for(logApps)(
+  'log records from $language appear on their span',
+  async ({ language, protocols, prepare }, { skip }) => {
+    const [program, ...args] = await prepare(skip);
+    for (const protocol of protocols) {
+      const service = `${language}-logs-${protocol.replace('/', '-')}`;
+      const env = {
+        ...process.env,
+        ...readDocumentedSettings(),
+        ...withoutCloudDetectors,
+        ...(protocol === 'grpc' && { OTEL_EXPORTER_OTLP_ENDPOINT: `http://${node.grpcAddress}` }),
+        OTEL_EXPORTER_OTLP_PROTOCOL: protocol,
+        OTEL_SERVICE_NAME: service,
+      };
+      expect(await run(program, args, { env })).toEqual({ stdout: '', stderr: '' });
+      expect(await fetchEvents(service)).toMatchObject({
+        events: [{ event: 'order.paid', 'log.body': 'receipt 7' }],
+        hasRecords: true,
+      });
+    }
+  },
+);
+
+test('the Java agent yields the same exception as log records, as span events, or as both', async ({ skip }) => {
+  const [program, ...args] = await prepareJavaAgent(skip);
+  const exceptions: object[] = [];
+  for (const [index, signal] of ['', 'logs', 'logs/dup'].entries()) {
+    const env = {
+      ...process.env,
+      ...readDocumentedSettings(),
+      ...withoutCloudDetectors,
+      OTEL_SERVICE_NAME: `java-agent-${index}`,
+      OTEL_SEMCONV_EXCEPTION_SIGNAL_PREVIEW: signal,
+    };
+    expect((await run(program, args, { env })).stderr).not.toMatch(/WARN|ERROR/);
+    const { events, hasRecords } = await fetchEvents(env.OTEL_SERVICE_NAME);
+    expect([events.length, hasRecords]).toEqual([1, signal !== '']);
+    exceptions.push(
+      Object.fromEntries(Object.entries(events[0] ?? {}).filter(([key]) => key.startsWith('exception.'))),
+    );
+  }
+  const [fromSpanEvent] = exceptions;
+  expect(fromSpanEvent).toEqual({
+    'exception.type': 'java.lang.IllegalStateException',
+    'exception.message': 'card declined',
+    'exception.stacktrace': expect.stringContaining('App.java'),
+  });
+  expect(exceptions).toEqual([fromSpanEvent, fromSpanEvent, fromSpanEvent]);
 });
 
 const braveApp = `
