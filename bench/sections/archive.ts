@@ -7,7 +7,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { performance } from 'node:perf_hooks';
 import { promisify } from 'node:util';
-import { toSpansKey } from '../../src/archive/file-name.ts';
+import { toParquetKey } from '../../src/archive/file-name.ts';
 import { openObjectStore } from '../../src/archive/process/object-store/store-ownership.ts';
 import { readTraceFromFile } from '../../src/archive/process/parquet/read-trace.ts';
 import { createWritingProcess } from '../../src/archive/process/writing-process.ts';
@@ -134,7 +134,7 @@ async function measureLookups(
   const file = {
     byteLength: bytes,
     slice: async (start: number, end = bytes): Promise<ArrayBuffer> =>
-      new Uint8Array((await objectStore.read(toSpansKey(name), start, end)) ?? []).buffer,
+      new Uint8Array((await objectStore.read(toParquetKey(name), start, end)) ?? []).buffer,
   };
   const latenciesMs: number[] = [];
   for (const traceId of traceIds) {

@@ -15,7 +15,7 @@ import type { IntegrityStatus } from './archive-status.ts';
 import type { ArchiveWorker } from './archive-worker.ts';
 import { FileAcceptor } from './file-acceptor.ts';
 import { type ArchiveEvent, type FileFault, maskHeldTraceId } from '../common/archive-faults.ts';
-import { toFilterKey, toSpansKey } from './file-name.ts';
+import { toFilterKey, toParquetKey } from './file-name.ts';
 
 export interface IntegrityOptions {
   /** The files that the journal lists. `files` may be incomplete; `loadFiles` waits for the full journal. */
@@ -133,7 +133,7 @@ export class ArchiveIntegrity {
   async inspect(pathOrName: string): Promise<FileInspection> {
     const reader = this.#requireReader();
     await this.#options.archive.loadFiles();
-    const key = /(?:spans|filters)\/keep=.*$/.exec(pathOrName)?.[0] ?? toSpansKey(pathOrName);
+    const key = /(?:spans|logs|filters)\/keep=.*$/.exec(pathOrName)?.[0] ?? toParquetKey(pathOrName);
     const file = this.#filesByKey.get(key);
     if (file === undefined)
       throw new QuorateError(
@@ -141,7 +141,7 @@ export class ArchiveIntegrity {
         `file ${JSON.stringify(pathOrName)} not found in the archive: use the name printed by \`quorate verify --url\``,
       );
     const faults = await reader.verify(file);
-    const isIntact = !faults.some(({ name }) => name === toSpansKey(file.name));
+    const isIntact = !faults.some(({ name }) => name === toParquetKey(file.name));
     const { bytes, sha256, spans } = file;
     return { file, faults, stored: isIntact ? { bytes, sha256, spans } : await reader.inspect(file) };
   }
@@ -162,7 +162,7 @@ export class ArchiveIntegrity {
     const { files } = this.#options.archive;
     if (this.#filesByKeyCache?.source !== files) {
       const entries = files.flatMap((file) =>
-        [toSpansKey, toFilterKey].map((toKey) => [toKey(file.name), file] as const),
+        [toParquetKey, toFilterKey].map((toKey) => [toKey(file.name), file] as const),
       );
       this.#filesByKeyCache = { source: files, files: new Map(entries) };
     }

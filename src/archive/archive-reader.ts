@@ -5,7 +5,7 @@
 import { QuorateError } from '../common/errors.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';
 import { type ArchiveListener, type FileFault, listSkippedFiles } from '../common/archive-faults.ts';
-import { toSpansKey } from './file-name.ts';
+import { toParquetKey } from './file-name.ts';
 
 /** A file that may contain spans of a trace, and the candidate row groups within it. */
 export interface TraceLocation {
@@ -53,8 +53,9 @@ export interface StoredContents {
 }
 
 export interface CandidateQuery {
+  /** Either files of spans, or files of log records. */
   readonly files: readonly ArchivedFile[];
-  /** A SQL predicate on a span row (span-sql.ts). */
+  /** A SQL predicate on a row (span-sql.ts). */
   readonly where: string;
   /** Maximum number of traces to return. The newest are preferred. */
   readonly limit: number;
@@ -103,7 +104,7 @@ export async function requireStillArchived(
   skippedFiles: readonly FileFault[],
 ): Promise<void> {
   if (skippedFiles.length === 0) return;
-  const toKeys = (files: readonly ArchivedFile[]): Set<string> => new Set(files.map(({ name }) => toSpansKey(name)));
+  const toKeys = (files: readonly ArchivedFile[]): Set<string> => new Set(files.map(({ name }) => toParquetKey(name)));
   const removedKeys = toKeys(filesAtStart).difference(toKeys(await archive.files()));
   if (skippedFiles.some(({ name }) => removedKeys.has(name)))
     throw new QuorateError('unavailable', 'an archive file expired or was rewritten during the read: retry');

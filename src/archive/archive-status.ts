@@ -39,6 +39,8 @@ export interface ArchiveStatus extends ArchiverProgress, Partial<IntegrityStatus
   readonly files: number;
   readonly bytes: number;
   readonly spans: number;
+  /** Earlier releases do not report this. */
+  readonly logRecords?: number;
   /** When the first archived span was stored, or null if the archive is empty. */
   readonly sinceMs: number | null;
   /** The log is archived up to this entry. */

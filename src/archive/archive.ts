@@ -32,6 +32,7 @@ import { type ArchiveOptions, Archiver } from './archiver.ts';
 import { type Ownership, getOwnership } from './ownership.ts';
 import { Prover } from './prover.ts';
 import { TakeOverService } from './take-over-service.ts';
+import { countRows } from './file-name.ts';
 
 export interface OwnershipStatus {
   readonly ownership: Ownership;
@@ -132,15 +133,14 @@ export class Archive {
     const { entries } = context.archiveJournal;
     const ownership = getOwnership(entries);
     const isAwaitingTakeOver = ownership === 'inherited' && this.#archiver !== null;
-    const sumOverFiles = (getValue: (file: ArchivedFile) => number): number =>
-      files.reduce((total, file) => total + getValue(file), 0);
     return {
       place: this.#location,
       settings: this.#settings,
       holdsBack: archive?.holdsBack ?? false,
       files: files.length,
-      bytes: sumOverFiles(({ bytes, filterBytes }) => bytes + filterBytes),
-      spans: sumOverFiles(({ spans }) => spans),
+      bytes: files.reduce((total, { bytes, filterBytes }) => total + bytes + filterBytes, 0),
+      spans: countRows(files, 'spans'),
+      logRecords: countRows(files, 'records'),
       sinceMs:
         files.length === 0 ? null : files.reduce((earliest, { firstMs }) => Math.min(earliest, firstMs), Infinity),
       archivedTo: archive?.to ?? (0 as LogIndex),

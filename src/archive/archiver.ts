@@ -47,7 +47,7 @@ import type { ArchiveReader } from './archive-reader.ts';
 import type { ArchiveWorker } from './archive-worker.ts';
 import { ArchivePurger, type PurgerOptions, type PurgeStep } from './archive-purger.ts';
 import { ArchiveExpiryClock } from './expiry-clock.ts';
-import { parseHeldTraceId } from './file-name.ts';
+import { countRows, parseHeldTraceId } from './file-name.ts';
 import { listHeldCopies, listExpiredFiles, listFilesToDelete, listLiveFiles, listSkippedRanges } from './live-files.ts';
 import type { LocationControl } from './location-control.ts';
 import { type ArchiveRange, RangeSplitter } from './range-splitter.ts';
@@ -373,7 +373,7 @@ export class Archiver {
   #recordWritten({ first }: ArchiveRange, files: readonly ArchivedFile[], writerId: NodeId, elapsedMs: number): void {
     this.#writtenFiles.set(first, files);
     const stats = this.#writeStats.get(writerId) ?? { spans: 0, elapsedMs: 0 };
-    const spans = files.reduce((sum, file) => sum + file.spans, stats.spans);
+    const spans = stats.spans + countRows(files, 'spans');
     this.#writeStats.set(writerId, { spans, elapsedMs: stats.elapsedMs + elapsedMs });
   }
 

@@ -12,7 +12,7 @@ import { waitUntil } from '../platform/timers.ts';
 import { minFormatLevelForDeletion } from '../raft/format-level.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';
 import type { JournalEntry } from '../store/log/archive-journal.ts';
-import { toSpansKey } from './file-name.ts';
+import { toParquetKey } from './file-name.ts';
 
 export interface AcceptFileRequest {
   readonly file: ArchivedFile;
@@ -60,7 +60,7 @@ export class FileAcceptor {
       },
     };
     const pendingRequest = this.#pendingRequest;
-    const logFields = { file: toSpansKey(file.name), recordedSha256: file.sha256, sha256, ticket, by };
+    const logFields = { file: toParquetKey(file.name), recordedSha256: file.sha256, sha256, ticket, by };
     // Log the request before carrying it out, because its entry can be committed after this node has stopped.
     logger.warn(logFields, 'accepting an archive file that differs from the log');
     const isDone = (): boolean => this.pendingRequest !== pendingRequest || this.#isClosed || !this.#isLeader;
@@ -70,7 +70,7 @@ export class FileAcceptor {
     });
     if (this.#pendingRequest === pendingRequest) this.#pendingRequest = null;
     const removalEntry = this.#findRemovalEntry(file);
-    if (removalEntry?.what === 'clean') return removalEntry.files.map(({ name }) => toSpansKey(name))[0] ?? null;
+    if (removalEntry?.what === 'clean') return removalEntry.files.map(({ name }) => toParquetKey(name))[0] ?? null;
     if (removalEntry !== undefined) throw new QuorateError('conflict', `archive file ${logFields.file} has expired`);
     const [failure] = failures;
     if (failure === undefined)

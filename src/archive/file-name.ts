@@ -8,12 +8,20 @@
  * This number is the file's *revision*, and the name without it is the *stem*. A rewritten file therefore gets a new
  * name, so files never change while they are being read, and a late upload cannot resurrect a deleted trace.
  *
- * If the previous cluster ignores the fence, a take-over inserts `adopted-` before the epoch, because that cluster
+ * The log records of a range are in a separate file, whose name has `logs-` before the epoch. It is stored under
+ * `logs/` instead of `spans/`, and is otherwise treated like any other file.
+ *
+ * If the previous cluster ignores the fence, a take-over inserts `adopted-` after the last slash, because that cluster
  * finds files only by name.
  */
 import { asIndex, type LogIndex } from '../raft/types.ts';
 
+/** What the rows of an archive file are: spans or log records. */
+export type FileContentKind = 'spans' | 'records';
+
 export interface FileNameParts {
+  /** Defaults to `spans`. */
+  readonly kind?: FileContentKind;
   /** Eight hex digits, as in event IDs. */
   readonly epoch: string;
   /** `always`, a retention period such as `400d`, or `hold` for copies of held traces. */
@@ -31,8 +39,28 @@ const formatIndex = (index: LogIndex): string => String(index).padStart(12, '0')
 const formatRevisionSuffix = (purgedThrough: LogIndex): string =>
   purgedThrough === 0 ? '' : `-c${formatIndex(purgedThrough)}`;
 
-export const formatFileName = ({ epoch, keep, firstMs, first, last, cleanTo: purgedThrough }: FileNameParts): string =>
-  `keep=${keep}/date=${new Date(firstMs).toISOString().slice(0, 10)}/${epoch}-${formatIndex(first)}-${formatIndex(last)}${formatRevisionSuffix(purgedThrough)}`;
+export function formatFileName({ kind, epoch, keep, firstMs, first, last, cleanTo }: FileNameParts): string {
+  const directory = `keep=${keep}/date=${new Date(firstMs).toISOString().slice(0, 10)}`;
+  const range = `${epoch}-${formatIndex(first)}-${formatIndex(last)}`;
+  return `${directory}/${kind === 'records' ? 'logs-' : ''}${range}${formatRevisionSuffix(cleanTo)}`;
+}
+
+export const getContentKind = (name: string): FileContentKind =>
+  /\/(?:adopted-)?logs-[^/]*$/.test(name) ? 'records' : 'spans';
+
+/** Returns the name of the span file with the same range as this file of log records. */
+export const toSpanFileName = (name: string): string => name.replace('logs-', '');
+
+export const selectFiles = <File extends { readonly name: string }>(
+  files: readonly File[],
+  kind: FileContentKind,
+): File[] => files.filter(({ name }) => getContentKind(name) === kind);
+
+/** Returns the total number of spans, or of log records, in these files. */
+export const countRows = (
+  files: readonly { readonly name: string; readonly spans: number }[],
+  kind: FileContentKind,
+): number => selectFiles(files, kind).reduce((sum, { spans: rowCount }) => sum + rowCount, 0);
 
 /**
  * Returns the name of a file after the deletions through the log index `purgedThrough` have been purged from it.
@@ -70,7 +98,7 @@ export type FileNameRange = Pick<FileNameParts, 'epoch' | 'first' | 'last'>;
 
 /** Returns null if the name is not a valid archive file name. */
 export function parseFileRange(name: string): (FileNameRange & Pick<FileNameParts, 'cleanTo'>) | null {
-  const pattern = /\/(?:adopted-)?([\da-f]{8})-(\d{12,16})-(\d{12,16})(?:-c(\d{12,16}))?(?:-[\da-f]{32})?$/;
+  const pattern = /\/(?:adopted-)?(?:logs-)?([\da-f]{8})-(\d{12,16})-(\d{12,16})(?:-c(\d{12,16}))?(?:-[\da-f]{32})?$/;
   const [, epoch = '', ...digitGroups] = pattern.exec(name) ?? [];
   const [first, last, purgedThrough] = digitGroups.map((digits) => asIndex(Number(digits ?? 0)));
   return first === undefined || last === undefined || purgedThrough === undefined
@@ -78,6 +106,10 @@ export function parseFileRange(name: string): (FileNameRange & Pick<FileNamePart
     : { epoch, first, last, cleanTo: purgedThrough };
 }
 
+/** The directories that contain Parquet files. */
+export const parquetPrefixes = ['spans/', 'logs/'] as const;
+
 /** The object keys of a Parquet file and its filter, relative to the archive's location. */
-export const toSpansKey = (name: string): string => `spans/${name}.parquet`;
+export const toParquetKey = (name: string): string =>
+  `${getContentKind(name) === 'records' ? 'logs' : 'spans'}/${name}.parquet`;
 export const toFilterKey = (name: string): string => `filters/${name}.filter`;

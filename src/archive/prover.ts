@@ -14,7 +14,13 @@ import { initialChainHash, extendChainHash, formatCheckpoint } from './proofs/ch
 import { buildProof, type ProofResult, type ProofReader } from './proofs/build-proof.ts';
 import { hasTree } from './proofs/provable-files.ts';
 
-const noProof: ProofResult = { proof: null, spanIds: new Set(), hasSpansWithoutTree: false, skippedFiles: [] };
+const noProof: ProofResult = {
+  proof: null,
+  spanIds: new Set(),
+  recordHashes: new Set(),
+  hasSpansWithoutTree: false,
+  skippedFiles: [],
+};
 
 export class Prover {
   readonly #node: RaftNode;

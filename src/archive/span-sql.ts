@@ -6,6 +6,7 @@
  * Each condition has two bounds. `may` over-approximates it (no false negatives), and `must` under-approximates it (no
  * false positives). Negation swaps the two.
  */
+import { bodyKey, severityKey } from '../otlp/logs/stored-record.ts';
 import type { LeafCondition, SpanCondition, StringTest, ValueTest } from '../query/language/query.ts';
 import type { TimeRangeNs } from '../query/time-range.ts';
 import { parseCanonicalInteger, parseDecimal, canEqualNonString } from '../query/filter/value-predicates.ts';
@@ -28,12 +29,17 @@ const createExactBounds = (sql: string): SqlBounds => ({ may: sql, must: sql });
 const createUpperBound = (may: string): SqlBounds => ({ may, must: 'false' });
 
 /** Returns a SQL predicate that passes every span that meets the condition and starts in the time range. */
-export const buildSpanSql = (condition: SpanCondition, { fromNs, toNs }: TimeRangeNs): string =>
-  sqlAnd([
-    `Timestamp >= ${formatTimestamp(fromNs)}`,
-    `Timestamp <= ${formatTimestamp(toNs)}`,
-    computeBounds(condition).may,
-  ]);
+export const buildSpanSql = (condition: SpanCondition, time: TimeRangeNs): string =>
+  sqlAnd([...buildTimeSql(time), computeBounds(condition, computeSpanBounds).may]);
+
+/** Like `buildSpanSql`, for a file of log records. The condition applies to the stored form of a record. */
+export const buildRecordSql = (condition: SpanCondition, time: TimeRangeNs): string =>
+  sqlAnd([...buildTimeSql(time), computeBounds(condition, computeRecordBounds).may]);
+
+const buildTimeSql = ({ fromNs, toNs }: TimeRangeNs): readonly string[] => [
+  `Timestamp >= ${formatTimestamp(fromNs)}`,
+  `Timestamp <= ${formatTimestamp(toNs)}`,
+];
 
 /**
  * Formats a TIMESTAMPTZ literal with an explicit offset. DuckDB has no shorter literal that works without its time zone
@@ -58,26 +64,33 @@ function joinPredicates(parts: readonly string[], identity: 'true' | 'false', op
 
 const sqlNot = (sql: string): string => (sql === 'true' ? 'false' : sql === 'false' ? 'true' : `NOT ${sql}`);
 
-function computeBounds(condition: SpanCondition): SqlBounds {
+function computeBounds(condition: SpanCondition, computeLeafBounds: (leaf: LeafCondition) => SqlBounds): SqlBounds {
   switch (condition.kind) {
     case 'and':
     case 'or': {
       const join = condition.kind === 'and' ? sqlAnd : sqlOr;
-      const parts = condition.operands.map(computeBounds);
+      const parts = condition.operands.map((operand) => computeBounds(operand, computeLeafBounds));
       return { may: join(parts.map(({ may }) => may)), must: join(parts.map(({ must }) => must)) };
     }
     case 'not': {
-      const { may, must } = computeBounds(condition.operands);
+      const { may, must } = computeBounds(condition.operands, computeLeafBounds);
       return { may: sqlNot(must), must: sqlNot(may) };
     }
     case 'checked':
-      return createUpperBound(computeBounds(condition.operands).may);
+      return createUpperBound(computeBounds(condition.operands, computeLeafBounds).may);
     default:
       return computeLeafBounds(condition);
   }
 }
 
-function computeLeafBounds(condition: LeafCondition): SqlBounds {
+function computeRecordBounds(condition: LeafCondition): SqlBounds {
+  if (condition.kind === 'service') return computeStringBounds('ServiceName', condition.test);
+  return condition.kind === 'attribute'
+    ? createUpperBound(buildRecordAttributeSql(condition.key, condition.test))
+    : trivialBounds;
+}
+
+function computeSpanBounds(condition: LeafCondition): SqlBounds {
   switch (condition.kind) {
     case 'service':
       return computeStringBounds('ServiceName', condition.test);
@@ -127,18 +140,40 @@ function computeStringBounds(column: string, test: StringTest): SqlBounds {
 const isExpressible = (text: string): boolean => !text.includes('\0');
 const quoteString = (text: string): string => `'${text.replaceAll("'", "''")}'`;
 
+function canFilterByAttribute(key: string | null, test: ValueTest | StringTest): boolean {
+  const literals = [key ?? '', 'text' in test ? test.text : ''];
+  return literals.every(isExpressible) && !(key === null && test.kind === 'exists');
+}
+
+/** Returns SQL that is true if one of the map entries has the key, and a value `e.value` that passes `valueSql`. */
+function buildEntrySql(key: string | null, entries: string, valueSql: string): string {
+  // A repeated key is stored as `KEY#2`.
+  const keySql =
+    key === null ? 'true' : `(e.key = ${quoteString(key)} OR starts_with(e.key, ${quoteString(`${key}#`)}))`;
+  return `len([e FOR e IN ${entries} IF ${sqlAnd([keySql, valueSql])}]) > 0`;
+}
+
+/** Matches the body or severity text of a log record, or an attribute of the record, its resource or its scope. */
+function buildRecordAttributeSql(key: string | null, test: ValueTest | StringTest): string {
+  if (!canFilterByAttribute(key, test)) return 'true';
+  const fieldEntries = Object.entries({ [bodyKey]: 'Body', [severityKey]: 'SeverityText' })
+    .filter(([fieldKey]) => key === null || key === fieldKey)
+    .map(([fieldKey, column]) => `[{'key': ${quoteString(fieldKey)}, 'value': ${column}}]`);
+  const valueSql = sqlOr([buildScalarSql(test), buildNestedSql(test)]);
+  return sqlOr([
+    ...['map_entries(LogAttributes)', ...fieldEntries, 'map_entries(ResourceAttributes)'].map((entries) =>
+      buildEntrySql(key, entries, valueSql),
+    ),
+    buildScopeSql(key, test),
+  ]);
+}
+
 /** Matches an attribute of the span, its resource, its scope, its events or its links. */
 function buildAttributeSql(key: string | null, test: ValueTest | StringTest): string {
-  const literals = [key ?? '', 'text' in test ? test.text : ''];
-  if (!literals.every(isExpressible) || (key === null && test.kind === 'exists')) return 'true';
+  if (!canFilterByAttribute(key, test)) return 'true';
   const scalarSql = buildScalarSql(test);
   const nestedSql = buildNestedSql(test);
-  const buildAnyEntrySql = (entries: string, valueSql: string): string => {
-    // A repeated key is stored as `KEY#2`.
-    const keySql =
-      key === null ? 'true' : `(e.key = ${quoteString(key)} OR starts_with(e.key, ${quoteString(`${key}#`)}))`;
-    return `len([e FOR e IN ${entries} IF ${sqlAnd([keySql, valueSql])}]) > 0`;
-  };
+  const buildAnyEntrySql = (entries: string, valueSql: string): string => buildEntrySql(key, entries, valueSql);
   const scalarOrNestedSql = sqlOr([scalarSql, nestedSql]);
   const buildHasKeySql = (column: string): string =>
     key === null ? 'true' : `list_contains(map_keys(${column}), ${quoteString(key)})`;

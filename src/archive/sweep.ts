@@ -17,8 +17,9 @@ import {
   hasAdoptedPrefix,
   type FileNameRange,
   parseFileRange,
+  parquetPrefixes,
   parseRevision,
-  toSpansKey,
+  toParquetKey,
   toStem,
   parseHeldTraceId,
 } from './file-name.ts';
@@ -71,7 +72,7 @@ export async function sweepOrphans(store: SweepStore, task: SweepTask): Promise<
     const name = parseObjectKey(key);
     return name !== null && isOrphan(store, name, task);
   };
-  await store.removeVersions?.(isOrphanKey, newestName === undefined ? null : toSpansKey(newestName));
+  await store.removeVersions?.(isOrphanKey, newestName === undefined ? null : toParquetKey(newestName));
 }
 
 /** Deletes every file that covers exactly one of these ranges. */
@@ -143,7 +144,7 @@ async function removeMatchingFiles(
   matches: (name: string) => boolean | Promise<boolean>,
 ): Promise<void> {
   const keys: string[] = [];
-  for (const prefix of ['spans/', 'filters/'])
+  for (const prefix of [...parquetPrefixes, 'filters/'])
     for await (const { key } of store.list(prefix)) {
       const name = parseObjectKey(key);
       if (name !== null && (await matches(name))) keys.push(key);
@@ -151,8 +152,9 @@ async function removeMatchingFiles(
   for (const key of keys) await store.remove(key);
 }
 
-/** Returns the name of the file that a spans or filter key belongs to, or null for any other key. */
+/** Returns the name of the file that a Parquet or filter key belongs to, or null for any other key. */
 export function parseObjectKey(key: string): string | null {
-  const [, spansName, filterName] = /^(?:spans\/(.+)\.parquet|filters\/(.+)\.filter)$/.exec(key) ?? [];
-  return spansName ?? filterName ?? null;
+  const [, parquetName, filterName] = /^(?:(?:spans|logs)\/(.+)\.parquet|filters\/(.+)\.filter)$/.exec(key) ?? [];
+  // In a shared bucket, other applications may also write to `logs/`.
+  return parquetName !== undefined && toParquetKey(parquetName) === key ? parquetName : (filterName ?? null);
 }

@@ -122,7 +122,7 @@ export class WriteDelegator {
     this.#options.onWritten(assignment.range, files, nodeId, elapsedMs);
   }
 
-  /** Every range contains at least one span, so an empty list of files is invalid. */
+  /** Every range contains at least one span or log record, so an empty list of files is invalid. */
   async #verifyFiles({ first, last }: ArchiveRange, files: readonly ArchivedFile[]): Promise<boolean> {
     const coversRange = files.every((file) => {
       const nameRange = parseFileRange(file.name);

@@ -8,7 +8,7 @@ const fileProblems = ['corrupt', 'truncated', 'missing', 'cold', 'unreadable'] a
 export type FileProblem = (typeof fileProblems)[number];
 
 export interface FileFault {
-  /** The object key relative to the archive's root: `spans/….parquet` or `filters/….filter`. */
+  /** The object key relative to the archive's root: `spans/….parquet`, `logs/….parquet` or `filters/….filter`. */
   readonly name: string;
   readonly problem: FileProblem;
   /** A clause about the file, for example "its SHA-256 differs from the one in the log". */

@@ -7,14 +7,14 @@
  * reading every file, so the outlier ranges of a file are queried separately.
  */
 import type { ArchiveReader } from '../archive/archive-reader.ts';
-import { toSpansKey } from '../archive/file-name.ts';
-import { buildSpanSql } from '../archive/span-sql.ts';
+import { type FileContentKind, selectFiles, toParquetKey } from '../archive/file-name.ts';
+import { buildRecordSql, buildSpanSql } from '../archive/span-sql.ts';
 import type { FileFault } from '../common/archive-faults.ts';
 import type { ArchiveScanEstimate } from '../common/api-types.ts';
 import { nsPerMs } from '../common/units.ts';
 import type { SpanCondition } from '../query/language/query.ts';
 import type { TraceIdPage, TraceFinder } from '../query/read-view.ts';
-import type { TimeRangeNs } from '../query/time-range.ts';
+import { type TimeRangeNs, toRecordTimeRange } from '../query/time-range.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';
 
 /** A file, and one subrange of the start times of its spans. */
@@ -36,6 +36,8 @@ const defaultCandidateLimit = 1_000;
 
 export interface ArchiveSearchContext {
   readonly files: readonly ArchivedFile[];
+  /** Which of the files to search. Defaults to `spans`. */
+  readonly kind?: FileContentKind;
   readonly reader: Pick<ArchiveReader, 'findCandidates'>;
   /** Collects the files that could not be searched, by name. They are not retried. */
   readonly skipped: Map<string, FileFault>;
@@ -54,10 +56,11 @@ interface CandidateQuery {
 }
 
 async function* findCandidates(
-  { files, reader, skipped }: ArchiveSearchContext,
+  { files, kind = 'spans', reader, skipped }: ArchiveSearchContext,
   { spans, time, signal, initialLimit }: CandidateQuery,
 ): AsyncGenerator<TraceIdPage, void, void> {
-  const ranges = splitTimeRanges(files, time);
+  const ranges = splitTimeRanges(selectFiles(files, kind), time);
+  const buildSql = kind === 'records' ? buildRecordSql : buildSpanSql;
   // Report only the upper bound at first. The log may have newer traces, so no file is read until the search reaches
   // that bound.
   yield { traces: [], searchedToNs: ranges[0]?.toNs ?? null };
@@ -73,10 +76,10 @@ async function* findCandidates(
     let limit = initialLimit;
     let toNs = batch[0]?.toNs ?? null;
     while (toNs !== null) {
-      const readableFiles = batchFiles.filter(({ name }) => !skipped.has(toSpansKey(name)));
+      const readableFiles = batchFiles.filter(({ name }) => !skipped.has(toParquetKey(name)));
       const result = await reader.findCandidates({
         files: readableFiles,
-        where: buildSpanSql(spans, { fromNs, toNs }),
+        where: buildSql(spans, { fromNs, toNs }),
         limit,
         signal,
       });
@@ -147,11 +150,18 @@ function splitTimeRanges(files: readonly ArchivedFile[], { fromNs, toNs }: TimeR
     .toSorted((a, b) => (a.toNs > b.toNs ? -1 : a.toNs < b.toNs ? 1 : 0));
 }
 
-/** Returns the number and total size of the files that a search of this time range may read. */
+/**
+ * Returns the number and total size of the files that a search of this time range may read. That includes all later
+ * files of log records, because a record can arrive long after its span.
+ */
 export function estimateArchiveScan(
   files: readonly ArchivedFile[],
   time: TimeRangeNs,
 ): Pick<ArchiveScanEstimate, 'files' | 'bytes'> {
-  const relevantFiles = new Set(splitTimeRanges(files, time).map(({ file }) => file));
+  const ranges = [
+    ...splitTimeRanges(selectFiles(files, 'spans'), time),
+    ...splitTimeRanges(selectFiles(files, 'records'), toRecordTimeRange(time)),
+  ];
+  const relevantFiles = new Set(ranges.map(({ file }) => file));
   return { files: relevantFiles.size, bytes: [...relevantFiles].reduce((sum, { bytes }) => sum + bytes, 0) };
 }

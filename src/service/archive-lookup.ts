@@ -3,6 +3,9 @@
  * the trace. For earlier ones, the node consults its local table of archived traces. The archive itself is read only if
  * a file may contain the trace. Archived spans come first, followed by those from the log, without duplicates.
  *
+ * Spans and log records are in separate files. Files of a kind that the lookup does not select are neither read nor
+ * reported.
+ *
  * If the archive is unreachable, the client receives the spans from the log, marked as incomplete, and never "not
  * found". The same holds for an unreadable file, which is skipped and reported.
  */
@@ -12,12 +15,15 @@ import {
   type TraceLocation,
   UnindexedFilesError,
 } from '../archive/archive-reader.ts';
-import { toSpansKey } from '../archive/file-name.ts';
+import { getContentKind, toParquetKey } from '../archive/file-name.ts';
 import { ArchiveFileError, type FileFault, listSkippedFiles, deduplicateFaults } from '../common/archive-faults.ts';
 import { toError, QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
+import { encodeScopedSpans, splitByScope } from '../otlp/logs/scoped-spans.ts';
+import { isRecordScope } from '../otlp/logs/stored-record.ts';
 import { decodeTrace } from '../otlp/read-trace.ts';
 import { mergeTrace } from '../otlp/trace-merge.ts';
+import { runToCompletion } from '../otlp/walk.ts';
 import type { Clock } from '../platform/clock.ts';
 import type { Executor } from '../platform/executor.ts';
 import { withTimeout } from '../platform/timers.ts';
@@ -81,11 +87,20 @@ export async function addArchivedSpans<Page extends TraceLookupPage>(
     const hasExpiredBlocks = (page.expiredBlocks ?? []).some(
       (block) => !files.some(({ first, last }) => first <= block && block <= last),
     );
-    uncheckedFiles = selectCandidateFiles(files, page, lookup);
-    const traceLocations = await withArchiveTimeout(
-      catchUnindexedFiles(archive.reader.locateTrace(traceId, uncheckedFiles)),
+    const candidateFiles = selectCandidateFiles(files, page, lookup);
+    const isSelected = ({ name }: ArchivedFile): boolean =>
+      [getContentKind(name), 'both'].includes(visibility.contents);
+    uncheckedFiles = candidateFiles.filter(isSelected);
+    // Pass the files of both kinds, because the trace index may discard the files that a call omits.
+    const allLocations = await withArchiveTimeout(
+      catchUnindexedFiles(archive.reader.locateTrace(traceId, candidateFiles)),
       clock,
     );
+    const traceLocations: TraceLocations = {
+      locations: allLocations.locations.filter(({ file }) => isSelected(file)),
+      uncheckedFiles: allLocations.uncheckedFiles.filter(isSelected),
+      error: allLocations.error,
+    };
     const { locations } = traceLocations;
     if (locations.length === 0 && after === null)
       return {
@@ -164,7 +179,7 @@ function describeGaps(
   { traceLocations: { uncheckedFiles, error }, skipped, visibility }: GapInputs,
 ): Pick<TraceLookupPage, 'lacksArchive' | 'skippedFiles'> {
   const relevantFileNames = new Set(
-    selectFilesWithPossibleSpans(trace, uncheckedFiles).map(({ name }) => toSpansKey(name)),
+    selectFilesWithPossibleSpans(trace, uncheckedFiles).map(({ name }) => toParquetKey(name)),
   );
   if (error !== null && relevantFileNames.size > 0 && error.faults.length === 0) {
     if (trace === null) throw error;
@@ -191,7 +206,11 @@ function selectFilesWithPossibleSpans(
   uncheckedFiles: readonly ArchivedFile[],
 ): readonly ArchivedFile[] {
   if (uncheckedFiles.length === 0) return uncheckedFiles;
-  const roots = decodeTrace(trace ?? new Uint8Array(0)).filter(({ parentSpanId }) => parentSpanId === '');
+  // A stored log record has no parent, but is not a root.
+  const spanScopes = [...splitByScope(trace ?? new Uint8Array(0))].filter(({ scope }) => !isRecordScope(scope));
+  const roots = decodeTrace(runToCompletion(encodeScopedSpans(spanScopes))).filter(
+    ({ parentSpanId }) => parentSpanId === '',
+  );
   const traceStartMs = roots.length === 1 ? Number((roots[0]?.startTimeUnixNano ?? 0n) / 1_000_000n) : 0;
   return uncheckedFiles.filter(({ lastMs }) => lastMs >= traceStartMs - maxClockSkewMs);
 }
@@ -252,14 +271,14 @@ async function readSkippingFailedFiles(
   skippedFiles: FileFault[],
 ): Promise<readonly Uint8Array[]> {
   const readableLocations = locations.filter(
-    ({ file }) => !skippedFiles.some(({ name }) => name === toSpansKey(file.name)),
+    ({ file }) => !skippedFiles.some(({ name }) => name === toParquetKey(file.name)),
   );
   if (readableLocations.length === 0) return [];
   try {
     return await reader.readTrace(traceId, readableLocations);
   } catch (error) {
     const fileErrors = listSkippedFiles(error).filter(({ name }) =>
-      readableLocations.some(({ file }) => toSpansKey(file.name) === name),
+      readableLocations.some(({ file }) => toParquetKey(file.name) === name),
     );
     if (fileErrors.length === 0) throw error;
     skippedFiles.push(...fileErrors);

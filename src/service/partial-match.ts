@@ -1,5 +1,27 @@
 /** Decides whether a query can be evaluated on a trace of which some spans are unreadable. */
+import { getContentKind } from '../archive/file-name.ts';
+import type { FileFault } from '../common/archive-faults.ts';
+import { mayHaveRecords } from '../otlp/logs/stored-record.ts';
 import type { TraceCondition } from '../query/language/query.ts';
+import { toRecordCondition } from '../query/language/record-condition.ts';
+
+/** True if a match on `slices`, the readable part of a trace, implies a match whatever `skippedFiles` contain. */
+export function canMatchPartialTrace(
+  condition: TraceCondition,
+  slices: readonly Uint8Array[],
+  skippedFiles: readonly FileFault[],
+): boolean {
+  if (!isMonotoneCondition(condition)) return false;
+  const skippedKinds = new Set(skippedFiles.map(({ name }) => getContentKind(name)));
+  // A record of an unreadable span gets a placeholder, which can match although the span would not.
+  if (skippedKinds.has('spans') && slices.some(mayHaveRecords)) return false;
+  return !skippedKinds.has('records') || !canRecordPreventMatch(condition);
+}
+
+function canRecordPreventMatch(condition: TraceCondition): boolean {
+  if ('operands' in condition) return condition.operands.some(canRecordPreventMatch);
+  return 'spans' in condition && toRecordCondition({ kind: 'not', operands: condition.spans }) !== null;
+}
 
 /**
  * True if a match on any subset of a trace's spans implies a match on the whole trace. Otherwise a partial trace could

@@ -5,6 +5,7 @@
  * same entries up to that index, so any node can serve the next page, and the server keeps no state for the client.
  */
 import { type ReadableArchive, requireStillArchived } from '../archive/archive-reader.ts';
+import { type FileContentKind, selectFiles } from '../archive/file-name.ts';
 import { type FileFault, deduplicateFaults } from '../common/archive-faults.ts';
 import { QuorateError } from '../common/errors.ts';
 import type { ArchiveScanEstimate } from '../common/api-types.ts';
@@ -16,7 +17,7 @@ import { type AgentUsage, computeAgentUsage, type UsageRequest } from '../query/
 import { type TraceComparison, type TraceComparisonRequest, compareTraces } from '../query/analysis/compare-traces.ts';
 import { formatQuery } from '../query/language/format-query.ts';
 import type { Query, TraceCondition } from '../query/language/query.ts';
-import type { ReadView } from '../query/read-view.ts';
+import type { ReadView, TraceFinder } from '../query/read-view.ts';
 import type { TimeSteps } from '../query/scan/time-steps.ts';
 import { areOperandIndexesValid, ensureRanked } from '../query/search/ranking.ts';
 import {
@@ -32,7 +33,7 @@ import { asIndex, emptyLog, type LogIndex } from '../raft/types.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';
 import { createArchiveFinder, estimateArchiveScan } from './archive-finder.ts';
 import { type Consistency, type Freshness, type ReadContext, readWithConsistency } from './consistency.ts';
-import { isMonotoneCondition } from './partial-match.ts';
+import { canMatchPartialTrace } from './partial-match.ts';
 import type { ReadViewFactory } from './read-views.ts';
 import { TraceTail } from './trace-tail.ts';
 
@@ -273,9 +274,12 @@ export class SearchService {
       const { slices, isArchived, skippedFiles } = await readCombinedTrace(traceId, maxIndex);
       if (isArchived) archivedIds.add(Buffer.from(traceId).toString('hex'));
       for (const fileError of skippedFiles) skipped.set(fileError.name, fileError);
-      return skippedFiles.length === 0 || isMonotoneCondition(query.traces) ? slices : [];
+      return skippedFiles.length === 0 || canMatchPartialTrace(query.traces, slices, skippedFiles) ? slices : [];
     };
-    return { remote: { finders: [createArchiveFinder({ files, reader: archive.reader, skipped }, signal)], read } };
+    const createFinder = (kind: FileContentKind): TraceFinder =>
+      createArchiveFinder({ files, kind, reader: archive.reader, skipped }, signal);
+    const recordFinders = selectFiles(files, 'records').length === 0 ? [] : [createFinder('records')];
+    return { remote: { finders: [createFinder('spans')], recordFinders, read } };
   }
 
   /** Holds its view until the generator ends. */

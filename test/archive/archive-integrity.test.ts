@@ -2,14 +2,14 @@
 import { expect, test } from 'vitest';
 import type { ArchiveListener, FileFault } from '../../src/common/archive-faults.ts';
 import { ArchiveIntegrity } from '../../src/archive/archive-integrity.ts';
-import { toSpansKey } from '../../src/archive/file-name.ts';
+import { toParquetKey } from '../../src/archive/file-name.ts';
 import type { RaftNode } from '../../src/replication/raft-node.ts';
 import { silentLogger } from '../../src/common/logger.ts';
 import type { ArchivedFile } from '../../src/store/log/archive-record.ts';
 import { ManualClock } from '../support/manual-clock.ts';
 
 const createFile = (name: string): ArchivedFile => ({ name, sha256: name, bytes: 9, filterBytes: 1 }) as ArchivedFile;
-const createFault = (name: string): FileFault => ({ name: toSpansKey(name), problem: 'missing', reason: '' });
+const createFault = (name: string): FileFault => ({ name: toParquetKey(name), problem: 'missing', reason: '' });
 
 function setUp(names: readonly string[], verify: (file: ArchivedFile) => readonly FileFault[] = () => []) {
   const clock = new ManualClock();
@@ -31,8 +31,8 @@ test('logs a fault once, and reports it until its file leaves the archive', () =
   const heldCopyName = `keep=hold/x-${'a'.repeat(32)}`;
   const { archive, integrity, logged, report } = setUp([heldCopyName]);
   for (const name of [heldCopyName, heldCopyName, 'expired'])
-    report({ kind: 'checked', name: toSpansKey(name), fault: createFault(name) });
-  expect(logged).toMatchObject([{ file: toSpansKey(heldCopyName) }]);
+    report({ kind: 'checked', name: toParquetKey(name), fault: createFault(name) });
+  expect(logged).toMatchObject([{ file: toParquetKey(heldCopyName) }]);
   expect(integrity.status).toMatchObject({ faultyFiles: 1, faults: [{ name: 'spans/keep=hold/x-*.parquet' }] });
   archive.files = [];
   expect(integrity.status.faultyFiles).toBe(0);

@@ -10,7 +10,7 @@ import type {
   TraceLocation,
 } from '../../src/archive/archive-reader.ts';
 import { ArchiveFileError, type FileFault } from '../../src/common/archive-faults.ts';
-import { toSpansKey } from '../../src/archive/file-name.ts';
+import { toParquetKey } from '../../src/archive/file-name.ts';
 import { tracesToJson } from '../../src/otlp/json/json-encode.ts';
 import { asIndex } from '../../src/raft/types.ts';
 import type { ArchivedFile } from '../../src/store/log/archive-record.ts';
@@ -68,7 +68,7 @@ export class FakeArchive implements ArchiveReader, ReadableArchive {
   watch(): void {}
 
   #getFaults({ name }: ArchivedFile): readonly FileFault[] {
-    return this.corruptFileNames.has(name) ? [{ name: toSpansKey(name), problem: 'corrupt', reason: '' }] : [];
+    return this.corruptFileNames.has(name) ? [{ name: toParquetKey(name), problem: 'corrupt', reason: '' }] : [];
   }
 
   /** Each file has one row group. */

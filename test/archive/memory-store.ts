@@ -1,5 +1,5 @@
 /** Presents in-memory archive files as an object store, so that tests and the simulator run the production sweep. */
-import { toFilterKey, toSpansKey } from '../../src/archive/file-name.ts';
+import { toFilterKey, toParquetKey } from '../../src/archive/file-name.ts';
 import { FilterBuilder } from '../../src/archive/filter-file.ts';
 import { parseObjectKey, type SweepStore } from '../../src/archive/sweep.ts';
 import { scanTraceIds } from '../sim/deleted-traces.ts';
@@ -17,8 +17,9 @@ export interface MemoryFiles {
 export function createMemoryStore(files: MemoryFiles): SweepStore {
   return {
     async *list(prefix) {
-      await files.delay();
-      const keys = [...files.names()].flatMap((name) => [toSpansKey(name), toFilterKey(name)]);
+      // One delay covers both Parquet directories, so that recorded seeds keep their schedules.
+      if (prefix !== 'logs/') await files.delay();
+      const keys = [...files.names()].flatMap((name) => [toParquetKey(name), toFilterKey(name)]);
       for (const key of keys) if (key.startsWith(prefix)) yield { key };
     },
     async read(key, start, end) {
@@ -30,7 +31,7 @@ export function createMemoryStore(files: MemoryFiles): SweepStore {
     },
     async remove(key) {
       const name = parseObjectKey(key);
-      if (name === null || key !== toSpansKey(name)) return;
+      if (name === null || key !== toParquetKey(name)) return;
       await files.delay();
       files.remove(name);
     },

@@ -12,6 +12,7 @@ import { TestNode } from '../api/test-node.ts';
 import { type CliResult, runCli as runQuorate } from '../cli/run-quorate.ts';
 import { startArchivedNode } from '../support/archived-node.ts';
 import { createTestDirectory } from '../support/fixtures.ts';
+import { sendLogs } from '../support/json-logs.ts';
 import { OtlpWorkload } from '../support/otlp-workload.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { installDuckDbCli } from './duckdb.ts';
@@ -49,6 +50,9 @@ ask = lambda sql: duckdb.execute(sql).fetchall()
 [path] = glob.glob(f'{archive}/spans/*/*/*.parquet')
 answers = [ask(f'SELECT count(*) FROM {files}')[0][0]]
 for sql in statements:
+    if '/logs/' in sql:
+        answers.append(len(ask(sql)))
+        continue
     for name, value in [('4bf92f3577b34da6a3ce929d0e0e4736', trace), ('4711', user), ("'payment'", f"'{service}'"), ('FILE.parquet', path), ('FILE.new', f'{archive}/new.parquet')]:
         sql = sql.replace(name, value)
     for name, value in [('2026-12-01', '2000-01-01'), ('2027-01-01', '2100-01-01')]:
@@ -98,16 +102,18 @@ test('DuckDB and ClickHouse read the archive with the documented SQL', async ({ 
     skip,
   );
   const { url } = await startNodeWithSpans();
+  const values = { 'exception.type': 'CardDeclined' };
+  await sendLogs(url, [{ trace: 'pay', span: 'charge', service: 'payment', body: 'declined', values }]);
   const archive = join(directory, 'archive');
   expect(await runQuorate(['archive', 'write', '--url', url, '--to', archive])).toMatchObject({ code: 0, stderr: '' });
 
   const sql = readDocumentedSql(archive);
   const forClickhouse = sql.filter((statement) => statement.includes('INFILE'));
   const forDuckdb = sql.filter((statement) => !statement.includes('INFILE'));
-  expect([forClickhouse.length, forDuckdb.length]).toEqual([1, 4]);
+  expect([forClickhouse.length, forDuckdb.length]).toEqual([1, 5]);
   const counts = (await runPython(packages, duckdbScript, [archive, ...forDuckdb])) as number[];
-  const [all, customerRows = 0, failedDays = 0, traceRows, copied, remaining, before] = counts;
-  expect({ all, copied, remaining }).toEqual({ all: spans, copied: 1, remaining: 0 });
+  const [all, customerRows = 0, failedDays = 0, traceRows, exceptions, copied, remaining, before] = counts;
+  expect({ all, exceptions, copied, remaining }).toEqual({ all: spans, exceptions: 1, copied: 1, remaining: 0 });
   expect(Math.min(customerRows, failedDays)).toBeGreaterThan(0);
   expect(traceRows).toBe(before);
   expect(await runPython(packages, clickhouseScript, forClickhouse)).toEqual([spans, 0, 1]);

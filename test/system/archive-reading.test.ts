@@ -4,7 +4,7 @@ import { existsSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, expect, test } from 'vitest';
-import { toSpansKey } from '../../src/archive/file-name.ts';
+import { toParquetKey } from '../../src/archive/file-name.ts';
 import { DirectoryStore } from '../../src/archive/process/object-store/directory-store.ts';
 import { writeRangeFiles } from '../../src/archive/process/range-writer.ts';
 import { ReadingProcess } from '../../src/archive/process/reading-process.ts';
@@ -75,10 +75,10 @@ test('rejects a file that was replaced by another valid file, and reports its na
   const file = await writeArchiveFile([...others, body]);
   const [match] = await reader.locateTrace(id, [file]);
   const smallerFile = await writeArchiveFile([body]);
-  renameSync(join(location, toSpansKey(smallerFile.name)), join(location, toSpansKey(file.name)));
+  renameSync(join(location, toParquetKey(smallerFile.name)), join(location, toParquetKey(file.name)));
   await expect(reader.readTrace(id, match === undefined ? [] : [match])).rejects.toMatchObject({
     code: 'damaged',
-    details: { skippedFiles: [{ name: toSpansKey(file.name), problem: 'truncated' }] },
+    details: { skippedFiles: [{ name: toParquetKey(file.name), problem: 'truncated' }] },
   });
 });
 

@@ -3,8 +3,8 @@
  * verifies a trace.
  */
 import type { FastifyInstance } from 'fastify';
+import { collectIdentities } from '../../archive/proofs/proof-coverage.ts';
 import { QuorateError } from '../../common/errors.ts';
-import { decodeTrace } from '../../otlp/read-trace.ts';
 import type { StatusOptions } from '../api-options.ts';
 import { createRouter } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
@@ -19,19 +19,21 @@ export async function proofRoutes(
 
   serve(routes.proveTrace, async ({ params, request }) => {
     const traceId = Buffer.from(params.traceId, 'hex');
-    const { proof, spanIds, hasSpansWithoutTree, provableFromMs, skippedFiles } = await archive.prover.prove(traceId);
+    const { proof, hasSpansWithoutTree, provableFromMs, skippedFiles, ...proven } = await archive.prover.prove(traceId);
     // Read the trace after building the proof, because the trace may have been deleted in the meantime.
-    const { trace, release } = await store.getScopedReadApi(null).read(traceId, null);
+    const { trace, release } = await store.getScopedReadApi(null).read(traceId, null, { contents: 'both' });
     release();
     if (trace === null)
       throw new QuorateError(
         'not-found',
         `trace ${String(request.params['traceId'])} not found: the ID may be wrong, or the trace may have expired or been deleted`,
       );
-    const unprovenSpanCount = new Set(decodeTrace(trace).map(({ spanId }) => spanId)).difference(spanIds).size;
+    const { spanIds, recordHashes } = collectIdentities([trace]);
+    const unprovenRecords = recordHashes.difference(proven.recordHashes).size;
     return {
       proof,
-      unproven: unprovenSpanCount,
+      unproven: spanIds.difference(proven.spanIds).size,
+      ...(unprovenRecords === 0 ? {} : { unprovenRecords }),
       provableFromMs: hasSpansWithoutTree ? null : provableFromMs,
       ...(skippedFiles.length === 0 ? {} : { skippedFiles }),
     };

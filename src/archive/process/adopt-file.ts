@@ -5,7 +5,7 @@ import { zstdDecompressSync } from 'node:zlib';
 import { parquetMetadataAsync, parquetReadObjects } from 'hyparquet';
 import { MiB, nsPerUs } from '../../common/units.ts';
 import { fullSha256 } from '../../platform/digest.ts';
-import { toFilterKey, toSpansKey } from '../file-name.ts';
+import { toFilterKey, toParquetKey } from '../file-name.ts';
 import { FilterReader } from '../filter-file.ts';
 import type { FileContents } from '../location-control.ts';
 import { merkleHashSizeBytes, buildMerkleTree } from '../proofs/merkle-tree.ts';
@@ -31,12 +31,12 @@ export async function inspectFile(store: ObjectStore, name: string): Promise<Fil
   const leaves = filter.subarray(new FilterReader(filter, `filter file ${name}`).getPartRange(0xffff_ffff).end);
   const hash = createHash('sha256');
   let sizeBytes = 0;
-  for await (const chunk of readChunks(store, toSpansKey(name))) {
+  for await (const chunk of readChunks(store, toParquetKey(name))) {
     hash.update(chunk);
     sizeBytes += chunk.length;
   }
   return {
-    ...(await readStartTimes(store, toSpansKey(name), sizeBytes)),
+    ...(await readStartTimes(store, toParquetKey(name), sizeBytes)),
     bytes: sizeBytes,
     sha256: hash.digest('hex'),
     filterBytes: filter.length,
@@ -81,10 +81,10 @@ async function readStartTimes(
 
 /** The steps are ordered so that, at every moment, one of the two names has both the Parquet file and the filter. */
 export async function renameFile(store: ObjectStore, oldName: string, newName: string): Promise<void> {
-  for (const toKey of [toFilterKey, toSpansKey]) await copyObject(store, toKey(oldName), toKey(newName));
-  for (const toKey of [toSpansKey, toFilterKey]) await store.remove(toKey(oldName));
+  for (const toKey of [toFilterKey, toParquetKey]) await copyObject(store, toKey(oldName), toKey(newName));
+  for (const toKey of [toParquetKey, toFilterKey]) await store.remove(toKey(oldName));
   // In a versioned bucket, the versions under the old name would otherwise outlive the file's expiry.
-  for (const toKey of [toSpansKey, toFilterKey]) await store.removeAllVersions?.(toKey(oldName));
+  for (const toKey of [toParquetKey, toFilterKey]) await store.removeAllVersions?.(toKey(oldName));
 }
 
 async function copyObject(store: ObjectStore, sourceKey: string, targetKey: string): Promise<void> {

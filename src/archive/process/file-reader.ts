@@ -16,6 +16,7 @@ import type {
   TraceLocation,
 } from '../archive-reader.ts';
 import { ArchiveFileError, type FileFault, listSkippedFiles } from '../../common/archive-faults.ts';
+import { getContentKind } from '../file-name.ts';
 import { FilterReader } from '../filter-file.ts';
 import { readMerkleLeaves } from './merkle-leaves.ts';
 import { runDuckDbQuery, findDuckDb } from './duckdb.ts';
@@ -24,7 +25,7 @@ import { copySparsely } from './parquet/sparse-copy.ts';
 import {
   toFilterObject,
   type RecordedObject,
-  toSpansObject,
+  toParquetObject,
   type VerifyingReader,
 } from './object-store/verifying-reader.ts';
 
@@ -63,9 +64,13 @@ export class FileReader implements Pick<ArchiveReader, 'readTrace' | 'readLeaves
   /** Lookups run one at a time, because the decoded rows of a few row groups would exhaust memory. */
   async readTrace(traceId: Uint8Array, locations: readonly TraceLocation[]): Promise<readonly Uint8Array[]> {
     // Verify before queuing, so that other lookups do not wait for the download of a large file.
-    await Promise.all(locations.map(({ file }) => this.#options.verifyingReader.ensureVerified(toSpansObject(file))));
+    await Promise.all(locations.map(({ file }) => this.#options.verifyingReader.ensureVerified(toParquetObject(file))));
     const messages = this.#readQueue.then(() =>
-      Promise.all(locations.map(({ file, groups }) => readTraceFromFile(this.#openBytes(file, true), traceId, groups))),
+      Promise.all(
+        locations.map(({ file, groups }) =>
+          readTraceFromFile(this.#openBytes(file, true), traceId, groups, getContentKind(file.name)),
+        ),
+      ),
     );
     this.#readQueue = messages.catch(() => undefined);
     return (await messages).filter((message) => message !== null);
@@ -81,7 +86,7 @@ export class FileReader implements Pick<ArchiveReader, 'readTrace' | 'readLeaves
    */
   async inspect(file: ArchivedFile): Promise<StoredContents | null> {
     const { verifyingReader } = this.#options;
-    const { key } = toSpansObject(file);
+    const { key } = toParquetObject(file);
     const checksum = await verifyingReader.streamUnverified(key, () => undefined);
     if (checksum === null) return null;
     const slice = async (start: number, end = checksum.bytes): Promise<ArrayBuffer> =>
@@ -131,7 +136,7 @@ export class FileReader implements Pick<ArchiveReader, 'readTrace' | 'readLeaves
   }
 
   #openBytes(file: ArchivedFile, shouldCache: boolean): FileBytes {
-    const object = toSpansObject(file);
+    const object = toParquetObject(file);
     return {
       byteLength: file.bytes,
       slice: async (start, end = file.bytes) => {

@@ -6,7 +6,7 @@ import type { Codec } from '../../platform/codec.ts';
 import { BlockBuilder } from '../../store/blocks/block-builder.ts';
 import { type Fingerprint, computeFingerprint } from '../../store/blocks/fingerprint.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
-import { toFilterKey, toHeldCopyName, toSpansKey, parseHeldTraceId } from '../file-name.ts';
+import { getContentKind, toFilterKey, toHeldCopyName, toParquetKey, parseHeldTraceId } from '../file-name.ts';
 import { FilterReader } from '../filter-file.ts';
 import { FileReader } from './file-reader.ts';
 import { writeParquetFile } from './parquet/file-writer.ts';
@@ -23,6 +23,7 @@ export async function copyHeldTraces(
 ): Promise<readonly ArchivedFile[]> {
   const { store } = verifyingReader;
   const reader = createReader(verifyingReader);
+  const kind = getContentKind(file.name);
   const groupsByTrace = new Map<Fingerprint, number[]>(
     traceIds.map((traceId) => [computeFingerprint(Buffer.from(traceId, 'hex')), []]),
   );
@@ -34,7 +35,8 @@ export async function copyHeldTraces(
     if (traceGroups.length === 0) continue;
     const path = await store.createTempPath();
     const blocks = readTraceBlocks(reader, codec, { file, id, groups: traceGroups });
-    const writtenFile = await writeParquetFile(path, readSpanBatches(blocks, { codec, includesTrace: null }), {
+    const writtenFile = await writeParquetFile(path, readSpanBatches(blocks, { codec, includesTrace: null, kind }), {
+      kind,
       proofs: file.tree !== undefined,
     });
     if (writtenFile === null) continue;
@@ -70,7 +72,7 @@ export async function removeOrphanedCopies(
     fileTraces.add(fingerprint);
   const keys = orphanNames
     .filter((name) => fileTraces.has(computeFingerprint(Buffer.from(parseHeldTraceId(name) ?? '', 'hex'))))
-    .flatMap((name) => [toSpansKey(name), toFilterKey(name)]);
+    .flatMap((name) => [toParquetKey(name), toFilterKey(name)]);
   for (const key of keys) await store.remove(key);
   return keys;
 }

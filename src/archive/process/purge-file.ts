@@ -13,28 +13,29 @@ import { toTraceSet } from '../../store/tombstone-set.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import type { AcceptedContents, PurgeTask } from '../archive-worker.ts';
 import { listSkippedFiles } from '../../common/archive-faults.ts';
-import { toPurgedName, toSpansKey, parseHeldTraceId } from '../file-name.ts';
+import { getContentKind, toPurgedName, toParquetKey, parseHeldTraceId } from '../file-name.ts';
 import { FilterReader } from '../filter-file.ts';
 import { readMerkleLeaves } from './merkle-leaves.ts';
 import { writeParquetFile, type WrittenFile } from './parquet/file-writer.ts';
 import { storeFile } from './range-writer.ts';
 import { readStoredSpans } from './parquet/stored-spans.ts';
-import { toFilterObject, toSpansObject, type VerifyingReader } from './object-store/verifying-reader.ts';
+import { toFilterObject, toParquetObject, type VerifyingReader } from './object-store/verifying-reader.ts';
 
 /** Implements `ArchiveWorker.purge`. The same file and trace IDs produce the same bytes. */
 export async function purgeFile(verifyingReader: VerifyingReader, task: PurgeTask): Promise<readonly ArchivedFile[]> {
   const { file, traceIds, cleanTo: purgedThrough, accepted } = task;
   const { store } = verifyingReader;
+  const kind = getContentKind(file.name);
   const [sourcePath, path] = [await store.createTempPath(), await store.createTempPath()];
   try {
     const sourceExists = await downloadSource(verifyingReader, task, sourcePath);
     const writtenFile = !sourceExists
       ? null
-      : await writeParquetFile(path, readStoredSpans(await openAsBlob(sourcePath), toTraceSet(traceIds))).catch(
-          (error: unknown) => {
-            throw new Error(`failed to rewrite archive file ${toSpansKey(file.name)}: ${toError(error).message}`);
-          },
-        );
+      : await writeParquetFile(path, readStoredSpans(await openAsBlob(sourcePath), toTraceSet(traceIds), kind), {
+          kind,
+        }).catch((error: unknown) => {
+          throw new Error(`failed to rewrite archive file ${toParquetKey(file.name)}: ${toError(error).message}`);
+        });
     if (accepted !== undefined) await requireHeldTraces(verifyingReader, file, accepted, writtenFile);
     if (writtenFile === null) return [];
     if (writtenFile.spans === file.spans && accepted === undefined) return [file];
@@ -53,7 +54,7 @@ async function downloadSource(
   { file, accepted }: PurgeTask,
   path: string,
 ): Promise<boolean> {
-  const object = toSpansObject(file);
+  const object = toParquetObject(file);
   const localFile = await open(path, 'wx');
   const append = (chunk: Uint8Array): Promise<void> => localFile.writeFile(chunk);
   try {
@@ -114,6 +115,6 @@ async function requireHeldTraces(
   });
   if (lostTraceId !== undefined)
     throw new Error(
-      `held trace ${lostTraceId} is no longer in archive file ${toSpansKey(file.name)}: restore the file from a copy, or release the hold first`,
+      `held trace ${lostTraceId} is no longer in archive file ${toParquetKey(file.name)}: restore the file from a copy, or release the hold first`,
     );
 }

@@ -1,10 +1,12 @@
-/** Writes the spans of a log range to the archive, as one file per retention period. */
+/** Writes a log range to the archive. Each retention period gets one file for spans and one for log records. */
 import { createHash } from 'node:crypto';
+import { rm } from 'node:fs/promises';
 import type { Codec } from '../../platform/codec.ts';
 import type { Entry, LogIndex } from '../../raft/types.ts';
+import { readRecordCount } from '../../store/blocks/block-format.ts';
 import type { Fingerprint } from '../../store/blocks/fingerprint.ts';
 import type { ArchivedFile, KeepRule } from '../../store/log/archive-record.ts';
-import { toFilterKey, formatFileName, toSpansKey } from '../file-name.ts';
+import { type FileContentKind, toFilterKey, formatFileName, toParquetKey } from '../file-name.ts';
 import { buildMerkleTree } from '../proofs/merkle-tree.ts';
 import { writeParquetFile, type WrittenFile } from './parquet/file-writer.ts';
 import { formatRetention, TraceRetention } from './trace-retention.ts';
@@ -29,11 +31,16 @@ export interface LogRange {
    * times.
    */
   readonly entries: () => AsyncIterable<BlockEntry>;
+  /**
+   * Returns the blocks of the range that contain log records. It is called after `entries` has been read, which then
+   * need not be restartable unless there are retention rules.
+   */
+  readonly recordEntries?: () => Iterable<BlockEntry>;
   /** Streams the entries just outside the range, which also affect how long a trace is retained. */
   readonly adjacentEntries?: () => AsyncIterable<BlockEntry>;
 }
 
-/** Returns no files if the range has no spans. */
+/** Returns no files if the range has neither spans nor log records. */
 export async function writeRangeFiles(
   store: ObjectStore,
   codec: Codec,
@@ -48,8 +55,9 @@ export async function writeRangeFiles(
   for (const retentionDays of range.keep.length > 0 ? retention.distinctRetentionDays : [Infinity]) {
     const includesTrace =
       range.keep.length > 0 ? (trace: Fingerprint) => retention.getRetentionDays(trace) === retentionDays : null;
-    const file = await writeRangeFile(store, { codec, includesTrace, keep: formatRetention(retentionDays) }, range);
-    if (file !== null) files.push(file);
+    files.push(
+      ...(await writePeriodFiles(store, { codec, includesTrace, keep: formatRetention(retentionDays) }, range)),
+    );
   }
   return files;
 }
@@ -61,13 +69,14 @@ interface FileSpec {
   readonly includesTrace: ((trace: Fingerprint) => boolean) | null;
 }
 
-async function writeRangeFile(
+/** Writes the files of one retention period. */
+async function writePeriodFiles(
   store: ObjectStore,
   { keep, ...options }: FileSpec,
   range: LogRange,
-): Promise<ArchivedFile | null> {
-  const path = await store.createTempPath();
+): Promise<readonly ArchivedFile[]> {
   let [first, last, blockTimeRangeMs]: [LogIndex | null, LogIndex | null, number[]] = [range.first, range.last, []];
+  let recordCount = 0;
   async function* readBlocks(): AsyncGenerator<Uint8Array, void, undefined> {
     for await (const { index, kind, timeMs, payload } of range.entries()) {
       first ??= index;
@@ -75,37 +84,64 @@ async function writeRangeFile(
       if (kind !== 'block') continue;
       blockTimeRangeMs = [blockTimeRangeMs[0] ?? timeMs, timeMs];
       yield payload;
+      recordCount += readRecordCount(payload);
     }
   }
-  const writtenFile = await writeParquetFile(path, readSpanBatches(readBlocks(), options), {
-    proofs: range.proofs ?? false,
-  });
-  const [firstMs, lastMs] = blockTimeRangeMs;
-  if (writtenFile === null || first === null || last === null || firstMs === undefined || lastMs === undefined)
-    return null;
-  const { cleanTo } = range;
-  const name = formatFileName({ epoch: range.epoch, keep, first, last, firstMs, cleanTo });
-  return storeFile(store, { name, first, last, firstMs, lastMs, cleanTo }, { path, written: writtenFile });
+  async function* rereadBlocks(): AsyncGenerator<Uint8Array, void, undefined> {
+    for await (const { kind, payload } of (range.recordEntries ?? range.entries)()) if (kind === 'block') yield payload;
+  }
+  const write = async (kind: FileContentKind, blocks: AsyncIterable<Uint8Array>): Promise<NamedFile | null> => {
+    const path = await store.createTempPath();
+    const rows = readSpanBatches(blocks, { ...options, kind });
+    const written = await writeParquetFile(path, rows, { kind, proofs: range.proofs ?? false });
+    const [firstMs, lastMs] = blockTimeRangeMs;
+    if (written === null || first === null || last === null || firstMs === undefined || lastMs === undefined)
+      return null;
+    const { epoch, cleanTo } = range;
+    const name = formatFileName({ kind, epoch, keep, first, last, firstMs, cleanTo });
+    return { record: { name, first, last, firstMs, lastMs, cleanTo }, path, written };
+  };
+  const spanFile = await write('spans', readBlocks());
+  let recordFile: NamedFile | null = null;
+  try {
+    if (recordCount > 0) recordFile = await write('records', rereadBlocks());
+    // The filter of the spans is stored first and their Parquet file last. `quorate archive write` has no log that
+    // lists its files, and recognizes an incomplete range by that filter.
+    if (spanFile !== null && recordFile !== null)
+      await store.putBytes(toFilterKey(spanFile.record.name), encodeFilter(spanFile.written));
+    const files: ArchivedFile[] = [];
+    for (const file of [recordFile, spanFile])
+      if (file !== null) files.unshift(await storeFile(store, file.record, file));
+    return files;
+  } finally {
+    for (const file of [recordFile, spanFile]) if (file !== null) await rm(file.path, { force: true });
+  }
 }
+
+type FileIdentity = Pick<ArchivedFile, 'name' | 'first' | 'last' | 'firstMs' | 'lastMs' | 'cleanTo'>;
+
+/** A Parquet file that has not been moved into the object store yet. */
+interface LocalFile {
+  readonly path: string;
+  readonly written: WrittenFile;
+}
+
+type NamedFile = LocalFile & { readonly record: FileIdentity };
+
+const encodeFilter = ({ filter, leaves }: WrittenFile): Uint8Array =>
+  leaves === null ? filter : Buffer.concat([filter, leaves]);
 
 /** Moves a file that was written to `path` into the object store, together with its filter, and returns its record. */
 export async function storeFile(
   store: ObjectStore,
-  {
-    name,
-    first,
-    last,
-    firstMs,
-    lastMs,
-    cleanTo,
-  }: Pick<ArchivedFile, 'name' | 'first' | 'last' | 'firstMs' | 'lastMs' | 'cleanTo'>,
-  { path, written: writtenFile }: { readonly path: string; readonly written: WrittenFile },
+  { name, first, last, firstMs, lastMs, cleanTo }: FileIdentity,
+  { path, written: writtenFile }: LocalFile,
 ): Promise<ArchivedFile> {
-  const { filter: baseFilter, leaves, md5, earliestNanos, latestNanos, ...file } = writtenFile;
-  const filter = leaves === null ? baseFilter : Buffer.concat([baseFilter, leaves]);
+  const { filter: _, leaves, md5, earliestNanos, latestNanos, ...file } = writtenFile;
+  const filter = encodeFilter(writtenFile);
   // Store the filter first, so that a Parquet file never exists without one.
   await store.putBytes(toFilterKey(name), filter);
-  await store.putFile(toSpansKey(name), { path, md5, bytes: file.bytes, sha256: file.sha256 });
+  await store.putFile(toParquetKey(name), { path, md5, bytes: file.bytes, sha256: file.sha256 });
   return {
     ...file,
     name,

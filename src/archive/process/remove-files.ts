@@ -1,7 +1,7 @@
 /** Deletes archive files that have expired or were replaced, including their old versions in a versioned bucket. */
 import { toError } from '../../common/errors.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
-import { toFilterKey, toSpansKey, parseHeldTraceId } from '../file-name.ts';
+import { toFilterKey, toParquetKey, parseHeldTraceId } from '../file-name.ts';
 import { removeOrphanedCopies } from './held-copies.ts';
 import { ObjectStoreError, StoreUnreachableError } from './object-store/object-store.ts';
 import type { VerifyingReader } from './object-store/verifying-reader.ts';
@@ -25,7 +25,7 @@ export async function removeFiles(
         listedCopies !== null && parseHeldTraceId(file.name) === null
           ? await removeOrphanedCopies(verifyingReader, file, listedCopies)
           : [];
-      const keys = [toSpansKey(file.name), toFilterKey(file.name)];
+      const keys = [toParquetKey(file.name), toFilterKey(file.name)];
       for (const key of keys) await store.remove(key);
       for (const key of [...keys, ...orphanKeys])
         await store.removeAllVersions?.(key).catch((error: unknown) => {
@@ -34,7 +34,7 @@ export async function removeFiles(
         });
     } catch (error) {
       if (error instanceof StoreUnreachableError) throw error;
-      failure ??= new Error(`failed to delete archive file ${toSpansKey(file.name)}: ${toError(error).message}`);
+      failure ??= new Error(`failed to delete archive file ${toParquetKey(file.name)}: ${toError(error).message}`);
     }
   if (failure !== null) throw failure;
   return warning;

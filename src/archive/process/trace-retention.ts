@@ -1,6 +1,6 @@
 /**
- * Computes the retention period of each trace in a set of blocks (--archive-keep). All spans of a trace are kept
- * together, for the longest period among the rules of its services.
+ * Computes the retention period of each trace in a set of blocks (--archive-keep). All spans and log records of a trace
+ * are kept together, for the longest period among the rules of the services that sent them.
  */
 import { readServiceName } from '../../otlp/span-fields.ts';
 import type { Codec } from '../../platform/codec.ts';

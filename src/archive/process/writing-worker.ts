@@ -4,7 +4,7 @@ import { setPriority } from 'node:os';
 import { realCodec } from '../../platform/real/codec.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import { ArchiveFileError } from '../../common/archive-faults.ts';
-import { toFilterKey } from '../file-name.ts';
+import { parquetPrefixes, toFilterKey } from '../file-name.ts';
 import type { LocationRequest, LocationSurvey, OwnerClaim } from '../location-control.ts';
 import { removeRanges, sweepOrphans, type SweepStore } from '../sweep.ts';
 import { inspectFile, renameFile } from './adopt-file.ts';
@@ -141,8 +141,8 @@ function controlLocation(store: ObjectStore, claim: OwnerClaim | null, request: 
 async function surveyLocation(store: ObjectStore, epoch: string): Promise<LocationSurvey> {
   const owner = await readMarker(store);
   // A filter is written before its Parquet file, so list the filters second.
-  const names = await listArchiveFileNames(store, 'spans/');
-  const namesWithFilter = new Set(await listArchiveFileNames(store, 'filters/'));
+  const names = await listArchiveFileNames(store, parquetPrefixes);
+  const namesWithFilter = new Set(await listArchiveFileNames(store, ['filters/']));
   return {
     owner,
     names: names.filter((name) => namesWithFilter.has(name)),

@@ -2,15 +2,15 @@
 import { fullSha256 } from '../../platform/digest.ts';
 import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
-import { decodeTrace } from '../../otlp/read-trace.ts';
 import { noSpanLimits } from '../../otlp/span-limits.ts';
 import { walkExportSync } from '../../otlp/walk.ts';
 import { type ArchivedFile, decodeArchiveRecord } from '../../store/log/archive-record.ts';
 import type { FileFault } from '../../common/archive-faults.ts';
 import { type ArchiveReader, UnindexedFilesError } from '../archive-reader.ts';
-import { toSpansKey } from '../file-name.ts';
+import { toParquetKey } from '../file-name.ts';
 import { initialChainHash, extendChainHash } from './checkpoint.ts';
 import { merkleHashSizeBytes, buildInclusionPath } from './merkle-tree.ts';
+import { collectIdentities, type TraceIdentities } from './proof-coverage.ts';
 import { hashScope, hashSpan, computeTraceLeaf } from './trace-leaves.ts';
 import { encodeProof, type TraceProof } from './trace-proof.ts';
 import { type FileWithTree, hasTree, listProvableFiles } from './provable-files.ts';
@@ -26,12 +26,11 @@ export interface ProofSources {
   readonly reader: ProofReader;
 }
 
-export interface ProofResult {
+/** The identities are those of the spans and log records that the proof covers. */
+export interface ProofResult extends TraceIdentities {
   /** Null if no file with a Merkle tree contains the trace. */
   readonly proof: string | null;
-  /** The IDs of the spans that the proof covers. */
-  readonly spanIds: ReadonlySet<string>;
-  /** Whether some spans of the trace are in a file without a Merkle tree. */
+  /** Whether some spans or log records of the trace are in a file without a Merkle tree. */
   readonly hasSpansWithoutTree: boolean;
   /** Faulty files that could not be indexed, and so may contain more spans. */
   readonly skippedFiles: readonly FileFault[];
@@ -39,7 +38,7 @@ export interface ProofResult {
 
 export async function buildProof(traceId: Uint8Array, { files, payloads, reader }: ProofSources): Promise<ProofResult> {
   const locatedParts: LocatedPart[] = [];
-  const spanIds = new Set<string>();
+  const provenMessages: Uint8Array[] = [];
   let [totalBytes, hasSpansWithoutTree] = [0, false];
   const { locations, faults: skippedFiles } = await reader.locateTrace(traceId, files).then(
     (allLocations) => ({ locations: allLocations, faults: [] }),
@@ -62,11 +61,16 @@ export async function buildProof(traceId: Uint8Array, { files, payloads, reader 
     const part = { ...(await findLeaf(reader, { file, traceId, scopes })), scopes, source: file };
     // Two files with the same spans, for example after a retried export, have the same tree.
     if (!locatedParts.some(({ source }) => source.tree.root === file.tree.root)) locatedParts.push(part);
-    for (const { spanId } of messages.flatMap(decodeTrace)) spanIds.add(spanId);
+    provenMessages.push(...messages);
   }
   const proof =
     locatedParts.length === 0 ? null : { traceId: Buffer.from(traceId), ...buildChain(payloads, locatedParts) };
-  return { proof: proof && encodeProof(proof), spanIds, hasSpansWithoutTree, skippedFiles };
+  return {
+    proof: proof && encodeProof(proof),
+    ...collectIdentities(provenMessages),
+    hasSpansWithoutTree,
+    skippedFiles,
+  };
 }
 
 /** Groups the spans of a TracesData message by scope. A span that was stored twice is listed once. */
@@ -105,7 +109,7 @@ async function findLeaf(
       return { leaf: leafIndex, path: buildInclusionPath(leaves, leafIndex).map((hash) => Buffer.from(hash)) };
   throw new QuorateError(
     'conflict',
-    `cannot build a proof for this trace: archive file ${toSpansKey(file.name)} was rewritten manually, and its spans differ from those originally archived`,
+    `cannot build a proof for this trace: archive file ${toParquetKey(file.name)} was rewritten manually, and its rows differ from those originally archived`,
   );
 }
 

@@ -2,6 +2,7 @@
  * A proof file holds one proof for each cluster that has spans of the trace. A gateway concatenates the proofs of its
  * cells.
  */
+import { isRecordScope } from '../../otlp/logs/stored-record.ts';
 import type { NumberedCheckpoint } from './checkpoint.ts';
 import { hashScope, hashSpan } from './trace-leaves.ts';
 import { decodeProof, type ProvenPart, type TraceProof, verifyProof } from './trace-proof.ts';
@@ -25,12 +26,13 @@ export function verifyProofs(
 
 /**
  * A retried export can store a span in several files or cells. Each part must include the span to match its hash, but
- * it is counted only once.
+ * it is counted only once. Log records are not counted.
  */
 export const countDistinctSpans = (parts: readonly Pick<ProvenPart, 'scopes'>[]): number =>
   new Set(
     parts.flatMap(({ scopes }) =>
       scopes.flatMap(({ resource, scope, spans }) => {
+        if (isRecordScope({ scopeBytes: scope })) return [];
         const scopeDigest = hashScope({ resourceBytes: resource, scopeBytes: scope });
         return spans.map((span) => hashSpan(scopeDigest, span).toString('hex'));
       }),

@@ -2,6 +2,9 @@
  * Computes the Merkle tree leaves of an archive file: one per trace, sorted by hash. A leaf depends only on the trace's
  * distinct spans in the file, with their resources and scopes, and not on the file's layout. It therefore stays valid
  * when the file is rewritten.
+ *
+ * Log records are hashed in their stored form. The hashed scope includes the record marker, so a proof cannot present a
+ * record as a span, or a span as a record.
  */
 import { traceIdBytes } from '../../otlp/constants.ts';
 import { fullSha256 } from '../../platform/digest.ts';

@@ -18,6 +18,8 @@ interface Proof {
   readonly proof: string | null;
   /** Number of stored spans of the trace that the proof does not include. */
   readonly unproven: number;
+  /** The same for log records. Absent if there are none. */
+  readonly unprovenRecords?: number;
   /** When the unproven spans become provable, or null if they never will. */
   readonly provableFromMs: number | null;
   /** Archive files that could not be read, and may have more spans. */
@@ -26,7 +28,9 @@ interface Proof {
 
 interface FederatedProof extends Proof {
   /** The cells that store the trace. */
-  readonly cells: readonly (Pick<Proof, 'unproven' | 'provableFromMs'> & { readonly cell: string })[];
+  readonly cells: readonly (Pick<Proof, 'unproven' | 'unprovenRecords' | 'provableFromMs'> & {
+    readonly cell: string;
+  })[];
 }
 
 const isNotFound = ({ error }: CellFailure): boolean => error.code === 'not-found';
@@ -59,19 +63,24 @@ export async function proveTrace(admin: CellAdmin, traceId: string, signal: Abor
       `trace ${traceId} was not found in any cell: the ID may be wrong, or the trace may have expired or been deleted`,
     );
   const proofs = results.flatMap(({ value }) => value.proof ?? []);
-  const cells = results.map(({ cell, value: { unproven: unprovenSpanCount, provableFromMs } }) => ({
-    cell: cell.name,
-    unproven: unprovenSpanCount,
-    provableFromMs,
-  }));
+  const cells = results.map(
+    ({ cell, value: { unproven: unprovenSpanCount, unprovenRecords = 0, provableFromMs } }) => ({
+      cell: cell.name,
+      unproven: unprovenSpanCount,
+      ...(unprovenRecords > 0 && { unprovenRecords }),
+      provableFromMs,
+    }),
+  );
   const skippedFiles = results.flatMap(({ cell, value }) => addCellToFaults(cell.name, value.skippedFiles ?? []));
-  const cellsWithUnprovenSpans = cells.filter(({ unproven: unprovenSpanCount }) => unprovenSpanCount > 0);
-  const provableTimesMs = (cellsWithUnprovenSpans.length > 0 ? cellsWithUnprovenSpans : cells).map(
+  const incompleteCells = cells.filter(({ unproven, unprovenRecords = 0 }) => unproven + unprovenRecords > 0);
+  const unprovenRecordCount = cells.reduce((sum, { unprovenRecords = 0 }) => sum + unprovenRecords, 0);
+  const provableTimesMs = (incompleteCells.length > 0 ? incompleteCells : cells).map(
     ({ provableFromMs }) => provableFromMs,
   );
   return {
     proof: proofs.length === 0 ? null : proofs.join(''),
-    unproven: cellsWithUnprovenSpans.reduce((sum, { unproven: unprovenSpanCount }) => sum + unprovenSpanCount, 0),
+    unproven: incompleteCells.reduce((sum, { unproven: unprovenSpanCount }) => sum + unprovenSpanCount, 0),
+    ...(unprovenRecordCount > 0 && { unprovenRecords: unprovenRecordCount }),
     provableFromMs: provableTimesMs.every((time) => time !== null) ? Math.max(...provableTimesMs) : null,
     ...(skippedFiles.length > 0 && { skippedFiles }),
     cells,

@@ -25,7 +25,8 @@ import {
 export interface ArchivedFile {
   /**
    * For example `keep=30d/date=2026-12-17/687f40c2-000000051870`, which ends with the cluster epoch and `first`. The
-   * object store contains `spans/NAME.parquet` and `filters/NAME.filter`.
+   * object store contains `filters/NAME.filter`, and `spans/NAME.parquet` or, for a file of log records,
+   * `logs/NAME.parquet` (src/archive/file-name.ts).
    */
   readonly name: string;
   /**
@@ -40,6 +41,7 @@ export interface ArchivedFile {
   /** The earliest and latest span start, in nanoseconds as a decimal string. Spans can arrive days late. */
   readonly earliestNanos: string;
   readonly latestNanos: string;
+  /** The number of rows. In a file of log records, this and the times above describe the records. */
   readonly spans: number;
   readonly bytes: number;
   readonly filterBytes: number;

@@ -2,7 +2,7 @@
 import { globSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { toFilterKey, parseFileRange, toSpansKey, parseHeldTraceId } from '../../../src/archive/file-name.ts';
+import { toFilterKey, parseFileRange, toParquetKey, parseHeldTraceId } from '../../../src/archive/file-name.ts';
 import { copyHeldTraces, removeOrphanedCopies } from '../../../src/archive/process/held-copies.ts';
 import { openObjectStore } from '../../../src/archive/process/object-store/store-ownership.ts';
 import { type BlockEntry, writeRangeFiles } from '../../../src/archive/process/range-writer.ts';
@@ -49,7 +49,7 @@ test('copies each held trace into a separate file, with identical spans', async 
     expect(name).toMatch(/^keep=hold\/date=2026-12-17\//);
     expect(parseFileRange(name)).toMatchObject({ epoch: range.epoch, first: range.first, last: range.last });
     expect(copy).toMatchObject({ first: file.first, last: file.last, firstMs: file.firstMs, lastMs: file.lastMs });
-    const { buffer } = new Uint8Array(readFileSync(join(directory, toSpansKey(name))));
+    const { buffer } = new Uint8Array(readFileSync(join(directory, toParquetKey(name))));
     const bytes = { byteLength: buffer.byteLength, slice: async (from: number, to?: number) => buffer.slice(from, to) };
     const id = Buffer.from(parseHeldTraceId(name) ?? '', 'hex');
     expect(mergeTraceSync([(await readTraceFromFile(bytes, id, [0])) ?? new Uint8Array(0)], id)).toEqual(
@@ -73,10 +73,10 @@ test('copies each held trace into a separate file, with identical spans', async 
   await removeOrphanedCopies(verified, file, new Set([recorded]));
   expect(before).toHaveLength(6);
   expect(listNames()).toEqual(
-    [recorded, siblingCopy?.name ?? ''].flatMap((name) => [toFilterKey(name), toSpansKey(name)]).toSorted(),
+    [recorded, siblingCopy?.name ?? ''].flatMap((name) => [toFilterKey(name), toParquetKey(name)]).toSorted(),
   );
-  expect(before).toContain(toSpansKey(orphan));
+  expect(before).toContain(toParquetKey(orphan));
 
-  rmSync(join(directory, toSpansKey(file.name)));
+  rmSync(join(directory, toParquetKey(file.name)));
   await expect(copyHeldTraces(verified, realCodec, file, [first.traceId])).rejects.toThrow('is missing');
 });

@@ -2,7 +2,7 @@
 import { cpSync, globSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeEach, describe, expect, test } from 'vitest';
-import { toAdoptedName, toSpansKey } from '../../../src/archive/file-name.ts';
+import { toAdoptedName, toParquetKey } from '../../../src/archive/file-name.ts';
 import type { OwnerClaim } from '../../../src/archive/location-control.ts';
 import { createWritingProcess } from '../../../src/archive/process/writing-process.ts';
 import { asIndex, asTerm, type Entry, zeroHash } from '../../../src/raft/types.ts';
@@ -86,12 +86,12 @@ describe('a missing marker', () => {
   });
 
   const obstacles: Record<string, () => Promise<void> | void> = {
-    'the newest file is missing': () => rmSync(join(location, toSpansKey(file.name))),
+    'the newest file is missing': () => rmSync(join(location, toParquetKey(file.name))),
     'another cluster has taken over': takeOver,
     'another cluster has written a file': () =>
       cpSync(
-        join(location, toSpansKey(file.name)),
-        join(location, toSpansKey(file.name.replace(epoch, getClusterEpoch(successor)))),
+        join(location, toParquetKey(file.name)),
+        join(location, toParquetKey(file.name.replace(epoch, getClusterEpoch(successor)))),
       ),
   };
   test.each(Object.entries(obstacles))('is not recreated if %s', async (_, prepare) => {

@@ -36,6 +36,7 @@ export const archiveStatus = schemaFor<NonNullable<Archive['status']>>()(
     files: [integer, 'The number of files.'],
     bytes: [integer, 'The total size of the files.'],
     spans: [integer, 'The number of archived spans.'],
+    logRecords: [integer.optional(), 'The number of archived log records.'],
     sinceMs: [number.nullable(), 'When the first archived span was stored, in milliseconds since the Unix epoch.'],
     archivedTo: [integer, 'The last log entry that has been archived.'],
     archivedToMs: [number.nullable(), 'When the last archived span was stored, in milliseconds since the Unix epoch.'],
@@ -65,14 +66,14 @@ export const verificationPage = schemaFor<VerificationPage>()(
 );
 
 const archivedFile = object({
-  name: [string, 'The name of the file, without its directory `spans/` and its extension.'],
+  name: [string, 'The name of the file, without its directory (`spans/` or `logs/`) and its extension.'],
   first: [integer, 'The first log entry that it covers. 0 if it was adopted from another cluster.'],
   last: [integer, 'The last log entry that it covers. 0 if it was adopted from another cluster.'],
   firstMs: [number, 'The time of the first entry, in milliseconds since the Unix epoch.'],
   lastMs: [number, 'The time of the last entry, in milliseconds since the Unix epoch.'],
   earliestNanos: [nanoseconds, 'The earliest start of a span, in nanoseconds since the Unix epoch.'],
   latestNanos: [nanoseconds, 'The latest start of a span, in nanoseconds since the Unix epoch.'],
-  spans: [integer, 'The number of spans.'],
+  spans: [integer, 'The number of spans, or of log records for a file in `logs/`.'],
   bytes: [integer, 'The size of the Parquet file.'],
   filterBytes: [integer, 'The size of its filter.'],
   sha256: [string, 'The SHA-256 of the Parquet file.'],
@@ -92,7 +93,7 @@ export const fileInspection = schemaFor<FileInspection & { readonly replacedBy?:
       object({
         bytes: [integer, 'The size of the file.'],
         sha256: [string, 'Its SHA-256.'],
-        spans: [integer.nullable(), 'The number of spans, or null if it is not a valid Parquet file.'],
+        spans: [integer.nullable(), 'The number of rows, or null if it is not a valid Parquet file.'],
       }).nullable(),
       'The stored file, or null if it is missing.',
     ],
@@ -153,9 +154,10 @@ export const checkpoint = object({
 
 const proofCoverage = {
   unproven: [integer, 'The number of stored spans that the proof does not include.'],
+  unprovenRecords: [integer.optional(), 'The number of stored log records that the proof does not include, if any.'],
   provableFromMs: [
     number.nullable(),
-    'When those spans become provable, in milliseconds since the Unix epoch. Null if they never will.',
+    'When those spans and records become provable, in milliseconds since the Unix epoch. Null if they never will.',
   ],
 } as const;
 

@@ -81,7 +81,7 @@ export class DirectoryStore implements ObjectStore {
 
   async checkAvailable(): Promise<void> {
     const names = (await this.#withDiskErrors(async () => readdir(this.name).catch(ignoreNotFound))) ?? [];
-    if (!names.includes(markerKey) && !names.includes('spans'))
+    if (![markerKey, 'spans', 'logs'].some((name) => names.includes(name)))
       throw new ObjectStoreError(`${this.name} does not contain an archive: mount its disk or check --archive`);
   }
 

@@ -12,6 +12,7 @@ import { join } from 'node:path';
 import { lostAndFound } from '../../../platform/real/new-directory.ts';
 import { ignoreNotFound } from '../../../platform/real/system-error.ts';
 import { getClusterEpoch } from '../../../store/epoch.ts';
+import { parquetPrefixes } from '../../file-name.ts';
 import type { LocationOperations, OwnerClaim } from '../../location-control.ts';
 import { listEpochs } from '../../ownership.ts';
 import { parseObjectKey } from '../../sweep.ts';
@@ -22,7 +23,7 @@ import { type ObjectStore, markerKey, ObjectStoreError } from './object-store.ts
 
 const maxMarkerBytes = 65_536;
 const formatVersion = 1;
-const archiveDirectories = ['spans', 'filters', 'state', 'fences'];
+const archiveDirectories = ['spans', 'logs', 'filters', 'state', 'fences'];
 
 const toFenceKey = (epoch: string): string => `fences/${epoch}.json`;
 
@@ -63,13 +64,13 @@ const putJson = (store: ObjectStore, key: string, value: object): Promise<void> 
 const writeMarker = (store: ObjectStore, { cluster, writer }: OwnershipMarker): Promise<void> =>
   putJson(store, markerKey, { format: formatVersion, cluster, writer });
 
-/** Returns the names of the archive files under `prefix`. */
+/** Returns the names of the archive files under these prefixes. */
 export async function listArchiveFileNames(
   store: ObjectStore,
-  prefix: 'spans/' | 'filters/',
+  prefixes: readonly string[],
 ): Promise<readonly string[]> {
   const keys: string[] = [];
-  for await (const { key } of store.list(prefix)) keys.push(key);
+  for (const prefix of prefixes) for await (const { key } of store.list(prefix)) keys.push(key);
   return keys.flatMap((key) => parseObjectKey(key) ?? []);
 }
 
@@ -99,7 +100,7 @@ export async function claimStore(
         : `${store.name} was written by \`quorate archive write\`: choose another location for --archive to avoid duplicate spans`,
     );
   if (isNew) await assertNoOtherFiles(store, ['state']);
-  const names = await listArchiveFileNames(store, 'spans/');
+  const names = await listArchiveFileNames(store, parquetPrefixes);
   if (!isNew && (newestFileName === null || !names.includes(newestFileName)))
     throw new ObjectStoreError(
       `${store.name} has no ${markerKey}, although spans were archived there. Mount its disk or check the location. If a lifecycle rule deleted the files, remove the rule and run \`quorate archive take-over\`.`,

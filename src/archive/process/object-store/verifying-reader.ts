@@ -21,7 +21,7 @@ import {
   type FileFault,
   listSkippedFiles,
 } from '../../../common/archive-faults.ts';
-import { toFilterKey, toSpansKey } from '../../file-name.ts';
+import { toFilterKey, toParquetKey } from '../../file-name.ts';
 import { BlockDigestCache, digestBlockSizeBytes, blockDigestSizeBytes } from './block-digests.ts';
 import { type ObjectStore, ColdStorageError, StoreUnreachableError } from './object-store.ts';
 
@@ -36,8 +36,8 @@ export interface RecordedObject extends Checksum {
   readonly key: string;
 }
 
-export const toSpansObject = ({ name, bytes, sha256 }: ArchivedFile): RecordedObject => ({
-  key: toSpansKey(name),
+export const toParquetObject = ({ name, bytes, sha256 }: ArchivedFile): RecordedObject => ({
+  key: toParquetKey(name),
   bytes,
   sha256,
 });
@@ -86,7 +86,7 @@ export class VerifyingReader {
   async verify(file: ArchivedFile): Promise<readonly FileFault[]> {
     const faults: FileFault[] = [];
     for (const check of [
-      () => this.#hashBlocks(toSpansObject(file)),
+      () => this.#hashBlocks(toParquetObject(file)),
       () => this.streamVerified(toFilterObject(file), () => {}),
     ])
       await check().catch((error: unknown) => {

@@ -1,9 +1,13 @@
 /**
- * The schema of archive files: the `otel_traces` table of the ClickHouse exporter, with three differences:
+ * The schemas of archive files. Spans follow the `otel_traces` table of the ClickHouse exporter, with three
+ * differences:
  *
  * - Timestamps are in microseconds, because Spark rejects nanoseconds.
  * - `Events` and `Links` are lists of structs, because dots in column names break filters in Trino.
  * - The columns from `StartNanos` on allow each span to be reconstructed byte for byte.
+ *
+ * Log records follow the exporter's `otel_logs` table, also with timestamps in microseconds, followed by the exact
+ * bytes of each stored record.
  *
  * Columns are only ever added.
  */
@@ -24,6 +28,7 @@ import {
   TimestampMicrosecond,
   Utf8,
 } from 'apache-arrow';
+import type { RecordColumns } from './record-columns.ts';
 import type { ScopeColumns } from './scope-columns.ts';
 import type { SpanColumns } from './span-columns.ts';
 import type { AttributeColumn, ListOffsets, ArrowStringColumn } from './string-column.ts';
@@ -125,9 +130,32 @@ const toArrowColumns = ({ spans, scopes, form, exact }: FileColumns): Column[] =
   ['ScopePart', toBinaryData(scopes.scopeBytes)],
 ];
 
+export interface RecordFileColumns extends Omit<FileColumns, 'form'> {
+  readonly records: RecordColumns;
+}
+
+const toRecordArrowColumns = ({ spans, records, scopes, exact }: RecordFileColumns): Column[] => [
+  ['Timestamp', toTimestampData(spans.start.micros)],
+  ['TraceId', toUtf8Data(spans.traceId)],
+  ['SpanId', toUtf8Data(records.spanId)],
+  ['TraceFlags', toInt32Data(records.traceFlags)],
+  ['SeverityText', toUtf8Data(records.severityText)],
+  ['SeverityNumber', toInt32Data(records.severityNumber)],
+  ['ServiceName', toUtf8Data(scopes.service)],
+  ['Body', toUtf8Data(records.body)],
+  ['ResourceAttributes', toMapData(scopes.resource)],
+  ['ScopeName', toUtf8Data(scopes.name)],
+  ['ScopeVersion', toUtf8Data(scopes.version)],
+  ['LogAttributes', toMapData(records.attributes)],
+  ['EventName', toUtf8Data(spans.name)],
+  ['Exact', toBinaryData(exact)],
+  ['ResourcePart', toBinaryData(scopes.resourceBytes)],
+  ['ScopePart', toBinaryData(scopes.scopeBytes)],
+];
+
 /** Encodes the columns as an Arrow IPC stream, which is the input format of `parquet-wasm`. */
-export function encodeArrowStream(fileColumns: FileColumns): Uint8Array {
-  const columns = toArrowColumns(fileColumns);
+export function encodeArrowStream(fileColumns: FileColumns | RecordFileColumns): Uint8Array {
+  const columns = 'records' in fileColumns ? toRecordArrowColumns(fileColumns) : toArrowColumns(fileColumns);
   const type = createStructType(columns);
   const data = makeData({
     type,

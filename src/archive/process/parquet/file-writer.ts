@@ -5,6 +5,7 @@ import { dirname } from 'node:path';
 import { MiB } from '../../../common/units.ts';
 import { toDiskError } from '../../../platform/real/system-error.ts';
 import { encodeArrowStream } from './arrow-table.ts';
+import type { FileContentKind } from '../../file-name.ts';
 import { FilterBuilder } from '../../filter-file.ts';
 import { LeafBuilder } from '../../proofs/trace-leaves.ts';
 import { encodeParquet } from './parquet.ts';
@@ -17,6 +18,7 @@ import {
   buildRowGroups,
 } from './row-groups.ts';
 import { type ScopeValues, toScopeValues, ScopeColumns } from './scope-columns.ts';
+import { RecordColumns } from './record-columns.ts';
 import { RowGroupJoiner } from './row-group-joiner.ts';
 import { SpanColumns } from './span-columns.ts';
 import { SpanRebuilder } from './span-form.ts';
@@ -46,15 +48,17 @@ export interface WrittenFile {
 export interface WriteOptions extends RowGroupOptions {
   /** Whether to build a Merkle tree. */
   readonly proofs: boolean;
+  /** Selects the schema. All rows must be of this kind. */
+  readonly kind: FileContentKind;
 }
 
 /** Writes the spans to `path`, which must not exist. If there are no spans, returns null and leaves no file. */
 export async function writeParquetFile(
   path: string,
   spans: AsyncIterable<SpanBatch>,
-  { proofs = false, ...options }: Partial<WriteOptions> = {},
+  { proofs = false, kind = 'spans', ...options }: Partial<WriteOptions> = {},
 ): Promise<WrittenFile | null> {
-  const tableBuilder = new TableBuilder(proofs ? new LeafBuilder() : null);
+  const tableBuilder = new TableBuilder(kind, proofs ? new LeafBuilder() : null);
   const [sha256, md5] = [createHash('sha256'), createHash('md5')];
   let sizeBytes = 0;
   let file: FileHandle | null = null;
@@ -99,6 +103,7 @@ class TableBuilder {
   latestNanos = 0n;
   readonly filterBuilder = new FilterBuilder();
   readonly leafBuilder: LeafBuilder | null;
+  readonly #kind: FileContentKind;
   readonly #spans = new SpanColumns();
   readonly #scopes = new ScopeColumns();
   readonly #formColumn = new ArrowStringColumn();
@@ -106,7 +111,8 @@ class TableBuilder {
   readonly #decoder = new SpanColumnDecoder(this.#spans);
   readonly #rebuilder = new SpanRebuilder();
 
-  constructor(leafBuilder: LeafBuilder | null) {
+  constructor(kind: FileContentKind, leafBuilder: LeafBuilder | null) {
+    this.#kind = kind;
     this.leafBuilder = leafBuilder;
   }
 
@@ -125,6 +131,7 @@ class TableBuilder {
     for (const column of [spans, this.#scopes, this.#formColumn, this.#rawBytesColumn]) column.clear();
     const forms = rows.map(({ raw, start, end }) => this.#decoder.decode(raw, start, end));
     spans.sanitizeUtf8();
+    const records = this.#kind === 'records' ? new RecordColumns(rows, spans) : null;
     for (const column of [spans.attributes, spans.eventAttributes, spans.linkAttributes]) {
       const { keys, values } = column;
       for (let i = 0; i < keys.length; i += 1) this.filterBuilder.addAttribute(keys.at(i), values.at(i));
@@ -134,11 +141,12 @@ class TableBuilder {
     }
     for (const [i, row] of rows.entries()) {
       this.#scopes.add(scopes[row.scope] as ScopeValues);
-      this.#addFormOrRawBytes(row, i, forms[i] ?? null);
+      this.#addFormOrRawBytes(row, i, records === null ? (forms[i] ?? null) : null);
       this.#recordStartTime(spans.start.valuesNs[i] as bigint);
     }
     this.#scopes.resource.makeKeysUnique();
-    return encodeArrowStream({ spans, scopes: this.#scopes, form: this.#formColumn, exact: this.#rawBytesColumn });
+    const columns = { spans, scopes: this.#scopes, exact: this.#rawBytesColumn };
+    return encodeArrowStream(records === null ? { ...columns, form: this.#formColumn } : { ...columns, records });
   }
 
   /**

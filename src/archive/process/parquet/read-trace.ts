@@ -6,6 +6,7 @@ import { zstdDecompressSync } from 'node:zlib';
 import { type FileMetaData, parquetMetadataAsync, parquetReadObjects } from 'hyparquet';
 import { KiB, nsPerUs } from '../../../common/units.ts';
 import { encodeResourceSpans } from '../../../otlp/regroup-spans.ts';
+import type { FileContentKind } from '../../file-name.ts';
 import { FilterBuilder } from '../../filter-file.ts';
 import { SpanColumns } from './span-columns.ts';
 import { SpanRebuilder } from './span-form.ts';
@@ -27,7 +28,8 @@ interface ParquetRow {
   readonly Duration: bigint;
   /** A struct whose only field is the list of attributes. The field's name varies between Parquet writers. */
   readonly SpanAttributes: Readonly<Record<string, readonly { readonly key: Bytes; readonly value: Bytes }[]>>;
-  readonly Form: Bytes;
+  /** Absent from a file of log records, which has only the columns below. */
+  readonly Form?: Bytes;
   readonly Exact: Bytes;
   readonly ResourcePart: Bytes;
   readonly ScopePart: Bytes;
@@ -56,17 +58,21 @@ const otherColumnNames = [
   'ScopePart',
 ];
 
+/** A file of log records stores the exact bytes of every row. */
+const recordColumnNames = ['Exact', 'ResourcePart', 'ScopePart'];
+
 const parsers = {
   stringFromBytes: (bytes: Uint8Array) => bytes,
   timestampFromMicroseconds: (micros: bigint) => micros,
 };
 const compressors = { ZSTD: (input: Uint8Array): Uint8Array => zstdDecompressSync(input) };
 
-/** Returns a TracesData message with the trace's spans in these row groups, or null if there are none. */
+/** Returns a TracesData message with the trace's spans or log records in these row groups, or null if there are none. */
 export async function readTraceFromFile(
   file: FileBytes,
   traceId: Uint8Array,
   rowGroups: readonly number[],
+  kind: FileContentKind = 'spans',
 ): Promise<Uint8Array | null> {
   const cachedFile = new PreloadingFileBytes(file);
   await cachedFile.preload(Math.max(0, file.byteLength - tailBytes), file.byteLength);
@@ -86,7 +92,7 @@ export async function readTraceFromFile(
     const firstMatch = ids.findIndex(isTraceRow);
     if (firstMatch < 0) continue;
     const range = { rowStart: rowStart + firstMatch, rowEnd: rowStart + ids.findLastIndex(isTraceRow) + 1 };
-    const columns = [...stringColumnNames, ...otherColumnNames];
+    const columns = kind === 'records' ? recordColumnNames : [...stringColumnNames, ...otherColumnNames];
     for (const row of await parquetReadObjects({ ...options, ...range, columns }))
       builder.add(row as unknown as ParquetRow);
   }
@@ -118,7 +124,7 @@ class TracesDataBuilder {
     const key = [row.ResourcePart, row.ScopePart].map((part) => Buffer.from(part).toString('latin1')).join('\n\n');
     const scope = this.#scopes.get(key) ?? { row, spans: [] };
     this.#scopes.set(key, scope);
-    scope.spans.push(row.Form.length === 0 ? row.Exact : this.#rebuild(row));
+    scope.spans.push(row.Form === undefined || row.Form.length === 0 ? row.Exact : this.#rebuild(row, row.Form));
   }
 
   finish(): Uint8Array | null {
@@ -128,7 +134,7 @@ class TracesDataBuilder {
     return scopes.length === 0 ? null : Buffer.concat(scopes);
   }
 
-  #rebuild(row: ParquetRow): Uint8Array {
+  #rebuild(row: ParquetRow, form: Bytes): Uint8Array {
     const columns = this.#columns;
     columns.clear();
     const appendValue = (value: Uint8Array, column: ArrowStringColumn): void => column.addBytes(value, 0, value.length);
@@ -141,7 +147,7 @@ class TracesDataBuilder {
     columns.attributes.endRow();
     const startNs = BigInt.asUintN(64, row.Timestamp * nsPerUs + BigInt(row.StartNanos));
     columns.addTimes(startNs, startNs + row.Duration);
-    return Buffer.from(this.#rebuilder.rebuild(Buffer.from(row.Form).toString('latin1'), columns, 0));
+    return Buffer.from(this.#rebuilder.rebuild(Buffer.from(form).toString('latin1'), columns, 0));
   }
 }
 

@@ -1,14 +1,18 @@
 /**
  * Groups spans into row groups, each sorted by trace ID, start time and span ID. Exact duplicates within a row group
- * are dropped. The same blocks always produce the same row groups.
+ * are dropped. The same blocks always produce the same row groups. Log records are stored as Span messages
+ * (stored-record.ts), and are grouped in the same way.
  */
 import { MiB } from '../../../common/units.ts';
+import { isRecordScope } from '../../../otlp/logs/stored-record.ts';
 import { SpanFields } from '../../../otlp/span-fields.ts';
 import type { Codec } from '../../../platform/codec.ts';
+import { readRecordCount } from '../../../store/blocks/block-format.ts';
 import { BlockReader, type SliceRange } from '../../../store/blocks/block-reader.ts';
 import type { Fingerprint } from '../../../store/blocks/fingerprint.ts';
 import { noId, type BlockScope, getScope, ScopeTable } from '../../../store/blocks/scope-table.ts';
 import { SpanCursor } from '../../../store/blocks/span-cursor.ts';
+import type { FileContentKind } from '../../file-name.ts';
 
 /** A span whose encoded message is raw[start, end). */
 export interface SpanRow {
@@ -161,13 +165,24 @@ export interface BlockSpanOptions {
   readonly codec: Codec;
   /** Selects the traces to read. Null selects all. */
   readonly includesTrace: ((trace: Fingerprint) => boolean) | null;
+  /** Whether to read the spans or the log records. Defaults to `spans`. */
+  readonly kind?: FileContentKind;
 }
 
 export async function* readSpanBatches(
   blocks: AsyncIterable<Uint8Array>,
   options: BlockSpanOptions,
 ): AsyncGenerator<SpanBatch, void, undefined> {
-  for await (const payload of blocks) yield readBlockSpans(payload, options);
+  for await (const payload of blocks)
+    if (readRecordCount(payload) > 0) yield selectRows(readBlockSpans(payload, options), options.kind ?? 'spans');
+    else if (options.kind !== 'records') yield readBlockSpans(payload, options);
+}
+
+/** Yields copies of the rows of one kind, so that they do not keep the other rows of their block in memory. */
+function* selectRows(rows: SpanBatch, kind: FileContentKind): Generator<RawSpan, void, undefined> {
+  for (const { raw, start, end, scope, scopes } of rows)
+    if (isRecordScope(getScope(scopes, scope)) === (kind === 'records'))
+      yield { raw: new Uint8Array(raw.subarray(start, end)), start: 0, end: end - start, scope, scopes };
 }
 
 type SliceBytes = Pick<SliceRange, 'raw' | 'start' | 'end'>;

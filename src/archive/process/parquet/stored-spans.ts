@@ -1,12 +1,14 @@
 /**
- * Reads all spans of an archive file, with the exact bytes that clients sent. It works on whole columns, and so avoids
+ * Reads all spans or log records of an archive file, with their exact bytes. It works on whole columns, and so avoids
  * the object per value that reading a single trace allocates (read-trace.ts).
  */
 import { type Data, type RecordBatch, tableFromIPC } from 'apache-arrow';
 import type * as ParquetWasm from 'parquet-wasm/esm';
 import { nsPerUs } from '../../../common/units.ts';
+import { isRecordScope } from '../../../otlp/logs/stored-record.ts';
 import { noId, type BlockScope, ScopeTable } from '../../../store/blocks/scope-table.ts';
 import type { TombstoneSet } from '../../../store/tombstone-set.ts';
+import type { FileContentKind } from '../../file-name.ts';
 import { getParquetLibrary } from './parquet.ts';
 import type { SpanBatch, RawSpan } from './row-groups.ts';
 import { SpanColumns } from './span-columns.ts';
@@ -38,28 +40,36 @@ const otherColumnNames = [
   'ScopePart',
 ];
 
-/** Yields all spans of the file, except those of `excludedTraces`. */
+const recordColumnNames = ['TraceId', 'Exact', 'ResourcePart', 'ScopePart'];
+
+type ExcludedTraces = Pick<TombstoneSet, 'has'>;
+
+/** Yields all rows of the file, except those of `excludedTraces`. */
 export async function* readStoredSpans(
   file: Blob,
-  excludedTraces: Pick<TombstoneSet, 'has'>,
+  excludedTraces: ExcludedTraces,
+  kind: FileContentKind = 'spans',
 ): AsyncGenerator<SpanBatch, void, undefined> {
   const { ParquetFile } = await getParquetLibrary();
   const parquet = await ParquetFile.fromFile(file);
-  const columns = [...Object.keys(stringColumns), ...otherColumnNames];
+  const columns = kind === 'records' ? recordColumnNames : [...Object.keys(stringColumns), ...otherColumnNames];
   const batches = (await parquet.stream({ batchSize: rowsPerBatch, concurrency: 1, columns })) as unknown;
   for await (const batch of batches as AsyncIterable<ParquetWasm.RecordBatch>)
     for (const rows of tableFromIPC(batch.intoIPCStream()).batches)
-      yield new StoredBatch(rows).readSpans(excludedTraces);
+      yield new StoredBatch(rows).readRows(excludedTraces, kind);
   parquet.free();
 }
 
 class StoredBatch {
   readonly #rows: RecordBatch;
-  readonly #columns = new SpanColumns();
 
   constructor(rows: RecordBatch) {
     this.#rows = rows;
-    const columns = this.#columns;
+  }
+
+  /** Returns a function that returns the encoded span in a row. */
+  #createSpanReader(): (row: number) => Uint8Array {
+    const columns = new SpanColumns();
     for (const [name, field] of Object.entries(stringColumns))
       columns[field].wrap(...getStringBuffers(this.#getColumn(name)));
     const attributes = this.#getColumn('SpanAttributes');
@@ -75,6 +85,12 @@ class StoredBatch {
       BigInt.asUintN(64, us * nsPerUs + BigInt(nanos[row] ?? 0)),
     );
     columns.duration.valuesNs = BigUint64Array.from(this.#getColumn('Duration').values as BigInt64Array);
+    const [formColumn, rawBytesColumn] = [this.#getStringColumn('Form'), this.#getStringColumn('Exact')];
+    const rebuilder = new SpanRebuilder();
+    return (row) => {
+      const form = formColumn.at(row).toString('latin1');
+      return form === '' ? rawBytesColumn.at(row) : Buffer.from(rebuilder.rebuild(form, columns, row));
+    };
   }
 
   #getColumn(name: string): Data {
@@ -90,21 +106,22 @@ class StoredBatch {
     return column;
   }
 
-  *readSpans(excludedTraces: Pick<TombstoneSet, 'has'>): Generator<RawSpan, void, undefined> {
-    const columns = this.#columns;
-    const [formColumn, rawBytesColumn, resource, scope] = ['Form', 'Exact', 'ResourcePart', 'ScopePart'].map((name) =>
+  *readRows(excludedTraces: ExcludedTraces, kind: FileContentKind): Generator<RawSpan, void, undefined> {
+    const [traceIds, rawBytesColumn, resource, scope] = recordColumnNames.map((name) =>
       this.#getStringColumn(name),
     ) as [ArrowStringColumn, ArrowStringColumn, ArrowStringColumn, ArrowStringColumn];
-    const rebuilder = new SpanRebuilder();
+    const readRow = kind === 'records' ? (row: number) => rawBytesColumn.at(row) : this.#createSpanReader();
     const scopeTable = new ScopeTable();
     const traceId = Buffer.alloc(16);
     for (let row = 0; row < this.#rows.numRows; row += 1) {
-      traceId.write(columns.traceId.at(row).toString('latin1'), 'hex');
+      traceId.write(traceIds.at(row).toString('latin1'), 'hex');
       if (excludedTraces.has(traceId)) continue;
       const rowScope: BlockScope = { resourceBytes: resource.at(row), scopeBytes: scope.at(row) };
       const existingIndex = scopeTable.find(rowScope);
-      const rowForm = formColumn.at(row).toString('latin1');
-      const raw = rowForm === '' ? rawBytesColumn.at(row) : Buffer.from(rebuilder.rebuild(rowForm, columns, row));
+      // An operator may have accepted the wrong file.
+      if (isRecordScope(rowScope) !== (kind === 'records'))
+        throw new Error(`the file contains rows that are not ${kind === 'records' ? 'log records' : 'spans'}`);
+      const raw = readRow(row);
       yield {
         raw,
         start: 0,

@@ -3,12 +3,16 @@ import { pluralize } from '../../../common/format.ts';
 import { describeFault } from '../../../common/archive-faults.ts';
 import { acceptTimeoutMs } from '../../../archive/file-acceptor.ts';
 import type { FileInspection } from '../../../archive/archive-integrity.ts';
-import { toFilterKey, toSpansKey } from '../../../archive/file-name.ts';
+import { getContentKind, toFilterKey, toParquetKey } from '../../../archive/file-name.ts';
 import { archiveAcceptSettings } from '../../../config/command-flags.ts';
 import { fetchClusterStatus, fetchMemberStatus } from '../../client/cluster-api.ts';
 import { defineCommand, CommandError } from '../../command.ts';
 import { fetchJson, clientTimeoutMs } from '../../client/fetch-json.ts';
 import { formatTable } from '../../output/table.ts';
+
+/** Returns the singular noun for a row of the file. */
+const getRowNoun = ({ name }: FileInspection['file']): string =>
+  getContentKind(name) === 'records' ? 'log record' : 'span';
 
 const acceptPath = '/api/v1/cluster/archive/accept';
 const idleTimeoutMs = acceptTimeoutMs + clientTimeoutMs;
@@ -26,7 +30,7 @@ export const archiveAccept = defineCommand({
       fetchJson(leaderUrl, acceptPath, { body, notFoundMessage, idleTimeoutMs });
     const inspection = (await send({ file: fileName, ticket })) as FileInspection;
     if (inspection.faults.length === 0) {
-      process.stdout.write(`${toSpansKey(inspection.file.name)} matches the log, so there is nothing to accept.\n`);
+      process.stdout.write(`${toParquetKey(inspection.file.name)} matches the log, so there is nothing to accept.\n`);
       return;
     }
     process.stdout.write(`${describeInspection(inspection)}\n\n`);
@@ -41,8 +45,8 @@ export const archiveAccept = defineCommand({
     };
     process.stdout.write(
       replacedBy === null
-        ? 'Accepted. The file has no remaining spans and is no longer part of the archive.\n'
-        : `Accepted. Its spans are now in ${replacedBy}.\n`,
+        ? `Accepted. The file has no remaining ${getRowNoun(inspection.file)}s and is no longer part of the archive.\n`
+        : `Accepted. Its ${getRowNoun(inspection.file)}s are now in ${replacedBy}.\n`,
     );
   },
 });
@@ -60,7 +64,7 @@ async function findLeaderUrl(url: string): Promise<string> {
 
 function describeInspection({ file: fileName, faults, stored: storedContents }: FileInspection): string {
   const table = formatTable(
-    ['', 'BYTES', 'SPANS', 'SHA-256'],
+    ['', 'BYTES', `${getRowNoun(fileName)}s`.toUpperCase(), 'SHA-256'],
     [
       ['in the log', String(fileName.bytes), String(fileName.spans), fileName.sha256],
       [
@@ -86,14 +90,14 @@ function requireAcceptable({ stored }: FileInspection, isLost: boolean): void {
 
 function describeEffect({ file: fileName, faults, stored }: FileInspection): string {
   if (stored === null)
-    return `This discards the file's ${pluralize(fileName.spans, 'span')} and deletes any old versions of the file from the bucket.`;
+    return `This discards the file's ${pluralize(fileName.spans, getRowNoun(fileName))} and deletes any old versions of the file from the bucket.`;
   const mayLoseProofs = fileName.tree !== undefined && faults.some(({ name }) => name === toFilterKey(fileName.name));
   const proofWarning = mayLoseProofs ? ' If the hash tree in the filter is corrupt, they can no longer be proven.' : '';
   if (stored.sha256 === fileName.sha256)
-    return `The spans are intact. This rewrites them with a new filter.${proofWarning}`;
+    return `The ${getRowNoun(fileName)}s are intact. This rewrites them with a new filter.${proofWarning}`;
   const warning =
     stored.bytes === fileName.bytes
       ? 'The size is unchanged, which suggests corruption rather than a deliberate rewrite. '
       : '';
-  return `${warning}The stored spans will be served as they are, including any modifications, and all versions of the old file will be deleted.${proofWarning}`;
+  return `${warning}The stored ${getRowNoun(fileName)}s will be served as they are, including any modifications, and all versions of the old file will be deleted.${proofWarning}`;
 }

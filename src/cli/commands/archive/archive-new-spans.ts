@@ -1,20 +1,35 @@
 /**
- * Copies the spans of a running cluster into Parquet files, and adds only those that the archive lacks. A file ends at
- * a size limit, or at the end of the hour in which its spans were stored.
+ * Copies the spans and log records of a running cluster into Parquet files, and adds only those that the archive lacks.
+ * A file ends at a size limit, or at the end of the hour in which its spans were stored.
  */
 import { pluralize } from '../../../common/format.ts';
-import { parseFileRange } from '../../../archive/file-name.ts';
-import { claimStore, readMarker, openObjectStore } from '../../../archive/process/object-store/store-ownership.ts';
+import {
+  countRows,
+  getContentKind,
+  parquetPrefixes,
+  parseFileRange,
+  toFilterKey,
+  toParquetKey,
+  toSpanFileName,
+} from '../../../archive/file-name.ts';
+import {
+  claimStore,
+  listArchiveFileNames,
+  readMarker,
+  openObjectStore,
+} from '../../../archive/process/object-store/store-ownership.ts';
 import type { ObjectStore } from '../../../archive/process/object-store/object-store.ts';
 import { writeRangeFiles } from '../../../archive/process/range-writer.ts';
 import { hourMs, MiB } from '../../../common/units.ts';
 import { realCodec } from '../../../platform/real/codec.ts';
 import { asIndex, type Entry, type LogIndex } from '../../../raft/types.ts';
+import { readRecordCount } from '../../../store/blocks/block-format.ts';
 import { getClusterEpoch } from '../../../store/epoch.ts';
 import type { ArchivedFile } from '../../../store/log/archive-record.ts';
 import { type LogSegment, readSegment } from '../../../store/log/log-segment.ts';
 import { fetchChunks } from '../../client/fetch-json.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
+import { formatRowCounts } from './row-counts.ts';
 
 /**
  * This much log data produces a Parquet file of about 100 MB. One response of a node can hold more than that, so each
@@ -32,13 +47,13 @@ export async function addNewSpans(url: string, location: string): Promise<void> 
     });
   const bar = new ProgressBar();
   const files: ArchivedFile[] = [];
-  const sumField = (field: 'spans' | 'bytes'): number => files.reduce((total, file) => total + file[field], 0);
+  const describeRows = (): string => formatRowCounts(countRows(files, 'spans'), countRows(files, 'records'));
   let afterIndex = await findResumeIndex(url, store);
   let [targetIndex, mode] = [Number.POSITIVE_INFINITY, ''];
   for (;;) {
-    bar.showStatus(`${pluralize(sumField('spans'), 'span')} written`);
+    bar.showStatus(`${describeRows()} written`);
     const addedFile = await addArchiveFile(url, store, afterIndex);
-    if (addedFile.file !== null) files.push(addedFile.file);
+    files.push(...addedFile.files);
     // Entries that are committed during this run are left for the next one.
     targetIndex = Math.min(targetIndex, addedFile.commitIndex);
     ({ mode } = addedFile);
@@ -46,10 +61,11 @@ export async function addNewSpans(url: string, location: string): Promise<void> 
     afterIndex = addedFile.lastIndex;
   }
   bar.clear();
+  const totalBytes = files.reduce((total, { bytes }) => total + bytes, 0);
   process.stdout.write(
     files.length === 0
       ? `${url} has no new spans for ${location}.\n`
-      : `Added ${pluralize(sumField('spans'), 'span')} to ${location} (${pluralize(files.length, 'file')}, ${(sumField('bytes') / 1e6).toFixed(1)} MB).\n`,
+      : `Added ${describeRows()} to ${location} (${pluralize(files.length, 'file')}, ${(totalBytes / 1e6).toFixed(1)} MB).\n`,
   );
   if (mode === 'ap')
     process.stdout.write(
@@ -65,8 +81,9 @@ async function findResumeIndex(url: string, store: ObjectStore): Promise<LogInde
   const { base, entries } = await fetchLog(url, null);
   // Start the iterator and stop it, or the request would stay open.
   for await (const _ of entries) break;
-  const lastArchivedIndex = await findLastArchivedIndex(store);
+  const { lastArchivedIndex, incompleteKeys } = await surveyArchive(store);
   await claimStore(store, { cluster: base.clusterId, writer: 'command', isNew: lastArchivedIndex === null });
+  for (const key of incompleteKeys) await store.remove(key);
   if (lastArchivedIndex === null || lastArchivedIndex >= base.position.index) return lastArchivedIndex;
   process.stderr.write(
     `Warning: ${store.name} is missing the spans in log entries ${lastArchivedIndex + 1} to ${base.position.index} (stored up to ${new Date(base.timeMs).toISOString()}), which expired before this run. Run this command at intervals shorter than --retention.\n`,
@@ -75,32 +92,51 @@ async function findResumeIndex(url: string, store: ObjectStore): Promise<LogInde
   return null;
 }
 
-/** Returns the index of the last archived log entry, or null if the archive is empty. */
-async function findLastArchivedIndex(store: ObjectStore): Promise<LogIndex | null> {
+interface ArchiveSurvey {
+  /** The index of the last archived log entry, or null if the archive is empty. */
+  readonly lastArchivedIndex: LogIndex | null;
+  /** The objects of a range whose log records an interrupted run stored without the spans, in the order of removal. */
+  readonly incompleteKeys: readonly string[];
+}
+
+async function surveyArchive(store: ObjectStore): Promise<ArchiveSurvey> {
   const marker = await readMarker(store);
-  if (marker === null) return null;
+  if (marker === null) return { lastArchivedIndex: null, incompleteKeys: [] };
   const epoch = getClusterEpoch(marker.cluster);
-  let lastArchivedIndex: LogIndex | null = null;
-  for await (const { key } of store.list('spans/')) {
-    const range = parseFileRange(key.replace(/\.parquet$/, ''));
-    if (range?.epoch === epoch && range.last > (lastArchivedIndex ?? 0)) lastArchivedIndex = range.last;
+  const files = (await listArchiveFileNames(store, parquetPrefixes))
+    .flatMap((name) => {
+      const range = parseFileRange(name);
+      return range?.epoch === epoch ? [{ name, last: range.last }] : [];
+    })
+    .toSorted((a, b) => b.last - a.last);
+  const [newest, previous] = files;
+  if (newest !== undefined && getContentKind(newest.name) === 'records' && newest.last !== previous?.last) {
+    // If the range has spans, their filter was stored before the records (range-writer.ts).
+    const spanFilterKey = toFilterKey(toSpanFileName(newest.name));
+    if ((await store.read(spanFilterKey, 0, 1)) !== null)
+      return {
+        lastArchivedIndex: previous?.last ?? null,
+        incompleteKeys: [toParquetKey(newest.name), toFilterKey(newest.name), spanFilterKey],
+      };
   }
-  return lastArchivedIndex;
+  return { lastArchivedIndex: newest?.last ?? null, incompleteKeys: [] };
 }
 
 interface AddedFile {
-  /** Null if the entries contained no spans. */
-  readonly file: ArchivedFile | null;
+  /** Empty if the entries contained neither spans nor log records. */
+  readonly files: readonly ArchivedFile[];
   readonly lastIndex: LogIndex;
   /** The node's commit index. */
   readonly commitIndex: number;
   readonly mode: string;
 }
 
-/** Writes one file with the entries that follow `afterIndex`. */
+/** Writes the files for one range of the entries that follow `afterIndex`. */
 async function addArchiveFile(url: string, store: ObjectStore, afterIndex: LogIndex | null): Promise<AddedFile> {
   const { headers, base, entries } = await fetchLog(url, afterIndex);
   let lastIndex = base.position.index;
+  /** The response can be read only once. `maxLogBytesPerFile` bounds the size of these blocks. */
+  const recordEntries: Entry[] = [];
   async function* readFileEntries(): AsyncGenerator<Entry, void, undefined> {
     let [hour, bytes] = [0, 0];
     for await (const entry of entries) {
@@ -110,12 +146,17 @@ async function addArchiveFile(url: string, store: ObjectStore, afterIndex: LogIn
       bytes += entry.payload.length;
       lastIndex = entry.index;
       yield entry;
+      if (entry.kind === 'block' && readRecordCount(entry.payload) > 0) recordEntries.push(entry);
     }
   }
   const range = { epoch: getClusterEpoch(base.clusterId), keep: [], first: null, last: null, cleanTo: asIndex(0) };
-  const [file = null] = await writeRangeFiles(store, realCodec, { ...range, entries: readFileEntries });
+  const files = await writeRangeFiles(store, realCodec, {
+    ...range,
+    entries: readFileEntries,
+    recordEntries: () => recordEntries,
+  });
   return {
-    file,
+    files,
     lastIndex,
     commitIndex: Number(headers.get('quorate-commit-index')),
     mode: headers.get('quorate-mode') ?? '',

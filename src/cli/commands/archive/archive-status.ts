@@ -6,6 +6,7 @@ import { formatDurationFlag } from '../../../config/flag-values.ts';
 import { fetchClusterStatus, fetchMemberStatus, type ClusterStatus } from '../../client/cluster-api.ts';
 import { archiveRepairHint } from '../../client/fetch-json.ts';
 import { formatShortTime } from '../../output/local-time.ts';
+import { formatRowCounts } from './row-counts.ts';
 
 interface MemberReport {
   readonly url: string;
@@ -72,10 +73,10 @@ function formatArchiveSettings(archive: ArchiveStatus | null): string {
 }
 
 export function formatArchiveStatus(archive: ArchiveStatus): string {
-  const { place, files, bytes, spans, sinceMs, holdsBack, alarm, failure } = archive;
+  const { place, files, bytes, spans, logRecords = 0, sinceMs, holdsBack, alarm, failure } = archive;
   const sinceSuffix = sinceMs === null ? '' : ` since ${formatShortTime(sinceMs)}`;
   const lines = [
-    `${place ?? 'archive'}: ${pluralize(files, 'file')}, ${formatBytes(bytes)}, ${pluralize(spans, 'span')}${sinceSuffix}`,
+    `${place ?? 'archive'}: ${pluralize(files, 'file')}, ${formatBytes(bytes)}, ${formatRowCounts(spans, logRecords)}${sinceSuffix}`,
     holdsBack ? formatProgress(archive) : 'Archiving is stopped. Spans expire without being archived.',
   ];
   if (archive.spansPerHour !== null)

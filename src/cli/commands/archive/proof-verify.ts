@@ -3,24 +3,29 @@
  * contacting a node.
  */
 import { readFile } from 'node:fs/promises';
-import { pluralize } from '../../../common/format.ts';
 import { type NumberedCheckpoint, parseCheckpoints } from '../../../archive/proofs/checkpoint.ts';
+import { collectIdentities } from '../../../archive/proofs/proof-coverage.ts';
 import { countDistinctSpans, decodeProofs, verifyProofs } from '../../../archive/proofs/proof-set.ts';
 import type { ProvenPart } from '../../../archive/proofs/trace-proof.ts';
 import { proofSettings } from '../../../config/command-flags.ts';
 import { toError } from '../../../common/errors.ts';
+import { nsPerMs } from '../../../common/units.ts';
+import { formatAttributeValue } from '../../../otlp/format-value.ts';
+import { decodeTrace } from '../../../otlp/read-trace.ts';
 import { decodeTextFile } from '../../../platform/text-file.ts';
+import { bodyKey, isRecordScope } from '../../../otlp/logs/stored-record.ts';
 import { encodeResourceSpans } from '../../../otlp/regroup-spans.ts';
 import { mergeTraceSync } from '../../../otlp/trace-merge.ts';
 import { defineCommand, CommandError } from '../../command.ts';
 import { formatZonedTime } from '../../output/local-time.ts';
 import { printAll } from '../../output/print.ts';
-import { shouldUseColor } from '../../output/terminal-text.ts';
+import { sanitizeForTerminal, shouldUseColor, truncateToWidth } from '../../output/terminal-text.ts';
 import { renderTrace } from '../trace/trace-tree.ts';
+import { formatRowCounts } from './row-counts.ts';
 
 const defaultWidth = 120;
 const proofCaveats = [
-  'It does not prove that the trace is complete: other archive files, other cells or the log may have more spans, which can be left out of a proof.',
+  'It does not prove that the trace is complete: other archive files, other cells or the log may have more spans or log records, which can be left out of a proof.',
   'It does not prove that the spans were accurate or unchanged before the checkpoint, or that the trace is still stored.',
   'It is evidence only if the author of the proof could not have altered the checkpoints.',
 ];
@@ -50,34 +55,62 @@ export const proofVerify = defineCommand({
       );
     const hasSeveralClusters = new Set(checkpoints.map(({ epoch }) => epoch)).size > 1;
     const lines = provenParts.map(({ checkpoint: { line, timeMs }, epoch, scopes, firstMs, lastMs }) => {
-      const spans = scopes.reduce((sum, { spans: scopeSpans }) => sum + scopeSpans.length, 0);
-      return `${pluralize(spans, 'span')}${hasSeveralClusters ? ` in cluster ${epoch}` : ''}, stored from ${formatZonedTime(firstMs)} to ${formatZonedTime(lastMs)}: unchanged since the checkpoint of ${formatZonedTime(timeMs)} (line ${line})`;
+      return `${formatRowCounts(selectSpanScopes(scopes).flatMap(({ spans }) => spans).length, countRecords(scopes))}${hasSeveralClusters ? ` in cluster ${epoch}` : ''}, stored from ${formatZonedTime(firstMs)} to ${formatZonedTime(lastMs)}: unchanged since the checkpoint of ${formatZonedTime(timeMs)} (line ${line})`;
     });
-    const trace = provenParts.flatMap(({ scopes }) =>
-      scopes.map(({ resource, scope, spans }) =>
-        encodeResourceSpans({ resourceBytes: resource, scopeBytes: scope }, spans),
-      ),
-    );
+    const provenScopes = provenParts.flatMap(({ scopes }) => scopes);
+    const merge = (scopes: Scopes): Uint8Array =>
+      mergeTraceSync(encodeScopes(scopes), proofs[0]?.traceId ?? new Uint8Array(0));
+    const [spans, records] = [merge(selectSpanScopes(provenScopes)), merge(selectRecordScopes(provenScopes))];
     const width = process.stdout.columns ?? defaultWidth;
-    const tree = renderTrace(mergeTraceSync(trace, proofs[0]?.traceId ?? new Uint8Array(0)), {
-      width,
-      color: shouldUseColor(process.stdout),
-    });
-    await printAll([`${lines.join('\n')}\n\n${tree}\n\n${describeGuarantee(provenParts, checkpoints)}\n`]);
+    const sections = [
+      lines.join('\n'),
+      ...(spans.length === 0 ? [] : [renderTrace(spans, { width, color: shouldUseColor(process.stdout) })]),
+      ...(records.length === 0 ? [] : [renderRecords(records, width)]),
+      describeGuarantee(provenParts, checkpoints),
+    ];
+    await printAll([`${sections.join('\n\n')}\n`]);
     if (provenParts.length === parts.length) return;
-    process.stderr.write(`The proof contains additional spans that no checkpoint in ${checkpointPath} covers.\n`);
+    process.stderr.write(
+      `The proof contains additional spans or log records that no checkpoint in ${checkpointPath} covers.\n`,
+    );
     process.exitCode = 1;
   },
 });
 
+type Scopes = ProvenPart['scopes'];
+
+const selectSpanScopes = (scopes: Scopes): Scopes =>
+  scopes.filter(({ scope }) => !isRecordScope({ scopeBytes: scope }));
+const selectRecordScopes = (scopes: Scopes): Scopes =>
+  scopes.filter(({ scope }) => isRecordScope({ scopeBytes: scope }));
+const encodeScopes = (scopes: Scopes): Uint8Array[] =>
+  scopes.map(({ resource, scope, spans }) =>
+    encodeResourceSpans({ resourceBytes: resource, scopeBytes: scope }, spans),
+  );
+const countRecords = (scopes: Scopes): number => collectIdentities(encodeScopes(scopes)).recordHashes.size;
+
+/** Lists stored log records in order of time, one per line. */
+function renderRecords(records: Uint8Array, width: number): string {
+  const lines = decodeTrace(records)
+    .toSorted((a, b) => Number(a.startTimeUnixNano - b.startTimeUnixNano))
+    .map(({ startTimeUnixNano, resource, events: [event] }) => {
+      const body = formatAttributeValue(event?.attributes.findLast(([key]) => key === bodyKey)?.[1] ?? null);
+      const fields = [formatZonedTime(Number(startTimeUnixNano / nsPerMs)), resource.serviceName, event?.name, body];
+      return truncateToWidth(sanitizeForTerminal(fields.join('  ').trimEnd()), width);
+    });
+  return ['Log records:', ...lines].join('\n');
+}
+
 function describeGuarantee(provenParts: readonly ProvenPart[], checkpoints: readonly NumberedCheckpoint[]): string {
   const distinctSpanCount = countDistinctSpans(provenParts);
-  const listedSpanCount = provenParts.flatMap(({ scopes }) => scopes.flatMap(({ spans }) => spans)).length;
+  const provenScopes = provenParts.flatMap(({ scopes }) => scopes);
+  const listedSpanCount = selectSpanScopes(provenScopes).flatMap(({ spans }) => spans).length;
+  const recordCount = countRecords(provenScopes);
   const unprovenClusters = new Set(checkpoints.map(({ epoch }) => epoch)).difference(
     new Set(provenParts.flatMap(({ epoch, checkpointEpochs }) => [epoch, ...checkpointEpochs])),
   );
   return [
-    `This proves that the archive held exactly these bytes for ${pluralize(distinctSpanCount, 'span')} of this trace when the checkpoints above were made, and that no span was left out of the files above.`,
+    `This proves that the archive held exactly these bytes for ${formatRowCounts(distinctSpanCount, recordCount)} of this trace when the checkpoints above were made, and that no ${recordCount === 0 ? 'span' : 'span or log record'} was left out of the files above.`,
     ...(listedSpanCount > distinctSpanCount
       ? ['A span that was stored in several files is counted and shown once.']
       : []),

@@ -1,6 +1,5 @@
 /** `quorate trace prove`: prints a proof with which an auditor can verify an archived trace offline. */
 import { formatTraceNotFound } from '../../client/fetch-trace.ts';
-import { pluralize } from '../../../common/format.ts';
 import { describeFaults, type FileFault } from '../../../common/archive-faults.ts';
 import { connectionSettings } from '../../../config/command-flags.ts';
 import { invalidTraceIdMessage, extractTraceId } from '../../../otlp/trace-id.ts';
@@ -9,16 +8,18 @@ import { fetchJson, archiveRepairHint } from '../../client/fetch-json.ts';
 import { formatShortTime } from '../../output/local-time.ts';
 import { printAll } from '../../output/print.ts';
 import { sanitizeForTerminal } from '../../output/terminal-text.ts';
+import { formatRowCounts } from '../archive/row-counts.ts';
 
 interface ProofResponse {
   readonly proof: string | null;
   /** The number of spans of the trace that the proof does not cover. */
   readonly unproven: number;
+  readonly unprovenRecords?: number;
   readonly provableFromMs: number | null;
   /** Archive files that could not be read, and may contain more spans. */
   readonly skippedFiles?: readonly FileFault[];
   /** Reported only by a gateway with `--cells`. */
-  readonly cells?: readonly { readonly cell: string; readonly unproven: number }[];
+  readonly cells?: readonly { readonly cell: string; readonly unproven: number; readonly unprovenRecords?: number }[];
 }
 
 export const traceProve = defineCommand({
@@ -35,9 +36,16 @@ export const traceProve = defineCommand({
     const response = (await fetchJson(url, `/api/v1/cluster/proofs/${traceId}`, {
       notFoundMessage,
     })) as ProofResponse;
-    const { proof, unproven: unprovenSpanCount, provableFromMs, skippedFiles = [], cells = [] } = response;
+    const {
+      proof,
+      unproven: unprovenSpanCount,
+      unprovenRecords = 0,
+      provableFromMs,
+      skippedFiles = [],
+      cells = [],
+    } = response;
     const pendingCells = cells
-      .filter((cellResult) => cellResult.unproven > 0)
+      .filter((cellResult) => cellResult.unproven + (cellResult.unprovenRecords ?? 0) > 0)
       .map(({ cell }) => sanitizeForTerminal(cell));
     const location =
       pendingCells.length === 0 ? '' : ` in ${pendingCells.length === 1 ? 'cell' : 'cells'} ${pendingCells.join(', ')}`;
@@ -48,10 +56,12 @@ export const traceProve = defineCommand({
     if (proof !== null) await printAll([proof]);
     if (skippedFiles.length > 0)
       throw new CommandError(
-        `spans of this trace may be missing from the proof: ${sanitizeForTerminal(describeFaults(skippedFiles))}. ${archiveRepairHint}`,
+        `parts of this trace may be missing from the proof: ${sanitizeForTerminal(describeFaults(skippedFiles))}. ${archiveRepairHint}`,
       );
     if (proof === null) throw new CommandError(`trace ${traceId} ${reason}`);
-    if (unprovenSpanCount > 0)
-      process.stderr.write(`${pluralize(unprovenSpanCount, 'more span')} of this trace${location} ${reason}.\n`);
+    if (unprovenSpanCount + unprovenRecords > 0)
+      process.stderr.write(
+        `${formatRowCounts(unprovenSpanCount, unprovenRecords, 'more')} of this trace${location} ${reason}.\n`,
+      );
   },
 });

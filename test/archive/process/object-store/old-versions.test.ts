@@ -1,6 +1,6 @@
 /** Expiry and deletion remove the old versions of a file from a versioned bucket, or report that they could not. */
 import { afterAll, expect, onTestFinished, test } from 'vitest';
-import { toFilterKey, toSpansKey } from '../../../../src/archive/file-name.ts';
+import { toFilterKey, toParquetKey } from '../../../../src/archive/file-name.ts';
 import type { BucketStore } from '../../../../src/archive/process/object-store/bucket-store.ts';
 import { removeFiles } from '../../../../src/archive/process/remove-files.ts';
 import { VerifyingReader } from '../../../../src/archive/process/object-store/verifying-reader.ts';
@@ -15,7 +15,7 @@ async function createFilledBucket(format: 's3' | 'gcs' = 's3'): Promise<{ bucket
   const bucket = new MockBucket(format);
   onTestFinished(() => bucket.close());
   for (const name of ['a', 'a', 'a-c1', 'a-c1', 'b', 'b'])
-    for (const key of [toSpansKey(name), toFilterKey(name)]) bucket.put(key, Buffer.from('spans'));
+    for (const key of [toParquetKey(name), toFilterKey(name)]) bucket.put(key, Buffer.from('spans'));
   return { bucket, store: await bucket.listen(scratch) };
 }
 
@@ -27,7 +27,7 @@ const expire = (store: BucketStore, ...names: string[]): Promise<string | null> 
   );
 const listDistinctKeys = ({ versions }: MockBucket): string[] =>
   [...new Set(versions.map(({ key }) => key))].toSorted();
-const belongsToFileA = async (key: string): Promise<boolean> => key === toSpansKey('a') || key === toFilterKey('a');
+const belongsToFileA = async (key: string): Promise<boolean> => key === toParquetKey('a') || key === toFilterKey('a');
 
 test.for(['s3', 'gcs'] as const)(
   'expiry deletes all versions of its files, and none of other files (%s)',
@@ -36,7 +36,7 @@ test.for(['s3', 'gcs'] as const)(
     expect(await expire(store, 'a', 'b')).toBeNull();
     const remaining = bucket.versions.filter(({ bytes }) => bytes !== null || format === 's3');
     expect(remaining.map(({ key }) => key).toSorted()).toEqual(
-      [toFilterKey, toFilterKey, toSpansKey, toSpansKey].map((toKey) => toKey('a-c1')),
+      [toFilterKey, toFilterKey, toParquetKey, toParquetKey].map((toKey) => toKey('a-c1')),
     );
   },
 );
@@ -47,8 +47,8 @@ test.for(['s3', 'gcs'] as const)('a sweep deletes versions from every page of th
   expect(listDistinctKeys(bucket)).toEqual([
     toFilterKey('a-c1'),
     toFilterKey('b'),
-    toSpansKey('a-c1'),
-    toSpansKey('b'),
+    toParquetKey('a-c1'),
+    toParquetKey('b'),
   ]);
 });
 
@@ -61,7 +61,7 @@ const onVersionDelete =
   ({ method, query }: MockRequest): MockResponse | null =>
     method === 'DELETE' && query.size > 0 ? createErrorResponse(status, 'Rejected') : null;
 const listing = (content: string): string => `<ListVersionsResult>${content}</ListVersionsResult>`;
-const version = (id: string): string => `<Version><Key>${toSpansKey('a')}</Key>${id}</Version>`;
+const version = (id: string): string => `<Version><Key>${toParquetKey('a')}</Key>${id}</Version>`;
 
 const failures: readonly (readonly [string, MockBucket['override'], string])[] = [
   ['deleting versions is denied', onVersionDelete(403), 's3:DeleteObjectVersion'],
@@ -88,7 +88,7 @@ test.for(failures)('a deletion fails, and expiry continues with a warning, if %s
   };
   await expect(store.removeVersions(belongsToFileA, null)).rejects.toThrow(message);
   expect(await expire(store, 'a', 'b')).toContain(message);
-  expect(['a', 'b'].map((name) => bucket.get(toSpansKey(name)))).toEqual([null, null]);
+  expect(['a', 'b'].map((name) => bucket.get(toParquetKey(name)))).toEqual([null, null]);
   expect(selectors).not.toContain('');
 });
 
@@ -106,15 +106,15 @@ test('a locked version keeps its delete marker, so the file does not reappear', 
   bucket.override = ({ query }) =>
     query.get('versionId') === locked ? createErrorResponse(403, 'AccessDenied') : null;
   expect(await expire(store, 'a')).toContain('Object Lock');
-  expect(bucket.get(toSpansKey('a'))).toBeNull();
+  expect(bucket.get(toParquetKey('a'))).toBeNull();
   expect(listDistinctKeys(bucket)).not.toContain(toFilterKey('a'));
 });
 
 test('reports a file that cannot be deleted, and still deletes the others', async () => {
   const { bucket, store } = await createFilledBucket();
-  bucket.override = ({ key }) => (key === toSpansKey('a') ? createErrorResponse(403, 'AccessDenied') : null);
-  await expect(expire(store, 'a', 'b')).rejects.toThrow(toSpansKey('a'));
-  expect(listDistinctKeys(bucket)).not.toContain(toSpansKey('b'));
+  bucket.override = ({ key }) => (key === toParquetKey('a') ? createErrorResponse(403, 'AccessDenied') : null);
+  await expect(expire(store, 'a', 'b')).rejects.toThrow(toParquetKey('a'));
+  expect(listDistinctKeys(bucket)).not.toContain(toParquetKey('b'));
 });
 
 test('a truncated listing of objects follows either kind of marker, and fails without one', async () => {

@@ -6,7 +6,7 @@ import { readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { type ArchiveEvent, type FileProblem, listSkippedFiles } from '../../../../src/common/archive-faults.ts';
-import { toFilterKey, toSpansKey, parseHeldTraceId } from '../../../../src/archive/file-name.ts';
+import { toFilterKey, toParquetKey, parseHeldTraceId } from '../../../../src/archive/file-name.ts';
 import { FilterReader } from '../../../../src/archive/filter-file.ts';
 import { digestBlockSizeBytes } from '../../../../src/archive/process/object-store/block-digests.ts';
 import type { BucketStore } from '../../../../src/archive/process/object-store/bucket-store.ts';
@@ -118,8 +118,8 @@ const search = (files: VerifyingReader): ReturnType<FileReader['findCandidates']
   });
 
 describe.each(corruptions)('a Parquet file that $name', ({ problem, apply }) => {
-  const fault = (): object => ({ name: toSpansKey(file.name), problem });
-  beforeEach(() => apply(toSpansKey(file.name)));
+  const fault = (): object => ({ name: toParquetKey(file.name), problem });
+  beforeEach(() => apply(toParquetKey(file.name)));
 
   test.for([
     ['a lookup', lookUp],
@@ -128,7 +128,7 @@ describe.each(corruptions)('a Parquet file that $name', ({ problem, apply }) => 
   ] as const)('fails %s with an error that names the file, and nothing is written', async ([, read]) => {
     const before = bucket.versions.length;
     await expect(read(open())).rejects.toMatchObject({
-      message: expect.stringContaining(toSpansKey(file.name)) as string,
+      message: expect.stringContaining(toParquetKey(file.name)) as string,
       details: { skippedFiles: [fault()] },
     });
     expect(listReportedFaults()).toMatchObject([fault()]);
@@ -259,14 +259,14 @@ describe('accepting a file', () => {
     });
 
   test('keeps the original Merkle tree, and is rejected if a held trace is missing', async () => {
-    bucket.put(toSpansKey(file.name), getStored(toSpansKey(otherFile.name)));
+    bucket.put(toParquetKey(file.name), getStored(toParquetKey(otherFile.name)));
     await expect(accept(file, otherFile.sha256, [second])).rejects.toThrow(`held trace ${second.traceId}`);
     expect(await accept(file, otherFile.sha256, [third])).toMatchObject([{ spans: 4, tree: file.tree }]);
   });
 
   test('as lost is rejected while it exists, or has a held trace', async () => {
     await expect(accept(file, null, [])).rejects.toThrow('has changed');
-    bucket.put(toSpansKey(file.name), null);
+    bucket.put(toParquetKey(file.name), null);
     await expect(accept(file, null, [first])).rejects.toThrow('held trace');
     expect(await accept(file, null, [third])).toEqual([]);
   });

@@ -1,10 +1,11 @@
 /** Runs `quorate archive write` against one node. Each run adds the new spans, and rejects a foreign location. */
-import { mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { globSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { TestNode } from '../../../api/test-node.ts';
 import { deepTest } from '../../../support/depth.ts';
 import { createTestDirectory } from '../../../support/fixtures.ts';
+import { sendLogs } from '../../../support/json-logs.ts';
 import { createSmallExport } from '../../../support/otlp-workload.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import { type CliResult, runCli } from '../../run-quorate.ts';
@@ -47,6 +48,24 @@ test('each run adds only the new spans', async () => {
       .toSorted(),
   ).toEqual(listFiles('spans').toSorted());
   expect(readdirSync(join(archive, 'unfinished'))).toEqual([]);
+});
+
+test('writes log records to logs/, and repeats a range whose spans an interrupted run did not store', async () => {
+  const location = join(directory, 'with-records');
+  const record = { trace: 'pay', span: 'charge', eventName: 'declined' };
+  const expectOutput = async (text: string): Promise<void> =>
+    expect(await write(location)).toMatchObject({ code: 0, stdout: expect.stringContaining(text) });
+  await write(location);
+  await store(2);
+  await sendLogs(node.url, [record]);
+  await expectOutput('Added 2 spans and 1 log record to');
+  rmSync(globSync(join(location, 'spans/**/*.parquet')).toSorted().at(-1) ?? '');
+  await sendLogs(node.url, [{ ...record, eventName: 'retried' }]);
+  await expectOutput('Added 2 spans and 2 log records to');
+  await sendLogs(node.url, [{ ...record, eventName: 'scored' }]);
+  await expectOutput('Added 1 log record to');
+  await expectOutput('has no new spans');
+  expect(globSync(join(location, 'logs/**/*.parquet'))).toHaveLength(2);
 });
 
 deepTest('leaves the archive of another cluster, and a directory with other files, unchanged', async () => {

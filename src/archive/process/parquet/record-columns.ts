@@ -1,0 +1,65 @@
+/** The columns for a batch of log records that differ from those of a span. */
+import { readFields } from '../../../otlp/encoded-fields.ts';
+import { bodyKey, missingSpanId, severityKey, storedRecordTags } from '../../../otlp/logs/stored-record.ts';
+import { kindTag } from '../../../otlp/span-tags.ts';
+import { WireReader } from '../../../otlp/wire.ts';
+import type { SpanRow } from './row-groups.ts';
+import type { SpanColumns } from './span-columns.ts';
+import { ArrowStringColumn, AttributeColumn } from './string-column.ts';
+
+const missingSpanIdHex = Buffer.from(Buffer.from(missingSpanId).toString('hex'));
+const [bodyKeyBytes, severityKeyBytes] = [Buffer.from(bodyKey), Buffer.from(severityKey)];
+/** The highest severity that OTLP defines. */
+const maxSeverityNumber = 24;
+
+const append = (column: ArrowStringColumn, value: Uint8Array): void => column.addBytes(value, 0, value.length);
+
+export class RecordColumns {
+  /** Empty for a record without a span ID. */
+  readonly spanId = new ArrowStringColumn();
+  /** The W3C trace flags, which are the low byte of the record's flags. */
+  readonly traceFlags: Int32Array;
+  readonly severityText = new ArrowStringColumn();
+  /** 0 for a value that OTLP does not define. */
+  readonly severityNumber: Int32Array;
+  readonly body = new ArrowStringColumn();
+  readonly attributes = new AttributeColumn();
+
+  /** `spans` holds the same rows, decoded as spans with one event each. Repeated keys must not have been renamed. */
+  constructor(rows: readonly SpanRow[], spans: SpanColumns) {
+    this.traceFlags = new Int32Array(rows.length);
+    this.severityNumber = new Int32Array(rows.length);
+    for (const [row, { raw, start, end }] of rows.entries()) {
+      for (const { tag, value } of readFields(raw.subarray(start, end)))
+        if (tag === storedRecordTags.flags) this.traceFlags[row] = value[0] ?? 0;
+        else if (tag === kindTag) {
+          const severity = new WireReader(value).readUint32();
+          this.severityNumber[row] = severity > maxSeverityNumber ? 0 : severity;
+        }
+      const spanId = spans.spanId.at(row);
+      if (spanId.equals(missingSpanIdHex)) this.spanId.addEmpty();
+      else append(this.spanId, spanId);
+      this.#splitAttributes(spans.eventAttributes, row);
+    }
+    this.attributes.makeKeysUnique();
+  }
+
+  /** Separates the body and the severity text, which are stored as the last attributes with their keys. */
+  #splitAttributes({ lists, keys, values }: AttributeColumn, row: number): void {
+    const [first = 0, end = 0] = lists.offsets.subarray(row, row + 2);
+    let next = end;
+    for (const [key, column] of [
+      [bodyKeyBytes, this.body],
+      [severityKeyBytes, this.severityText],
+    ] as const)
+      if (next > first && keys.at(next - 1).equals(key)) {
+        next -= 1;
+        append(column, values.at(next));
+      } else column.addEmpty();
+    for (let index = first; index < next; index += 1) {
+      append(this.attributes.keys, keys.at(index));
+      append(this.attributes.values, values.at(index));
+    }
+    this.attributes.endRow();
+  }
+}

@@ -1,0 +1,26 @@
+/** Identifies the spans and log records of a trace, to determine which of them a proof covers. */
+import { readFieldValues } from '../../otlp/encoded-fields.ts';
+import { restoreLogRecord } from '../../otlp/logs/restore-logs.ts';
+import { splitByScope } from '../../otlp/logs/scoped-spans.ts';
+import { isRecordScope } from '../../otlp/logs/stored-record.ts';
+import { spanIdTag } from '../../otlp/span-tags.ts';
+import { hashScope, hashSpan } from './trace-leaves.ts';
+
+export interface TraceIdentities {
+  /** In hex. */
+  readonly spanIds: ReadonlySet<string>;
+  /** Records have no ID, so these are hashes of their contents. Retries of a record have the same hash. */
+  readonly recordHashes: ReadonlySet<string>;
+}
+
+/** `messages` are TracesData messages, which may contain stored records. */
+export function collectIdentities(messages: readonly Uint8Array[]): TraceIdentities {
+  const [spanIds, recordHashes] = [new Set<string>(), new Set<string>()];
+  for (const { scope, spans } of messages.flatMap((message) => [...splitByScope(message)])) {
+    const scopeDigest = hashScope(scope);
+    for (const span of spans)
+      if (isRecordScope(scope)) recordHashes.add(hashSpan(scopeDigest, restoreLogRecord(span)).toString('hex'));
+      else spanIds.add(Buffer.from(readFieldValues(span, spanIdTag).at(-1) ?? []).toString('hex'));
+  }
+  return { spanIds, recordHashes };
+}
