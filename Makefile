@@ -115,7 +115,7 @@ model: build ## run the model-based system test: SEED=n replays one sequence; SE
 	@node test/model/main.ts $(call flag,SEED,--seed) $(call flag,SEEDS,--seeds) $(call flag,FROM,--from) \
 	  $(call flag,JOBS,--jobs) $(call flag,WITHOUT,--without) $(if $(KEEP_GOING),--keep-going)
 
-fuzz: install ## fuzz the decoders against each other, by default for a minute; FOR=seconds or INPUTS=n, SEED=n, TARGET=wire|json|merge|frames
+fuzz: install ## fuzz the decoders against each other, by default for a minute; FOR=seconds or INPUTS=n, SEED=n, TARGET=wire|json|merge|frames|logs
 	@node test/fuzz/main.ts $(call flag,TARGET,--target) $(call flag,SEED,--seed) $(call flag,INPUTS,--inputs) \
 	  $(call flag,FOR,--seconds)
 

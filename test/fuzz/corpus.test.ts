@@ -10,10 +10,11 @@ import { loadCorpus } from './corpus.ts';
 import type { Target } from './target.ts';
 import { framesTarget } from './targets/frames.ts';
 import { jsonTarget } from './targets/json.ts';
+import { logsTarget } from './targets/logs.ts';
 import { mergeTarget } from './targets/merge.ts';
 import { knownDifferences, wireTarget } from './targets/wire.ts';
 
-const targets: readonly Target[] = [wireTarget, jsonTarget, mergeTarget, framesTarget];
+const targets: readonly Target[] = [wireTarget, jsonTarget, mergeTarget, framesTarget, logsTarget];
 const generatedInputs = isDeep ? 100_000 : 2_000;
 
 function createCampaign(target: Target, corpus: readonly Uint8Array[], seed = 1): Campaign {

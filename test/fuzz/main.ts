@@ -16,6 +16,7 @@ const targets: Readonly<Record<TargetName, () => Promise<Target>>> = {
   json: async () => (await import('./targets/json.ts')).jsonTarget,
   merge: async () => (await import('./targets/merge.ts')).mergeTarget,
   frames: async () => (await import('./targets/frames.ts')).framesTarget,
+  logs: async () => (await import('./targets/logs.ts')).logsTarget,
 };
 /** Each target's share of the total time. The protobuf walker gets the most, because it parses untrusted input. */
 const timeShares: Readonly<Record<TargetName, number>> = { wire: 0.5, json: 0.2, merge: 0.15, frames: 0.15 };

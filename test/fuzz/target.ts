@@ -4,7 +4,7 @@
  */
 import type { SeededRandom } from '../support/seeded-random.ts';
 
-export const targetNames = ['wire', 'json', 'merge', 'frames'] as const;
+export const targetNames = ['wire', 'json', 'merge', 'frames', 'logs'] as const;
 export type TargetName = (typeof targetNames)[number];
 
 /**

@@ -5,7 +5,7 @@
  */
 import { KiB } from '../../common/units.ts';
 import { spanIdBytes, traceIdBytes } from '../../otlp/constants.ts';
-import { isRecordScope } from '../../otlp/logs/stored-record.ts';
+import { isRecordScope, withoutRecordMarker } from '../../otlp/logs/stored-record.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { FieldBuffer } from '../../store/packs/field-buffer.ts';
@@ -99,7 +99,8 @@ function compileLeaf(condition: LeafCondition): PackSelector {
   return function* (pack) {
     const scopeMatchers: ScopeMatcher[] = [];
     for (const scope of pack.scopes) {
-      scopeMatchers.push(matcher.forScope(scope));
+      // The rule for scopes of records applies to a whole condition, not to each of its leaves.
+      scopeMatchers.push(matcher.forScope(isRecordScope(scope) ? withoutRecordMarker(scope) : scope));
       if (scopeMatchers.length % testsPerYield === 0) yield;
     }
     // What remains of a leaf after its scope is known is the same predicate for all scopes.

@@ -1,0 +1,72 @@
+/** Log records are joined to their spans across the pages of a lookup. */
+import { expect, test } from 'vitest';
+import { FullTraceReader } from '../../../src/api/query/full-trace-reader.ts';
+import { limits } from '../../../src/common/limits.ts';
+import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
+import { type DecodedSpan, decodeTrace } from '../../../src/otlp/read-trace.ts';
+import { buildLogsExport, type JsonLogRecord, type PlainAttributes, toKeyValues } from '../../support/json-logs.ts';
+import { deriveSpanId, deriveTraceId } from '../../support/json-spans.ts';
+import { StoreCluster } from '../../service/store-cluster.ts';
+
+const encode = (document: object, signal: 'traces' | 'logs'): Uint8Array =>
+  decodeJsonExport(Buffer.from(JSON.stringify(document)), limits, signal).request;
+
+type Export = { readonly id: string; readonly exceptions?: readonly PlainAttributes[] } | JsonLogRecord;
+
+/** Stores each export in its own block, and reads the trace with one block per page. */
+async function readJoined(
+  exports: readonly Export[],
+): Promise<{ readonly pageCount: number; readonly spans: DecodedSpan[] }> {
+  const cluster = new StoreCluster({ tuning: { lookupBlocksMax: 1 } });
+  await cluster.start(...cluster.nodes);
+  await cluster.waitUntilCaughtUp();
+  const store = cluster.nodes[0].runningStore;
+  const read = async (): Promise<{ readonly pageCount: number; readonly spans: DecodedSpan[] }> => {
+    for (const item of exports) {
+      if (!('id' in item)) await store.writeLogs?.(encode(buildLogsExport([{ trace: 't', ...item }]), 'logs'));
+      else {
+        const events = item.exceptions?.map((values) => ({ name: 'exception', attributes: toKeyValues(values) }));
+        const span = { traceId: deriveTraceId('t'), spanId: deriveSpanId(item.id), name: item.id, events };
+        await store.write(encode({ resourceSpans: [{ scopeSpans: [{ spans: [span] }] }] }, 'traces'));
+      }
+    }
+    const pages: DecodedSpan[][] = [];
+    for await (const page of (await FullTraceReader.open(store, deriveTraceId('t'), null))?.readPages() ?? [])
+      pages.push(decodeTrace(page));
+    return { pageCount: pages.length, spans: pages.flat() };
+  };
+  return cluster.scheduler.complete(read());
+}
+
+test('joins records from earlier and later pages once, in the order of their times', async () => {
+  const late = { span: 'a', eventName: 'late', timeNs: 9n };
+  const { pageCount, spans } = await readJoined([
+    late,
+    { id: 'a' },
+    { span: 'lost', eventName: 'orphan', timeNs: 3n },
+    { id: 'b' },
+    { span: 'a', eventName: 'early', timeNs: 2n },
+    late,
+  ]);
+  expect(pageCount).toBe(6);
+  expect(spans.map(({ name, events }) => [name, ...events.map((event) => event.name)])).toEqual([
+    ['a', 'early', 'late'],
+    ['b'],
+    ['missing span', 'orphan'],
+  ]);
+});
+
+test('an exception that arrives in both forms appears once, with the body of the record', async () => {
+  const declined = { 'exception.type': 'Declined', 'exception.message': 'no funds' };
+  const timeout = { 'exception.type': 'Timeout' };
+  const { spans } = await readJoined([
+    { id: 'a', exceptions: [timeout, declined] },
+    { span: 'a', values: declined, body: 'first attempt', timeNs: 1n },
+    { span: 'a', values: declined, body: 'second attempt', timeNs: 2n },
+  ]);
+  expect(spans.flatMap(({ events }) => events.map(({ attributes }) => Object.fromEntries(attributes)))).toEqual([
+    timeout,
+    { ...declined, 'log.body': 'first attempt' },
+    { ...declined, 'log.body': 'second attempt' },
+  ]);
+});
