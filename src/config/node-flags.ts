@@ -10,7 +10,7 @@ import {
   limits,
   type RetentionLimits,
 } from '../common/limits.ts';
-import { logPolicies, type LogPolicy } from '../otlp/logs/translate-logs.ts';
+import { logPolicies, type LogPolicy } from '../common/log-policy.ts';
 import type { RedactionRules } from '../otlp/redaction/redaction-rules.ts';
 import { hostsOverlap, isIpLiteral, isLoopback, isWildcard, toListenAddress } from '../platform/hosts.ts';
 import { type Address, formatAddress } from '../platform/pipe.ts';

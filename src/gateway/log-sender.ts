@@ -10,7 +10,7 @@ import type { Acknowledgement, ExportingClient } from '../api/otlp/ingest-pipeli
 import { badRequest } from '../common/errors.ts';
 import type { ClientLimits } from '../common/limits.ts';
 import { restoreLogs } from '../otlp/logs/restore-logs.ts';
-import { type LogPolicy, type TranslatedLogs, translateLogs } from '../otlp/logs/translate-logs.ts';
+import { type TranslatedLogs, translateLogs } from '../otlp/logs/translate-logs.ts';
 import { WireError } from '../otlp/wire.ts';
 import type { Clock } from '../platform/clock.ts';
 import type { Executor } from '../platform/executor.ts';

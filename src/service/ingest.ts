@@ -5,9 +5,10 @@
  * for the clients that were just acknowledged, so that their next exports can join it. A single client never waits.
  */
 import { QuorateError } from '../common/errors.ts';
+import type { LogPolicy } from '../common/log-policy.ts';
 import { type Limits, limits } from '../common/limits.ts';
 import { isRecordScope } from '../otlp/logs/stored-record.ts';
-import { type LogPolicy, type TranslatedLogs, translateLogs } from '../otlp/logs/translate-logs.ts';
+import { type TranslatedLogs, translateLogs } from '../otlp/logs/translate-logs.ts';
 import type { ExportWithSpans, Redactor } from '../otlp/redaction/redactor.ts';
 import type { SpanRejectionReason, SpanLimits } from '../otlp/span-limits.ts';
 import { checkTimeUnit } from '../otlp/time-unit.ts';

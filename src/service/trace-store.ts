@@ -7,7 +7,7 @@ import { Archive } from '../archive/archive.ts';
 import type { ArchiveOptions } from '../archive/archiver.ts';
 import { type FileFault, listSkippedFiles } from '../common/archive-faults.ts';
 import { QuorateError } from '../common/errors.ts';
-import type { LogPolicy } from '../otlp/logs/translate-logs.ts';
+import type { LogPolicy } from '../common/log-policy.ts';
 import type { Redactor } from '../otlp/redaction/redactor.ts';
 import type { ServiceSet } from '../otlp/services.ts';
 import type { Executor } from '../platform/executor.ts';

@@ -3,6 +3,7 @@
  * result with the walker for spans. Records therefore have the same limits as spans, and malformed protobuf rejects the
  * whole request (rule C3 in docs/protocol.md).
  */
+import type { LogPolicy } from '../../common/log-policy.ts';
 import { KiB, nsPerMs } from '../../common/units.ts';
 import { spanIdBytes } from '../constants.ts';
 import type { SpanLimits, SpanRejectionReason } from '../span-limits.ts';
@@ -12,10 +13,6 @@ import { WireWriter } from '../wire-writer.ts';
 import { makeTag, WireError, WireReader, wireTypes } from '../wire.ts';
 import { LogRecordFields } from './log-record-fields.ts';
 import { bodyKey, missingSpanId, recordScopeMarker, severityKey, storedRecordTags } from './stored-record.ts';
-
-/** The values of `--logs`. `events` selects the exceptions and events that have a span ID. */
-export const logPolicies = ['events', 'all', 'off'] as const;
-export type LogPolicy = (typeof logPolicies)[number];
 
 /** `not-selected`: the record is valid, but `--logs` does not store records of its kind. */
 export type RecordRejectionReason = SpanRejectionReason | 'not-selected';

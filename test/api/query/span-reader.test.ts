@@ -9,7 +9,6 @@ import type { TraceReadApi } from '../../../src/service/trace-store.ts';
 import { ConversationGenerator } from '../../support/agents/conversation-generator.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
-import { runSync } from '../../../src/platform/executor.ts';
 
 const clock = new ManualClock();
 const readers = new SpanReaderFactory({ clock, executor: { run: async (job) => runSync(job) } });
