@@ -9,6 +9,7 @@ import type { ServerMetrics } from '../api/metrics/server-metrics.ts';
 import type { Acknowledgement, ExportingClient } from '../api/otlp/ingest-pipeline.ts';
 import { badRequest } from '../common/errors.ts';
 import type { ClientLimits } from '../common/limits.ts';
+import type { LogPolicy } from '../common/log-policy.ts';
 import { restoreLogs } from '../otlp/logs/restore-logs.ts';
 import { type TranslatedLogs, translateLogs } from '../otlp/logs/translate-logs.ts';
 import { WireError } from '../otlp/wire.ts';

@@ -7,7 +7,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test 
 import { readGatewayConfig } from '../../src/config/gateway-flags.ts';
 import { limits } from '../../src/common/limits.ts';
 import { decodeJsonExport } from '../../src/otlp/json/json-decode.ts';
-import type { LogPolicy } from '../../src/otlp/logs/translate-logs.ts';
+import type { LogPolicy } from '../../src/common/log-policy.ts';
 import { decodeExportResponse, encodeExportResponse } from '../../src/otlp/responses.ts';
 import { TestNode } from '../api/test-node.ts';
 import { GrpcClient } from '../support/grpc-client.ts';
