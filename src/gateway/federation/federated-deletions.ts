@@ -29,10 +29,11 @@ import type { DeletionCriteria } from '../../service/deletion/traces-to-delete.t
 import type { Clock } from '../../platform/clock.ts';
 import type { Executor } from '../../platform/executor.ts';
 import { Sleeper } from '../../platform/timers.ts';
-import { hasOnlySpanConditions } from '../../query/language/query-rewrites.ts';
+import { getPrimarySpanCondition, hasOnlySpanConditions } from '../../query/language/query-rewrites.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
 import type { SpanCondition, TraceCondition } from '../../query/language/query.ts';
-import { toRecordCondition } from '../../query/language/record-condition.ts';
+import { includePlaceholders, toRecordCondition } from '../../query/language/record-condition.ts';
+import { splitByTraceIds } from '../../query/language/trace-id-conditions.ts';
 import { toRecordTimeRange } from '../../query/time-range.ts';
 import { getUpstreamCredentials } from '../credentials.ts';
 import {
@@ -45,6 +46,7 @@ import {
 } from './cell-admin.ts';
 import { type CellDeletionRequest, DeletionPlan } from './deletion-plan.ts';
 import type { FanOutOptions } from './fan-out.ts';
+import { toExpressibleCondition } from './federated-searches.ts';
 import { evaluateJoinedTraces, type JoinedResult, selectPlaceholders } from './split-records.ts';
 
 export interface FederatedDeletionOptions {
@@ -76,7 +78,7 @@ export function createFederatedDeletions({
     signal: AbortSignal,
   ): Promise<ReadonlyMap<string, JoinedResult>> {
     const admin = createAdmin(client);
-    const records = toRecordCondition(traces, { includesNegated: true });
+    const records = selectRelevantRecords(traces);
     const isDecidedByCells = time.fromNs === 0n && time.toNs >= latestNs && hasOnlyAlternativeTests(traces);
     if (records === null || isDecidedByCells || admin.cells.length < 2) return new Map();
     const where = formatQuery({ traces: { kind: 'some', spans: selectPlaceholders(records) }, lastMs: null });
@@ -99,11 +101,13 @@ export function createFederatedDeletions({
       hasSentHeaders: false,
       signal,
     };
-    return evaluateJoinedTraces([...traceIds], { traces, time }, { ...reads, executor, client: context }).catch(
-      (error: unknown) => {
-        throw error instanceof QuorateError && error.code === 'forbidden' ? createPermissionError() : error;
-      },
-    );
+    return evaluateJoinedTraces(
+      [...traceIds],
+      { traces: includePlaceholders(traces), time },
+      { ...reads, executor, client: context },
+    ).catch((error: unknown) => {
+      throw error instanceof QuorateError && error.code === 'forbidden' ? createPermissionError() : error;
+    });
   }
 
   return {
@@ -194,11 +198,20 @@ export function createFederatedDeletions({
   };
 }
 
-/** Whether a joined span meets the condition exactly if the span itself or one of its records does. */
+/** Returns a condition for the records that can make a cell's result differ from that of the joined trace. */
+function selectRelevantRecords(traces: TraceCondition): SpanCondition | null {
+  const records = toRecordCondition(includePlaceholders(traces), { includesNegated: true });
+  if (records === null) return null;
+  const { ids, residual } = splitByTraceIds(getPrimarySpanCondition(traces));
+  if (residual !== null) return toExpressibleCondition(records);
+  return { kind: 'or', operands: ids.map((id) => ({ kind: 'trace-id', id })) };
+}
+
+/** Whether the condition only selects traces by ID, or by an attribute of any one span or record. */
 function hasOnlyAlternativeTests(condition: TraceCondition | SpanCondition): boolean {
   if (condition.kind === 'some') return hasOnlyAlternativeTests(condition.spans);
   if (condition.kind === 'or') return condition.operands.every(hasOnlyAlternativeTests);
-  return condition.kind === 'attribute';
+  return condition.kind === 'attribute' || condition.kind === 'trace-id';
 }
 
 /** Yields the response lines of one cell after another. A cell's last line has its totals, and no `traceIds`. */

@@ -354,7 +354,7 @@ const isArchiveUnsupported = (error: unknown): boolean => error instanceof Quora
  * Weakens a condition to one that the query language can express. Every span that meets the original also meets the
  * result.
  */
-function toExpressibleCondition(condition: SpanCondition): SpanCondition {
+export function toExpressibleCondition(condition: SpanCondition): SpanCondition {
   switch (condition.kind) {
     case 'and':
     case 'or':

@@ -2,6 +2,7 @@
  * Derives the condition that selects the log records on which a span condition depends. A record becomes an event of
  * its span, so it can only make a test of attributes or text true, never false (rule S6 in docs/protocol.md).
  */
+import { placeholderKey } from '../../otlp/logs/record-joiner.ts';
 import { everySpan, type SpanCondition, type TraceCondition } from './query.ts';
 import { splitByTraceIds } from './trace-id-conditions.ts';
 
@@ -31,7 +32,12 @@ export function toRecordCondition(
         return listTests(operand.spans, isNegated !== (operand.kind === 'none'));
       case 'checked':
         if (operand.includesPlaceholders === true)
-          return ignoresScope ? [everyRecord] : [operand, ...listTests(operand.operands, isNegated)];
+          return ignoresScope
+            ? [everyRecord]
+            : [
+                { ...operand, operands: withoutPlaceholderTest(operand.operands) },
+                ...listTests(operand.operands, isNegated),
+              ];
         return operand === everyRecord
           ? [everyRecord]
           : operand.records === undefined
@@ -49,6 +55,12 @@ export function toRecordCondition(
   const tests = listTests(condition, false);
   if (tests.includes(everyRecord)) return everyRecord;
   return tests.length > 1 ? { kind: 'or', operands: tests } : (tests[0] ?? null);
+}
+
+/** Only a placeholder has the attribute that identifies it, so its records must not be tested for that attribute. */
+function withoutPlaceholderTest(condition: SpanCondition): SpanCondition {
+  if (condition.kind === 'and') return { ...condition, operands: condition.operands.map(withoutPlaceholderTest) };
+  return condition.kind === 'attribute' && condition.key === placeholderKey ? everySpan : condition;
 }
 
 /** Returns a condition that a span meets by itself if it meets `condition` together with any records. */

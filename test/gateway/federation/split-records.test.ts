@@ -121,3 +121,17 @@ test('a deletion removes the spans and records of the traces that match when joi
   ] as const)
     expect((await fetch(`${url}/jaeger/api/traces/${deriveTraceId(trace)}`)).status).toBe(status);
 });
+
+test("a deletion by service selects a trace through that service's record only if the span is missing", async () => {
+  await storeTrace('rated', 'chat', null);
+  for (const { url: nodeUrl } of [setup.cells.b.node, reference])
+    for (const trace of ['rated', 'without spans'])
+      await sendLogs(nodeUrl, [{ trace, span: 's', timeNs: at(20), service: 'judge', eventName: 'score' }]);
+  for (const [where, traces] of [
+    ['service=judge', 1],
+    [`service=judge trace:${deriveTraceId('rated')}`, 0],
+    [`service=judge trace:${deriveTraceId('without spans')}`, 1],
+  ] as const)
+    for (const base of [reference.url, url])
+      expect((await requestJson(base, 'POST', '/api/v1/deletions/found', { where })).body).toMatchObject({ traces });
+});
