@@ -4,10 +4,12 @@
  */
 import { limits } from '../common/limits.ts';
 import { traceIdBytes } from '../otlp/constants.ts';
+import { isRecordScope } from '../otlp/logs/stored-record.ts';
 import { compileSpanCondition, type ScopeMatcher, type SpanMatcher } from '../query/filter/span-matcher.ts';
 import { TraceMatcher, type TraceSummary } from '../query/filter/trace-matcher.ts';
 import { getPrimarySpanCondition, hasOnlySpanConditions } from '../query/language/query-rewrites.ts';
 import { everySpan, type Query } from '../query/language/query.ts';
+import { toRecordCondition } from '../query/language/record-condition.ts';
 import type { ReadView } from '../query/read-view.ts';
 import { visitBlockSpans } from '../query/scan/block-spans.ts';
 import { OpenBlockCache } from '../query/scan/block-cache.ts';
@@ -33,11 +35,19 @@ export interface TailPage {
 
 /** For a trace that runs for hours, only the newest blocks are read. */
 const maxBlocksPerTrace = 64;
+const maxTracesWithRecords = 4_096;
 
 export class TraceTail {
   readonly #views: ReadViewFactory;
   /** A prefilter that matches at least one new span of every trace that may now match the query. */
   readonly #spanMatcher: SpanMatcher;
+  /** Matches the log records that can make a trace match the query. Null if none can. */
+  readonly #recordMatcher: SpanMatcher | null;
+  /**
+   * The latest traces with such a record, oldest first. A record usually arrives before its span, which does not pass
+   * the prefilter by itself.
+   */
+  readonly #tracesWithRecords = new Set<string>();
   readonly #traceMatcher: TraceMatcher;
 
   /** Throws `bad-request` if the query has an invalid pattern. */
@@ -46,6 +56,8 @@ export class TraceTail {
     this.#spanMatcher = compileSpanCondition(
       hasOnlySpanConditions(traces) ? getPrimarySpanCondition(traces) : everySpan,
     );
+    const recordCondition = toRecordCondition(traces);
+    this.#recordMatcher = recordCondition && compileSpanCondition(recordCondition);
     this.#traceMatcher = new TraceMatcher(ensureRanked(traces), allTime);
   }
 
@@ -93,15 +105,22 @@ export class TraceTail {
     }
   }
 
-  /** Adds to `traceIds` each trace that has a matching span in the block. */
+  /** Adds to `traceIds` each trace that may match because of a span or log record in the block. */
   #collectCandidates(block: BlockReader, traceIds: Set<string>): Generator<void, void, void> {
     const matchers = new Map<BlockScope, ScopeMatcher>();
-    return visitBlockSpans(block, this.#views.visibility, ({ bytes, fields, scope }) => {
-      const matcher = matchers.get(scope) ?? this.#spanMatcher.forScope(scope);
+    const [recordMatcher, tracesWithRecords] = [this.#recordMatcher, this.#tracesWithRecords];
+    const visibility = recordMatcher === null ? this.#views.visibility : this.#views.visibility.select('both');
+    return visitBlockSpans(block, visibility, ({ bytes, fields, scope }) => {
+      const isRecord = recordMatcher !== null && isRecordScope(scope);
+      const matcher = matchers.get(scope) ?? (isRecord ? recordMatcher : this.#spanMatcher).forScope(scope);
       matchers.set(scope, matcher);
-      if (!matcher.matches(bytes, fields)) return;
+      const isMatch = matcher.matches(bytes, fields);
+      if (!isMatch && (isRecord || tracesWithRecords.size === 0)) return;
       const { traceIdOffset: offset } = fields;
-      traceIds.add(Buffer.from(bytes.buffer, bytes.byteOffset + offset, traceIdBytes).toString('latin1'));
+      const traceId = Buffer.from(bytes.buffer, bytes.byteOffset + offset, traceIdBytes).toString('latin1');
+      if (isMatch || tracesWithRecords.has(traceId)) traceIds.add(traceId);
+      if (isRecord && tracesWithRecords.add(traceId).size > maxTracesWithRecords)
+        tracesWithRecords.delete(tracesWithRecords.values().next().value as string);
     });
   }
 

@@ -2,6 +2,7 @@
  * Arranges the spans of a trace in a tree, numbered by the nested set model: the `left` and `right` numbers of a
  * descendant lie between those of its ancestor.
  */
+import { isRecordScope } from '../../otlp/logs/stored-record.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import { readServiceName } from '../../otlp/span-fields.ts';
 import { decodeUtf8Range } from '../filter/string-predicates.ts';
@@ -41,7 +42,10 @@ const spansPerYield = 128;
 const serverKind = 2;
 const clientKind = 3;
 
-/** `spans` must be all spans of the trace. */
+/**
+ * `spans` must be all spans of the trace. Placeholders for missing spans are returned, but are not part of the tree.
+ * They determine the trace's times only if it has no spans.
+ */
 export function* buildSpanTree(spans: readonly SpanSlice[]): Generator<void, TreeSpan[], void> {
   const fields = new SpanFields();
   const trace = { startNs: 0n, durationNs: 0n, rootName: '', rootService: '' };
@@ -49,6 +53,8 @@ export function* buildSpanTree(spans: readonly SpanSlice[]): Generator<void, Tre
   let root: TreeNode | null = null;
   const nodes: TreeNode[] = [];
   const byId = new Map<string, TreeNode[]>();
+  const hasSpans = spans.some(({ scope }) => !isRecordScope(scope));
+  const placeholders: TreeSpan[] = [];
   for (const [index, slice] of spans.entries()) {
     if (index % spansPerYield === 0) yield;
     const { bytes, start, end } = slice;
@@ -63,8 +69,16 @@ export function* buildSpanTree(spans: readonly SpanSlice[]): Generator<void, Tre
       parent: 0,
       childCount: 0,
     };
-    if (index === 0 || treeSpan.startNs < trace.startNs) trace.startNs = treeSpan.startNs;
-    if (treeSpan.endNs > endNs) endNs = treeSpan.endNs;
+    const isPlaceholder = isRecordScope(slice.scope);
+    if (!isPlaceholder || !hasSpans) {
+      const isFirst = (hasSpans ? nodes : placeholders).length === 0;
+      if (isFirst || treeSpan.startNs < trace.startNs) trace.startNs = treeSpan.startNs;
+      if (treeSpan.endNs > endNs) endNs = treeSpan.endNs;
+    }
+    if (isPlaceholder) {
+      placeholders.push(treeSpan);
+      continue;
+    }
     const { spanIdOffset, parentSpanIdOffset, parentSpanIdLength, kind } = fields;
     const id = bytes.toString('latin1', spanIdOffset, spanIdOffset + 8);
     const parentId = fields.isRoot(bytes)
@@ -88,7 +102,7 @@ export function* buildSpanTree(spans: readonly SpanSlice[]): Generator<void, Tre
     }
     yield* assignNestedSet(nodes.filter(({ parentId }) => parentId === ''));
   }
-  return nodes.map(({ treeSpan }) => treeSpan);
+  return nodes.map(({ treeSpan }) => treeSpan).concat(placeholders);
 }
 
 /**
