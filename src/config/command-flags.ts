@@ -60,9 +60,10 @@ export const traceGetSettings = registerTable({
     default: '<linearizable in cp mode, stale in ap mode>',
   },
   format: {
-    placeholder: 'tree|json',
-    description: 'Output format: `tree` for a readable span tree, or `json` for OTLP JSON.',
-    parse: (text) => parseChoice(text, ['tree', 'json'] as const),
+    placeholder: 'tree|json|logs',
+    description:
+      'Output format: `tree` for a readable span tree, `json` for the spans as OTLP JSON, or `logs` for the log records as OTLP JSON.',
+    parse: (text) => parseChoice(text, ['tree', 'json', 'logs'] as const),
     default: 'tree',
   },
   json: { ...jsonSetting, description: 'Shorthand for `--format json`.' },

@@ -1,7 +1,11 @@
 /** Malformed and extreme traces must open, and their rows must be navigable by keyboard. */
+import { rm } from 'node:fs/promises';
+import { pathToFileURL } from 'node:url';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { TestNode } from '../api/test-node.ts';
-import { TestBrowser } from '../support/browser.ts';
+import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
+import { sendLogs } from '../support/json-logs.ts';
+import { deriveTraceId, sendSpans, toNs } from '../support/json-spans.ts';
 import { tearDown } from './fixtures.ts';
 
 let node: TestNode;
@@ -111,4 +115,56 @@ test.each(cases)('opens a trace with %s', async (_label, spans, rows) => {
   expect(await page.getByRole('heading', { level: 1 }).innerText()).not.toBe('');
   await page.goto(`${node.url}/ui/`);
   await page.getByRole('link').filter({ hasText: /span/ }).first().waitFor();
+});
+
+test('shows log records with their span, or under a placeholder if the span is missing', async () => {
+  const startMs = Date.now() - 60_000;
+  const at = (offsetMs: number): bigint => toNs(startMs + offsetMs);
+  await sendSpans(node.url, [
+    { trace: 'pay', id: 'checkout', startNs: at(0), endNs: at(100) },
+    { trace: 'pay', id: 'charge', parent: 'checkout', startNs: at(10), endNs: at(60), fields: { status: { code: 2 } } },
+    { trace: 'pay', id: 'query', parent: 'lost', service: 'db', startNs: at(65), endNs: at(70) },
+  ]);
+  const crash = { span: 'lost', service: 'mail', timeNs: at(80), values: { 'exception.type': 'OutOfMemory' } };
+  await sendLogs(node.url, [
+    {
+      trace: 'pay',
+      span: 'charge',
+      timeNs: at(50),
+      eventName: 'rpc.client.call.exception',
+      severityText: 'ERROR',
+      body: 'charging failed\nafter 3 attempts',
+      values: { 'exception.message': 'the bank refused' },
+    },
+    { trace: 'pay', span: 'charge', timeNs: at(20), eventName: 'retry', body: { attempt: 2, bank: 'zebra' } },
+    { trace: 'pay', ...crash },
+    { trace: 'crash', ...crash },
+  ]);
+  const page = await browser.open(`${node.url}/ui/trace/${deriveTraceId('pay')}`);
+  const details = page.getByRole('complementary', { name: 'Span details' });
+  const expectTrace = async (): Promise<void> => {
+    await page.getByRole('button', { name: 'Show error' }).click();
+    await expect.poll(() => details.innerText()).toMatch(/ERROR.*after 3 attempts.*the bank refused.*zebra/s);
+    expect(await page.locator('.trace-facts').innerText()).toMatch(/Spans\s+3\s+Services\s+2/);
+    await page.getByRole('treeitem', { name: /missing span/ }).click();
+    await expect.poll(() => details.innerText()).toMatch(/is missing.*OutOfMemory/s);
+  };
+  await expectTrace();
+  expect(await findAccessibilityViolations(page)).toEqual([]);
+
+  await page.getByText('Actions', { exact: true }).click();
+  const [download] = await Promise.all([page.waitForEvent('download'), page.getByText('Download as HTML').click()]);
+  const savedPath = `${await download.path()}.html`;
+  await download.saveAs(savedPath);
+  await page.goto(pathToFileURL(savedPath).href);
+  await expectTrace();
+  await rm(savedPath);
+
+  await page.goto(`${node.url}/ui/?q=exception.type%3DOutOfMemory`);
+  await page.getByRole('link', { name: /Log records only/ }).click();
+  await page.getByRole('treeitem', { name: /missing span/ }).waitFor();
+  for (const key of ['j', 'c', 'c', 'e', 'f', 'v', 'v']) await page.keyboard.press(key);
+  await expect.poll(() => details.innerText()).toContain('OutOfMemory');
+  await page.goto(`${node.url}/ui/compare/${deriveTraceId('pay')}/${deriveTraceId('crash')}`);
+  await page.getByRole('heading', { name: /Trace B has no spans/ }).waitFor();
 });

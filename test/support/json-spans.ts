@@ -15,6 +15,8 @@ export interface JsonSpan {
   readonly startNs: bigint;
   readonly endNs: bigint;
   readonly values?: AttributeValues;
+  /** Further fields of the span in OTLP JSON, such as `status` and `events`. */
+  readonly fields?: object;
 }
 
 const hashToHex = (text: string, length: number): string =>
@@ -37,7 +39,7 @@ const toAttributes = (values: AttributeValues): object[] =>
 /** Exports the spans, and returns the body of the response. Throws unless the status is 200. */
 export async function sendSpans(url: string, spans: readonly JsonSpan[]): Promise<string> {
   const resourceSpans = spans.map(
-    ({ trace, id, parent, name = id, service = 'shop', kind = 1, startNs, endNs, values = {} }) => ({
+    ({ trace, id, parent, name = id, service = 'shop', kind = 1, startNs, endNs, values = {}, fields }) => ({
       resource: { attributes: toAttributes({ 'service.name': service }) },
       scopeSpans: [
         {
@@ -51,6 +53,7 @@ export async function sendSpans(url: string, spans: readonly JsonSpan[]): Promis
               startTimeUnixNano: String(startNs),
               endTimeUnixNano: String(endNs),
               attributes: toAttributes(values),
+              ...fields,
             },
           ],
         },

@@ -8,6 +8,8 @@ import { build, type InlineConfig, type Plugin } from 'vite';
 import { tracePlaceholder } from './saved-trace.ts';
 
 const pageImportSuffix = '?page';
+/** Functions in src/otlp/schema.ts. Declaring them pure lets the bundler drop the messages that the viewer never reads. */
+const schemaBuilders = ['defineMessage', 'scalarField', 'messageField', 'repeatedMessageField'];
 
 export function createSavedPagePlugin(options: Pick<InlineConfig, 'oxc' | 'build'>): Plugin {
   return {
@@ -37,7 +39,11 @@ async function buildPage(entryPath: string, options: Pick<InlineConfig, 'oxc' | 
       ...options.build,
       write: false,
       cssCodeSplit: false,
-      rolldownOptions: { input: entryPath, output: { format: 'iife' } },
+      rolldownOptions: {
+        input: entryPath,
+        output: { format: 'iife' },
+        treeshake: { manualPureFunctions: schemaBuilders },
+      },
     },
   });
   const [{ output } = { output: [] }] = [buildResult].flat() as readonly { readonly output: readonly BundleOutput[] }[];

@@ -11,7 +11,7 @@ export function adjustClockSkew(trace: Trace): Trace {
   const shiftNs = new Float64Array(trace.count);
   for (const span of order) {
     const parentSpan = parent[span] as number;
-    if (parentSpan === noIndex) continue;
+    if (parentSpan === noIndex || trace.isPlaceholder[parentSpan] === 1) continue;
     const inheritedNs = shiftNs[parentSpan] as number;
     /** The span fits inside its parent if its start offset is between 0 and the slack. */
     const startOffsetNs = (startNs[span] as number) - (startNs[parentSpan] as number);

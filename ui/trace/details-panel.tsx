@@ -20,6 +20,7 @@ import {
   getReportedStartNs,
   getServiceName,
   getSpanId,
+  hasSpanId,
   type Trace,
 } from './trace.ts';
 import { AttributeList } from './values/attributes.tsx';
@@ -27,6 +28,7 @@ import { compileFilter } from './values/filter.ts';
 import { TextValue } from './values/text-value.tsx';
 import { getFailureReason } from './failure-cause.ts';
 import { ResizeHandle } from './resize-handle.tsx';
+import { severityKey } from '../../src/otlp/logs/stored-record.ts';
 import { nsPerMs } from '../../src/common/units.ts';
 
 export interface DetailsPanelProps {
@@ -160,7 +162,7 @@ function SingleSpanDetails({ span, state, loaded, spanFeatures }: DetailsPanelPr
       startMs,
       endMs: startMs + Math.ceil(durationNs / 1e6),
     }) ?? null;
-  const startsBeforeParent = parent !== noIndex && startNs < (trace.startNs[parent] ?? 0);
+  const startsBeforeParent = trace.isPlaceholder[parent] === 0 && startNs < (trace.startNs[parent] ?? 0);
   const identity = {
     service: getServiceName(trace, span),
     operation: getSpanName(trace, span),
@@ -168,11 +170,19 @@ function SingleSpanDetails({ span, state, loaded, spanFeatures }: DetailsPanelPr
   };
   const attributeLinks = spanFeatures?.createAttributeLinks({ ...identity, startMs });
   const pattern = useMemo(() => compileFilter(filterText), [filterText]);
+  const isPlaceholder = trace.isPlaceholder[span] === 1;
+  const formatEventTitle = ({ name, timeNs, attributes }: SpanEvent): string => {
+    const severity = attributes.findLast(({ key }) => key === severityKey)?.value ?? '';
+    const time = isPlaceholder
+      ? formatTime(Number(timeNs / nsPerMs), zone)
+      : `+${formatDuration(Number(timeNs - reportedStartNs))}`;
+    return `${name || 'Event'} at ${time}${severity === '' ? '' : ` · ${severity}`}`;
+  };
   const renderEvents = (events: readonly SpanEvent[]) =>
     events.map((event, index) => (
       <AttributeList
         key={index}
-        title={`${event.name || 'Event'} at +${formatDuration(Number(event.timeNs - reportedStartNs))}`}
+        title={formatEventTitle(event)}
         attributes={event.attributes}
         pattern={pattern}
         links={attributeLinks}
@@ -197,29 +207,39 @@ function SingleSpanDetails({ span, state, loaded, spanFeatures }: DetailsPanelPr
           </div>
         </div>
       ) : null}
+      {isPlaceholder ? <p class="reason warn">The span of these log records is missing.</p> : null}
       <dl>
-        <DetailRow name="Duration">
-          {formatDuration(durationNs)}
-          {details === null || LatencyRank === undefined ? null : <LatencyRank {...{ state, trace, span, details }} />}
-        </DetailRow>
-        <DetailRow name="Self time">
-          {formatDuration(selfNs)}{' '}
-          <span class="quiet">({criticalNs > 0 ? formatDuration(criticalNs) : 'none'} on critical path)</span>
-        </DetailRow>
-        <DetailRow name="Started">
-          {formatTime(startMs, zone)}
-          {trace.adjustmentNs[span] === 0 ? '' : ' as reported'} <span class="quiet">(+{formatDuration(startNs)})</span>
-          {startsBeforeParent ? <div class="warn">Starts before its parent: possible clock skew</div> : null}
-        </DetailRow>
-        <DetailRow name="Span ID">
-          <code>{getSpanId(trace, span)}</code>
-          <CopyButton text={getSpanId(trace, span)} label="span ID" />
-          {hasHandler('copyLink') ? (
-            <button class="bare" title="Copy a link to this span (y)" onClick={() => triggerAction('copyLink')}>
-              Copy link
-            </button>
-          ) : null}
-        </DetailRow>
+        {isPlaceholder ? null : (
+          <>
+            <DetailRow name="Duration">
+              {formatDuration(durationNs)}
+              {details === null || LatencyRank === undefined ? null : (
+                <LatencyRank {...{ state, trace, span, details }} />
+              )}
+            </DetailRow>
+            <DetailRow name="Self time">
+              {formatDuration(selfNs)}{' '}
+              <span class="quiet">({criticalNs > 0 ? formatDuration(criticalNs) : 'none'} on critical path)</span>
+            </DetailRow>
+            <DetailRow name="Started">
+              {formatTime(startMs, zone)}
+              {trace.adjustmentNs[span] === 0 ? '' : ' as reported'}{' '}
+              <span class="quiet">(+{formatDuration(startNs)})</span>
+              {startsBeforeParent ? <div class="warn">Starts before its parent: possible clock skew</div> : null}
+            </DetailRow>
+          </>
+        )}
+        {hasSpanId(trace, span) ? (
+          <DetailRow name="Span ID">
+            <code>{getSpanId(trace, span)}</code>
+            <CopyButton text={getSpanId(trace, span)} label="span ID" />
+            {hasHandler('copyLink') ? (
+              <button class="bare" title="Copy a link to this span (y)" onClick={() => triggerAction('copyLink')}>
+                Copy link
+              </button>
+            ) : null}
+          </DetailRow>
+        ) : null}
         {logsUrl === null ? null : (
           <DetailRow name="Logs">
             <a class="plain" href={logsUrl} target="_blank" rel="noreferrer noopener">
@@ -247,14 +267,14 @@ function SingleSpanDetails({ span, state, loaded, spanFeatures }: DetailsPanelPr
             onInput={({ currentTarget }) => setFilterText(currentTarget.value)}
           />
           {/* Newest first, because the last exception is the cause of the failure. */}
-          {renderEvents(details.events.filter(isException).toReversed())}
+          {renderEvents(details.events.filter((event) => event.isException).toReversed())}
           <AttributeList
             title="Span attributes"
-            attributes={details.attributes}
+            attributes={isPlaceholder ? [] : details.attributes}
             pattern={pattern}
             links={attributeLinks}
           />
-          {renderEvents(details.events.filter((event) => !isException(event)))}
+          {renderEvents(details.events.filter((event) => !event.isException))}
           {details.links.map((link) => (
             <section key={link.traceId + link.spanId}>
               <h3>Link</h3>
@@ -284,5 +304,3 @@ function SingleSpanDetails({ span, state, loaded, spanFeatures }: DetailsPanelPr
     </>
   );
 }
-
-const isException = ({ name }: SpanEvent): boolean => name === 'exception';

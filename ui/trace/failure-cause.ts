@@ -46,7 +46,7 @@ function findDeepestFailure(trace: Trace, startSpan: number): number {
 
 /** Returns the exception message, the status message or the error type, in that order of preference. */
 export function getFailureReason({ events, statusMessage, attributes }: SpanDetails): string {
-  const exceptionAttributes = events.findLast(({ name }) => name === 'exception')?.attributes ?? [];
+  const exceptionAttributes = events.findLast(({ isException }) => isException)?.attributes ?? [];
   const findValue = (list: SpanDetails['attributes'], targetKey: string): string =>
     list.find(({ key }) => key === targetKey)?.value ?? '';
   return (

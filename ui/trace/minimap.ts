@@ -40,6 +40,7 @@ export function rasterizeTrace(trace: Trace, width: number, maxLevels: number): 
   };
   const columnsPerNs = extentNs === 0 ? 0 : width / extentNs;
   for (const span of order) {
+    if (trace.isPlaceholder[span] === 1) continue;
     const firstColumn = Math.min(width - 1, Math.floor((startNs[span] as number) * columnsPerNs));
     if (isError[span] === 1) errors[firstColumn] = 1;
     const level = depth[span] as number;

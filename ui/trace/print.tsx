@@ -5,10 +5,10 @@
 import { render } from 'preact';
 import { useEffect } from 'preact/hooks';
 import { type AxisRange, getRangeLength } from '../charts/range.ts';
-import { formatCount, formatDuration, pluralize } from '../format.ts';
+import { formatCount, pluralize } from '../format.ts';
 import { assignServiceColors } from './scene.ts';
 import type { TraceState } from './trace-state.ts';
-import { formatCall, getEndNs, getServiceName, type Trace } from './trace.ts';
+import { formatCall, formatSpanDuration, getEndNs, getServiceName, type Trace } from './trace.ts';
 import type { TraceRows } from './rows.ts';
 import { describeGap } from './trace-summary.ts';
 
@@ -66,7 +66,7 @@ function PrintedRows({
               {members.length > 1 ? `×${formatCount(members.length)}` : ''}
               {errorCount > 0 ? <span class="error"> ✕ {formatCount(errorCount)}</span> : null}
             </span>
-            <span class="number">{gap === undefined ? formatDuration(sumNs) : ''}</span>
+            <span class="number">{gap === undefined ? formatSpanDuration(trace, span, sumNs) : ''}</span>
             <span>
               {computePrintBars(trace, members, range).map(([left, right]) => (
                 <i

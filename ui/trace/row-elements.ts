@@ -121,6 +121,7 @@ function renderRow(
   setText(expander, isOpen === null ? '' : isOpen ? '▾' : '▸');
   const gap = rows.gaps.get(row);
   element.classList.toggle('gap', gap !== undefined);
+  element.classList.toggle('placeholder', trace.isPlaceholder[span] === 1);
   const depthPrefix = depth > maxIndentLevels ? `${depth} ` : '';
   setText(service, depthPrefix + (gap === undefined ? getServiceName(trace, span) : ''));
   setText(name, gap === undefined ? formatCall(trace, span) : describeGap(gap));

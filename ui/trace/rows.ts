@@ -85,7 +85,7 @@ class SiblingGrouper {
     for (const call of calls) {
       const operationId = operation[call] as number;
       const size = countByOperation[operationId] as number;
-      if (size < minGroupSize) {
+      if (size < minGroupSize || this.#trace.isPlaceholder[call] === 1) {
         entries.push({ firstMember: members.push(call) - 1, size: 1 });
         continue;
       }

@@ -33,6 +33,7 @@ export function assignServiceColors({ strings, service }: Trace): string[] {
 export function describeRow({ trace, rows }: Pick<Scene, 'trace' | 'rows'>, row: number): string {
   const gap = rows.gaps.get(row);
   if (gap !== undefined) return `starting at ${formatDuration(gap.fromNs)}`;
+  if (trace.isPlaceholder[rows.span[row] as number] === 1) return 'log records only';
   const groupSize = rows.size[row] as number;
   const firstMember = rows.firstMember[row] as number;
   let sumNs = 0;

@@ -5,6 +5,7 @@
  * A span that appears on two pages is stored once.
  */
 import { canHavePeerAddress } from '../../src/otlp/address-keys.ts';
+import { placeholderKeyValue } from '../../src/otlp/logs/record-joiner.ts';
 import { makeTag, WireReader, wireTypes } from '../../src/otlp/wire.ts';
 import { findCalledAddress } from './called-address.ts';
 import { findLastField, scanFields } from './protobuf-fields.ts';
@@ -56,6 +57,7 @@ const columnNames = [
   'address',
   'kind',
   'status',
+  'isPlaceholder',
   'idHigh',
   'idLow',
   // Both halves are 0 if the span has no parent.
@@ -161,14 +163,19 @@ export class SpanColumnTable {
     let nameEnd = 0;
     let kind = 0;
     let status = 0;
+    let isPlaceholder = false;
     let startHigh = 0;
     let startLow = 0;
     let endHigh = 0;
     let endLow = 0;
     while (reader.offset < end) {
       const tag = reader.readTag();
-      if (tag === attributesTag) reader.advance(reader.readLength());
-      else if (tag === field2Tag) {
+      if (tag === attributesTag) {
+        const length = reader.readLength();
+        if (length === placeholderKeyValue.length)
+          isPlaceholder ||= bytesEqual(placeholderKeyValue, page, reader.offset, reader.offset + length);
+        reader.advance(length);
+      } else if (tag === field2Tag) {
         const length = reader.readLength();
         if (length === spanIdSizeBytes) {
           idHigh = readUint32BigEndian(page, reader.offset);
@@ -226,6 +233,7 @@ export class SpanColumnTable {
       : 0;
     target.kind[span] = kind < spanKindNames.length ? kind : 0;
     target.status[span] = status;
+    target.isPlaceholder[span] = isPlaceholder ? 1 : 0;
     target.idHigh[span] = idHigh;
     target.idLow[span] = idLow;
     target.parentHigh[span] = parentHigh;

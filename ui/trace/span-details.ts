@@ -1,6 +1,10 @@
 /** Decodes all fields of a span into strings for the details panel. */
-import { scopeSpans, span as spanSchema, resourceSpans } from '../../src/otlp/schema.ts';
-import type { MessageSchema } from '../../src/otlp/schema.ts';
+import { isExceptionEvent } from '../../src/otlp/span-outcome.ts';
+import {
+  instrumentationScope as scopeSchema,
+  resource as resourceSchema,
+  span as spanSchema,
+} from '../../src/otlp/schema.ts';
 import { WireReader } from '../../src/otlp/wire.ts';
 import { getMessages, type DecodedMessage, readMessage, getString } from './protobuf-message.ts';
 import type { SpanEnvelope, SpanColumnTable } from './span-columns.ts';
@@ -16,6 +20,7 @@ export interface SpanEvent {
   readonly name: string;
   /** Nanoseconds since the epoch. */
   readonly timeNs: bigint;
+  readonly isException: boolean;
   readonly attributes: readonly DisplayAttribute[];
 }
 
@@ -37,14 +42,6 @@ export interface SpanDetails {
   readonly droppedCount: number;
 }
 
-const getFieldSchema = (schema: MessageSchema, name: string): MessageSchema => {
-  const fieldSchema = schema.fields.find((field) => field.name === name)?.message;
-  if (fieldSchema == null) throw new Error(`the schema has no message ${name}`);
-  return fieldSchema;
-};
-const resourceSchema = getFieldSchema(resourceSpans, 'resource');
-const scopeSchema = getFieldSchema(scopeSpans, 'scope');
-
 export function decodeSpanDetails(columns: SpanColumnTable, span: number): SpanDetails {
   const { page, resource, scope } = columns.envelopes[columns.arrays.envelope[span] as number] as SpanEnvelope;
   const spanMessage = readMessage(
@@ -56,11 +53,7 @@ export function decodeSpanDetails(columns: SpanColumnTable, span: number): SpanD
     attributes: decodeAttributes(spanMessage),
     resource: decodeAttributes(readMessage(resourceSchema, new WireReader(page, ...resource))),
     scope: `${getString(scopeMessage, 'name')} ${getString(scopeMessage, 'version')}`.trim(),
-    events: getMessages(spanMessage, 'events').map((event) => ({
-      name: getString(event, 'name'),
-      timeNs: (event['timeUnixNano'] as bigint | undefined) ?? 0n,
-      attributes: decodeAttributes(event),
-    })),
+    events: getMessages(spanMessage, 'events').map(decodeEvent),
     links: getMessages(spanMessage, 'links').map((link) => ({
       traceId: getString(link, 'traceId'),
       spanId: getString(link, 'spanId'),
@@ -72,6 +65,16 @@ export function decodeSpanDetails(columns: SpanColumnTable, span: number): SpanD
       (sum, name) => sum + Number(spanMessage[name] ?? 0),
       0,
     ),
+  };
+}
+
+function decodeEvent(event: DecodedMessage): SpanEvent {
+  const [name, attributes] = [getString(event, 'name'), decodeAttributes(event)];
+  return {
+    name,
+    timeNs: (event['timeUnixNano'] as bigint | undefined) ?? 0n,
+    isException: isExceptionEvent({ name, attributes: attributes.map(({ key, value }) => [key, value]) }),
+    attributes,
   };
 }
 

@@ -84,7 +84,7 @@ export function TraceActions({ id, loaded, reader }: TraceActionsProps) {
           </>
         ) : null}
       </Menu>
-      {isDeleting ? <DeleteDialog traceId={id} spanCount={trace.count} close={() => setIsDeleting(false)} /> : null}
+      {isDeleting ? <DeleteDialog traceId={id} spanCount={trace.spanCount} close={() => setIsDeleting(false)} /> : null}
     </div>
   );
 }

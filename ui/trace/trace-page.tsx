@@ -99,7 +99,7 @@ function TraceHeader({ loaded, state, actions, liveFeatures }: TraceHeaderProps)
     <header class="trace-head">
       <div class="trace-title">
         <h1>
-          <bdi>{root === noIndex ? 'Empty trace' : getSpanName(trace, root)}</bdi>
+          <bdi>{root === noIndex ? 'Trace without spans' : getSpanName(trace, root)}</bdi>
         </h1>
         {actions}
       </div>
@@ -155,7 +155,10 @@ interface TraceFactsProps extends Pick<TraceViewerProps, 'loaded' | 'state'> {
 
 function TraceFacts({ state, loaded: { trace }, errorCount }: TraceFactsProps) {
   const { zone } = settings.value;
-  const serviceCount = useMemo(() => new Set(trace.service).size, [trace]);
+  const serviceCount = useMemo(
+    () => new Set(trace.service.filter((_, span) => trace.isPlaceholder[span] === 0)).size,
+    [trace],
+  );
   return (
     <dl class="trace-facts">
       <DetailRow name="Trace ID">
@@ -167,7 +170,7 @@ function TraceFacts({ state, loaded: { trace }, errorCount }: TraceFactsProps) {
         {zone === 'utc' ? ' UTC' : ''}
       </DetailRow>
       <DetailRow name="Duration">{formatTraceDuration(trace)}</DetailRow>
-      <DetailRow name="Spans">{formatCount(trace.count)}</DetailRow>
+      <DetailRow name="Spans">{formatCount(trace.spanCount)}</DetailRow>
       <DetailRow name="Services">{formatCount(serviceCount)}</DetailRow>
       <DetailRow name="Errors">
         {errorCount === 0 ? (

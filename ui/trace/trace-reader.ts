@@ -54,7 +54,7 @@ export class TraceReader implements SpanDataSource {
     return response.run;
   }
 
-  /** Returns all spans as one protobuf message. */
+  /** Returns all spans, joined with their log records, as one protobuf message. */
   async getBytes(): Promise<Blob> {
     const response = await this.#send((requestId) => ({ kind: 'bytes', requestId }));
     if (response.kind !== 'bytes') throw new Error('unexpected response from the worker');

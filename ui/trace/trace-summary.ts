@@ -2,7 +2,7 @@
 import { pluralize, formatDuration, formatTime, type TimeZone } from '../format.ts';
 import type { UntracedGap } from './gaps.ts';
 import type { TraceSource } from './worker-protocol.ts';
-import { findMainRoot, noIndex, formatSpanLabel, type Trace } from './trace.ts';
+import { findMainRoot, hasSpanId, noIndex, formatSpanLabel, type Trace } from './trace.ts';
 import type { CriticalPath } from './critical-path.ts';
 
 export interface BottleneckSummary {
@@ -85,7 +85,7 @@ export function summarizeCompleteness(
   isComplete: boolean,
   zone: TimeZone,
 ): CompletenessSummary {
-  if (!isComplete) return { severity: 'warn', text: `${pluralize(trace.count, 'span')} loaded so far.` };
+  if (!isComplete) return { severity: 'warn', text: `${pluralize(trace.spanCount, 'span')} loaded so far.` };
   const {
     node,
     isLinearizable,
@@ -95,9 +95,14 @@ export function summarizeCompleteness(
   } = source;
   const hasExpired = source.hasExpired || isArchiveUnavailable;
   const { orphanCount } = trace;
+  const placeholderCount = countMissingLeaves(trace);
   const time = formatTime(requestedAtMs, zone, { fraction: false });
   const isFullyComplete =
-    isLinearizable && !hasExpired && !isArchiveUnavailable && undrainedMembers === '' && orphanCount === 0;
+    isLinearizable &&
+    !hasExpired &&
+    !isArchiveUnavailable &&
+    undrainedMembers === '' &&
+    orphanCount + placeholderCount === 0;
   const sentences: string[] = [];
   if (!isLinearizable) sentences.push(`Stale read from ${node} at ${time}. Other nodes may have more spans.`);
   else if (!hasExpired && !isArchiveUnavailable)
@@ -111,5 +116,13 @@ export function summarizeCompleteness(
       isLinearizable && !hasExpired ? `${missingText} (dropped, or not exported yet).` : `${missingText}.`,
     );
   }
+  if (placeholderCount > 0)
+    sentences.push(`${pluralize(placeholderCount, 'span with log records is', 'spans with log records are')} missing.`);
   return { severity: isFullyComplete ? 'good' : 'warn', text: sentences.join(' ') };
 }
+
+/** Counts the missing spans that have log records, other than those that already count as missing parents. */
+const countMissingLeaves = (trace: Trace): number =>
+  trace.order.filter(
+    (span) => trace.isPlaceholder[span] === 1 && trace.firstChild[span] === noIndex && hasSpanId(trace, span),
+  ).length;

@@ -5,7 +5,7 @@
  * Invariant: the links form a forest, whatever the senders reported. No span is its own ancestor, every span is
  * reachable from `firstRoot`, and siblings are in start order.
  */
-import { truncateMiddle } from '../format.ts';
+import { formatDuration, truncateMiddle } from '../format.ts';
 import { isConsumer, type SpanColumnTable } from './span-columns.ts';
 import { statusCode } from '../../src/otlp/constants.ts';
 
@@ -13,7 +13,15 @@ import { statusCode } from '../../src/otlp/constants.ts';
 export const noIndex = -1;
 
 export interface Trace {
+  /** The length of each array, which includes placeholders. */
   readonly count: number;
+  /** The number of spans, excluding placeholders. */
+  readonly spanCount: number;
+  /**
+   * 1 for a placeholder, which holds the log records of a missing span. It is an instant at its first record, which can
+   * be outside the extent of the trace.
+   */
+  readonly isPlaceholder: Uint8Array;
   /** The earliest start, in ns since the epoch. Span times are relative to it. */
   readonly originNs: bigint;
   /** Time from the earliest span start to the latest span end. */
@@ -48,7 +56,7 @@ export interface Trace {
   readonly depth: Uint32Array;
   /** Number of failed spans below each span. */
   readonly descendantErrors: Uint32Array;
-  /** 1 if the span's parent is missing from the trace. */
+  /** 1 if the span's parent is missing from the trace, or is a placeholder. */
   readonly isOrphan: Uint8Array;
   /** Number of distinct missing parents. */
   readonly orphanCount: number;
@@ -59,9 +67,11 @@ const twoPow32 = 2 ** 32;
 export function buildTrace(columns: SpanColumnTable): Trace {
   const { count } = columns;
   const copyColumn = (
-    name: 'envelope' | 'name' | 'address' | 'kind' | 'status' | 'idHigh' | 'idLow',
+    name: 'envelope' | 'name' | 'address' | 'kind' | 'status' | 'isPlaceholder' | 'idHigh' | 'idLow',
   ): Uint32Array<ArrayBuffer> => columns.arrays[name].slice(0, count);
-  const times = computeTimes(columns);
+  const isPlaceholder = new Uint8Array(copyColumn('isPlaceholder'));
+  const spanCount = isPlaceholder.reduce((remainder, flag) => remainder - flag, count);
+  const times = computeTimes(columns, spanCount > 0);
   const { parent, isOrphan, orphanCount } = resolveParents(columns);
   const spans = sortByStart(times);
   breakCycles(parent, spans);
@@ -83,6 +93,8 @@ export function buildTrace(columns: SpanColumnTable): Trace {
   const address = copyColumn('address');
   return {
     count,
+    spanCount,
+    isPlaceholder,
     ...times,
     adjustmentNs: new Float64Array(count),
     strings: [...columns.strings.values],
@@ -105,7 +117,8 @@ export function buildTrace(columns: SpanColumnTable): Trace {
 /** Returns the trace with each span shifted by `shiftNs`, and the origin moved to the new earliest start. */
 export function shiftSpans(trace: Trace, shiftNs: Float64Array): Trace {
   const shiftedNs = trace.startNs.map((ns, span) => ns + (shiftNs[span] as number));
-  const firstNs = Math.floor(shiftedNs.reduce((min, ns) => Math.min(min, ns), Infinity));
+  const isTimed = (span: number): boolean => trace.isPlaceholder[span] === 0 || trace.spanCount === 0;
+  const firstNs = Math.floor(shiftedNs.reduce((min, ns, span) => (isTimed(span) ? Math.min(min, ns) : min), Infinity));
   const startNs = shiftedNs.map((ns) => ns - firstNs);
   const times = { startNs, durationNs: trace.durationNs };
   return {
@@ -113,7 +126,7 @@ export function shiftSpans(trace: Trace, shiftNs: Float64Array): Trace {
     ...times,
     ...buildTreeLinks(trace.parent, sortByStart(times)),
     originNs: trace.originNs + BigInt(firstNs),
-    extentNs: startNs.reduce((max, _, span) => Math.max(max, getEndNs(times, span)), 0),
+    extentNs: startNs.reduce((max, _, span) => (isTimed(span) ? Math.max(max, getEndNs(times, span)) : max), 0),
     adjustmentNs: trace.adjustmentNs.map((ns, span) => ns + (shiftNs[span] as number)),
   };
 }
@@ -165,18 +178,18 @@ type TraceTimes = SpanTimes & Pick<Trace, 'originNs' | 'extentNs'>;
 
 /**
  * Timestamps have 64 bits but JavaScript numbers have only 53 bits of precision, so the origin is subtracted in 32-bit
- * halves before conversion.
+ * halves before conversion. Placeholders determine the origin and extent only if the trace has no spans.
  */
-function computeTimes(columns: SpanColumnTable): TraceTimes {
+function computeTimes(columns: SpanColumnTable, hasSpans: boolean): TraceTimes {
   const { count } = columns;
-  const { startHigh, startLow, endHigh, endLow } = columns.arrays;
+  const { startHigh, startLow, endHigh, endLow, isPlaceholder } = columns.arrays;
   let originHigh = Infinity;
   let originLow = 0;
   for (let span = 0; span < count; span += 1) {
     const high = startHigh[span] as number;
     const low = startLow[span] as number;
     // Ignore spans without a start time.
-    if (high === 0 && low === 0) continue;
+    if ((high === 0 && low === 0) || (hasSpans && isPlaceholder[span] === 1)) continue;
     if (high > originHigh || (high === originHigh && low >= originLow)) continue;
     originHigh = high;
     originLow = low;
@@ -187,6 +200,11 @@ function computeTimes(columns: SpanColumnTable): TraceTimes {
   let extentNs = 0;
   for (let span = 0; span < count; span += 1) {
     const toRelativeNs = (high: number, low: number): number => (high - originHigh) * twoPow32 + (low - originLow);
+    if (isPlaceholder[span] === 1) {
+      startNs[span] = toRelativeNs(startHigh[span] as number, startLow[span] as number);
+      if (!hasSpans) extentNs = Math.max(extentNs, toRelativeNs(endHigh[span] as number, endLow[span] as number));
+      continue;
+    }
     const start = Math.max(0, toRelativeNs(startHigh[span] as number, startLow[span] as number));
     const duration = Math.max(0, toRelativeNs(endHigh[span] as number, endLow[span] as number) - start);
     startNs[span] = start;
@@ -198,7 +216,7 @@ function computeTimes(columns: SpanColumnTable): TraceTimes {
 
 function resolveParents(columns: SpanColumnTable): Pick<Trace, 'parent' | 'isOrphan' | 'orphanCount'> {
   const { count } = columns;
-  const { parentHigh, parentLow } = columns.arrays;
+  const { parentHigh, parentLow, isPlaceholder } = columns.arrays;
   const parent = new Int32Array(count).fill(noIndex);
   const isOrphan = new Uint8Array(count);
   const missingParentIds = new Set<string>();
@@ -207,8 +225,8 @@ function resolveParents(columns: SpanColumnTable): Pick<Trace, 'parent' | 'isOrp
     const low = parentLow[span] as number;
     if (high === 0 && low === 0) continue;
     const parentSpan = columns.findById(high, low);
-    if (parentSpan !== noIndex) parent[span] = parentSpan;
-    else {
+    parent[span] = parentSpan;
+    if (parentSpan === noIndex || isPlaceholder[parentSpan] === 1) {
       isOrphan[span] = 1;
       missingParentIds.add(`${high} ${low}`);
     }
@@ -273,6 +291,10 @@ export function formatCall(trace: Trace, span: number): string {
 export const formatSpanLabel = (trace: Trace, span: number): string =>
   `${truncateMiddle(getServiceName(trace, span), 40)} ${truncateMiddle(formatCall(trace, span), 60)}`;
 
+/** Returns a label for a span's duration, or for the total duration of a group that starts with the span. */
+export const formatSpanDuration = (trace: Trace, span: number, ns = trace.durationNs[span] as number): string =>
+  trace.isPlaceholder[span] === 1 ? 'log records only' : formatDuration(ns);
+
 export const getEndNs = ({ startNs, durationNs }: SpanTimes, span: number): number =>
   (startNs[span] as number) + (durationNs[span] as number);
 
@@ -283,6 +305,10 @@ export const getReportedStartNs = ({ originNs, startNs, adjustmentNs }: Trace, s
 const toHex = (uint32: number): string => uint32.toString(16).padStart(8, '0');
 export const getSpanId = ({ idHigh, idLow }: Trace, span: number): string =>
   toHex(idHigh[span] as number) + toHex(idLow[span] as number);
+
+/** Returns false for the placeholder that holds the log records without a span ID (`missingSpanId`). */
+export const hasSpanId = (trace: Trace, span: number): boolean =>
+  trace.isPlaceholder[span] === 0 || getSpanId(trace, span) !== 'f'.repeat(16);
 
 /** Returns the span with this ID, or `noIndex`. */
 export function findSpanById({ idHigh, idLow }: Trace, id: string): number {
@@ -301,12 +327,16 @@ export function* iterateChildren({ firstChild, nextSibling, firstRoot }: Trace, 
   }
 }
 
-/** Returns the span that represents the trace, as in lists: the first true root, or else the longest orphan. */
+/**
+ * Returns the span that represents the trace, as in lists: the first true root, or else the longest orphan. Returns
+ * `noIndex` if the trace has no spans.
+ */
 export function findMainRoot(trace: Trace): number {
-  let longestOrphan = trace.firstRoot;
-  for (const root of iterateChildren(trace, noIndex)) {
-    if (trace.isOrphan[root] === 0) return root;
-    if ((trace.durationNs[root] as number) > (trace.durationNs[longestOrphan] as number)) longestOrphan = root;
-  }
+  let longestOrphan = noIndex;
+  for (const root of iterateChildren(trace, noIndex))
+    for (const span of trace.isPlaceholder[root] === 1 ? iterateChildren(trace, root) : [root]) {
+      if (trace.isOrphan[span] === 0) return span;
+      if ((trace.durationNs[span] as number) > (trace.durationNs[longestOrphan] ?? -1)) longestOrphan = span;
+    }
   return longestOrphan;
 }

@@ -7,11 +7,11 @@
 import { chartFont, prepareCanvas, createFrameScheduler } from '../charts/canvas.ts';
 import { getRangeLength, computeTicks } from '../charts/range.ts';
 import type { Palette } from '../colors.ts';
-import { formatDuration, formatTick } from '../format.ts';
+import { formatTick } from '../format.ts';
 import { RowElementPool } from './row-elements.ts';
 import type { TraceRows } from './rows.ts';
 import { rowHeightPx, type Scene } from './scene.ts';
-import { getEndNs } from './trace.ts';
+import { formatSpanDuration, getEndNs } from './trace.ts';
 
 export interface WaterfallElements {
   readonly scroller: HTMLElement;
@@ -231,7 +231,7 @@ function drawRow(ctx: CanvasRenderingContext2D, scene: Scene, row: number, { top
     ctx.fillStyle = palette.quiet;
     ctx.fillRect(startX, top + barTopPx + barHeightPx + 1, Math.max(1, Math.min(width, pathEndX) - startX), 1);
   }
-  const text = `${formatDuration(sumNs)}${groupSize > 1 ? ' total' : ''}`;
+  const text = `${formatSpanDuration(trace, rows.span[row] as number, sumNs)}${groupSize > 1 ? ' total' : ''}`;
   drawLabel(ctx, text, { left: leftmostX, right: rightmostX, width, top, palette });
 }
 

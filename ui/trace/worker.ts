@@ -1,7 +1,12 @@
 /**
  * Web worker that loads a trace: fetches its pages, decodes them into columns, and keeps the bytes to serve requests
  * for individual spans. It posts a partial trace early, so that the first rows appear quickly.
+ *
+ * A log record can be on any page, so a trace with records is decoded again once all its pages are joined. Joining
+ * preserves the order of spans, so span indexes in the partial trace remain valid.
  */
+import { joinRecords } from '../../src/otlp/logs/record-joiner.ts';
+import { mayHaveRecords, storedRecordsHeader } from '../../src/otlp/logs/stored-record.ts';
 import { sendRequest, setAuthToken } from '../api.ts';
 import { buildAgentRun } from './agents/build-run.ts';
 import { decodeSpanDetails } from './span-details.ts';
@@ -15,11 +20,11 @@ interface WorkerGlobal {
   postMessage(response: WorkerResponse, transfer: readonly Transferable[]): void;
 }
 const workerGlobal = globalThis as unknown as WorkerGlobal;
-const columns = new SpanColumnTable();
+let columns = new SpanColumnTable();
 /** The partial trace is posted once this many spans have been decoded. */
 const firstBatchSpanCount = 1_000;
 /** Concatenated, the pages form one protobuf message with all spans. */
-const pages: Uint8Array<ArrayBuffer>[] = [];
+let pages: Uint8Array<ArrayBuffer>[] = [];
 
 workerGlobal.addEventListener('message', ({ data }) => {
   if (data.kind === 'open') {
@@ -45,6 +50,15 @@ async function loadTrace(firstPath: string): Promise<void> {
   try {
     let previousSource: TraceSource | null = null;
     let hasSentFirstBatch = false;
+    let hasRecords = false;
+    const decodePage = (page: Uint8Array, source: TraceSource): void => {
+      // Post once with the first rows, and once more when the trace is complete.
+      for (const _ of columns.addIncrementally(page))
+        if (!hasSentFirstBatch && columns.count >= firstBatchSpanCount) {
+          hasSentFirstBatch = true;
+          postTrace(source, false);
+        }
+    };
     for (let pendingPage: Promise<FetchedPage> | null = fetchPage(firstPath); pendingPage !== null;) {
       const { headers, bytes, nextPath }: FetchedPage = await pendingPage;
       // Prefetch the next page while decoding this one.
@@ -56,13 +70,15 @@ async function loadTrace(firstPath: string): Promise<void> {
         hasExpired: pageSource.hasExpired || previousSource?.hasExpired === true,
       };
       previousSource = source;
-      // Post once with the first rows, and once more when the trace is complete.
-      for (const _ of columns.addIncrementally(bytes))
-        if (!hasSentFirstBatch && columns.count >= firstBatchSpanCount) {
-          hasSentFirstBatch = true;
-          postTrace(source, false);
-        }
-      if (pendingPage === null) postTrace(source, true);
+      hasRecords ||= mayHaveRecords(bytes);
+      if (!hasRecords) decodePage(bytes, source);
+      if (pendingPage !== null) continue;
+      if (hasRecords) {
+        pages = joinPages(pages);
+        columns = new SpanColumnTable();
+        for (const page of pages) decodePage(page, source);
+      }
+      postTrace(source, true);
     }
   } catch (error) {
     const code = error instanceof Error && 'code' in error ? String(error.code) : 'unknown';
@@ -70,6 +86,14 @@ async function loadTrace(firstPath: string): Promise<void> {
       { kind: 'failed', code, message: error instanceof Error ? error.message : String(error) },
       [],
     );
+  }
+}
+
+function joinPages(storedPages: readonly Uint8Array[]): Uint8Array<ArrayBuffer>[] {
+  const job = joinRecords(storedPages);
+  for (;;) {
+    const step = job.next();
+    if (step.done === true) return step.value as Uint8Array<ArrayBuffer>[];
   }
 }
 
@@ -81,7 +105,9 @@ interface FetchedPage {
 }
 
 async function fetchPage(pagePath: string): Promise<FetchedPage> {
-  const response = await sendRequest(pagePath, { headers: { accept: 'application/x-protobuf' } });
+  const response = await sendRequest(pagePath, {
+    headers: { accept: 'application/x-protobuf', [storedRecordsHeader]: '1' },
+  });
   const { headers } = response;
   const bytes = new Uint8Array(await response.arrayBuffer());
   return { headers, bytes, nextPath: /<([^>]+)>; rel="next"/.exec(headers.get('link') ?? '')?.[1] ?? null };

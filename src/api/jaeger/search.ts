@@ -1,6 +1,7 @@
 /** Translates Jaeger searches into Quorate conditions (docs/search.md), and runs them. */
 import { isDeepStrictEqual } from 'node:util';
 import { statusCode } from '../../otlp/constants.ts';
+import { isRecordScope } from '../../otlp/logs/stored-record.ts';
 import type { Attributes, AttributeValue, DecodedSpan } from '../../otlp/read-trace.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import { formatAttributeValue, formatValueAsJson } from '../../otlp/format-value.ts';
@@ -62,8 +63,10 @@ function* countOrphans(spans: readonly SpanSlice[]): Generator<void, number, voi
   const fields = new SpanFields();
   const spanKeys = new Set<number>();
   const parentKeys: number[] = [];
-  for (const [index, { bytes, start, end }] of spans.entries()) {
+  for (const [index, { scope, bytes, start, end }] of spans.entries()) {
     if (index % spansPerYield === 0) yield;
+    // The children of a placeholder are orphans.
+    if (isRecordScope(scope)) continue;
     fields.read(bytes, start, end);
     spanKeys.add(computeSpanKey(bytes, fields.traceIdOffset, fields.spanIdOffset));
     if (!fields.isRoot(bytes)) parentKeys.push(computeSpanKey(bytes, fields.traceIdOffset, fields.parentSpanIdOffset));

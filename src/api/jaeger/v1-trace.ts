@@ -12,6 +12,9 @@ import {
   type DecodedSpan,
 } from '../../otlp/read-trace.ts';
 import { formatAttributeValue } from '../../otlp/format-value.ts';
+import { isPlaceholder, placeholderKeyValue } from '../../otlp/logs/record-joiner.ts';
+import { readFieldValues } from '../../otlp/encoded-fields.ts';
+import { attributesTag } from '../../otlp/span-tags.ts';
 import { spanKinds } from '../../query/language/keywords.ts';
 import { toJaegerServiceName } from './service-names.ts';
 import { splitSharedSpanIds } from './shared-span-ids.ts';
@@ -91,6 +94,7 @@ export class V1TraceEncoder {
     const warnings = [
       Array.isArray(storedWarningsValue) ? storedWarningsValue : [],
       this.#spanWarnings.get(spanId) ?? [],
+      isPlaceholder(span) ? 'this is a placeholder for log records whose span is not in the trace' : [],
     ].flat();
     return {
       traceID: this.#traceId,
@@ -194,9 +198,13 @@ function* findSpanWarnings(trace: Uint8Array): Generator<void, ReadonlyMap<strin
   const bytes = Buffer.from(trace.buffer, trace.byteOffset, trace.length);
   const fields = new SpanFields();
   const spansById = new Map<string, SpanInfo>();
+  const mayHavePlaceholders = bytes.includes(placeholderMarker);
   for (let row = 0; row < spanCount; row += 1) {
     if (row % spansPerYield === 0) yield;
-    fields.read(bytes, spans.start[row] as number, spans.end[row] as number);
+    const [start, end] = [spans.start[row] as number, spans.end[row] as number];
+    // A placeholder starts at its first record, so comparing it with its children would report clock skew.
+    if (mayHavePlaceholders && isEncodedPlaceholder(bytes.subarray(start, end))) continue;
+    fields.read(bytes, start, end);
     const { spanIdOffset, parentSpanIdOffset, parentSpanIdLength, startNs } = fields;
     const id = bytes.toString('hex', spanIdOffset, spanIdOffset + 8);
     const parentId = fields.isRoot(bytes)
@@ -217,6 +225,10 @@ function* findSpanWarnings(trace: Uint8Array): Generator<void, ReadonlyMap<strin
   }
   return warnings;
 }
+
+const placeholderMarker = Buffer.from(placeholderKeyValue);
+const isEncodedPlaceholder = (span: Uint8Array): boolean =>
+  readFieldValues(span, attributesTag).some((attribute) => placeholderMarker.equals(attribute));
 
 function readHost(scope: Scope): string {
   const attributes = new Map(decodeResourceAndScope(scope).resource.attributes);

@@ -1,5 +1,6 @@
 /** Describes how two traces differ, per operation: in self time, number of calls, failures and attribute values. */
 import { formatDuration, pluralize } from '../../common/format.ts';
+import { isPlaceholder } from '../../otlp/logs/record-joiner.ts';
 import type { AttributeValue, DecodedSpan } from '../../otlp/read-trace.ts';
 import { computeDurationNs, hasFailed } from '../../otlp/span-outcome.ts';
 import { formatValueAsJson } from '../../otlp/format-value.ts';
@@ -18,7 +19,9 @@ interface OperationTotals {
 const zeroTotals: OperationTotals = { calls: 0, errors: 0, selfNs: 0n };
 
 /** Lists operations with different failure counts first, then those with the largest difference in self time. */
-export function formatTraceDiff(firstSpans: readonly DecodedSpan[], secondSpans: readonly DecodedSpan[]): string {
+export function formatTraceDiff(firstTrace: readonly DecodedSpan[], secondTrace: readonly DecodedSpan[]): string {
+  const firstSpans = firstTrace.filter((span) => !isPlaceholder(span));
+  const secondSpans = secondTrace.filter((span) => !isPlaceholder(span));
   const [firstTotals, secondTotals] = [sumByOperation(firstSpans), sumByOperation(secondSpans)];
   const differences = [...new Set([...firstTotals.keys(), ...secondTotals.keys()])]
     .map((operation) => {

@@ -5,9 +5,12 @@
 import { formatDuration, pluralize } from '../../common/format.ts';
 import { nsPerMs } from '../../common/units.ts';
 import { rankAddress, canHavePeerAddress } from '../../otlp/address-keys.ts';
+import { describeRecord, listRecordEvents } from '../../otlp/logs/describe-records.ts';
+import { isPlaceholder } from '../../otlp/logs/record-joiner.ts';
+import { bodyKey } from '../../otlp/logs/stored-record.ts';
 import { getDistinguishingAddress } from '../../otlp/peer-address.ts';
 import type { DecodedSpan } from '../../otlp/read-trace.ts';
-import { computeDurationNs, hasFailed, describeFailure } from '../../otlp/span-outcome.ts';
+import { computeDurationNs, hasFailed, describeFailure, isExceptionEvent } from '../../otlp/span-outcome.ts';
 import { type SpanTreeEntry, walkTree } from '../../otlp/span-tree.ts';
 import { formatValueAsJson } from '../../otlp/format-value.ts';
 
@@ -18,8 +21,10 @@ const maxSummarizedOperations = 3;
 /** Maximum number of spans that are shown with their attributes. */
 const maxDetailedSpans = 6;
 const maxAttributesInTree = 12;
+const maxRecordsInTree = 3;
 const maxValueLength = 400;
-const maxStackTraceLength = 2_000;
+/** Applies to stack traces and the bodies of log records. */
+const maxLongValueLength = 2_000;
 const maxAttributes = 100;
 const maxEvents = 20;
 /** Number of span ID digits to show. */
@@ -82,7 +87,7 @@ export function formatOutline(spans: readonly DecodedSpan[], rootId = ''): strin
   const rows = buildRows(spans);
   const selectedRows = selectRows(rows);
   const selfTimesNs = computeSelfTimes(spans);
-  const traceStartNs = rows[0]?.span.startTimeUnixNano ?? 0n;
+  const traceStartNs = rows.find(({ span }) => !isPlaceholder(span))?.span.startTimeUnixNano ?? 0n;
   const omittedByAncestor = Map.groupBy(
     rows.filter((row) => !selectedRows.has(row)),
     createAncestorFinder(selectedRows),
@@ -104,8 +109,10 @@ export function formatOutline(spans: readonly DecodedSpan[], rootId = ''): strin
     closeRows(row.depth);
     const indent = '  '.repeat(row.depth);
     lines.push(indent + formatRow(row, traceStartNs, selfTimesNs.get(row.span) ?? 0n, rootId));
-    if (detailedSpans.has(row.span))
-      lines.push(...formatAttributes(row.span.attributes, maxAttributesInTree).map((line) => indent + line));
+    if (detailedSpans.has(row.span)) {
+      const attributeLines = isPlaceholder(row.span) ? [] : formatAttributes(row.span.attributes, maxAttributesInTree);
+      lines.push(...[...attributeLines, ...formatRecords(row.span)].map((line) => indent + line));
+    }
     stack.push(row);
   }
   closeRows(0);
@@ -116,13 +123,30 @@ export function formatOutline(spans: readonly DecodedSpan[], rootId = ''): strin
 
 /**
  * Selects the spans to show with their attributes: the first span, then those where a failure originated, then other
- * failed spans.
+ * failed spans, then placeholders.
  */
 function selectDetailedSpans(rows: readonly Row[]): DecodedSpan[] {
   const failedRows = rows.filter(({ span }) => hasFailed(span));
   const parentsOfFailed = new Set(failedRows.map(({ parent }) => parent));
-  const rowsByPriority = [...rows.slice(0, 1), ...failedRows.filter((row) => !parentsOfFailed.has(row)), ...failedRows];
+  const rowsByPriority = [
+    ...rows.filter(({ span }) => !isPlaceholder(span)).slice(0, 1),
+    ...failedRows.filter((row) => !parentsOfFailed.has(row)),
+    ...failedRows,
+    ...rows.filter(({ span }) => isPlaceholder(span)),
+  ];
   return [...new Set(rowsByPriority.map(({ span }) => span))].slice(0, maxDetailedSpans);
+}
+
+/** Returns lines such as `  log "WARN retry": "the bank is slow"`. */
+function formatRecords(span: DecodedSpan): string[] {
+  const events = listRecordEvents(span);
+  const lines = events.slice(0, maxRecordsInTree).map((event) => {
+    const { title, text } = describeRecord(event);
+    return `  log ${quoteName(title)}${text === '' ? '' : `: ${quoteName(text)}`}`;
+  });
+  return events.length > lines.length
+    ? [...lines, `  … ${pluralize(events.length - lines.length, 'more log record')}`]
+    : lines;
 }
 
 function buildRows(spans: readonly DecodedSpan[]): Row[] {
@@ -144,7 +168,7 @@ function buildRows(spans: readonly DecodedSpan[]): Row[] {
 function selectRows(rows: readonly Row[]): ReadonlySet<Row> {
   const siblingCounts = new Map<string, number>();
   const rankRow = (row: Row): number => {
-    if (hasFailed(row.span)) return 2;
+    if (hasFailed(row.span) || (isPlaceholder(row.span) && row.span.events.some(isExceptionEvent))) return 2;
     const key = `${row.parent?.index ?? ''} ${formatOperation(row.span)}`;
     const count = siblingCounts.get(key) ?? 0;
     siblingCounts.set(key, count + 1);
@@ -175,23 +199,31 @@ const createAncestorFinder =
 
 /** For example, `- checkout "POST /orders" 1.20 s (self 40.0 ms) at +3.00 ms [a1b2c3d4] FAILED: card declined`. */
 function formatRow({ span, hasChildren, depth }: Row, traceStartNs: bigint, selfNs: bigint, rootId: string): string {
+  if (isPlaceholder(span)) return `- ${formatPlaceholder(span)} [${shortenSpanId(span)}]`;
   const durationNs = computeDurationNs(span);
+  const recordCount = listRecordEvents(span).length;
   const parts = [
     `- ${formatOperation(span)}`,
     span.endTimeUnixNano === 0n ? 'not ended' : formatDuration(durationNs),
     ...(hasChildren && selfNs * 10n >= durationNs ? [`(self ${formatDuration(selfNs)})`] : []),
     ...(depth === 0 && span.parentSpanId !== rootId ? ['(parent missing)'] : []),
     `at +${formatDuration(span.startTimeUnixNano - traceStartNs)}`,
+    ...(recordCount === 0 ? [] : [`(${pluralize(recordCount, 'log record')})`]),
     `[${shortenSpanId(span)}]`,
     ...(hasFailed(span) ? [`FAILED: ${toSingleLine(describeFailure(span))}`] : []),
   ];
   return parts.join(' ');
 }
 
+/** For example, `shop (missing span, 2 log records)`. A placeholder has no known start, duration or kind. */
+const formatPlaceholder = ({ resource, name, events }: DecodedSpan): string =>
+  `${toSingleLine(resource.serviceName)} (${toSingleLine(name)}, ${pluralize(events.length, 'log record')})`;
+
 /** For example, `40 more: 38 x db "SELECT" (total 300 ms, max 20 ms), 2 x ...`. */
 function summarizeOmitted(spans: readonly DecodedSpan[]): string {
   const groups = [...Map.groupBy(spans, formatOperation)].toSorted(([, a], [, b]) => b.length - a.length);
   const summaries = groups.slice(0, maxSummarizedOperations).map(([operation, group]) => {
+    if (group.every(isPlaceholder)) return `${group.length} x ${operation}`;
     const durations = group.map(computeDurationNs);
     const maxNs = durations.reduce((longest, ns) => (ns > longest ? ns : longest), 0n);
     return `${group.length} x ${operation} (total ${formatDuration(sumBigInts(durations))}, max ${formatDuration(maxNs)})`;
@@ -209,9 +241,11 @@ export const sumBigInts = (numbers: readonly bigint[]): bigint => numbers.reduce
 export function formatSpanDetails(span: DecodedSpan): string {
   const { resource, scope, attributes, events, links } = span;
   return [
-    `${formatOperation(span)} [${span.spanId}], kind ${kindNames[span.kind] ?? span.kind}, ${formatDuration(computeDurationNs(span))}`,
+    isPlaceholder(span)
+      ? `${formatPlaceholder(span)} [${span.spanId}]`
+      : `${formatOperation(span)} [${span.spanId}], kind ${kindNames[span.kind] ?? span.kind}, ${formatDuration(computeDurationNs(span))}`,
     ...(hasFailed(span) ? [`FAILED: ${toSingleLine(describeFailure(span))}`] : []),
-    ...formatSection('Attributes', formatAttributes(attributes)),
+    ...(isPlaceholder(span) ? [] : formatSection('Attributes', formatAttributes(attributes))),
     ...events
       .slice(0, maxEvents)
       .flatMap((event) =>
@@ -232,7 +266,7 @@ const formatSection = (title: string, lines: readonly string[]): string[] =>
 
 function formatAttributes(attributes: DecodedSpan['attributes'], limit = maxAttributes): string[] {
   const lines = attributes.slice(0, limit).map(([key, value]) => {
-    const maxLength = key === 'exception.stacktrace' ? maxStackTraceLength : maxValueLength;
+    const maxLength = key === 'exception.stacktrace' || key === bodyKey ? maxLongValueLength : maxValueLength;
     return `  ${toSingleLine(key)} = ${truncateWithLength(formatValueAsJson(value), maxLength)}`;
   });
   return attributes.length > limit ? [...lines, `  … ${attributes.length - limit} more`] : lines;

@@ -1,5 +1,7 @@
 /** Marks untrusted text as a quotation in tool output, and paginates long attribute values. */
 import { pluralize } from '../../common/format.ts';
+import { readRecordField } from '../../otlp/logs/describe-records.ts';
+import { bodyKey } from '../../otlp/logs/stored-record.ts';
 import type { DecodedSpan } from '../../otlp/read-trace.ts';
 import { formatValueAsJson } from '../../otlp/format-value.ts';
 import { toSingleLine } from './outline.ts';
@@ -20,7 +22,10 @@ export function formatAttributePage(
   startPosition: number,
 ): string {
   const allAttributes = [...attributes, ...events.flatMap((event) => event.attributes), ...resource.attributes];
-  const value = allAttributes.find(([name]) => name === key)?.[1];
+  // Every log record has the same key, so the later bodies would otherwise be unreachable.
+  const bodies =
+    key === bodyKey ? events.map((event) => readRecordField(event, key)).filter((body) => body !== '') : [];
+  const value = bodies.length > 0 ? bodies.join('\n\n') : allAttributes.find(([name]) => name === key)?.[1];
   if (value === undefined)
     return `The span has no attribute ${toSingleLine(key)}. Call read_trace without "attribute" to list them all.`;
   const text = typeof value === 'string' ? value : formatValueAsJson(value);

@@ -13,6 +13,7 @@ import { limits } from '../../common/limits.ts';
 import { nsPerMs } from '../../common/units.ts';
 import { ConversationReader } from '../../otlp/agents/conversation.ts';
 import { type TurnStep, toTurnSteps } from '../../otlp/agents/turn.ts';
+import { isPlaceholder } from '../../otlp/logs/record-joiner.ts';
 import type { DecodedSpan } from '../../otlp/read-trace.ts';
 import { usageKeys } from '../../query/analysis/agent-usage.ts';
 import type { Query } from '../../query/language/query.ts';
@@ -379,8 +380,10 @@ export function createMcpServer(reads: TraceReadApi, options: McpOptions): McpSe
       if (attribute !== undefined && spanId === undefined)
         throw badRequest('spanId is required when attribute is set.');
       const { spans, notes } = await loadTrace(id, reader);
-      if (spanId === undefined)
-        return [...notes, `${pluralize(spans.length, 'span')}:`, formatOutline(spans)].join('\n');
+      if (spanId === undefined) {
+        const spanCount = spans.filter((span) => !isPlaceholder(span)).length;
+        return [...notes, `${pluralize(spanCount, 'span')}:`, formatOutline(spans)].join('\n');
+      }
       const span = spans.find((candidate) => candidate.spanId.startsWith(spanId.toLowerCase()));
       if (span === undefined) return [...notes, `The trace has no span ${toSingleLine(spanId)}.`].join('\n');
       if (attribute !== undefined) return formatAttributePage(span, attribute, from);
@@ -455,6 +458,8 @@ function formatTraceSummary(
   { traceId, startNs, durationNs, root, spans, errors, services }: TraceSummary,
   turn: TurnOverview | null,
 ): string {
+  if (spans === 0)
+    return `- ${traceId} ${formatIsoTime(startNs)} log records only${turn === null ? '' : formatTurn(turn)}`;
   const name = root === null ? 'no root' : `${toSingleLine(root.service)} ${JSON.stringify(toSingleLine(root.name))}`;
   const names = services.slice(0, 8).map((service) => toSingleLine(service.name));
   return `- ${traceId} ${formatIsoTime(startNs)} ${name} ${formatDuration(durationNs)}, ${pluralize(spans, 'span')}, ${errors} failed${turn === null ? '' : formatTurn(turn)}, services: ${names.join(', ')}${services.length > names.length ? ' …' : ''}`;

@@ -37,6 +37,8 @@ export interface FetchOptions {
   /** The error message for 404, or a function that derives it from the response headers. */
   readonly notFoundMessage?: string | ((headers: Headers) => string);
   readonly accept?: string;
+  /** Additional request headers. */
+  readonly headers?: Readonly<Record<string, string>>;
   /** Sent with POST: bytes unchanged, and anything else as JSON. Without a body or a method, the request is a GET. */
   readonly body?: unknown;
   readonly method?: 'DELETE';
@@ -63,7 +65,7 @@ export async function openResponse(url: string, path: string, options: FetchOpti
   const { signal = AbortSignal.timeout(idleTimeoutMs), notFoundMessage } = options;
   const isBytes = body instanceof Uint8Array;
   const contentType = isBytes ? 'application/octet-stream' : 'application/json';
-  const headers = { ...(await getAuthHeaders(url)), accept };
+  const headers = { ...options.headers, ...(await getAuthHeaders(url)), accept };
   let response: Response;
   try {
     response = await fetch(url + path, {

@@ -4,6 +4,7 @@
  * expired or could not be read from the archive.
  */
 import { type FileFault, parseSkippedHeader } from '../../common/archive-faults.ts';
+import { storedRecordsHeader } from '../../otlp/logs/stored-record.ts';
 import { mergeTraceSync } from '../../otlp/trace-merge.ts';
 import { WireError } from '../../otlp/wire.ts';
 import { CommandError } from '../command.ts';
@@ -26,10 +27,17 @@ export interface FetchedTrace {
 export const formatTraceNotFound = (traceId: string): string =>
   `trace ${traceId} not found: the ID may be wrong, or the trace may have expired or been deleted`;
 
+interface TraceLookup {
+  readonly traceId: string;
+  readonly consistency: string | null;
+  /** Whether the result also contains the trace's log records, in their stored form. */
+  readonly includesRecords: boolean;
+}
+
 /** Throws CommandError, including if the trace is not found. */
 export async function fetchTrace(
   url: string,
-  { traceId, consistency }: { readonly traceId: string; readonly consistency: string | null },
+  { traceId, consistency, includesRecords }: TraceLookup,
 ): Promise<FetchedTrace> {
   let incompleteReason: FetchedTrace['incompleteReason'] = null;
   let lastHeaders = new Headers();
@@ -48,6 +56,7 @@ export async function fetchTrace(
     requestedPaths.add(path);
     const { headers, body } = await fetchResponse(url, path, {
       accept: protobufContentType,
+      headers: includesRecords ? { [storedRecordsHeader]: '1' } : {},
       notFoundMessage,
       idleTimeoutMs,
     });

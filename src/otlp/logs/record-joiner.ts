@@ -3,9 +3,10 @@
  * a joined span is the stored span followed by one `events` field per record.
  *
  * The result depends only on the set of records, not on their order or on duplicates. The web UI shares this file, so
- * it must not use Node.js APIs.
+ * it must not use Node.js APIs, and its top-level calls are marked as pure so that bundles can omit them.
  */
 import { type EncodedField, readFields } from '../encoded-fields.ts';
+import type { DecodedSpan } from '../read-trace.ts';
 import * as spanTags from '../span-tags.ts';
 import type { Scope } from '../walk.ts';
 import { concatBytes, encodeBytesField } from '../wire.ts';
@@ -14,6 +15,9 @@ import { isRecordScope, mayHaveRecords, missingSpanId, withoutRecordMarker } fro
 
 /** The boolean attribute that marks a span that stands in for a missing one. */
 export const placeholderKey = 'quorate.placeholder';
+
+export const isPlaceholder = ({ attributes }: Pick<DecodedSpan, 'attributes'>): boolean =>
+  attributes.some(([key, value]) => key === placeholderKey && value === true);
 
 interface StoredEvent {
   readonly scope: Scope;
@@ -33,10 +37,10 @@ interface SpanRecords {
   hasSpan: boolean;
 }
 
-const noBytes = new Uint8Array(0);
+const noBytes = /* @__PURE__ */ new Uint8Array(0);
 const encodeText = (text: string): Uint8Array => new TextEncoder().encode(text);
 /** A single-byte encoding maps different bytes to different strings. */
-const keyDecoder = new TextDecoder('latin1');
+const keyDecoder = /* @__PURE__ */ new TextDecoder('latin1');
 const toKey = (...parts: readonly Uint8Array[]): string => parts.map((part) => keyDecoder.decode(part)).join('');
 
 const findValue = (fields: readonly EncodedField[], tag: number): Uint8Array =>
@@ -70,7 +74,7 @@ export class RecordJoiner {
     const fields = readFields(record);
     const [traceId, spanId] = [findValue(fields, spanTags.traceIdTag), findValue(fields, spanTags.spanIdTag)];
     const key = toKey(traceId, spanId);
-    const records = this.#spans.get(key) ?? { traceId, spanId, events: new Map(), hasSpan: false };
+    const records = this.#spans.get(key) ?? { traceId, spanId, events: new Map<string, StoredEvent>(), hasSpan: false };
     this.#spans.set(key, records);
     const [time, bytes] = [findValue(fields, spanTags.startTimeTag), findValue(fields, spanTags.eventsTag)];
     const [timeNs, observedNs] = [decodeTime(time), decodeTime(findValue(fields, spanTags.endTimeTag))];
@@ -144,7 +148,7 @@ export class RecordJoiner {
         encodeField(spanTags.nameTag, encodeText(name)),
         encodeTime(spanTags.startTimeTag, first.time),
         encodeTime(spanTags.endTimeTag, last.time),
-        placeholderAttribute,
+        encodeField(spanTags.attributesTag, placeholderKeyValue),
         ...events.map((event) => encodeField(spanTags.eventsTag, encodeEvent(event))),
       ]);
       yield { scope: first.scope, span };
@@ -162,13 +166,11 @@ export function* joinRecords(pages: readonly Uint8Array[]): Generator<void, Uint
   return joinedPages;
 }
 
-const placeholderAttribute = encodeField(
-  spanTags.attributesTag,
-  concatBytes([
-    encodeField(spanTags.keyTag, encodeText(placeholderKey)),
-    encodeField(spanTags.valueTag, Uint8Array.of(spanTags.boolTag, 1)),
-  ]),
-);
+/**
+ * The KeyValue message that marks a placeholder: the 19 bytes of its key, and the value true. It is a literal so that the
+ * viewer for saved traces, which has a size budget, needs no encoder.
+ */
+export const placeholderKeyValue: Uint8Array = /* @__PURE__ */ encodeText(`\x0a\x13${placeholderKey}\x12\x02\x10\x01`);
 
 /**
  * Orders by time. Records with the same time keep the order in which they were observed, because some instrumentations

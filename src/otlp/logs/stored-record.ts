@@ -29,7 +29,7 @@ export const bodyKey = 'log.body';
 export const severityKey = 'log.severity';
 
 /** Stands for the span ID of a record that has only a trace ID. */
-export const missingSpanId: Uint8Array = new Uint8Array(8).fill(0xff);
+export const missingSpanId: Uint8Array = /* @__PURE__ */ new Uint8Array(8).fill(0xff);
 
 /** Tags in a stored record that span-tags.ts does not define. */
 export const storedRecordTags = {

@@ -46,8 +46,13 @@ export function DeleteDialog({ traceId, spanCount, close }: DeleteDialogProps) {
       <form onSubmit={(event) => void submit(event)}>
         <h2>Delete trace?</h2>
         <p>
-          This deletes {spanCount === 1 ? 'the only span' : `all ${pluralize(spanCount, 'span')}`} of this trace from
-          every node and from the archive. It cannot be undone.
+          This deletes{' '}
+          {spanCount === 0
+            ? 'the log records'
+            : spanCount === 1
+              ? 'the only span'
+              : `all ${pluralize(spanCount, 'span')}`}{' '}
+          of this trace from every node and from the archive. It cannot be undone.
         </p>
         <code class="quiet">{traceId}</code>
         <label>

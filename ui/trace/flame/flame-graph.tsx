@@ -2,13 +2,12 @@
 import { useEffect, useMemo, useRef } from 'preact/hooks';
 import { prepareCanvas, createFrameScheduler } from '../../charts/canvas.ts';
 import { getRangeLength } from '../../charts/range.ts';
-import { formatDuration } from '../../format.ts';
 import { MinimapView } from '../minimap-view.tsx';
 import { usePointer } from '../use-pointer.ts';
 import { getRowElementId } from '../row-elements.ts';
 import { type VisualizationProps, noVisibleSpansMessage } from '../waterfall-view.tsx';
 import { type Scene, describeRow } from '../scene.ts';
-import { noIndex, formatSpanLabel } from '../trace.ts';
+import { noIndex, formatSpanDuration, formatSpanLabel } from '../trace.ts';
 import { useTraceShortcuts } from '../use-trace-shortcuts.ts';
 import { useScene } from '../use-scene.ts';
 import { drawRuler } from '../waterfall.ts';
@@ -83,7 +82,7 @@ export function FlameGraph({ state, onLeave }: VisualizationProps) {
     const hit = findBoxUnderPointer(event);
     if (!(event.currentTarget instanceof HTMLElement) || trace === undefined) return;
     event.currentTarget.title =
-      hit === null ? '' : `${formatSpanLabel(trace, hit.span)}\n${formatDuration(trace.durationNs[hit.span] ?? 0)}`;
+      hit === null ? '' : `${formatSpanLabel(trace, hit.span)}\n${formatSpanDuration(trace, hit.span)}`;
   };
   return (
     <div class="waterfall" style={{ '--names': '0px' }}>

@@ -1,6 +1,7 @@
 /** Lists the attributes of a span, event, link or resource, one per line where they fit. */
 import './values.css';
 import { useMemo, useState } from 'preact/hooks';
+import { bodyKey } from '../../../src/otlp/logs/stored-record.ts';
 import { replaceParameters } from '../../router.ts';
 import { copyToClipboard } from '../../shell/clipboard.ts';
 import type { DisplayAttribute } from '../span-details.ts';
@@ -41,9 +42,10 @@ export function AttributeList({ title, attributes, pattern, links, isShownWhenEm
 /** Number of attributes shown initially. Nearly all spans have fewer, but agent spans can have 10,000. */
 const initialAttributeCount = 200;
 
-/** Sorts by key, with stack traces first because they matter most in a failed span. */
+/** Sorts by key, with the body of a log record and stack traces first because they matter most. */
 function filterAndSort(attributes: readonly DisplayAttribute[], pattern: RegExp | null): DisplayAttribute[] {
-  const getSortKey = ({ key }: DisplayAttribute): string => `${/stack_?trace$/i.test(key) ? 0 : 1}${key}`;
+  const getSortKey = ({ key }: DisplayAttribute): string =>
+    `${key === bodyKey ? 0 : /stack_?trace$/i.test(key) ? 1 : 2}${key}`;
   return attributes
     .filter(({ key, value }) => pattern === null || pattern.test(`${key} ${value}`))
     .toSorted((a, b) => (getSortKey(a) < getSortKey(b) ? -1 : 1));

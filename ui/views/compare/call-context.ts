@@ -18,7 +18,7 @@ export interface CallContext extends ComparedTrace {
 export function buildCallContext({ trace, path }: ComparedTrace, { span, callCount }: CallStats): CallContext {
   const hasCall = callCount > 0;
   const parentSpan = trace.parent[span] as number;
-  const topSpan = hasCall && parentSpan !== noIndex ? parentSpan : span;
+  const topSpan = hasCall && trace.isPlaceholder[parentSpan] === 0 ? parentSpan : span;
   const visible = new Uint8Array(trace.count);
   for (let ancestor = topSpan; ancestor !== noIndex; ancestor = trace.parent[ancestor] as number) visible[ancestor] = 1;
   for (const expandedSpan of new Set([topSpan, span]))

@@ -36,6 +36,16 @@ export function CompareView({ path }: ViewProps) {
         <p class="quiet appears">Loading traces…</p>
       </div>
     );
+  const emptyIndex = [a.loaded, b.loaded].findIndex(({ trace }) => trace.spanCount === 0);
+  if (emptyIndex !== -1)
+    return (
+      <div class="page">
+        <PageHeader
+          breadcrumb={<a href={`/ui/trace/${ids[0]}`}>← Back to trace A</a>}
+          title={`Trace ${emptyIndex === 0 ? 'A' : 'B'} has no spans to compare.`}
+        />
+      </div>
+    );
   return (
     <Comparison ids={ids} a={a.loaded} b={b.loaded}>
       <DifferenceExplanation

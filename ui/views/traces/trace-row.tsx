@@ -128,7 +128,7 @@ export function TraceRow({ trace, getBarWidth, isCurrent, isMarked, latencyRank,
       <a href={`/ui/trace/${traceId}`}>
         <StartTime startNs={startNs} zone={zone} />
         {root === null ? (
-          <span class="origin quiet truncate">No root span</span>
+          <span class="origin quiet truncate">{spanCount === 0 ? 'Log records only' : 'No root span'}</span>
         ) : (
           <ServiceCell service={root.service} />
         )}{' '}

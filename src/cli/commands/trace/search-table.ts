@@ -65,7 +65,7 @@ export class SearchTable {
       errors === 0 ? '-' : String(errors),
     );
     if (errors > 0) cells.push(this.#colorize('red', cells.pop() ?? ''));
-    cells.push(this.#renderRootCell(root));
+    cells.push(this.#renderRootCell(trace));
     if (this.#servicesWidth > 0) {
       const otherServices = services.map(([name]) => name).filter((name) => name !== root?.service);
       cells.push(
@@ -87,10 +87,11 @@ export class SearchTable {
     ];
   }
 
-  #renderRootCell(root: TraceOverview['root']): string {
+  #renderRootCell({ root, spans }: TraceOverview): string {
+    const missingRootLabel = spans === 0 ? '(log records only)' : '(no root span)';
     const service = root === null ? '' : sanitizeForTerminal(root.service);
     const text = truncateToWidth(
-      root === null ? '(no root span)' : `${service} ${sanitizeForTerminal(root.name)}`,
+      root === null ? missingRootLabel : `${service} ${sanitizeForTerminal(root.name)}`,
       this.#rootWidth,
     );
     const pad = this.#servicesWidth === 0 ? '' : ' '.repeat(Math.max(0, this.#rootWidth - getDisplayWidth(text)));

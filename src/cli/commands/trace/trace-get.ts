@@ -1,12 +1,15 @@
-/** `quorate trace get`: prints one trace as a tree, or as OTLP JSON. */
+/** `quorate trace get`: prints one trace as a tree, or its spans or log records as OTLP JSON. */
 import { describeFaults } from '../../../common/archive-faults.ts';
 import { countShorterThan } from '../../../common/duration-histogram.ts';
 import { formatPercentileRank, minBaselineCalls } from '../../../common/format.ts';
 import type { OperationBaseline } from '../../../common/api-types.ts';
 import { traceGetSettings } from '../../../config/command-flags.ts';
-import { streamTracesJson } from '../../../otlp/json/json-encode.ts';
+import { streamLogsJson, streamTracesJson } from '../../../otlp/json/json-encode.ts';
+import { isPlaceholder, joinRecords } from '../../../otlp/logs/record-joiner.ts';
+import { restoreLogs } from '../../../otlp/logs/restore-logs.ts';
 import { iterateSpans, type DecodedSpan } from '../../../otlp/read-trace.ts';
 import { invalidTraceIdMessage, extractTraceId } from '../../../otlp/trace-id.ts';
+import { runSync } from '../../../platform/executor.ts';
 import { formatQuery } from '../../../query/language/format-query.ts';
 import { spanKinds } from '../../../query/language/keywords.ts';
 import { formatQueryString } from '../../client/trace-pages.ts';
@@ -32,7 +35,7 @@ export const traceGet = defineCommand({
     const argument = String(argv['trace-id']);
     const traceId = extractTraceId(argument);
     if (traceId === null) throw new CommandError(`${JSON.stringify(argument)} ${invalidTraceIdMessage}`);
-    await showTrace(url, { traceId, consistency, format: json ? 'json' : format });
+    await showTrace(url, { traceId, consistency, format: json && format === 'tree' ? 'json' : format });
   },
 });
 
@@ -40,30 +43,36 @@ export interface ShowTraceOptions {
   /** 32 hex digits. */
   readonly traceId: string;
   readonly consistency: 'linearizable' | 'stale' | null;
-  readonly format: 'tree' | 'json';
+  readonly format: 'tree' | 'json' | 'logs';
 }
 
 /**
  * Fetches and prints a trace. Sets the exit code to 1 if part of the archive could not be read. Throws CommandError.
  */
 export async function showTrace(url: string, { traceId, consistency, format }: ShowTraceOptions): Promise<void> {
-  const { trace, incompleteReason, skippedFiles } = await fetchTrace(url, { traceId, consistency });
+  const { trace, incompleteReason, skippedFiles } = await fetchTrace(url, {
+    traceId,
+    consistency,
+    includesRecords: format !== 'json',
+  });
   const message =
     skippedFiles.length > 0
       ? `Part of this trace may be missing: ${describeFaults(skippedFiles)}. ${archiveRepairHint}`
       : incompleteReason && incompleteMessages[incompleteReason];
   if (incompleteReason === 'archive') process.exitCode = 1;
-  if (format === 'json') {
-    if (await printAll(streamTracesJson(trace))) await printAll(['\n']);
+  if (format !== 'tree') {
+    const chunks = format === 'json' ? streamTracesJson(trace) : streamLogsJson(runSync(restoreLogs(trace)));
+    if (await printAll(chunks)) await printAll(['\n']);
     // Written to stderr, because programs parse stdout.
     if (message !== null) process.stderr.write(`${message}\n`);
     return;
   }
   const color = shouldUseColor(process.stdout);
   const width = process.stdout.columns ?? defaultWidth;
-  const tree = renderTrace(trace, { width, color });
+  const [joinedTrace = trace] = runSync(joinRecords([trace]));
+  const tree = renderTrace(joinedTrace, { width, color });
   await printAll([`${tree}\n`]);
-  const comparison = await compareWithBaseline(url, trace, consistency);
+  const comparison = await compareWithBaseline(url, joinedTrace, consistency);
   await printAll([comparison === null ? '' : `\n${comparison}\n`, message === null ? '' : `\n${message}\n`]);
 }
 
@@ -105,7 +114,8 @@ function findEarliestRoot(trace: Uint8Array): DecodedSpan | null {
   let root: DecodedSpan | null = null;
   for (const span of iterateSpans(trace)) {
     const isRoot = /^0*$/.test(span.parentSpanId) || span.parentSpanId === span.spanId;
-    if (isRoot && (root === null || span.startTimeUnixNano < root.startTimeUnixNano)) root = span;
+    if (isRoot && !isPlaceholder(span) && (root === null || span.startTimeUnixNano < root.startTimeUnixNano))
+      root = span;
   }
   return root;
 }

@@ -1,11 +1,15 @@
 /**
  * Renders a trace as text: a tree of spans, each with its service, its duration and a bar on a shared timeline. Every
- * span is shown exactly once, even if its parent is missing or the parent links form a cycle.
+ * span is shown exactly once, even if its parent is missing or the parent links form a cycle. Log records are listed
+ * below their span. A placeholder for a missing span has no duration, and is not counted.
  */
 import { formatDuration, pluralize } from '../../../common/format.ts';
 import { nsPerMs } from '../../../common/units.ts';
 import { statusCode } from '../../../otlp/constants.ts';
+import { describeRecord, listRecordEvents } from '../../../otlp/logs/describe-records.ts';
+import { isPlaceholder } from '../../../otlp/logs/record-joiner.ts';
 import { type Attributes, type DecodedSpan, iterateSpans } from '../../../otlp/read-trace.ts';
+import { isExceptionEvent } from '../../../otlp/span-outcome.ts';
 import { walkTree } from '../../../otlp/span-tree.ts';
 import { formatZonedTime } from '../../output/local-time.ts';
 import { sanitizeForTerminal, getDisplayWidth, truncateToWidth, createColorizer } from '../../output/terminal-text.ts';
@@ -22,22 +26,14 @@ const serviceColors = ['cyan', 'green', 'yellow', 'blue', 'magenta'] as const;
 const minLabelColumns = 20;
 /** Branches deeper than this are not indented further. */
 const maxIndentDepth = 24;
+const maxRecordsPerSpan = 5;
 
 type TreeSpan = Readonly<ReturnType<typeof toTreeSpan>>;
 
-function toTreeSpan({
-  resource,
-  traceId,
-  spanId,
-  parentSpanId,
-  name,
-  status,
-  events,
-  links,
-  ...otherFields
-}: DecodedSpan) {
+function toTreeSpan(span: DecodedSpan) {
+  const { resource, traceId, spanId, parentSpanId, name, status, events, links } = span;
   const isError = status.code === statusCode.error;
-  const exception = events.find((event) => event.name === 'exception');
+  const exception = events.find(isExceptionEvent);
   const message = status.message || getStringAttribute(exception?.attributes ?? [], 'exception.message');
   return {
     service: getStringAttribute(resource.attributes, 'service.name') ?? 'unknown service',
@@ -46,13 +42,26 @@ function toTreeSpan({
     // Some SDKs set the parent ID of a root span to all zeros, or to its own ID.
     parentSpanId: /^0*$/.test(parentSpanId) || parentSpanId === spanId ? '' : parentSpanId,
     name,
-    startNs: otherFields.startTimeUnixNano,
-    endNs: otherFields.endTimeUnixNano,
+    startNs: span.startTimeUnixNano,
+    endNs: span.endTimeUnixNano,
     isError,
     errorMessage: isError ? (message ?? '') : '',
     events: events.length,
     links: links.length,
+    isPlaceholder: isPlaceholder(span),
+    recordLines: formatRecords(span),
   };
+}
+
+/** Returns lines such as `· WARN retry: the bank is slow`. */
+function formatRecords(span: DecodedSpan): string[] {
+  const events = listRecordEvents(span);
+  const lines = events.slice(0, maxRecordsPerSpan).map((event) => {
+    const { title, text } = describeRecord(event);
+    return `· ${sanitizeForTerminal(`${title}${text === '' ? '' : `: ${text}`}`.replaceAll(/\s+/g, ' '))}`;
+  });
+  const omittedCount = events.length - lines.length;
+  return omittedCount === 0 ? lines : [...lines, `· ${pluralize(omittedCount, 'more log record')} (see --format logs)`];
 }
 
 function getStringAttribute(attributes: Attributes, name: string): string | undefined {
@@ -62,19 +71,21 @@ function getStringAttribute(attributes: Attributes, name: string): string | unde
 
 /** `trace` is TracesData bytes. */
 export function renderTrace(trace: Uint8Array, { width, color }: TreeOptions): string {
-  const spans = Array.from(iterateSpans(trace), toTreeSpan);
-  const [firstSpan] = spans;
+  const treeSpans = Array.from(iterateSpans(trace), toTreeSpan);
+  const spans = treeSpans.filter((span) => !span.isPlaceholder);
+  const timedSpans = spans.length === 0 ? treeSpans : spans;
+  const [firstSpan] = timedSpans;
   if (firstSpan === undefined) return 'The trace is empty.';
   const colorize = createColorizer(color);
-  const startNs = spans.reduce((min, span) => (span.startNs < min ? span.startNs : min), firstSpan.startNs);
+  const startNs = timedSpans.reduce((min, span) => (span.startNs < min ? span.startNs : min), firstSpan.startNs);
   // An open span has no end time, so the timeline ends at the latest start or end of any span.
-  const endNs = spans.reduce((max, { startNs: from, endNs: to }) => maxBigInt(max, from, to), startNs);
+  const endNs = timedSpans.reduce((max, { startNs: from, endNs: to }) => maxBigInt(max, from, to), startNs);
   const services = [...new Set(spans.map(({ service }) => service))].toSorted();
   const colorsByService = new Map(
     services.map((service, index) => [service, serviceColors[index % serviceColors.length] ?? 'cyan']),
   );
 
-  const rows = [...layOutTree(spans)].map((branch) => ({ ...branch, label: formatLabel(branch) }));
+  const rows = [...layOutTree(treeSpans)].map((branch) => ({ ...branch, label: formatLabel(branch) }));
   const labelWidth = rows.reduce((max, { label }) => Math.max(max, getDisplayWidth(label)), 0);
   const reservedBarColumns = Math.max(minBarColumns, width >> 2);
   const maxLabelColumns = Math.max(minLabelColumns, width - durationColumns - reservedBarColumns - 4);
@@ -90,21 +101,26 @@ export function renderTrace(trace: Uint8Array, { width, color }: TreeOptions): s
       colorize('dim', text.slice(0, branch.length)) +
       colorize(serviceColor, text.slice(branch.length, nameOffset)) +
       (span.isError ? colorize('red', name) : name);
+    const recordLines = span.recordLines.map((record) =>
+      colorize('dim', truncateToWidth(continuation + record, width)),
+    );
+    if (span.isPlaceholder) return [colorize('yellow', truncateToWidth(label, width)), ...recordLines];
     const padding = ' '.repeat(Math.max(0, labelColumns - getDisplayWidth(text)));
     const line = `${coloredLabel}${padding}  ${(span.endNs === 0n ? 'open' : formatDuration(span.endNs - span.startNs)).padStart(durationColumns)}`;
     const { offset, bar } = layOutBar(span, startNs, endNs, Math.max(1, barColumns));
     const renderedBar =
       barColumns < minBarColumns ? '' : `  ${' '.repeat(offset)}${colorize(span.isError ? 'red' : serviceColor, bar)}`;
-    if (!span.isError) return [line + renderedBar];
+    if (!span.isError) return [line + renderedBar, ...recordLines];
     return [
       line + renderedBar,
       colorize('red', truncateToWidth(`${continuation}✗ ${sanitizeForTerminal(span.errorMessage) || 'error'}`, width)),
+      ...recordLines,
     ];
   });
   const errorCount = spans.filter(({ isError }) => isError).length;
   const summary = [
     pluralize(spans.length, 'span'),
-    pluralize(services.length, 'service'),
+    ...(services.length === 0 ? [] : [pluralize(services.length, 'service')]),
     ...(errorCount === 0 ? [] : [pluralize(errorCount, 'error')]),
     formatDuration(endNs - startNs),
     `from ${formatTime(startNs)}`,
@@ -116,6 +132,7 @@ const maxBigInt = (...values: bigint[]): bigint => values.reduce((max, value) =>
 
 /** Returns a label such as `└─ checkout  place order (2 events, 1 link)`. */
 function formatLabel({ span, branch }: TreeRow): string {
+  if (span.isPlaceholder) return `${sanitizeForTerminal(span.service)}  (${sanitizeForTerminal(span.name)})`;
   const isOrphan = span.parentSpanId !== '' && branch === '';
   const notes = [
     span.events === 0 ? '' : pluralize(span.events, 'event'),

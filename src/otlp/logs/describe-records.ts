@@ -1,0 +1,32 @@
+/** Summarizes the log records of a joined span (record-joiner.ts) for text output. */
+import { formatAttributeValue } from '../format-value.ts';
+import type { DecodedEvent, DecodedSpan } from '../read-trace.ts';
+import { describeException } from '../span-outcome.ts';
+import { isPlaceholder } from './record-joiner.ts';
+import { bodyKey, severityKey } from './stored-record.ts';
+
+export interface RecordDescription {
+  /** The severity and the event name, such as `ERROR db.client.operation.exception`. */
+  readonly title: string;
+  /** The body, followed by the exception. A structured body is formatted as JSON. It can be empty or have many lines. */
+  readonly text: string;
+}
+
+/** Returns the events that have a body or a severity, and all events of a placeholder, which has no other content. */
+export const listRecordEvents = (span: Pick<DecodedSpan, 'attributes' | 'events'>): readonly DecodedEvent[] =>
+  isPlaceholder(span)
+    ? span.events
+    : span.events.filter(({ attributes }) => attributes.some(([key]) => key === bodyKey || key === severityKey));
+
+export function describeRecord(event: DecodedEvent): RecordDescription {
+  const [severity, body] = [readRecordField(event, severityKey), readRecordField(event, bodyKey)];
+  const exception = describeException(event, [body]);
+  return {
+    title: `${severity} ${event.name}`.trim(),
+    text: body === '' || exception === '' ? body + exception : `${body} (${exception})`,
+  };
+}
+
+/** Returns the record's body or severity, which follows any attribute of the client that has the same key. */
+export const readRecordField = ({ attributes }: DecodedEvent, fieldKey: typeof bodyKey | typeof severityKey): string =>
+  formatAttributeValue(attributes.findLast(([key]) => key === fieldKey)?.[1] ?? null);
