@@ -142,8 +142,8 @@ describe('POST /v1/traces', () => {
       '/opentelemetry.proto.collector.trace.v1.TraceService/Export',
       'send traces to /v1/traces, or use port GRPC for gRPC',
     ],
-    ['/v1/metrics', 'stores traces only: set OTEL_METRICS_EXPORTER=none OTEL_LOGS_EXPORTER=none'],
-    ['/v1/logs', 'stores traces only'],
+    ['/v1/metrics', 'stores traces only: set OTEL_METRICS_EXPORTER=none'],
+    ['/v1/traces/v1/logs', 'send log records to /v1/logs'],
   ])(
     'responds to an export to %s with the correct endpoint, in the encoding of the request',
     async (path, expected) => {

@@ -1,5 +1,6 @@
 /** Log records on a real node: which are stored, and how each API presents them. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { GrpcClient } from '../support/grpc-client.ts';
 import { buildLogsExport, type JsonLogRecord, postLogs, sendLogs } from '../support/json-logs.ts';
 import { deriveSpanId, deriveTraceId, getJson, sendSpans, toNs } from '../support/json-spans.ts';
 import { TestNode } from './test-node.ts';
@@ -162,6 +163,9 @@ describe('exports', () => {
     try {
       const response = await postLogs(other.url, [exception]);
       expect([response.status, await response.text()]).toEqual([404, expect.stringContaining('--logs off')]);
+      const client = new GrpcClient(other.grpcAddress);
+      const path = '/opentelemetry.proto.collector.logs.v1.LogsService/Export';
+      expect((await client.call(path, Buffer.alloc(0)).finally(() => client.close())).code).toBe(12);
     } finally {
       await other.stop();
     }

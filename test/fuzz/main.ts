@@ -19,7 +19,7 @@ const targets: Readonly<Record<TargetName, () => Promise<Target>>> = {
   logs: async () => (await import('./targets/logs.ts')).logsTarget,
 };
 /** Each target's share of the total time. The protobuf walker gets the most, because it parses untrusted input. */
-const timeShares: Readonly<Record<TargetName, number>> = { wire: 0.5, json: 0.2, merge: 0.15, frames: 0.15 };
+const timeShares: Readonly<Record<TargetName, number>> = { wire: 0.4, json: 0.2, merge: 0.1, frames: 0.15, logs: 0.15 };
 /** The number of inputs between checks of the clock. */
 const batchSize = 500;
 

@@ -65,7 +65,7 @@ function generateData(random: SeededRandom): { readonly spans: NaiveSpan[]; read
         const item = { traceId, spanId: span.spanId, timeUnixNano: String(startNs + delayNs), eventName, attributes };
         for (let copy = random.pick([1, 1, 2]); copy > 0; copy -= 1) exports.push({ signal: 'logs', resource, item });
       }
-      spans.push({ ...span, events, resource, scope: {} } as NaiveSpan);
+      spans.push({ ...span, events, resource, scope: {} });
     }
   }
   return { spans, exports };

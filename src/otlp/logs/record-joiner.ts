@@ -74,7 +74,12 @@ export class RecordJoiner {
     const fields = readFields(record);
     const [traceId, spanId] = [findValue(fields, spanTags.traceIdTag), findValue(fields, spanTags.spanIdTag)];
     const key = toKey(traceId, spanId);
-    const records = this.#spans.get(key) ?? { traceId, spanId, events: new Map<string, StoredEvent>(), hasSpan: false };
+    const records: SpanRecords = this.#spans.get(key) ?? {
+      traceId,
+      spanId,
+      events: new Map<string, StoredEvent>(),
+      hasSpan: false,
+    };
     this.#spans.set(key, records);
     const [time, bytes] = [findValue(fields, spanTags.startTimeTag), findValue(fields, spanTags.eventsTag)];
     const [timeNs, observedNs] = [decodeTime(time), decodeTime(findValue(fields, spanTags.endTimeTag))];

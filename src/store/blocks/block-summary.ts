@@ -53,8 +53,8 @@ export interface SpanTimes {
 }
 
 /** Returns the two numbers to store for a range. The empty range is stored as 1, 0. */
-export const toStoredRange = ({ min, max }: TimeRange): [number, number] => (min > max ? [1, 0] : [min, max]);
-export const fromStoredRange = (min: number, max: number): TimeRange => (min > max ? emptyTimeRange : { min, max });
+const toStoredRange = ({ min, max }: TimeRange): [number, number] => (min > max ? [1, 0] : [min, max]);
+const fromStoredRange = (min: number, max: number): TimeRange => (min > max ? emptyTimeRange : { min, max });
 export const isEmptyRange = ({ min, max }: TimeRange): boolean => min > max;
 
 /** Encodes each range as two u64. */

@@ -100,14 +100,10 @@ describe('Export', () => {
 
   test('returns UNIMPLEMENTED for an unknown method, and explains how to disable other signals', async () => {
     expect((await client.call('/some.Service/Call', Buffer.alloc(0))).code).toBe(12);
-    for (const service of [
-      'metrics.v1.MetricsService',
-      'logs.v1.LogsService',
-      'profiles.v1development.ProfilesService',
-    ])
+    for (const service of ['metrics.v1.MetricsService', 'profiles.v1development.ProfilesService'])
       expect(await client.call(`/opentelemetry.proto.collector.${service}/Export`, Buffer.alloc(0))).toMatchObject({
         code: 12,
-        message: expect.stringContaining('OTEL_METRICS_EXPORTER=none OTEL_LOGS_EXPORTER=none'),
+        message: expect.stringContaining('OTEL_METRICS_EXPORTER=none'),
       });
   });
 

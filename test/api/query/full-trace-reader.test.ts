@@ -1,7 +1,7 @@
 /** Log records are joined to their spans across the pages of a lookup. */
 import { expect, test } from 'vitest';
 import { FullTraceReader } from '../../../src/api/query/full-trace-reader.ts';
-import { limits } from '../../../src/common/limits.ts';
+import { type Limits, limits } from '../../../src/common/limits.ts';
 import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
 import { type DecodedSpan, decodeTrace } from '../../../src/otlp/read-trace.ts';
 import { buildLogsExport, type JsonLogRecord, type PlainAttributes, toKeyValues } from '../../support/json-logs.ts';
@@ -17,7 +17,8 @@ type Export = { readonly id: string; readonly exceptions?: readonly PlainAttribu
 async function readJoined(
   exports: readonly Export[],
 ): Promise<{ readonly pageCount: number; readonly spans: DecodedSpan[] }> {
-  const cluster = new StoreCluster({ tuning: { lookupBlocksMax: 1 } });
+  const tuning: Partial<Limits> = { lookupBlocksMax: 1 };
+  const cluster = new StoreCluster({ tuning });
   await cluster.start(...cluster.nodes);
   await cluster.waitUntilCaughtUp();
   const store = cluster.nodes[0].runningStore;

@@ -115,7 +115,7 @@ const buildSdkSnippet = ({ url, hasToken }: Receiver): string =>
     `export OTEL_EXPORTER_OTLP_TRACES_ENDPOINT=${url}/v1/traces`,
     'export OTEL_EXPORTER_OTLP_TRACES_PROTOCOL=http/protobuf',
     ...(hasToken ? ['export OTEL_EXPORTER_OTLP_HEADERS=authorization=Bearer%20TOKEN'] : []),
-    'export OTEL_METRICS_EXPORTER=none OTEL_LOGS_EXPORTER=none',
+    'export OTEL_METRICS_EXPORTER=none',
   ].join('\n');
 
 const buildCollectorSnippet = ({ url, hasToken }: Receiver): string =>
