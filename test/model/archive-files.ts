@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { zstdDecompressSync } from 'node:zlib';
 import { parquetMetadata, parquetReadObjects } from 'hyparquet';
 import type { SeededRandom } from '../support/seeded-random.ts';
+import { toItemId } from './workload.ts';
 
 export interface ArchiveFile {
   readonly path: string;
@@ -12,7 +13,8 @@ export interface ArchiveFile {
   readonly epoch: string;
   /** The index of the last entry of that cluster's log that the file covers. */
   readonly lastIndex: number;
-  readonly spanIds: readonly string[];
+  /** The spans or records in the file (see `toItemId`). */
+  readonly itemIds: readonly string[];
 }
 
 const compressors = { ZSTD: (input: Uint8Array): Uint8Array => zstdDecompressSync(input) };
@@ -33,7 +35,7 @@ export class ArchiveDirectory {
 
   /** Returns the Parquet files, ordered by retention rule and then by age. */
   async list(): Promise<ArchiveFile[]> {
-    const names = globSync('spans/**/*.parquet', { cwd: this.path }).toSorted();
+    const names = globSync('{spans,logs}/**/*.parquet', { cwd: this.path }).toSorted();
     const files = await Promise.all(names.map(async (name) => this.#cache.get(name) ?? this.#read(name)));
     return files.filter((file) => file !== null);
   }
@@ -61,13 +63,18 @@ export class ArchiveDirectory {
     const bytes = readIfExists(path);
     if (bytes === null) return null;
     const rows = await readColumn(bytes, 'SpanId');
-    const [, epoch = '', lastIndex] = /\/([\da-f]{8})-\d+-(\d+)/.exec(name) ?? [];
+    const [, epoch = '', lastIndex] = /\/(?:logs-)?([\da-f]{8})-\d+-(\d+)/.exec(name) ?? [];
     const file = {
       path,
-      filterPath: join(this.path, name.replace(/^spans(.*)\.parquet$/, 'filters$1.filter')),
+      filterPath: join(this.path, name.replace(/^(?:spans|logs)(.*)\.parquet$/, 'filters$1.filter')),
       epoch,
       lastIndex: Number(lastIndex),
-      spanIds: rows.map(({ SpanId: id }) => (id instanceof Uint8Array ? Buffer.from(id).toString() : String(id))),
+      itemIds: rows.map(({ SpanId: id }) =>
+        toItemId({
+          spanId: id instanceof Uint8Array ? Buffer.from(id).toString() : String(id),
+          isRecord: name.startsWith('logs/'),
+        }),
+      ),
     };
     this.#cache.set(name, file);
     return file;

@@ -9,14 +9,17 @@ import { findStoredKeywords } from '../support/stored-bytes.ts';
 import { check, type Context, formatResponse, waitUntil } from './context.ts';
 import { type Cell, isRunning } from './deployment.ts';
 import type { ModelSpan } from './model.ts';
-import { formatTrace, isRedacted, listSecrets } from './workload.ts';
+import { formatTrace, isRedacted, listSecrets, recordKey, toItemId } from './workload.ts';
 
 interface OtlpSpan {
   readonly spanId: string;
+  /** Only in a log record. */
+  readonly body?: { readonly stringValue?: string };
   readonly attributes?: readonly { readonly key: string; readonly value: { readonly stringValue?: string } }[];
 }
 
 interface OtlpTrace {
+  readonly resourceLogs?: readonly { readonly scopeLogs: readonly { readonly logRecords: readonly OtlpSpan[] }[] }[];
   readonly resourceSpans?: readonly { readonly scopeSpans: readonly { readonly spans: readonly OtlpSpan[] }[] }[];
 }
 
@@ -25,16 +28,19 @@ interface ClusterStatus {
   readonly lastIndex: number;
   readonly appliedIndex: number;
   readonly members: readonly { readonly id: string; readonly uncopied: { readonly spans: number } | null }[];
-  readonly archive: { readonly archivedTo: number } | null;
+  readonly archive: { readonly archivedTo: number; readonly holdsBack: boolean } | null;
 }
 
-const formatSpan = ({ traceId, spanId, service, storedHour }: ModelSpan): string =>
-  `span ${spanId} of ${formatTrace(traceId)} (${service}, stored in hour ${storedHour})`;
+const formatSpan = ({ traceId, spanId, service, storedHour, isRecord }: ModelSpan): string =>
+  `${isRecord ? 'record of ' : ''}span ${spanId} of ${formatTrace(traceId)} (${service}, stored in hour ${storedHour})`;
 
-function checkAttributes({ configuration }: Context, span: ModelSpan, { attributes = [] }: OtlpSpan): void {
+function checkAttributes({ configuration }: Context, span: ModelSpan, { attributes = [], body }: OtlpSpan): void {
+  if (span.isRecord && !configuration.redactsPrompts)
+    check(body?.stringValue === span.marker, `${formatSpan(span)} is served with the body ${JSON.stringify(body)}`);
   for (const [key, sent] of Object.entries(span.attributes)) {
     const served = attributes.find((attribute) => attribute.key === key)?.value.stringValue;
-    if (isRedacted(key, configuration)) check(served !== sent, `${formatSpan(span)}: ${key} is served unredacted`);
+    if (isRedacted(key, span, configuration))
+      check(served !== sent, `${formatSpan(span)}: ${key} is served unredacted`);
     else
       check(
         served === sent,
@@ -44,11 +50,16 @@ function checkAttributes({ configuration }: Context, span: ModelSpan, { attribut
 }
 
 /** If `service` is not null, reads as a client that is restricted to that service. */
-async function compareTrace(context: Context, traceId: string, service: 'payment' | null): Promise<string | null> {
+async function compareTrace(
+  context: Context,
+  traceId: string,
+  service: 'payment' | null,
+  readsRecords: boolean,
+): Promise<string | null> {
   const { configuration, corruption, deployment, model } = context;
   const client = service === null ? 'admin' : 'payment-admin';
-  const response = await deployment.request(`/api/v1/traces/${traceId}`, { client });
-  const lookup = `the lookup of ${formatTrace(traceId)} at ${deployment.url}`;
+  const response = await deployment.request(`/api/v1/traces/${traceId}${readsRecords ? '/logs' : ''}`, { client });
+  const lookup = `the lookup of ${readsRecords ? 'the records of ' : ''}${formatTrace(traceId)} at ${deployment.url}`;
   const isAffected = corruption?.affects(traceId) === true;
   if (response.status !== 200 && response.status !== 404) {
     // For a restricted client, the trace ID is masked in the file name of a held copy.
@@ -58,9 +69,16 @@ async function compareTrace(context: Context, traceId: string, service: 'payment
     return mentionsCorruptFile ? null : `${lookup} fails with ${formatResponse(response)}`;
   }
 
-  const { resourceSpans = [] } = JSON.parse(response.text) as OtlpTrace;
-  const served = resourceSpans.flatMap(({ scopeSpans }) => scopeSpans.flatMap(({ spans }) => spans));
-  const spans = model.spans.filter((span) => span.traceId === traceId && span.service === (service ?? span.service));
+  const { resourceSpans = [], resourceLogs = [] } = JSON.parse(response.text) as OtlpTrace;
+  const served = readsRecords
+    ? resourceLogs.flatMap(({ scopeLogs }) => scopeLogs.flatMap(({ logRecords }) => logRecords))
+    : resourceSpans.flatMap(({ scopeSpans }) => scopeSpans.flatMap(({ spans }) => spans));
+  const spans = model.spans.filter(
+    (span) =>
+      span.traceId === traceId &&
+      span.service === (service ?? span.service) &&
+      (span.isRecord === true) === readsRecords,
+  );
   for (const { spanId } of served)
     check(
       spans.some((span) => span.spanId === spanId),
@@ -84,14 +102,22 @@ async function compareTrace(context: Context, traceId: string, service: 'payment
   return pending;
 }
 
-/** Compares a search for all traces, with or without the archive. */
-export async function compareSearch(context: Context, includesArchive: boolean): Promise<string | null> {
+/** Compares a search for all traces and one for all traces with log records, with or without the archive. */
+export const compareSearch = async (context: Context, includesArchive: boolean): Promise<string | null> =>
+  (await compareSearchFor(context, includesArchive, false)) ?? compareSearchFor(context, includesArchive, true);
+
+async function compareSearchFor(
+  context: Context,
+  includesArchive: boolean,
+  findsRecords: boolean,
+): Promise<string | null> {
   const { configuration, deployment, model } = context;
+  const isSought = ({ isRecord }: ModelSpan): boolean => (isRecord === true) === findsRecords;
   const returnedIds = new Set<string>();
-  const search = `a search ${includesArchive ? 'of the archive' : 'of the log'} at ${deployment.url}`;
+  const search = `a search ${findsRecords ? 'for records ' : ''}${includesArchive ? 'of the archive' : 'of the log'} at ${deployment.url}`;
   for (let after: string | null = ''; after !== null;) {
     const query = `limit=1000${includesArchive ? '&archive=true' : ''}${after && `&after=${encodeURIComponent(after)}`}`;
-    const response = await deployment.request(`/api/v1/traces?${query}`);
+    const response = await deployment.request(`/api/v1/traces?${query}${findsRecords ? `&q=${recordKey}%3D*` : ''}`);
     if (response.status !== 200) return `${search} fails with ${formatResponse(response)}`;
     const page = JSON.parse(response.text) as { traces: { traceId: string }[]; next: string | null };
     for (const { traceId } of page.traces) returnedIds.add(traceId);
@@ -101,7 +127,7 @@ export async function compareSearch(context: Context, includesArchive: boolean):
     check(!model.deleted.has(traceId), `${search} returns the deleted trace ${formatTrace(traceId)}`);
   const isAffected = (traceId: string): boolean => context.corruption?.affects(traceId) === true;
   const missing = model
-    .listTraces((span) => span.state === 'stored' && (includesArchive || span.isInLog))
+    .listTraces((span) => isSought(span) && span.state === 'stored' && (includesArchive || span.isInLog))
     .find((traceId) => !returnedIds.has(traceId) && !(includesArchive && isAffected(traceId)));
   if (missing !== undefined) {
     const pending = `${search} does not return ${formatTrace(missing)}`;
@@ -109,7 +135,7 @@ export async function compareSearch(context: Context, includesArchive: boolean):
     return pending;
   }
   const allowed = model.listTraces(
-    (span) => span.state !== 'expired' && (includesArchive || model.isWithinRetention(span)),
+    (span) => isSought(span) && span.state !== 'expired' && (includesArchive || model.isWithinRetention(span)),
   );
   const extra = [...returnedIds].find((traceId) => !allowed.includes(traceId) && !isAffected(traceId));
   return extra === undefined ? null : `${search} returns the expired trace ${formatTrace(extra)}`;
@@ -140,7 +166,9 @@ export async function compareReads(context: Context): Promise<string | null> {
   const { configuration, model } = context;
   const results: (string | null)[] = [];
   for (const service of configuration.hasAuth ? [null, 'payment' as const] : [null])
-    for (const traceId of model.listTraces()) results.push(await compareTrace(context, traceId, service));
+    for (const traceId of model.listTraces())
+      for (const readsRecords of [false, true])
+        results.push(await compareTrace(context, traceId, service, readsRecords));
   results.push(await compareSearch(context, false), await compareHolds(context));
   return results.find((pending) => pending !== null) ?? null;
 }
@@ -167,26 +195,37 @@ export async function waitForReplication(context: Context): Promise<void> {
     });
 }
 
-/** The Parquet files must contain every span from an earlier hour, and no deleted or expired span. */
+/** Retention waits for the archive only after the leader has started it, which takes a moment in a new cluster. */
+export async function waitForArchiveStart(context: Context): Promise<void> {
+  const { configuration, deployment } = context;
+  if (!configuration.hasArchive) return;
+  for (const cell of deployment.cells)
+    await waitUntil(context, async () => {
+      const status = await readStatus(context, deployment.getCellUrl(cell));
+      return status?.archive?.holdsBack === true ? null : `cell ${cell.name} has not started its archive`;
+    });
+}
+
+/** The Parquet files must contain every span and record from an earlier hour, and none that is deleted or expired. */
 export async function compareArchiveFiles(context: Context): Promise<string | null> {
   const { configuration, corruption, deployment, model } = context;
   if (!configuration.hasArchive) return null;
   const [written, recorded] = [new Set<string>(), new Set<string>()];
   for (const cell of deployment.cells) {
     const archivedTo = (await readStatus(context, deployment.getCellUrl(cell)))?.archive?.archivedTo ?? 0;
-    for (const { spanIds, epoch, lastIndex } of await cell.archive.list())
-      for (const spanId of spanIds) {
-        written.add(spanId);
-        if (lastIndex <= archivedTo || cell.archive.inheritedEpochs.has(epoch)) recorded.add(spanId);
+    for (const { itemIds, epoch, lastIndex } of await cell.archive.list())
+      for (const itemId of itemIds) {
+        written.add(itemId);
+        if (lastIndex <= archivedTo || cell.archive.inheritedEpochs.has(epoch)) recorded.add(itemId);
       }
   }
   for (const span of model.spans) {
-    const { archive, spanId, state, traceId } = span;
+    const { archive, state, traceId } = span;
     // The log can outlive the archive, and a hold can be placed after the file has expired.
     const isDue = state === 'stored' && archive !== null && model.hour < archive.keptUntilHour;
-    if (isDue && !recorded.has(spanId)) return `${formatSpan(span)} is not in the archive`;
+    if (isDue && !recorded.has(toItemId(span))) return `${formatSpan(span)} is not in the archive`;
     const mustBeGone = (state === 'deleted' || state === 'expired') && corruption?.affects(traceId) !== true;
-    if (mustBeGone && written.has(spanId)) return `the ${state} ${formatSpan(span)} is in the archive`;
+    if (mustBeGone && written.has(toItemId(span))) return `the ${state} ${formatSpan(span)} is in the archive`;
   }
   return null;
 }

@@ -1,6 +1,7 @@
 /**
  * The reference model: what a deployment must contain, according to the manual. It has no notion of nodes, cells or
- * files, because every configuration gives the same guarantees. Time is counted in whole hours.
+ * files, because every configuration gives the same guarantees. Log records follow the same rules as spans, so
+ * they are listed among them. Time is counted in whole hours.
  */
 import type { Configuration } from './configurations.ts';
 import type { Span } from './workload.ts';

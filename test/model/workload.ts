@@ -1,8 +1,11 @@
-/** The spans that the model-based test exports, and the conditions by which it deletes them. */
+/** The spans and log records that the model-based test exports, and the conditions by which it deletes them. */
 import type { SeededRandom } from '../support/seeded-random.ts';
 import type { Configuration } from './configurations.ts';
 
+/** A span or a log record. The same guarantees apply to both. */
 export interface Span {
+  /** A record has the ID and the service of its span, which may never be sent. A span has at most one record. */
+  readonly isRecord?: true;
   readonly traceId: string;
   readonly spanId: string;
   readonly service: string;
@@ -10,6 +13,13 @@ export interface Span {
   /** A random word that occurs in this span only. It identifies the span's data in files. */
   readonly marker: string;
 }
+
+/** Distinguishes a record from its span. */
+export const toItemId = ({ spanId, isRecord }: { readonly spanId: string; readonly isRecord?: boolean }): string =>
+  isRecord === true ? `record of ${spanId}` : spanId;
+
+/** Every record has this attribute, and no span does. No redaction rule removes it. */
+export const recordKey = 'error.type';
 
 const services = ['payment', 'cart', 'search'];
 const users = ['user-ada', 'user-bob', 'user-eve'];
@@ -44,19 +54,43 @@ export function drawSpan(random: SeededRandom, traceId: string): Span {
   return { ...span, attributes };
 }
 
+export function drawRecord(random: SeededRandom, { traceId, spanId, service }: Span): Span {
+  const { marker, attributes } = drawSpan(random, traceId);
+  return { isRecord: true, traceId, spanId, service, marker, attributes: { ...attributes, [recordKey]: 'yes' } };
+}
+
 /** Whether the original value of this attribute must never be stored. */
-export function isRedacted(key: string, { redactsAttributes, redactsPrompts }: Configuration): boolean {
-  return (redactsAttributes && ['user.id', 'password'].includes(key)) || (redactsPrompts && promptKeys.includes(key));
+export function isRedacted(
+  key: string,
+  { isRecord }: Span,
+  { redactsAttributes, redactsPrompts }: Configuration,
+): boolean {
+  // Every log record is filtered like a GenAI span.
+  const isPrompt = promptKeys.includes(key) || (isRecord === true && ['invoice', 'password', 'body'].includes(key));
+  return (redactsAttributes && ['user.id', 'password'].includes(key)) || (redactsPrompts && isPrompt);
 }
 
 /** Returns the values of the span that must never be stored. */
-export const listSecrets = ({ attributes }: Span, configuration: Configuration): string[] =>
-  Object.entries(attributes).flatMap(([key, value]) => (isRedacted(key, configuration) ? [value] : []));
+export const listSecrets = (span: Span, configuration: Configuration): string[] =>
+  Object.entries(span.attributes).flatMap(([key, value]) => (isRedacted(key, span, configuration) ? [value] : []));
 
-/** Returns an OTLP JSON export request. */
+const toList = (attributes: Span['attributes']): object[] =>
+  Object.entries(attributes).map(([key, stringValue]) => ({ key, value: { stringValue } }));
+
+/** Returns an OTLP JSON export request for logs. */
+export const toLogsRequest = (records: readonly Span[], nowMs: number): object => ({
+  resourceLogs: records.map(({ traceId, spanId, service, attributes, marker }) => {
+    const eventName = 'gen_ai.operation.name' in attributes ? 'gen_ai.user.message' : 'audit';
+    const content = { eventName, body: { stringValue: marker }, attributes: toList(attributes) };
+    return {
+      resource: { attributes: toList({ 'service.name': service }) },
+      scopeLogs: [{ logRecords: [{ traceId, spanId, timeUnixNano: `${nowMs - 5}000000`, ...content }] }],
+    };
+  }),
+});
+
+/** Returns an OTLP JSON export request for traces. */
 export function toExportRequest(spans: readonly Span[], nowMs: number): object {
-  const toList = (attributes: Span['attributes']): object[] =>
-    Object.entries(attributes).map(([key, stringValue]) => ({ key, value: { stringValue } }));
   const times = { startTimeUnixNano: `${nowMs - 10}000000`, endTimeUnixNano: `${nowMs}000000` };
   return {
     resourceSpans: spans.map(({ traceId, spanId, service, attributes }) => ({

@@ -7,6 +7,7 @@ import { compareArchiveFiles, compareReads, waitForGateway, waitForReplication }
 import { check, checkSuccess, type Context, waitUntil } from '../context.ts';
 import { isRunning } from '../deployment.ts';
 import type { ModelSpan } from '../model.ts';
+import { toItemId } from '../workload.ts';
 import { deleteById } from './deletion.ts';
 import { waitForArchivingAndExpiry, skipTime } from './traces.ts';
 
@@ -52,20 +53,20 @@ export async function corruptArchiveFile(context: Context): Promise<void> {
     deployment.cells.map(async (cell) => (await cell.archive.list()).map((file) => ({ cell, file }))),
   );
   const candidates = lists.flat().flatMap(({ cell, file }) => {
-    const spans = model.spans.filter(({ spanId, state }) => state === 'stored' && file.spanIds.includes(spanId));
+    const spans = model.spans.filter((item) => item.state === 'stored' && file.itemIds.includes(toItemId(item)));
     const isKept = ({ archive, traceId }: ModelSpan): boolean =>
       file.path.includes('/keep=hold/') ? model.holds.has(traceId) : model.hour < (archive?.keptUntilHour ?? 0);
-    return spans.filter(isKept).map((span) => ({ cell, file, span }));
+    return spans.filter(isKept).map((item) => ({ cell, file, item }));
   });
   if (candidates.length === 0) return context.describe('(no file)');
-  const archivedOnly = candidates.filter(({ span }) => !span.isInLog);
-  const { cell, file } = random.pick(archivedOnly.length > 0 ? archivedOnly : candidates);
+  const archivedOnly = candidates.filter(({ item }) => !item.isInLog);
+  const { cell, file, item: chosen } = random.pick(archivedOnly.length > 0 ? archivedOnly : candidates);
   const target = random.pick(['value', 'value', 'file', 'filter'] as const);
   const path = target === 'filter' ? file.filterPath : file.path;
   const original = readIfExists(path);
   if (original === null) return context.describe('(no file)');
 
-  const silentBit = target === 'value' ? await findSilentFlip(original, random) : null;
+  const silentBit = target === 'value' && !chosen.isRecord ? await findSilentFlip(original, random) : null;
   const bit = silentBit ?? random.below(8 * original.length);
   writeFileSync(path, flipBit(original, bit));
   context.describe(`bit ${bit} of ${basename(path)} in cell ${cell.name}`);
@@ -73,7 +74,7 @@ export async function corruptArchiveFile(context: Context): Promise<void> {
     `flipped bit in ${silentBit !== null ? 'a value' : target === 'filter' ? 'a filter' : 'a Parquet file'}`,
   );
   // Without the file's filter, a node cannot rule out that the file contains any given trace.
-  const traceIds = model.listTraces(({ spanId }) => file.spanIds.includes(spanId));
+  const traceIds = model.listTraces((item) => file.itemIds.includes(toItemId(item)));
   context.corruption = { path, original, affects: (traceId) => target === 'filter' || traceIds.includes(traceId) };
 
   await waitUntil(context, () => compareReads(context));

@@ -3,7 +3,15 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { compareArchiveFiles, compareReads, compareSearch, waitForReplication } from '../checks.ts';
 import { check, checkStatus, checkSuccess, type Context, formatResponse, waitUntil } from '../context.ts';
-import { drawSpan, drawTraceId, formatTrace, type Span, toExportRequest } from '../workload.ts';
+import {
+  drawRecord,
+  drawSpan,
+  drawTraceId,
+  formatTrace,
+  type Span,
+  toExportRequest,
+  toLogsRequest,
+} from '../workload.ts';
 
 export const holdsPath = '/api/v1/cluster/holds';
 
@@ -16,25 +24,29 @@ const clockStepsHours = [1, 1, 3, 3, 3, 3, 12 * 24, 12 * 24, 12 * 24, 500 * 24];
 export const drawNewTrace = ({ model, random }: Context, offset = 0): string =>
   drawTraceId(random, model.listTraces().length + offset + 1);
 
-/** Exports the spans in one request, and retries as an OTLP exporter does. */
+/** Exports the spans, or the records, in one request, and retries as an OTLP exporter does. */
 export async function send(context: Context, spans: readonly Span[], url: string): Promise<void> {
   const { deployment, model } = context;
-  const body = toExportRequest(spans, deployment.nowMs);
+  const isLogs = spans[0]?.isRecord === true;
+  const body = (isLogs ? toLogsRequest : toExportRequest)(spans, deployment.nowMs);
   const deleted = spans.filter(({ traceId }) => model.deleted.has(traceId)).length;
   await waitUntil(context, async () => {
-    const response = await deployment.request('/v1/traces', { url, body, client: 'writer' });
+    const response = await deployment.request(isLogs ? '/v1/logs' : '/v1/traces', { url, body, client: 'writer' });
     if (response.status === 503 || response.status === 0) return `the export fails with ${formatResponse(response)}`;
     checkStatus(response, 200, 'export');
-    const { partialSuccess } = JSON.parse(response.text) as { partialSuccess?: { rejectedSpans?: string } };
-    const rejected = Number(partialSuccess?.rejectedSpans ?? 0);
-    check(rejected === deleted, `${deleted} spans belong to deleted traces, but the response is ${response.text}`);
+    const { partialSuccess } = JSON.parse(response.text) as { partialSuccess?: Record<string, string> };
+    const rejected = Number(partialSuccess?.[isLogs ? 'rejectedLogRecords' : 'rejectedSpans'] ?? 0);
+    check(rejected === deleted, `${deleted} items belong to deleted traces, but the response is ${response.text}`);
     return null;
   });
-  if (deleted > 0) context.cover('export to a deleted trace');
+  if (deleted > 0) context.cover(`export of ${isLogs ? 'records' : 'spans'} to a deleted trace`);
   model.export(spans);
 }
 
-/** Sends spans of new and existing traces in two requests, so that a trace can be split across cells. */
+/**
+ * Sends spans of new and existing traces in two requests, so that a trace can be split across cells. Log records follow
+ * for new and old spans, and sometimes for a trace without spans.
+ */
 export async function exportSpans(context: Context): Promise<void> {
   const { configuration, deployment, model, random } = context;
   const existingIds = model.listTraces();
@@ -43,15 +55,28 @@ export async function exportSpans(context: Context): Promise<void> {
   // With per-service retention rules, only the gateway can keep a trace in one cell. Otherwise the test picks the
   // cells, so that runs are reproducible.
   const isRouted = deployment.cells.length === 1 || Object.keys(configuration.keepDays).length > 1;
-  for (const isFirst of [true, false]) {
-    const spans = traceIds.filter(() => isFirst || random.below(3) > 0).map((traceId) => drawSpan(random, traceId));
+  for (const round of ['first', 'second', 'records'] as const) {
+    const spans =
+      round === 'records'
+        ? drawRecords(context)
+        : traceIds.filter(() => round === 'first' || random.below(3) > 0).map((traceId) => drawSpan(random, traceId));
     const cell = isRouted || random.below(4) === 0 ? null : random.pick(deployment.cells);
     if (spans.length === 0) continue;
     const names = spans.map(({ traceId, service }) => `${formatTrace(traceId)}:${service}`);
-    context.describe(`[${names.join(' ')}]${cell === null ? '' : ` to cell ${cell.name}`}`);
+    context.describe(
+      `${round === 'records' ? 'records ' : ''}[${names.join(' ')}]${cell === null ? '' : ` to cell ${cell.name}`}`,
+    );
     await send(context, spans, cell === null ? deployment.url : deployment.getCellUrl(cell));
   }
   if (configuration.mode === 'ap') await waitForReplication(context);
+}
+
+function drawRecords(context: Context): Span[] {
+  const { model, random } = context;
+  const usedIds = new Set(model.spans.filter(({ isRecord }) => isRecord).map(({ spanId }) => spanId));
+  const owners: Span[] = model.spans.filter(({ spanId }) => !usedIds.has(spanId) && random.below(3) === 0).slice(-3);
+  if (random.below(2) === 0) owners.push(drawSpan(random, drawNewTrace(context)));
+  return owners.map((span) => drawRecord(random, span));
 }
 
 /** Moves the clock of the model and the deployment, without waiting for the work that becomes due. */
@@ -77,9 +102,12 @@ export async function waitForArchivingAndExpiry(context: Context): Promise<void>
   });
   await deployment.setClock(model.hour, minutes + 1.1);
   for (const span of model.spans) {
-    if (span.state === 'expired') context.cover('span expired');
+    const kind = span.isRecord ? 'record' : 'span';
+    if (span.state === 'expired') context.cover(`${kind} expired`);
     if (span.state !== 'stored' || span.archive === null || span.isInLog) continue;
-    context.cover(model.hour < span.archive.keptUntilHour ? 'span only in the archive' : 'span kept only by a hold');
+    context.cover(
+      model.hour < span.archive.keptUntilHour ? `${kind} only in the archive` : `${kind} kept only by a hold`,
+    );
   }
 }
 
@@ -136,8 +164,8 @@ export async function prove(context: Context): Promise<void> {
   const proof = await save('proof', 'trace', 'prove', traceId);
   const result = await deployment.run('proof', 'verify', proof, '--checkpoint', checkpoint);
   checkSuccess(result, 'proof verify');
-  const spans = model.spans.filter((span) => span.traceId === traceId).length;
-  const spansInProof = result.stdout.match(/\bwork\b/g)?.length;
+  const spans = model.spans.filter((span) => span.traceId === traceId && !span.isRecord).length;
+  const spansInProof = result.stdout.match(/\bwork\b/g)?.length ?? 0;
   check(spansInProof === spans, `the proof shows ${spansInProof} of ${spans} spans: ${result.stdout}`);
 }
 
