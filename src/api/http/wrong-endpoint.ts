@@ -26,16 +26,15 @@ export function noSuchPathError(
   const path = url.replace(/\?.*/s, '').slice(0, 200);
   // Not logged: by default, every SDK sends these signals once a minute, and logs the response itself.
   const signal = /\/(metrics|logs|profiles)\/?$/.exec(path)?.[1];
-  if (signal === 'logs' && ingestPipeline?.acceptsLogs === true)
-    return new QuorateError('no-such-path', `no route for ${method} ${path}: send log records to /v1/logs`);
-  if (signal !== undefined) return new QuorateError('no-such-path', describeUnsupportedSignal(signal));
+  const isStoredLogs = signal === 'logs' && ingestPipeline?.acceptsLogs === true;
+  if (signal !== undefined && !isStoredLogs) return new QuorateError('no-such-path', describeUnsupportedSignal(signal));
   const message = `no route for ${method} ${path}`;
   if (method !== 'POST')
     return new QuorateError('no-such-path', `${message}: to read a trace, use /api/v1/traces/TRACE_ID`);
   if (path.startsWith('/api/'))
     return new QuorateError('no-such-path', `${message}: see ${getManualPagePath('http')} for the available routes`);
   const isGrpc = path.includes('/opentelemetry.proto.');
-  const hint = `${message}: send traces to /v1/traces${isGrpc ? `, or use port ${ports.grpc} for gRPC` : ''}`;
+  const hint = `${message}: send ${isStoredLogs ? 'log records to /v1/logs' : 'traces to /v1/traces'}${isGrpc ? `, or use port ${ports.grpc} for gRPC` : ''}`;
   warnings.warn(ip, hint);
   return new QuorateError('no-such-path', hint);
 }

@@ -48,7 +48,7 @@ const recordRoutes = (message: unknown): void => {
 
 beforeAll(async () => {
   // The backends are empty stubs, so a request that bypasses the authorizer gets a different response.
-  const stubs = { tls: null, archive: {}, store: {}, ingestPipeline: {}, json: {} };
+  const stubs = { tls: null, archive: {}, store: {}, ingestPipeline: { acceptsLogs: true }, json: {} };
   const warnings = new ClientWarnings({ clock, logger });
   const ports = { http: 4318, grpc: 4317 };
   const audit = new AuditLog({ clock, logger });
@@ -85,6 +85,7 @@ test('every route and gRPC method declares the expected role', () => {
     .map(({ method, url: path, config }) => [`${Array.isArray(method) ? 'any' : method} ${path}`, config?.role]);
   expect(Object.fromEntries(roles)).toEqual({
     'any /v1/traces': 'write',
+    'any /v1/logs': 'write',
     'any /v1/*': 'open',
     'GET /': 'open',
     'GET /ui': 'open',
@@ -92,6 +93,7 @@ test('every route and gRPC method declares the expected role', () => {
     'GET /trace/:traceId': 'open',
     'GET /api/v1/traces': 'read',
     'GET /api/v1/traces/:traceId': 'read',
+    'GET /api/v1/traces/:traceId/logs': 'read',
     'GET /api/v1/events': 'read',
     'GET /api/v1/tail': 'read',
     'GET /api/v1/traces/histogram': 'read',
@@ -199,6 +201,7 @@ test('every route and gRPC method declares the expected role', () => {
   });
   expect(methodRoles).toEqual({
     '/opentelemetry.proto.collector.trace.v1.TraceService/Export': 'write',
+    '/opentelemetry.proto.collector.logs.v1.LogsService/Export': 'write',
     '/grpc.health.v1.Health/Check': 'open',
     '/grpc.health.v1.Health/Watch': 'open',
     '/jaeger.api_v3.QueryService/GetServices': 'read',

@@ -95,7 +95,7 @@ describe('a non-empty export without spans', () => {
       `"batches" was ignored; ${advice}`,
     ],
     ['a missing nesting level', { version: 1, resourceSpans: [{ spans: [span] }] }, `"spans" was ignored; ${advice}`],
-    ['logs', { resourceLogs: [{}] }, 'it contained logs, but Quorate stores only traces; send logs to another backend'],
+    ['logs', { resourceLogs: [{}] }, 'it contained logs; send them to /v1/logs'],
     [
       'metrics',
       { resourceMetrics: [{}] },

@@ -107,6 +107,9 @@ const archiveVerificationRoute = 'GET /api/v1/cluster/archive/verification';
 /** This data contains no changes to detect. See test/service/changes/change-service.test.ts. */
 const changeRoutes = ['GET /api/v1/changes'];
 
+/** This data contains no log records. See log-record-restrictions.test.ts. */
+const logRoutes = ['GET /api/v1/traces/:traceId/logs'];
+
 /** Served from the `--prices` file. */
 const priceRoutes = ['GET /api/v1/prices'];
 
@@ -133,6 +136,7 @@ test('this file covers every route that requires the read role', () => {
     ...allSpansRoutes,
     archiveVerificationRoute,
     ...changeRoutes,
+    ...logRoutes,
     ...priceRoutes,
     ...archiveSizeRoutes,
     ...permissionRoutes,

@@ -112,8 +112,8 @@ interface Receiver {
 const buildSdkSnippet = ({ url, hasToken }: Receiver): string =>
   [
     'export OTEL_SERVICE_NAME=my-service',
-    `export OTEL_EXPORTER_OTLP_TRACES_ENDPOINT=${url}/v1/traces`,
-    'export OTEL_EXPORTER_OTLP_TRACES_PROTOCOL=http/protobuf',
+    `export OTEL_EXPORTER_OTLP_ENDPOINT=${url}`,
+    'export OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf',
     ...(hasToken ? ['export OTEL_EXPORTER_OTLP_HEADERS=authorization=Bearer%20TOKEN'] : []),
     'export OTEL_METRICS_EXPORTER=none',
   ].join('\n');
