@@ -17,6 +17,7 @@ const config: KnipConfig = {
     'cluster/*.ts!',
     'bench/main.ts',
     'bench/failover.ts',
+    'bench/log-records.ts',
     'bench/hidden-faults/detect-in-ui.ts',
     'bench/hidden-faults/detect-in-api.ts',
     'bench/profiling/profile.ts',

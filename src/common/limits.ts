@@ -571,6 +571,7 @@ export const documentedLimits = [
   'stopPermitMs',
   'stopPatienceMs',
   'clockToleranceMs',
+  'joinedRecordBytesMax',
 ] as const satisfies readonly (keyof Limits)[];
 
 /** The limits that tests override with smaller values. */

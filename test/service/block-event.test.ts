@@ -43,7 +43,7 @@ test("builds the same event from a large block's summary as from its spans", () 
   const { payload } = builder.seal(1, 1_797_000_000_000);
   const block = new BlockReader(payload, codec);
   expect(block.hasSummary).toBe(true);
-  const entry = { index: asIndex(7), timeMs: 1_797_000_000_000 } as Entry;
+  const entry = { index: asIndex(7), timeMs: 1_797_000_000_000, payload } as Entry;
   const name = { id: '00000000-7', source: '/clusters/1' };
   const job = readBlockEvent(entry, block, name);
   let yields = 0;

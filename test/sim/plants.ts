@@ -123,8 +123,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'an upload that is retried after a deletion reuses the name of the first attempt',
     from: 'rule J4',
     file: 'src/archive/file-name.ts',
-    find: '${formatIndex(last)}${formatRevisionSuffix(purgedThrough)}',
-    replace: '${formatIndex(last)}',
+    find: '${range}${formatRevisionSuffix(cleanTo)}',
+    replace: '${range}',
     caughtBy: ['V4'],
   },
   {
