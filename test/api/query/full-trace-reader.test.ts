@@ -18,7 +18,7 @@ async function readJoined(
   exports: readonly Export[],
 ): Promise<{ readonly pageCount: number; readonly spans: DecodedSpan[] }> {
   const tuning: Partial<Limits> = { lookupBlocksMax: 1 };
-  const cluster = new StoreCluster({ tuning });
+  const cluster = new StoreCluster({ logVerifyBytes: 1, tuning });
   await cluster.start(...cluster.nodes);
   await cluster.waitUntilCaughtUp();
   const store = cluster.nodes[0].runningStore;
