@@ -29,6 +29,8 @@ import {
   type Stage,
 } from './ast.ts';
 import { selectRecords, toProjection } from './field-projection.ts';
+import { valueTag } from '../../otlp/span-tags.ts';
+import { WireReader } from '../../otlp/wire.ts';
 
 const noSpan: SpanCondition = { kind: 'or', operands: [] };
 
@@ -293,12 +295,26 @@ function readSpanAttribute(
   for (let index = (spanAttributeCount ?? 0) - 1; index >= 0; index -= 1) {
     const start = attributes.start[index] as number;
     const length = bytes[start + 1] as number;
-    // The key has an unusual encoding, so fall back to a full decode.
-    if (bytes[start] !== keyTag || length >= 0x80) return findAttributeValue(decodeStoredSpan(span).attributes, name);
+    // The attribute has an unusual encoding, such as a second key, so fall back to a full decode.
+    if (
+      bytes[start] !== keyTag ||
+      length >= 0x80 ||
+      !isSingleValue(bytes, start + 2 + length, attributes.end[index] as number)
+    )
+      return findAttributeValue(decodeStoredSpan(span).attributes, name);
     if (length === key.length && hasBytesAt(key, bytes, start + 2))
       return decodeAttributeValue(bytes, start, attributes.end[index] as number);
   }
   return spanAttributeCount === null || key.length >= 0x80
     ? findAttributeValue(decodeStoredSpan(span).attributes, name)
     : undefined;
+}
+
+/** Whether bytes[start, end) of a validated KeyValue is exactly one `value` field. */
+function isSingleValue(bytes: Uint8Array, start: number, end: number): boolean {
+  if (start === end || bytes[start] !== valueTag) return false;
+  const firstByte = bytes[start + 1] as number;
+  if (firstByte < 0x80) return start + 2 + firstByte === end;
+  const reader = new WireReader(bytes, start + 1, end);
+  return reader.readLength() === end - reader.offset;
 }
