@@ -87,7 +87,7 @@ parameters = { "path.traceId" = "${traceIds[0]}", "path.service" = "frontend", "
 
 # For a log index that the node has not reached, these return 503 with the code not-ready, so that the caller retries.
 [[operations]]
-include-operation-id = ["getDigest", "downloadLog", "getTrace"]
+include-operation-id = ["getDigest", "downloadLog", "getTrace", "getTraceLogs"]
 checks.not_a_server_error.expected-statuses = ["2xx", "4xx", "503"]
 `;
 }
