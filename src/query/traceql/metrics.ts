@@ -185,7 +185,8 @@ function createSpanMeasurer({
       const fieldValue = expand(context)
         .map((expanded) => evaluateExpression(field, expanded))
         .find((candidate) => candidate !== undefined);
-      return { name, value: fieldValue, type: field.type };
+      // 0 and -0 share a series, whose label must not depend on which of them is scanned first.
+      return { name, value: fieldValue === 0 ? 0 : fieldValue, type: field.type };
     });
     return { value, labels, weight: isExtrapolated ? computeAdjustedCount(context.span.traceState) : 1 };
   };
