@@ -64,6 +64,8 @@ export interface NodeContext {
   readonly logger: Logger;
   readonly limits: Limits;
   readonly retention: RetentionLimits;
+  /** Whether this node archives the log. */
+  readonly hasArchive: boolean;
   /** The age at which entries are packed, or null if packing is off. */
   readonly packAfterMs: number | null;
   readonly formats: FormatRange;

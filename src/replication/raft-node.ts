@@ -52,6 +52,8 @@ export interface RaftNodeOptions extends LogGroupStarterOptions {
   readonly limits?: ClientLimits;
   /** The retention policy. By default, nothing expires. */
   readonly retention?: RetentionLimits;
+  /** Whether this node archives the log. */
+  readonly hasArchive?: boolean;
   /** The age at which entries are packed, or null to turn packing off. Defaults to the value in `limits`. */
   readonly packAfterMs?: number | null;
   /** The free disk space below which the node accepts no data. Defaults to the values in `limits`. */
@@ -114,6 +116,7 @@ export class RaftNode {
       logger,
       limits: { ...limits, ...options.limits, ...options.tuning },
       retention: options.retention ?? { ageMs: null, bytes: null },
+      hasArchive: options.hasArchive ?? false,
       packAfterMs: options.packAfterMs === undefined ? limits.packAfterMs : options.packAfterMs,
       formats: options.formats ?? supportedFormatLevels,
       self: toReplicaId(node, incarnation),

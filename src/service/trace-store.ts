@@ -173,7 +173,7 @@ export class TraceStore {
    * rejects with a message for the operator.
    */
   static async open(options: TraceStoreOptions): Promise<TraceStore> {
-    const node = await RaftNode.open(options);
+    const node = await RaftNode.open({ ...options, hasArchive: (options.archive ?? null) !== null });
     const store = new TraceStore(node, options);
     await node.start(store.#ingest);
     store.archive.start();

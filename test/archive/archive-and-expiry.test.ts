@@ -108,3 +108,27 @@ test.each([
     (await cluster.scheduler.complete(cluster.leader?.runningStore.archive.loadFiles() ?? Promise.resolve([]))) ?? [];
   expect(files[1]?.first).toBe((files[0]?.last ?? 0) + 1);
 });
+
+test('a leader with an archive trims nothing before it has begun archiving', async () => {
+  const worker = new MemoryWorker();
+  const cluster = new StoreCluster({
+    logVerifyBytes: 1e6,
+    archive: { location: 'memory', settings, worker },
+    retention: { ageMs: 2_000, bytes: null },
+    // The archiver first sees a leader long after the spans are old enough to expire.
+    tuning: { trimEveryMs: 500, retentionWindowBytesMin: 500, archiveAroundMs: 1_000, archiveLookMs: 20_000 },
+  });
+  await cluster.start(...cluster.nodes);
+  await cluster.waitUntilCaughtUp();
+  for (let trace = 1; trace <= 5; trace += 1) {
+    await cluster.write(cluster.nodes[0], [trace]);
+    await cluster.runFor(1_000);
+  }
+  await cluster.runFor(5_000);
+  expect(cluster.leader?.runningStore.archive.status).toMatchObject({ holdsBack: false });
+  expect(cluster.leader?.runningStore.cluster.status.retention.trimmedTo).toBe(0);
+
+  await cluster.runFor(120_000);
+  expect([...worker.files.values()].flat()).toHaveLength(5);
+  expect(cluster.leader?.runningStore.cluster.status.retention.trimmedTo).toBeGreaterThan(0);
+});

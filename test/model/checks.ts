@@ -195,17 +195,6 @@ export async function waitForReplication(context: Context): Promise<void> {
     });
 }
 
-/** Retention waits for the archive only after the leader has started it, which takes a moment in a new cluster. */
-export async function waitForArchiveStart(context: Context): Promise<void> {
-  const { configuration, deployment } = context;
-  if (!configuration.hasArchive) return;
-  for (const cell of deployment.cells)
-    await waitUntil(context, async () => {
-      const status = await readStatus(context, deployment.getCellUrl(cell));
-      return status?.archive?.holdsBack === true ? null : `cell ${cell.name} has not started its archive`;
-    });
-}
-
 /** The Parquet files must contain every span and record from an earlier hour, and none that is deleted or expired. */
 export async function compareArchiveFiles(context: Context): Promise<string | null> {
   const { configuration, corruption, deployment, model } = context;

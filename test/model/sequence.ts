@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { inspect } from 'node:util';
 import type { Deletion } from '../../src/common/api-types.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
-import { checkDirectory, compareReads, waitForArchiveStart } from './checks.ts';
+import { checkDirectory, compareReads } from './checks.ts';
 import { drawConfiguration } from './configurations.ts';
 import { type Context, formatResponse, Violation, waitUntil } from './context.ts';
 import { Deployment, type Programs } from './deployment.ts';
@@ -101,7 +101,6 @@ export async function runSequence(
   try {
     onStep?.(labels.join(' '));
     await deployment.start();
-    await waitForArchiveStart(context);
     while (steps.length < stepsPerSequence) {
       context.random = new SeededRandom(random.uint32());
       const [name, { run }] = drawOperation(context, without);

@@ -11,7 +11,7 @@ import { emptyLog, type LogIndex, type ReplicaId } from '../../raft/types.ts';
 import type { LogReader } from '../../store/log/log-reader.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { BlockLog } from '../../store/log/block-log.ts';
-import { getTrimLimit, type LogMetadataTracker } from '../../store/log/log-metadata.ts';
+import { getArchiveState, getTrimLimit, type LogMetadataTracker } from '../../store/log/log-metadata.ts';
 import type { PackCatalog } from '../../store/packs/pack-catalog.ts';
 import { ClockGuard } from './clock-guard.ts';
 import { TrimmedEntryDeleter } from './trimmed-entry-deleter.ts';
@@ -26,6 +26,7 @@ export interface ExpiryCoordinatorOptions {
   readonly logReader: Pick<LogReader, 'tryReadRange'>;
   readonly index: RetentionEnforcerOptions['index'];
   readonly retention: RetentionLimits;
+  readonly hasArchive: boolean;
   readonly limits: Pick<Limits, 'archiveAroundMs' | 'trimEveryMs' | 'clockToleranceMs'>;
   /** Provides each peer's last clock reading, or null if it has not reported one. */
   readonly peers: { getClockReading(replica: ReplicaId): ClockReading | null };
@@ -78,7 +79,7 @@ export class ExpiryCoordinator {
 
   /** Called once the replica is running. */
   start(replica: Replica, packer: { readonly hasBacklog: boolean }): void {
-    const { clock, logReader, metadata, index, log, retention, limits } = this.#options;
+    const { clock, logReader, index, log, retention, limits } = this.#options;
     this.#replica = replica;
     this.#retention = new RetentionEnforcer({
       limits: retention,
@@ -93,10 +94,17 @@ export class ExpiryCoordinator {
       log: { readRange: (first, last, maxBytes) => logReader.tryReadRange(first, last, maxBytes) },
       replica,
       getExpiryTimeMs: () => this.#clockGuard.expiryTimeMs,
-      getTrimLimit: () => getTrimLimit(metadata.current, log.clusterId),
+      getTrimLimit: () => this.#trimLimit,
     });
     // A crash may have left trimmed entries on disk.
     this.#deleter.wake();
+  }
+
+  /** A leader with an archive trims nothing until it has recorded the start of archiving (rule J3). */
+  get #trimLimit(): LogIndex {
+    const { hasArchive, metadata, log } = this.#options;
+    if (hasArchive && getArchiveState(metadata.current, log.clusterId)?.holdsBack !== true) return emptyLog.index;
+    return getTrimLimit(metadata.current, log.clusterId);
   }
 
   get #now(): ClockReading {
