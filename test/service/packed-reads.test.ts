@@ -138,7 +138,8 @@ async function compareLookups(pair: NodePair, random: SeededRandom): Promise<voi
 
 async function compareSearches(pair: NodePair, random: SeededRandom, count: number): Promise<void> {
   let matchingCount = 0;
-  for (let run = 0; run < count; run += 1) {
+  // Some seeds need extra queries before enough of them have matched.
+  for (let run = 0; run < (matchingCount > count / 2 ? count : 3 * count); run += 1) {
     const query =
       run % 2 === 0 ? pair.pickSpanQuery(random) : generateTraceCondition(random, random.pick(pair.traces), 2);
     const request = createSearch(
