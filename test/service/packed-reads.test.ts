@@ -127,6 +127,9 @@ const createSearch = (traces: TraceCondition, time: TimeRangeNs, limit: number):
 const describeQuery = (traces: TraceCondition, { fromNs, toNs }: TimeRangeNs): string =>
   `${formatQuery({ traces, lastMs: null })} from ${fromNs} to ${toNs}`;
 
+/** Some seeds need extra queries before enough of them have matched. */
+const getRunCount = (count: number, hasEnoughMatches: boolean): number => (hasEnoughMatches ? count : 3 * count);
+
 async function compareLookups(pair: NodePair, random: SeededRandom): Promise<void> {
   for (const traceId of pair.traceIds)
     await pair.compare(toHex(traceId), pickServices(random), async (api) => {
@@ -138,8 +141,7 @@ async function compareLookups(pair: NodePair, random: SeededRandom): Promise<voi
 
 async function compareSearches(pair: NodePair, random: SeededRandom, count: number): Promise<void> {
   let matchingCount = 0;
-  // Some seeds need extra queries before enough of them have matched.
-  for (let run = 0; run < (matchingCount > count / 2 ? count : 3 * count); run += 1) {
+  for (let run = 0; run < getRunCount(count, matchingCount > count / 2); run += 1) {
     const query =
       run % 2 === 0 ? pair.pickSpanQuery(random) : generateTraceCondition(random, random.pick(pair.traces), 2);
     const request = createSearch(
@@ -169,7 +171,7 @@ const groupKeys = [
 
 async function compareStatistics(pair: NodePair, random: SeededRandom, count: number): Promise<void> {
   let matchingCount = 0;
-  for (let run = 0; run < count; run += 1) {
+  for (let run = 0; run < getRunCount(count, matchingCount > count / 3); run += 1) {
     const [query, services, key] = [pair.pickSpanQuery(random), pickServices(random), random.pick(groupKeys)];
     const steps = createStepsWithin(pair.pickTimeRange(random, recentTime), random.pick([1, 5]) * minuteMs);
     const description = describeQuery(query, steps.time);
@@ -207,7 +209,7 @@ const traceqlFields = [
 
 async function compareMetrics(pair: NodePair, random: SeededRandom, count: number): Promise<void> {
   let matchingCount = 0;
-  for (let run = 0; run < count; run += 1) {
+  for (let run = 0; run < getRunCount(count, matchingCount > count / 3); run += 1) {
     const filters = [random.pick(traceqlFilters), random.below(2) === 0 ? random.pick(traceqlFilters) : ''];
     const filter = filters.filter(Boolean).join(random.pick([' && ', ' || ']));
     const grouping = random.below(4) === 0 ? '' : ` by (${random.pick(traceqlFields)})`;
