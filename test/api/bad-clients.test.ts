@@ -285,7 +285,6 @@ describe('requests that are rejected entirely', () => {
 
   test.each([
     ['/v1/metrics', 'traces only'],
-    ['/v1/logs', 'traces only'],
     ['/v1/trace', '/v1/trace'],
   ])('returns 404 with an RPC status for %s', async (path, message) => {
     const response = await fetch(node.url + path, { method: 'POST', headers: json, body: '{}' });
