@@ -211,6 +211,9 @@ test('a disk that fills completely twice causes no crash loop or data loss, and 
   await traffic.waitForAcks(50);
   const { body, traceId, spanIds } = createSmallExport(new SeededRandom(8), { spans: 3 });
   expect((await fixture.client(victim).export(body)).outcome).toBe('ok');
+  // The commit index reaches the disk with a later write. A node that restarts on a full disk drops the leader's
+  // appends, so its stale reads end at the commit index that it had stored.
+  await traffic.waitForAcks(50, [victim]);
   await fixture.fillUntilExit();
   await traffic.waitForAcks(100, others);
   await expectExportsRejected(fixture);
