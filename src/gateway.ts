@@ -169,7 +169,7 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
         'unavailable',
         'timed out waiting for a member to acknowledge the export: retry later',
       ),
-      getScopedReadApi: (services, { principal, signal }) => {
+      getScopedReadApi: ({ services }, { principal, signal }) => {
         const headers = getUpstreamCredentials(principal, token);
         const client = {
           headers,

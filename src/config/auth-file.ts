@@ -2,11 +2,12 @@
  * Parses the `--auth` file, which defines clients and their permissions. It stores only the SHA-256 hashes of tokens,
  * so reading it grants no access. Errors never quote a value, because an operator may have pasted a token by mistake.
  */
-import { type Permissions, parsePermissions, parseRoles } from './client-roles.ts';
+import { type Permissions, parsePermissions, parseRoles, permissionKeys } from './client-roles.ts';
 import { parseBytes } from './flag-values.ts';
 import { expectList, expectObject, parseJsonFile } from './json-file.ts';
 import { type UserRule, parseUserRules } from './user-rules.ts';
 import { ConfigError } from './settings.ts';
+import { anyTenant, maxTenants } from '../common/tenants.ts';
 
 /** The name under which clients without a token appear in logs and metrics. */
 export const anonymousName = 'anybody';
@@ -32,13 +33,15 @@ export interface AuthFile {
   readonly userRules: readonly UserRule[];
   /** Keyed by client name. A name without an entry has no limit. */
   readonly byteLimits: ReadonlyMap<string, IngestRateLimit>;
+  /** All tenants that the file names, including `anyTenant`. Empty if it configures no tenants. */
+  readonly tenants: ReadonlySet<string>;
 }
 
 /** Bounds metric cardinality, because each name has its own series. */
 const maxClients = 1_000;
 /** `burstBytes` defaults to this many seconds of the client's rate. */
 const defaultBurstSeconds = 2;
-const clientKeys = ['name', 'roles', 'services', 'bytesPerSecond', 'burstBytes'];
+const clientKeys = ['name', ...permissionKeys, 'bytesPerSecond', 'burstBytes'];
 
 /** Throws ConfigError. The message does not name the file. */
 export const parseAuthFile = (text: string): AuthFile => parseJsonFile(text, decodeAuthFile);
@@ -75,7 +78,12 @@ function decodeAuthFile(value: unknown): AuthFile {
   // Reject a file without clients, which may be one that an editor has only partly written.
   if (tokens.size + certificates.size + userRules.length + anonymous.roles.size === 0)
     throw new ConfigError('the file grants no access: add at least one token');
-  return { tokens, certificates, anonymous, userRules, byteLimits };
+  const entries = [...tokens.values(), ...certificates.values(), ...userRules];
+  const tenants = new Set(entries.flatMap((entry) => [...(entry.tenants ?? [])]));
+  const tenantCount = tenants.size - Number(tenants.has(anyTenant));
+  if (tenantCount > maxTenants)
+    throw new ConfigError(`the file names ${tenantCount} tenants, but the limit is ${maxTenants}`);
+  return { tokens, certificates, anonymous, userRules, byteLimits, tenants };
 }
 
 function parseIdentity(entry: Readonly<Record<string, unknown>>, path: string): Identity {

@@ -1,6 +1,7 @@
-/** The roles and the service filter that the `--auth` file grants to a client. */
+/** The roles, tenants and service filters that the `--auth` file grants to a client. */
 import { expectList } from './json-file.ts';
 import { ConfigError } from './settings.ts';
+import { anyTenant, invalidTenantNameMessage, isTenantName } from '../common/tenants.ts';
 
 /**
  * `write` sends traces, `read` queries traces and cluster status, `admin` changes the cluster, and `metrics` scrapes
@@ -13,21 +14,46 @@ export interface Permissions {
   readonly roles: ReadonlySet<GrantedRole>;
   /** The services whose spans the client may read, or null for all. */
   readonly services: ReadonlySet<string> | null;
+  /** The services that the client may write (`writes` in the file). Absent for all. */
+  readonly writableServices?: ReadonlySet<string>;
+  /** The tenants in which the roles apply, which can include `anyTenant`. Absent for the default tenant. */
+  readonly tenants?: ReadonlySet<string>;
 }
+
+export const permissionKeys = ['roles', 'services', 'writes', 'tenants'];
 
 /** Throws ConfigError with a message that starts with `path`. */
 export function parsePermissions(entry: Readonly<Record<string, unknown>>, path: string): Permissions {
-  const { services } = entry;
   const grantedRoles = parseRoles(entry['roles'], `${path}.roles`);
-  if (services === undefined) return { roles: grantedRoles, services: null };
-  const list = expectList(services, `${path}.services`);
-  const names = list.filter((service) => typeof service === 'string');
-  if (names.length === 0 || names.length < list.length)
+  const parseServices = (key: string, role: GrantedRole): ReadonlySet<string> | null => {
+    if (entry[key] === undefined) return null;
+    const list = expectList(entry[key], `${path}.${key}`);
+    const names = list.filter((service) => typeof service === 'string');
+    if (names.length === 0 || names.length < list.length)
+      throw new ConfigError(
+        `${path}.${key} must be a list of service names such as ["cart"]: omit it to allow all services`,
+      );
+    if (!grantedRoles.has(role)) throw new ConfigError(`${path} sets "${key}", which requires the ${role} role`);
+    return new Set(names);
+  };
+  const [services, writableServices] = [parseServices('services', 'read'), parseServices('writes', 'write')];
+  const tenants = entry['tenants'] === undefined ? null : parseTenants(entry['tenants'], `${path}.tenants`);
+  if (tenants?.has(anyTenant) === false && grantedRoles.has('metrics'))
     throw new ConfigError(
-      `${path}.services must be a list of service names such as ["cart"]: omit it to allow all services`,
+      `${path} sets "tenants" and has the metrics role, but metrics cover all tenants: use two entries`,
     );
-  if (!grantedRoles.has('read')) throw new ConfigError(`${path} sets "services", which requires the read role`);
-  return { roles: grantedRoles, services: new Set(names) };
+  if (tenants !== null && grantedRoles.size === 0)
+    throw new ConfigError(`${path} sets "tenants", which requires a role`);
+  return { roles: grantedRoles, services, ...(writableServices && { writableServices }), ...(tenants && { tenants }) };
+}
+
+function parseTenants(value: unknown, path: string): ReadonlySet<string> {
+  const names = expectList(value, path);
+  if (names.length === 0)
+    throw new ConfigError(`${path} must be a list of tenants such as ["production"]: omit it for the default tenant`);
+  const index = names.findIndex((name) => name !== anyTenant && !isTenantName(name));
+  if (index >= 0) throw new ConfigError(`${path}[${index}] ${invalidTenantNameMessage}`);
+  return new Set(names as string[]);
 }
 
 /** Throws ConfigError. */

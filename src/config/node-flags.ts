@@ -78,6 +78,8 @@ export interface NodeConfig extends CamelCaseValues<typeof authSettings>, CamelC
   readonly peer: Address;
   /** The origins that CORS allows. `*` allows every origin. */
   readonly corsOrigins: readonly string[];
+  /** Whether every client may select any tenant. */
+  readonly trustsTenantHeader: boolean;
   /** Approximate time after which clients are asked to reconnect. */
   readonly maxConnectionAgeMs: number;
   /** TLS for client connections, or null for plaintext. */
@@ -208,6 +210,13 @@ const authSettings = {
       'JSON file that defines client tokens and roles. Changes are reloaded automatically. Without this file, every client has full access. See security.md.',
     parse: parseFile,
     default: '<none>',
+  },
+  'tenant-header': {
+    placeholder: '',
+    description:
+      'Lets every client select any tenant with the X-Scope-OrgID header. Use it behind a proxy that authenticates clients and sets the header. Cannot be combined with --auth. See tenants.md.',
+    parse: createBooleanParser('tenant-header'),
+    default: 'false',
   },
   oidc: {
     placeholder: 'FILE',
@@ -453,6 +462,10 @@ function listFlagNames(...tables: readonly Settings[]): string[] {
 export function readNodeConfig(sources: SettingSources): { config: NodeConfig; warnings: string[] } {
   const { values, origins } = readSettings(nodeSettings, sources, configFileSetting);
   rejectOidcWithoutAuth(values);
+  if (values['tenant-header'] === true && values.auth !== undefined)
+    throw new ConfigError(
+      '--tenant-header and --auth are mutually exclusive. To let a client select any tenant, set "tenants": ["*"] in its entry in the --auth file.',
+    );
   const getRequired = <Name extends 'id' | 'data'>(name: Name) => {
     const value = values[name];
     if (value !== undefined) return value as Exclude<typeof value, undefined>;
@@ -542,6 +555,7 @@ export function readNodeConfig(sources: SettingSources): { config: NodeConfig; w
     grpc,
     peer,
     corsOrigins: values['cors-origins'] ?? [],
+    trustsTenantHeader: values['tenant-header'] ?? false,
     maxConnectionAgeMs: resolveMaxConnectionAgeMs(values),
     tls: resolveClientTls(values),
     peerTls: resolvePeerTls(values),

@@ -3,7 +3,7 @@
  * authenticates (`--oidc`). A rule matches a user who meets all of its conditions. A user gets the union of the
  * permissions of all matching rules.
  */
-import { type Permissions, parsePermissions } from './client-roles.ts';
+import { type Permissions, parsePermissions, permissionKeys } from './client-roles.ts';
 import { expectList, expectObject } from './json-file.ts';
 import { ConfigError } from './settings.ts';
 
@@ -26,7 +26,7 @@ export function parseUserRules(value: unknown): readonly UserRule[] {
   if (entries.length > maxRules) throw new ConfigError(`too many entries in "people": the limit is ${maxRules}`);
   return entries.map((item, index) => {
     const path = `people[${index}]`;
-    const entry = expectObject(item, path, ['person', 'group', 'claims', 'issuer', 'roles', 'services']);
+    const entry = expectObject(item, path, ['person', 'group', 'claims', 'issuer', ...permissionKeys]);
     const readValues = (key: 'person' | 'group'): ReadonlySet<string> | null =>
       entry[key] === undefined ? null : parseStringSet(entry[key], `${path}.${key}`);
     const names = readValues('person');

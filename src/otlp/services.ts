@@ -3,3 +3,10 @@
  * without a service. Null means all services.
  */
 export type ServiceSet = ReadonlySet<string> | null;
+
+/** The spans that a client may read. */
+export interface ReadAccess {
+  readonly services: ServiceSet;
+  /** The tenants that the request selects. Absent if the server has no tenants, in which case it reads `default`. */
+  readonly tenants?: ReadonlySet<string> | undefined;
+}

@@ -247,6 +247,14 @@ export const readServiceName = (
   attributes = getResourceAttributes(resourceBytes),
 ): Uint8Array => findStringAttribute(resourceBytes, attributes, serviceNameKey);
 
+/** Returns the values of all `service.name` attributes of a resource, with '' for those that are not strings. */
+export function listServiceNames(resourceBytes: Uint8Array): string[] {
+  const { length, start, end } = getResourceAttributes(resourceBytes);
+  return Array.from({ length }, (_, index) =>
+    readStringAttribute(resourceBytes, start[index] as number, end[index] as number),
+  ).flatMap(({ key, text }) => (serviceNameKey.equals(key) ? [Buffer.from(text).toString()] : []));
+}
+
 /** Like `readServiceName`, for `service.version`. */
 export const readServiceVersion = (
   resourceBytes: Uint8Array,

@@ -29,6 +29,8 @@ export interface SpanLimits {
    * malformed.
    */
   readonly spansPerRequestMax: number;
+  /** The services that the client may write. If absent, it may write all of them. */
+  readonly writableServices?: ReadonlySet<string>;
 }
 
 /**
@@ -64,6 +66,8 @@ export const spanRejectionReasons = [
   'spans-per-request',
   /** The span is valid, but its trace has been deleted. */
   'deleted',
+  /** The span is valid, but the client may not write its service. */
+  'forbidden-service',
 ] as const;
 export type SpanRejectionReason = (typeof spanRejectionReasons)[number];
 
@@ -86,6 +90,8 @@ export const limitMessages: Readonly<
   'value-bytes': ({ valueBytesMax }) => `attribute values must be at most ${valueBytesMax} bytes`,
   'spans-per-request': ({ spansPerRequestMax }) =>
     `a request must have at most ${spansPerRequestMax} spans: send smaller batches`,
+  'forbidden-service': () =>
+    'this client may not write this service.name: add the service to "writes" in its entry in the --auth file',
 };
 
 /** The same messages for log records, which have the limits of spans. */

@@ -19,6 +19,7 @@ import { noSpanLimits } from './span-limits.ts';
 import { SpanFields } from './span-fields.ts';
 import { runToCompletion, type Scope, walkExport } from './walk.ts';
 import { putBytes, putFieldHeader, bytesFieldSize } from './wire.ts';
+import { readWriter, withoutWriter } from './provenance.ts';
 
 /**
  * Merges without yielding. The result is empty if no message has a span of the trace. Throws WireError if a message is
@@ -74,9 +75,10 @@ export function* collectSpans(
 
 /**
  * Hashes the resource, scope and span. The lengths of the first two are included, so that the boundaries between the
- * three are unambiguous.
+ * three are unambiguous. The tenant is part of the identity, but the writer is not.
  */
-export function computeSpanIdentity({ resourceBytes, scopeBytes }: Scope, span: Uint8Array): Uint8Array {
+export function computeSpanIdentity(scope: Scope, span: Uint8Array): Uint8Array {
+  const [resourceBytes, { scopeBytes }] = [withoutWriter(scope.resourceBytes), scope];
   const lengths = Buffer.alloc(8);
   lengths.writeUInt32LE(resourceBytes.length, 0);
   lengths.writeUInt32LE(scopeBytes.length, 4);
@@ -227,13 +229,15 @@ function* deduplicateIgnoringAttributeOrder(
 
 function sortScopeAttributes({ resourceBytes, scopeBytes }: Scope): Scope {
   return {
-    resourceBytes: sortAttributes(resourceSpans, resourceBytes),
+    resourceBytes: sortAttributes(resourceSpans, withoutWriter(resourceBytes)),
     scopeBytes: sortAttributes(scopeSpans, scopeBytes),
   };
 }
 
 function compareBytes(collection: SpanCollection, a: number, b: number): number {
   const [scopeA, scopeB] = [collection.getScope(a), collection.getScope(b)];
+  // The first copy determines the writer.
+  if (readWriter(scopeA) !== readWriter(scopeB)) return a - b;
   return (
     Buffer.compare(scopeA.resourceBytes, scopeB.resourceBytes) ||
     Buffer.compare(scopeA.scopeBytes, scopeB.scopeBytes) ||

@@ -19,6 +19,7 @@ import { SpanScanner } from './span-scanner.ts';
 import { SpanTableBuilder, type SpanTable } from './span-table.ts';
 import { StructureValidator, getTagTable, type TagTable } from './structure-validator.ts';
 import { concatBytes, makeTag, WireError, WireReader, wireTypes } from './wire.ts';
+import { listServiceNames } from './span-fields.ts';
 
 export interface WalkedExport {
   /** The number of accepted spans, which is the number of rows of `spans` in use. */
@@ -166,7 +167,7 @@ class ExportWalker {
     this.#countEnvelope();
     this.#validator.reset();
     const resourceBytes = yield* this.#readEnvelopeFields(resourceSpansTable);
-    const resourceViolation = this.#validator.violation;
+    const resourceViolation = this.#validator.violation ?? this.#checkService(resourceBytes);
     const envelopeCountBefore = this.#envelopeCount;
     let scopesTag = childTag;
     reader.offset = start;
@@ -186,6 +187,14 @@ class ExportWalker {
         this.#yieldNoLaterThan(start + yieldIntervalBytes);
       }
     }
+  }
+
+  /** Checks every `service.name` of a resource, because other tools may use another occurrence than the last. */
+  #checkService(resourceBytes: Uint8Array): SpanRejectionReason | null {
+    const { writableServices } = this.#limits;
+    if (writableServices === undefined) return null;
+    const names = listServiceNames(resourceBytes);
+    return (names.length === 0 ? [''] : names).every((name) => writableServices.has(name)) ? null : 'forbidden-service';
   }
 
   *#walkScopeSpans(
@@ -354,7 +363,9 @@ class ExportWalker {
       }
       default: {
         const message = (isRecord ? recordLimitMessages : limitMessages)[reason](this.#limits);
-        return isShared && reason !== 'shared-bytes' ? `in its resource or scope, ${message}` : message;
+        return isShared && reason !== 'shared-bytes' && reason !== 'forbidden-service'
+          ? `in its resource or scope, ${message}`
+          : message;
       }
     }
   }

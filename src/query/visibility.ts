@@ -5,12 +5,14 @@
  * attribute names and progress, so reads apply the visibility before they match, count or join anything.
  *
  * Log records are stored as Span messages. They are hidden unless a read selects them, so that no code can mistake one
- * for a span. A record is visible to the clients that may see its own service.
+ * for a span. A record is visible to the clients that may see its own tenant and service.
  */
 import { type FileFault, maskHeldTraceId } from '../common/archive-faults.ts';
+import { defaultTenant } from '../common/tenants.ts';
 import { nsPerMinute } from '../common/units.ts';
 import { isRecordScope } from '../otlp/logs/stored-record.ts';
-import type { ServiceSet } from '../otlp/services.ts';
+import { readTenant } from '../otlp/provenance.ts';
+import type { ReadAccess, ServiceSet } from '../otlp/services.ts';
 import { readServiceName } from '../otlp/span-fields.ts';
 import type { BlockScope } from '../store/blocks/scope-table.ts';
 import type { SeriesLabels } from '../store/blocks/series-labels.ts';
@@ -27,22 +29,37 @@ const replacementCharacter = '\uFFFD';
 /** What a read returns: spans, log records in their stored form, or both. */
 export type TraceContents = 'spans' | 'records' | 'both';
 
+/**
+ * - A set: the tenants that a request has selected.
+ * - `unconfigured`: the default tenant, on a node without tenants. Spans of other tenants are hidden if there are any,
+ *   but reads assume that there are none, and may return the attribute names and progress of all spans.
+ * - `all`: every tenant, for the node's own work and for spans that a node has already filtered.
+ */
+type TenantScope = ReadonlySet<string> | 'unconfigured' | 'all';
+
 export class Visibility {
-  static readonly all = new Visibility(null, 'spans');
+  static readonly all = new Visibility('all', null, 'spans');
 
   readonly contents: TraceContents;
+  readonly #tenants: TenantScope;
   readonly #services: ServiceSet;
 
-  private constructor(services: ServiceSet, contents: TraceContents) {
+  private constructor(tenants: TenantScope, services: ServiceSet, contents: TraceContents) {
+    this.#tenants = tenants;
     this.#services = services;
     this.contents = contents;
   }
 
   /** Returns the visibility of the same client for other contents. It affects `allowsScope` only. */
   select(contents: TraceContents): Visibility {
-    return contents === this.contents ? this : new Visibility(this.#services, contents);
+    return contents === this.contents ? this : new Visibility(this.#tenants, this.#services, contents);
   }
 
+  static forClient({ tenants, services }: ReadAccess): Visibility {
+    return new Visibility(tenants ?? 'unconfigured', null, 'spans').narrow(services);
+  }
+
+  /** Covers these services in all tenants. */
   static forServices(services: ServiceSet): Visibility {
     return Visibility.all.narrow(services);
   }
@@ -53,18 +70,24 @@ export class Visibility {
    */
   narrow(services: Iterable<string> | null): Visibility {
     if (services === null) return this;
-    const names = [...services].filter((name) => this.allowsService(name) && !name.includes(replacementCharacter));
-    return new Visibility(new Set(names), this.contents);
+    const names = [...services].filter((name) => this.#allowsName(name) && !name.includes(replacementCharacter));
+    return new Visibility(this.#tenants, new Set(names), this.contents);
   }
 
   /** If true, nothing that is derived from all spans, such as the attribute names in a summary, may be returned. */
   get isRestricted(): boolean {
-    return this.#services !== null;
+    return this.#services !== null || typeof this.#tenants === 'object';
+  }
+
+  /** The visible tenants, or null for all. */
+  get tenants(): ReadonlySet<string> | null {
+    return this.#tenants === 'all' ? null : this.#tenants === 'unconfigured' ? onlyDefaultTenant : this.#tenants;
   }
 
   /** Equal for equal visibilities. It must be part of the key of every cached result. */
   get cacheKey(): string {
-    return this.#services === null ? '' : JSON.stringify([...this.#services].toSorted());
+    const tenants = typeof this.#tenants === 'string' ? this.#tenants : [...this.#tenants].toSorted();
+    return JSON.stringify([tenants, this.#services && [...this.#services].toSorted()]);
   }
 
   /** Whether a visible span can be unlabeled in the index, because its service name is too long. */
@@ -72,33 +95,41 @@ export class Visibility {
     return this.#services === null || [...this.#services].some(isLongService);
   }
 
-  allowsService(name: string): boolean {
-    return this.#services === null || this.#services.has(name);
+  allowsTenant(tenant = defaultTenant): boolean {
+    return this.tenants?.has(tenant) ?? true;
+  }
+
+  allowsService(name: string, tenant = defaultTenant): boolean {
+    return this.allowsTenant(tenant) && this.#allowsName(name);
+  }
+
+  #allowsName(service: string): boolean {
+    return this.#services === null || this.#services.has(service);
   }
 
   /** Whether the spans or records with this resource and scope are visible. */
   readonly allowsScope = (scope: BlockScope): boolean =>
     this.contents !== (isRecordScope(scope) ? 'spans' : 'records') &&
+    this.allowsTenant(readTenant(scope)) &&
     (this.#services === null || this.#services.has(Buffer.from(readServiceName(scope.resourceBytes)).toString()));
 
-  /** Whether all spans of an index series are visible. An unlabeled series (null) can mix several services. */
-  allowsLabels(labels: Pick<SeriesLabels, 'service'> | null): boolean {
-    return labels === null ? !this.isRestricted : this.allowsService(labels.service);
+  /** Whether all spans of an index series are visible. An unlabeled series (null) can mix tenants and services. */
+  allowsLabels(labels: Pick<SeriesLabels, 'tenant' | 'service'> | null): boolean {
+    return labels === null ? !this.isRestricted : this.allowsService(labels.service, labels.tenant);
   }
 
-  /** Returns a condition that only visible spans can meet. */
+  /** Returns a condition that the index can use to skip the blocks without visible spans. */
   restrictSpans(condition: SpanCondition): SpanCondition {
-    if (this.#services === null) return condition;
-    const services = [...this.#services].map((text): SpanCondition => ({
-      kind: 'service',
-      test: { kind: 'equals', text },
-    }));
-    return { kind: 'and', operands: [condition, { kind: 'or', operands: services }] };
+    if (!this.isRestricted) return condition;
+    const operands = [condition];
+    if (typeof this.#tenants === 'object') operands.push(matchAny('tenant', this.#tenants));
+    if (this.#services !== null) operands.push(matchAny('service', this.#services));
+    return { kind: 'and', operands };
   }
 
   /** Restricts every span condition of a query. A trace's duration is computed from its visible spans anyway. */
   restrictTraces(query: TraceCondition): TraceCondition {
-    if (this.#services === null || query.kind === 'duration') return query;
+    if (!this.isRestricted || query.kind === 'duration') return query;
     if ('spans' in query) return { kind: query.kind, spans: this.restrictSpans(query.spans) };
     return { kind: query.kind, operands: query.operands.map((operand) => this.restrictTraces(operand)) };
   }
@@ -108,7 +139,7 @@ export class Visibility {
    * a scan is needed, but may be counted only if `allowsLabels(null)`.
    */
   filterRollups(rollups: Rollups): Rollups {
-    if (this.#services === null) return rollups;
+    if (!this.isRestricted && rollups.labels.every((labels) => this.allowsLabels(labels))) return rollups;
     const { includesUnlabeled } = this;
     const isVisible = rollups.labels.map((labels) => (labels === null ? includesUnlabeled : this.allowsLabels(labels)));
     return {
@@ -127,6 +158,13 @@ export class Visibility {
     return this.isRestricted ? faults.map(maskHeldTraceId) : faults;
   }
 }
+
+const onlyDefaultTenant: ReadonlySet<string> = new Set([defaultTenant]);
+
+const matchAny = (kind: 'tenant' | 'service', names: ReadonlySet<string>): SpanCondition => ({
+  kind: 'or',
+  operands: Array.from(names, (text) => ({ kind, test: { kind: 'equals', text } })),
+});
 
 /** Filters lazily, because a row is valid only until the next one is read. The result can be iterated repeatedly. */
 export const filterRows = (rows: Iterable<Rollup>, predicate: (row: Rollup) => boolean): Iterable<Rollup> => ({

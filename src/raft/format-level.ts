@@ -18,7 +18,7 @@ export interface FormatRange {
 }
 
 /** The levels that this version can read. */
-export const supportedFormatLevels: FormatRange = { oldest: 1, newest: 8 };
+export const supportedFormatLevels: FormatRange = { oldest: 1, newest: 9 };
 
 /** The first release that can read each level (docs/upgrade.md). */
 export const firstReleaseByFormatLevel: Readonly<Record<number, string>> = {
@@ -30,6 +30,7 @@ export const firstReleaseByFormatLevel: Readonly<Record<number, string>> = {
   6: '0.7.0',
   7: '0.9.0',
   8: '0.9.0',
+  9: '0.10.0',
 };
 
 /** The lowest level that supports mode AP. */
@@ -58,6 +59,9 @@ export const minFormatLevelForPacks = 7;
 
 /** The lowest level at which blocks may contain log records. An older binary would take them for spans. */
 export const minFormatLevelForLogRecords = 8;
+
+/** The lowest level at which spans may have a tenant or writer. An older binary would show them to every client. */
+export const minFormatLevelForTenants = 9;
 
 /**
  * Returns the level that a node must support to accept the entry. For a `format-level` entry, this is the level that it

@@ -18,13 +18,15 @@ import type { Clock } from '../platform/clock.ts';
 import type { Codec } from '../platform/codec.ts';
 import type { ProposalOutcome } from '../replication/replica/proposals.ts';
 import { type Executor, runSync } from '../platform/executor.ts';
-import { minFormatLevelForLogRecords } from '../raft/format-level.ts';
+import { minFormatLevelForLogRecords, minFormatLevelForTenants } from '../raft/format-level.ts';
 import { BatchDelayEstimator } from '../platform/batch-delay-estimator.ts';
 import { BlockBuilder } from '../store/blocks/block-builder.ts';
 import { getSummaryFormat } from '../store/blocks/block-summary.ts';
 import type { ExportOrigin } from '../store/blocks/export-list.ts';
 import type { TombstoneSet } from '../store/tombstone-set.ts';
 import type { LogIndex, Mode } from '../raft/types.ts';
+import { defaultTenant } from '../common/tenants.ts';
+import { withProvenance } from '../otlp/provenance.ts';
 
 export interface IngestOptions {
   readonly clock: Clock;
@@ -48,6 +50,18 @@ export interface IngestOptions {
   readonly createUnavailableError: () => QuorateError;
   /** Called with the latency of every stored export. */
   readonly onAcknowledged: (elapsedMs: number) => void;
+}
+
+/** Where an export comes from. */
+export interface ExportSource {
+  /** Absent if the export came directly from the client. */
+  readonly origin?: ExportOrigin;
+  /** Absent for the default tenant on a server without tenants. */
+  readonly tenant?: string | undefined;
+  /** The name to record for the client. Absent if it is not authenticated. */
+  readonly writer?: string | undefined;
+  /** The services that the client may write. Absent if it may write all of them. */
+  readonly writableServices?: ReadonlySet<string> | undefined;
 }
 
 /** The result for the spans of an acknowledged export. */
@@ -128,14 +142,19 @@ export class IngestBatcher {
    * with `bad-request` if the request is malformed, in which case nothing is stored. Rejects with `unavailable` if the
    * outcome is unknown, no later than the write deadline, regardless of the queue length.
    */
-  write(request: Uint8Array, origin: ExportOrigin = {}): Promise<WriteResult> {
+  write(request: Uint8Array, source: ExportSource = {}): Promise<WriteResult> {
     const knownDeletionIndex = this.#options.getTombstones()?.newestIndex;
-    return this.#store(this.#walkExport(request), origin, knownDeletionIndex);
+    return this.#store(this.#walkExport(request, source), source, knownDeletionIndex);
   }
 
   /** Like `write`, for an ExportLogsServiceRequest. Rejects with `unavailable` below the format level for records. */
-  async writeLogs(logs: Uint8Array, policy: Exclude<LogPolicy, 'off'>): Promise<LogsWriteResult> {
-    const { clock, executor, getFormatLevel, getTombstones, limits: spanLimits } = this.#options;
+  async writeLogs(
+    logs: Uint8Array,
+    policy: Exclude<LogPolicy, 'off'>,
+    source: ExportSource = {},
+  ): Promise<LogsWriteResult> {
+    const { clock, executor, getFormatLevel, getTombstones } = this.#options;
+    const spanLimits = this.#getSpanLimits(source);
     const deletedTraces = getTombstones();
     const knownDeletionIndex = deletedTraces?.newestIndex;
     const job = translateLogs(logs, { policy, limits: spanLimits, deletedTraces, receivedAtMs: clock.nowMs() });
@@ -154,12 +173,12 @@ export class IngestBatcher {
         'unavailable',
         `log records require format level ${minFormatLevelForLogRecords}, but the cluster is at level ${getFormatLevel()}: retry after all nodes have been upgraded`,
       );
-    return { ...(await this.#store(translated, {}, knownDeletionIndex)), unselected: translated.unselected };
+    return { ...(await this.#store(translated, source, knownDeletionIndex)), unselected: translated.unselected };
   }
 
   async #store(
     parsedExport: ExportWithSpans | Promise<ExportWithSpans>,
-    origin: ExportOrigin,
+    source: ExportSource,
     knownDeletionIndex: LogIndex | undefined,
   ): Promise<WriteResult> {
     const { request, walked } = await parsedExport;
@@ -168,7 +187,12 @@ export class IngestBatcher {
     // Redact first, so that sensitive data never enters a block.
     const redactedExport = redactor && (await executor.run(redactor.redact({ request, walked })));
     const outcome =
-      spanCount > 0 ? await this.#enqueueExport(redactedExport ?? { request, walked }, origin) : 'committed';
+      spanCount > 0
+        ? await this.#enqueueExport(
+            this.#addProvenance(redactedExport ?? { request, walked }, source),
+            source.origin ?? {},
+          )
+        : 'committed';
     if (outcome === 'unknown') throw this.#options.createUnavailableError();
     if (spanCount > 0) this.#checkTombstones({ request, walked }, knownDeletionIndex, outcome);
     const { count, firstMessage, countsByReason } = rejected;
@@ -181,6 +205,26 @@ export class IngestBatcher {
       ...(warning !== null && { warning }),
       mode: outcome === 'alone' ? 'ap' : 'cp',
     };
+  }
+
+  #getSpanLimits({ writableServices }: ExportSource): SpanLimits {
+    return writableServices === undefined ? this.#options.limits : { ...this.#options.limits, writableServices };
+  }
+
+  /** Records the tenant and writer (rule C9). Below the format level for tenants, only `default` can write. */
+  #addProvenance(
+    { request, walked }: ExportWithSpans,
+    { tenant = defaultTenant, writer }: ExportSource,
+  ): ExportWithSpans {
+    const formatLevel = this.#options.getFormatLevel();
+    const isSupported = formatLevel >= minFormatLevelForTenants;
+    if (!isSupported && tenant !== defaultTenant)
+      throw new QuorateError(
+        'unavailable',
+        `tenants require format level ${minFormatLevelForTenants}, but the cluster is at level ${formatLevel}: retry after all nodes have been upgraded`,
+      );
+    const scopes = withProvenance(walked.scopes, { tenant, writer: isSupported ? (writer ?? null) : null });
+    return { request, walked: scopes === walked.scopes ? walked : { ...walked, scopes } };
   }
 
   /**
@@ -251,8 +295,8 @@ export class IngestBatcher {
     });
   }
 
-  async #walkExport(request: Uint8Array): Promise<ExportWithSpans> {
-    const spanLimits = this.#options.limits;
+  async #walkExport(request: Uint8Array, source: ExportSource): Promise<ExportWithSpans> {
+    const spanLimits = this.#getSpanLimits(source);
     try {
       const tombstones = this.#options.getTombstones();
       const walked =

@@ -9,7 +9,7 @@ import { type FileFault, listSkippedFiles } from '../common/archive-faults.ts';
 import { QuorateError } from '../common/errors.ts';
 import type { LogPolicy } from '../common/log-policy.ts';
 import type { Redactor } from '../otlp/redaction/redactor.ts';
-import type { ServiceSet } from '../otlp/services.ts';
+import type { ReadAccess } from '../otlp/services.ts';
 import type { Executor } from '../platform/executor.ts';
 import type { Semaphore } from '../platform/semaphore.ts';
 import { type TraceContents, Visibility } from '../query/visibility.ts';
@@ -18,7 +18,6 @@ import { emptyLog, type LogIndex, type NodeId, toNodeId } from '../raft/types.ts
 import { ClusterAdmin } from '../replication/cluster-admin.ts';
 import type { LogGroup } from '../replication/log-group.ts';
 import { RaftNode, type RaftNodeOptions } from '../replication/raft-node.ts';
-import type { ExportOrigin } from '../store/blocks/export-list.ts';
 import type { Limiter } from '../platform/semaphore.ts';
 import { isArchiveCursor, addArchivedSpans } from './archive-lookup.ts';
 import { ChangeService } from './changes/change-service.ts';
@@ -26,7 +25,7 @@ import { ChangePublisher } from './changes/change-publisher.ts';
 import { type Consistency, type Freshness, type ReadContext, readWithConsistency } from './consistency.ts';
 import { DeletionService } from './deletion/deletions.ts';
 import { EventReader, EventFeed } from './events.ts';
-import { IngestBatcher, type LogsWriteResult, type WriteResult } from './ingest.ts';
+import { type ExportSource, IngestBatcher, type LogsWriteResult, type WriteResult } from './ingest.ts';
 import {
   createLargeLookupSemaphore,
   lookUpTrace,
@@ -90,7 +89,7 @@ export type TraceService = Pick<
 
 /** The dependencies of the read-only routes. */
 export interface QueryService extends Pick<TraceService, 'id' | 'ready'> {
-  readonly getScopedReadApi: (services: ServiceSet) => TraceReadApi;
+  readonly getScopedReadApi: (access: ReadAccess) => TraceReadApi;
   readonly changes: Pick<ChangeService, 'read'>;
 }
 
@@ -109,7 +108,7 @@ export class TraceStore {
   readonly archive: Archive;
   readonly deletions: DeletionService;
   /** Stores an ExportLogsServiceRequest (see `IngestBatcher.writeLogs`). Null if this node accepts no log records. */
-  readonly writeLogs: ((request: Uint8Array) => Promise<LogsWriteResult>) | null;
+  readonly writeLogs: ((request: Uint8Array, source?: ExportSource) => Promise<LogsWriteResult>) | null;
   /** Null if this node has no archive. */
   readonly #readableArchive: ReadableArchive | null;
   readonly #node: RaftNode;
@@ -120,6 +119,7 @@ export class TraceStore {
   readonly #eventReader: EventReader;
   /** The number of lookups started. */
   #lookupCount = 0;
+  #unrestrictedReadApi: NodeReadApi | null = null;
 
   private constructor(
     node: RaftNode,
@@ -146,7 +146,8 @@ export class TraceStore {
       createUnavailableError: () => this.unconfirmedWriteError,
       onAcknowledged: node.ackLatency.add,
     });
-    this.writeLogs = logs === 'off' ? null : async (request) => this.#requireIngest().writeLogs(request, logs);
+    this.writeLogs =
+      logs === 'off' ? null : async (request, source) => this.#requireIngest().writeLogs(request, logs, source);
     this.archive = new Archive(node, archive && { ...archive, reader: archiveReader });
     this.deletions = new DeletionService(node);
     this.#readableArchive = archiveReader && { files: () => this.archive.loadFiles(), reader: archiveReader };
@@ -213,8 +214,8 @@ export class TraceStore {
   }
 
   /** Stores an ExportTraceServiceRequest. See `IngestBatcher.write`. */
-  async write(request: Uint8Array, { origin }: { readonly origin?: ExportOrigin } = {}): Promise<WriteResult> {
-    return this.#requireIngest().write(request, origin);
+  async write(request: Uint8Array, source: ExportSource = {}): Promise<WriteResult> {
+    return this.#requireIngest().write(request, source);
   }
 
   #requireIngest(): IngestBatcher {
@@ -267,12 +268,12 @@ export class TraceStore {
     return { slices, isArchived, skippedFiles };
   }
 
-  /**
-   * Returns the read operations for a client that may see only these services. Every result is computed as if no other
-   * services existed.
-   */
-  getScopedReadApi(services: ServiceSet): NodeReadApi {
-    return services === null ? this : this.#createReadApi(Visibility.forServices(services));
+  /** Returns the read operations for a client. Every result is computed as if no other tenants and services existed. */
+  getScopedReadApi(access: ReadAccess): NodeReadApi {
+    const create = (): NodeReadApi => this.#createReadApi(Visibility.forClient(access));
+    return access.services === null && access.tenants === undefined
+      ? (this.#unrestrictedReadApi ??= create())
+      : create();
   }
 
   /**

@@ -34,6 +34,7 @@ export class TestNode {
       mode = 'cp',
       auth = null,
       oidc = null,
+      trustsTenantHeader = false,
       http = { host: '127.0.0.1', port: 0 },
       audit = null,
       tls = null,
@@ -55,6 +56,7 @@ export class TestNode {
           | 'auth'
           | 'http'
           | 'oidc'
+          | 'trustsTenantHeader'
           | 'audit'
           | 'maxConnectionAgeMs'
           | 'nats'
@@ -88,6 +90,7 @@ export class TestNode {
         maxConnectionAgeMs,
         auth,
         oidc,
+        trustsTenantHeader,
         audit,
         tls,
         archive,

@@ -19,8 +19,9 @@ const messagePatterns: Readonly<Record<SpanRejectionReason, RegExp>> = {
   'key-bytes': /attribute keys must be at most/,
   'value-bytes': /attribute values must be at most/,
   'spans-per-request': /a request must have at most \d+ spans/,
-  // The fuzzer never deletes traces.
+  // The fuzzer never deletes traces or restricts services.
   deleted: /^never$/,
+  'forbidden-service': /^never$/,
 };
 
 export interface SpanViolations {

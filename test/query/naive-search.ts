@@ -188,6 +188,10 @@ export function matchesSpanCondition(span: NaiveSpan, condition: SpanCondition):
       return matchesString(span.name ?? '', condition.test);
     case 'version':
       return matchesString(getSpanVersion(span), condition.test);
+    case 'tenant':
+      return matchesString('default', condition.test);
+    case 'writer':
+      return matchesString('', condition.test);
     case 'to':
       return matchesString(getCalledAddress(span), condition.test);
     case 'span-kind':

@@ -136,7 +136,7 @@ describe.each(Array.from({ length: isDeep ? 3 : 1 }, (_, run) => 100 * testSeed 
       const fromNs = nowNs - BigInt(random.between(10, 31)) * nsPerMinute;
       const trial = {
         random,
-        api: (cluster.nodes[run % 2] ?? cluster.nodes[0]).runningStore.getScopedReadApi(allowed),
+        api: (cluster.nodes[run % 2] ?? cluster.nodes[0]).runningStore.getScopedReadApi({ services: allowed }),
         visibleSpans: spans.filter((span) => allowed?.has(getSpanService(span)) ?? true),
         time: { fromNs, toNs: fromNs + BigInt(random.between(3, 31)) * nsPerMinute - 1n },
       };

@@ -87,7 +87,7 @@ class NodePair {
     read: (api: NodeReadApi) => Promise<Result>,
   ): Promise<Result> {
     const run = (node: ClusterNode): Promise<Result> =>
-      this.cluster.scheduler.complete(read(node.runningStore.getScopedReadApi(services)));
+      this.cluster.scheduler.complete(read(node.runningStore.getScopedReadApi({ services })));
     const expected = await run(this.unpacked);
     expect(await run(this.packed), `${description} for ${[...(services ?? ['all services'])].join()}`).toEqual(
       expected,

@@ -36,8 +36,9 @@ const toAttributes = (values: AttributeValues): object[] =>
           : { doubleValue: value },
   }));
 
-/** Exports the spans, and returns the body of the response. Throws unless the status is 200. */
-export async function sendSpans(url: string, spans: readonly JsonSpan[]): Promise<string> {
+type RequestHeaders = Readonly<Record<string, string>>;
+
+export function postSpans(url: string, spans: readonly JsonSpan[], headers: RequestHeaders = {}): Promise<Response> {
   const resourceSpans = spans.map(
     ({ trace, id, parent, name = id, service = 'shop', kind = 1, startNs, endNs, values = {}, fields }) => ({
       resource: { attributes: toAttributes({ 'service.name': service }) },
@@ -60,18 +61,31 @@ export async function sendSpans(url: string, spans: readonly JsonSpan[]): Promis
       ],
     }),
   );
-  const response = await fetch(`${url}/v1/traces`, {
+  return fetch(`${url}/v1/traces`, {
     method: 'POST',
-    headers: { 'content-type': 'application/json' },
+    headers: { 'content-type': 'application/json', ...headers },
     body: JSON.stringify({ resourceSpans }),
   });
+}
+
+/** Exports the spans, and returns the body of the response. Throws unless the status is 200. */
+export async function sendSpans(
+  url: string,
+  spans: readonly JsonSpan[],
+  headers: RequestHeaders = {},
+): Promise<string> {
+  const response = await postSpans(url, spans, headers);
   const body = await response.text();
   if (response.status !== 200) throw new Error(`the export failed with ${response.status}: ${body}`);
   return body;
 }
 
-export async function getJson<Body>(url: string, parameters: Readonly<Record<string, string>> = {}): Promise<Body> {
-  const response = await fetch(`${url}?${String(new URLSearchParams(parameters))}`);
+export async function getJson<Body>(
+  url: string,
+  parameters: Readonly<Record<string, string>> = {},
+  headers: RequestHeaders = {},
+): Promise<Body> {
+  const response = await fetch(`${url}?${String(new URLSearchParams(parameters))}`, { headers });
   if (!response.ok) throw new Error(`${url} failed with ${response.status}: ${await response.text()}`);
   return (await response.json()) as Body;
 }

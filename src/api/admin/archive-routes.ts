@@ -6,7 +6,7 @@ import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { StatusOptions } from '../api-options.ts';
-import { createRouter, checkServiceScope } from '../v1/route.ts';
+import { createRouter, checkRouteAccess } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
 
 /** The connection is idle while a large file is downloaded or rewritten. */
@@ -48,7 +48,8 @@ async function integrityRoutes(
   server.addHook('preValidation', async ({ principal, routeOptions }: FastifyRequest, reply: FastifyReply) => {
     // Check the scope before the parameters, so that a restricted client gets `forbidden` even if it misspelled a
     // parameter.
-    checkServiceScope(principal, routeOptions.config.declaration?.requiresAllServices);
+    const { declaration } = routeOptions.config;
+    if (declaration !== undefined) checkRouteAccess(principal, declaration);
     reply.raw.setTimeout(socketTimeoutMs);
   });
 

@@ -16,7 +16,7 @@ export async function holdRoutes(
 
   const isStored = async (traceId: string): Promise<boolean> => {
     const { trace, release } = await store
-      .getScopedReadApi(null)
+      .getScopedReadApi({ services: null })
       .read(Buffer.from(traceId, 'hex'), null, { contents: 'both' });
     release();
     return trace !== null;

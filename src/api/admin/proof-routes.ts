@@ -21,7 +21,9 @@ export async function proofRoutes(
     const traceId = Buffer.from(params.traceId, 'hex');
     const { proof, hasSpansWithoutTree, provableFromMs, skippedFiles, ...proven } = await archive.prover.prove(traceId);
     // Read the trace after building the proof, because the trace may have been deleted in the meantime.
-    const { trace, release } = await store.getScopedReadApi(null).read(traceId, null, { contents: 'both' });
+    const { trace, release } = await store
+      .getScopedReadApi({ services: null })
+      .read(traceId, null, { contents: 'both' });
     release();
     if (trace === null)
       throw new QuorateError(

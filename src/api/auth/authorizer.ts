@@ -3,17 +3,23 @@ import type { IncomingHttpHeaders } from 'node:http';
 import type { Socket } from 'node:net';
 import type { RouteOptions } from 'fastify';
 import { anonymousName } from '../../config/auth-file.ts';
-import type { GrantedRole } from '../../config/client-roles.ts';
+import { anyTenant } from '../../common/tenants.ts';
+import { type GrantedRole, type Permissions, roles } from '../../config/client-roles.ts';
+import type { ReadAccess } from '../../otlp/services.ts';
+import type { ExportSource } from '../../service/ingest.ts';
+import { selectTenants } from './tenant-access.ts';
 import type { TokenBucket } from './token-bucket.ts';
 
 /** The role that a route requires. An `open` route requires none. */
 export type Role = GrantedRole | 'open';
 
 /** The authenticated client of a request. */
-export interface Principal {
+export interface Principal extends ReadAccess, Omit<ExportSource, 'origin'> {
   readonly name: string;
-  /** The services whose spans the client may read. Null means all services. */
-  readonly services: ReadonlySet<string> | null;
+  /** The tenants that the client may select, which can include `anyTenant`. Absent if the server has no tenants. */
+  readonly grantedTenants?: ReadonlySet<string>;
+  /** Whether the client's role is limited to listed tenants, so that it may not act on the whole cluster. */
+  readonly isTenantBound?: boolean;
   /** The client's ingest rate limit, or null if its bytes are not metered. */
   readonly quota: TokenBucket | null;
   /** The identity provider that authenticated the user. Absent for clients in the `--auth` file. */
@@ -51,6 +57,14 @@ const anonymousPrincipal: Principal = { name: anonymousName, services: null, quo
 export const allowAllAuthorizer = {
   authorize: (_request: RequestMetadata, _role: Role) => anonymousPrincipal,
 } satisfies Authorizer;
+
+const allPermissions: Permissions = { roles: new Set(roles), services: null, tenants: new Set([anyTenant]) };
+
+/** The authorizer of a server with `--tenant-header`. */
+export const tenantHeaderAuthorizer: Authorizer = {
+  authorize: (request, role) =>
+    role === 'open' ? anonymousPrincipal : selectTenants(anonymousPrincipal, [allPermissions], role, request),
+};
 
 declare module 'fastify' {
   interface FastifyContextConfig {

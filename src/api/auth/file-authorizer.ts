@@ -5,7 +5,7 @@
  */
 import { createHash } from 'node:crypto';
 import type { AuthFile, Identity } from '../../config/auth-file.ts';
-import type { GrantedRole } from '../../config/client-roles.ts';
+import type { GrantedRole, Permissions } from '../../config/client-roles.ts';
 import { errorCodes, QuorateError } from '../../common/errors.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { ServerMetrics } from '../metrics/server-metrics.ts';
@@ -22,6 +22,7 @@ import {
   formatAccessHint,
 } from './users.ts';
 import { UserCache } from './user-cache.ts';
+import { selectTenants } from './tenant-access.ts';
 
 export interface FileAuthorizerOptions {
   readonly clock: Clock;
@@ -34,7 +35,10 @@ export interface FileAuthorizerOptions {
 /** A client from the file, a signed-in user, or the anonymous client. */
 interface AuthenticatedClient {
   readonly identity: Identity;
+  /** The principal on a server without tenants. */
   readonly principal: Principal;
+  /** The entries of the file that apply to the client. */
+  readonly grants: readonly Permissions[];
   /** Why a user has no role. */
   readonly denialReason?: string | null;
 }
@@ -53,6 +57,7 @@ interface ClientTable {
   readonly anonymous: AuthenticatedClient;
   /** Token buckets by client name. */
   readonly quotas: ReadonlyMap<string, TokenBucket>;
+  readonly hasTenants: boolean;
 }
 
 /** Authorization headers are cached because hashing a token takes as long as all the rest of authorization. */
@@ -112,9 +117,9 @@ export class FileAuthorizer implements Authorizer {
     if (role === 'open') return this.#clients.anonymous.principal;
     try {
       const client = this.#authenticate(request, role);
-      if (!(client instanceof Promise)) return this.#checkRole(client, role);
+      if (!(client instanceof Promise)) return this.#checkRole(client, role, request);
       return client
-        .then((resolvedClient) => this.#checkRole(resolvedClient, role))
+        .then((resolvedClient) => this.#checkRole(resolvedClient, role, request))
         .catch((error: unknown) => this.#reject(error, request, role));
     } catch (error) {
       return this.#reject(error, request, role);
@@ -131,9 +136,11 @@ export class FileAuthorizer implements Authorizer {
     throw error;
   }
 
-  #checkRole({ identity, principal, denialReason = null }: AuthenticatedClient, role: GrantedRole): Principal {
+  #checkRole(client: AuthenticatedClient, role: GrantedRole, request: RequestMetadata): Principal {
+    const { identity, principal, grants, denialReason = null } = client;
     // A token never grants less than anonymous access does.
-    if (identity.roles.has(role) || this.#clients.anonymous.identity.roles.has(role)) return principal;
+    if (identity.roles.has(role) || this.#clients.anonymous.identity.roles.has(role))
+      return this.#clients.hasTenants ? selectTenants(principal, grants, role, request) : principal;
     const grantedRoles = [...identity.roles].join(', ') || 'no roles';
     const hint =
       denialReason === null
@@ -198,13 +205,15 @@ function buildClientTable(
   previousQuotas: ClientTable['quotas'] = new Map(),
 ): ClientTable {
   const quotas = new Map<string, TokenBucket>();
-  const createClient = ({ name, services, roles }: Identity): AuthenticatedClient => {
+  const createClient = (entry: Identity): AuthenticatedClient => {
+    const { name, services, roles, writableServices } = entry;
     const quota = quotas.get(name) ?? previousQuotas.get(name) ?? new TokenBucket(name, clock);
     quota.limit = file.byteLimits.get(name) ?? null;
     quotas.set(name, quota);
     // A token never grants less than anonymous access does.
     const identity = { name, services, roles: roles.union(file.anonymous.roles) };
-    return { identity, principal: { name, services, quota } };
+    const writer = entry === file.anonymous ? undefined : name;
+    return { identity, principal: { name, services, quota, writer, writableServices }, grants: [entry] };
   };
   const createClients = (identities: ReadonlyMap<string, Identity>): Map<string, AuthenticatedClient> =>
     new Map([...identities].map(([key, identity]) => [key, createClient(identity)]));
@@ -213,6 +222,7 @@ function buildClientTable(
     byCertificateName: createClients(file.certificates),
     anonymous: createClient(file.anonymous),
     quotas,
+    hasTenants: file.tenants.size > 0,
   };
 }
 

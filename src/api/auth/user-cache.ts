@@ -7,11 +7,14 @@ import type { UserRule } from '../../config/user-rules.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { TokenBucket } from './token-bucket.ts';
 import type { Principal } from './authorizer.ts';
-import { type UserResolver, computePermissions, explainMissingRole } from './users.ts';
+import { type UserResolver, computePermissions, explainMissingRole, findGrants, formatWriter } from './users.ts';
+import { defaultTenant } from '../../common/tenants.ts';
+import { findServices } from './tenant-access.ts';
 
 export interface AuthenticatedUser {
   readonly identity: Permissions & { readonly name: string };
   readonly principal: Principal;
+  readonly grants: readonly Permissions[];
   /** Why the user has no role. Null if the user has one. */
   readonly denialReason: string | null;
 }
@@ -69,9 +72,17 @@ export class UserCache {
       this.#resolver.resolveUser(token)?.then((user) => {
         const permissions = computePermissions(user, rules);
         const { name, issuer, expiresAtMs } = user;
-        const principal = { name, issuer, services: permissions.services, quota: this.#getQuota(name, issuer) };
+        const grants = findGrants(user, rules);
+        const principal = {
+          name,
+          issuer,
+          services: permissions.services,
+          quota: this.#getQuota(name, issuer),
+          writer: formatWriter(user),
+          writableServices: findServices(grants, 'write', defaultTenant) ?? undefined,
+        };
         const denialReason = permissions.roles.size === 0 ? explainMissingRole(user, rules) : null;
-        const authenticated = { identity: { name, ...permissions }, principal, denialReason };
+        const authenticated = { identity: { name, ...permissions }, principal, grants, denialReason };
         if (this.#byCredential.size >= maxEntries) this.#byCredential.clear();
         // Do not cache the result if the `--auth` file was reloaded in the meantime.
         if (rules === this.rules)

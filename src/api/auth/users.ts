@@ -2,6 +2,8 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Permissions } from '../../config/client-roles.ts';
 import type { UserRule } from '../../config/user-rules.ts';
+import { defaultTenant } from '../../common/tenants.ts';
+import { findServices } from './tenant-access.ts';
 
 /** A person or program that an issuer has authenticated. */
 export interface User {
@@ -31,17 +33,24 @@ export interface UserResolver {
   resolveUser(token: string): Promise<User> | null;
 }
 
-/** Returns the union of the permissions of all matching rules. A matching rule without roles revokes all access. */
-export function computePermissions(user: User, rules: readonly UserRule[]): Permissions {
+/** Returns the rules that grant permissions to a user. A matching rule without roles revokes all access. */
+export function findGrants(user: User, rules: readonly UserRule[]): readonly UserRule[] {
   const matchingRules = rules.filter((rule) => matchesRule(user, rule));
-  if (matchingRules.some(isRevocation)) return { roles: new Set(), services: null };
-  const readableServiceSets = matchingRules.filter(({ roles }) => roles.has('read')).map(({ services }) => services);
-  const isRestricted = readableServiceSets.length > 0 && !readableServiceSets.includes(null);
+  return matchingRules.some(isRevocation) ? [] : matchingRules;
+}
+
+/** Returns the roles of a user in any tenant, and the services that the user may read in the default tenant. */
+export function computePermissions(user: User, rules: readonly UserRule[]): Permissions {
+  const grants = findGrants(user, rules);
   return {
-    roles: new Set(matchingRules.flatMap(({ roles }) => [...roles])),
-    services: isRestricted ? new Set(readableServiceSets.flatMap((services) => [...(services ?? [])])) : null,
+    roles: new Set(grants.flatMap(({ roles }) => [...roles])),
+    services: findServices(grants, 'read', defaultTenant),
   };
 }
+
+/** The prefix distinguishes a user from a token of the same name. */
+export const formatWriter = ({ name, issuer, isFromFirstIssuer }: User): string =>
+  isFromFirstIssuer ? `user:${name}` : `user:${name} (${issuer})`;
 
 const isRevocation = ({ roles }: UserRule): boolean => roles.size === 0;
 

@@ -17,7 +17,7 @@ import {
   resolveDeletion,
   pickTotals,
 } from './deletion-request.ts';
-import { createRouter, checkServiceScope } from '../v1/route.ts';
+import { createRouter, checkRouteAccess } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
 import { traceIdBytes } from '../../otlp/constants.ts';
 
@@ -71,8 +71,7 @@ export async function deletionRoutes(
   // fill the audit log with rejections.
   serve(routes.getDeletionPermission, async ({ request: { raw } }) => {
     try {
-      const { role, requiresAllServices } = routes.deleteTraces;
-      checkServiceScope(await authorizer.authorize(raw, role), requiresAllServices);
+      checkRouteAccess(await authorizer.authorize(raw, routes.deleteTraces.role), routes.deleteTraces);
       return { allowed: true };
     } catch (error) {
       if (error instanceof QuorateError) return { allowed: false };

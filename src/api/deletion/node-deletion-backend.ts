@@ -46,7 +46,7 @@ export function createNodeDeletionBackend({ archive, cluster, store, deletions, 
   };
   return {
     async *find({ query, time }, _client, signal) {
-      const { searches } = store.getScopedReadApi(null);
+      const { searches } = store.getScopedReadApi({ services: null });
       const barrier = await deletions.prepareSearch();
       // Until the file list is fully loaded, the status may count only some of the files.
       await archive.loadFiles();

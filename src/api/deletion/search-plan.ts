@@ -242,6 +242,8 @@ function getAttributeKeys(condition: ValueCondition): readonly string[] | null {
     case 'to':
       return addressKeys;
     case 'operation':
+    case 'tenant':
+    case 'writer':
       return [];
     default:
       return null;

@@ -63,7 +63,7 @@ export async function jaegerMonitorRoutes(
         const stepsPerWindow = Math.max(1, Math.round(windowMs / stepMs));
         const steps = createStepsBetween(fromMs - (stepsPerWindow - 1) * stepMs, toMs, stepMs);
         const { result, ...freshness } = await store
-          .getScopedReadApi(principal.services)
+          .getScopedReadApi(principal)
           .statistics.computeCallRates(
             null,
             steps,

@@ -55,8 +55,8 @@ export async function jaegerV1Routes(server: FastifyInstance, { store, clock, js
 
   await jaegerMonitorRoutes(server, { store, clock });
 
-  const createListingService = ({ services }: Principal, reply: FastifyReply): ListingService =>
-    new ListingService(store.getScopedReadApi(services), clock, reply);
+  const createListingService = (principal: Principal, reply: FastifyReply): ListingService =>
+    new ListingService(store.getScopedReadApi(principal), clock, reply);
 
   server.get<CompatibilityRequest>('/api/services', readRoute, async ({ principal }, reply) => {
     const services = await createListingService(principal, reply).listServices();
@@ -97,7 +97,7 @@ export async function jaegerV1Routes(server: FastifyInstance, { store, clock, js
   server.get<CompatibilityRequest>('/api/traces/:traceId', readRoute, async ({ params, query, principal }, reply) => {
     const traceId = parseJaegerTraceId(params.traceId);
     const options = parseResponseOptions(query);
-    const trace = await FullTraceReader.open(store.getScopedReadApi(principal.services), traceId, null);
+    const trace = await FullTraceReader.open(store.getScopedReadApi(principal), traceId, null);
     if (trace === null) throw new QuorateError('not-found', 'trace not found');
     void reply.headers(buildFreshnessHeaders(store.id, trace.freshness));
     return sendJsonStream(reply, encodeV1Traces([{ traceId, trace }], options, json), () => trace.release());
@@ -105,7 +105,7 @@ export async function jaegerV1Routes(server: FastifyInstance, { store, clock, js
 
   server.get<CompatibilityRequest>('/api/traces', readRoute, async ({ query, principal }, reply) => {
     const options = parseResponseOptions(query);
-    const reads = store.getScopedReadApi(principal.services);
+    const reads = store.getScopedReadApi(principal);
     const traceIds = getRepeatedParameter(query, 'traceID').map(parseJaegerTraceId);
     const result =
       traceIds.length > 0 ? null : await findJaegerTraces(reads.searches, parseSearch(query, clock.nowMs()));

@@ -39,7 +39,7 @@ export async function jaegerV3Routes(server: FastifyInstance, { store, clock, js
   );
 
   server.get<CompatibilityRequest>('/services', readRoute, async ({ principal }, reply) => {
-    const services = await new ListingService(store.getScopedReadApi(principal.services), clock, reply).listServices();
+    const services = await new ListingService(store.getScopedReadApi(principal), clock, reply).listServices();
     return { services: services.map(toJaegerServiceName) };
   });
 
@@ -48,7 +48,7 @@ export async function jaegerV3Routes(server: FastifyInstance, { store, clock, js
     const kind = getStringParameter(parameters, 'spanKind');
     const service = getStringParameter(parameters, 'service');
     if (service === null) return { operations: [] };
-    const listings = new ListingService(store.getScopedReadApi(principal.services), clock, reply);
+    const listings = new ListingService(store.getScopedReadApi(principal), clock, reply);
     const operations = await listings.listOperations(fromJaegerServiceName(service));
     const matchingOperations = operations.filter((operation) => kind === null || operation.kind === kind);
     // The UI rejects the whole response if any operation lacks a kind.
@@ -62,7 +62,7 @@ export async function jaegerV3Routes(server: FastifyInstance, { store, clock, js
 
   server.get<CompatibilityRequest>('/trace-summaries', readRoute, async ({ query, principal }, reply) => {
     const result = await findJaegerTraces(
-      store.getScopedReadApi(principal.services).searches,
+      store.getScopedReadApi(principal).searches,
       parseSearch(normalizeParameters(query)),
     );
     setSearchHeaders(reply, store.id, result);
@@ -72,7 +72,7 @@ export async function jaegerV3Routes(server: FastifyInstance, { store, clock, js
   server.get<CompatibilityRequest>('/traces', readRoute, async ({ query, principal }, reply) => {
     const parameters = normalizeParameters(query);
     const isRaw = getBooleanParameter(parameters, 'rawTraces');
-    const reads = store.getScopedReadApi(principal.services);
+    const reads = store.getScopedReadApi(principal);
     const result = await findJaegerTraces(reads.searches, parseSearch(parameters));
     setSearchHeaders(reply, store.id, result);
     return sendTraces(reply, openFoundTraces(reads, result), isRaw);
@@ -82,7 +82,7 @@ export async function jaegerV3Routes(server: FastifyInstance, { store, clock, js
     const isRaw = getBooleanParameter(normalizeParameters(query), 'rawTraces');
     // On this route, Jaeger also accepts an unpadded base64 ID of 8 bytes.
     const traceId = parseJaegerTraceId(params.traceId.replace(/^(?![\da-f]+$)[\w+/-]{11}$/i, '$&='));
-    return sendTraces(reply, openTraces(store.getScopedReadApi(principal.services), [traceId], null), isRaw);
+    return sendTraces(reply, openTraces(store.getScopedReadApi(principal), [traceId], null), isRaw);
   });
 
   /** Streams the traces, or responds with 404 if there are none. */

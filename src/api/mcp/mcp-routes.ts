@@ -4,15 +4,14 @@
 import { createMcpHandler } from '@modelcontextprotocol/server';
 import type { FastifyInstance } from 'fastify';
 import { limits } from '../../common/limits.ts';
-import type { ServiceSet } from '../../otlp/services.ts';
+import type { ReadAccess } from '../../otlp/services.ts';
 import type { McpOptions } from './tool-types.ts';
 import { createMcpServer } from './tools.ts';
 
 export async function mcpRoutes(server: FastifyInstance, options: McpOptions): Promise<void> {
   const { store, logger } = options;
   const handler = createMcpHandler(
-    ({ authInfo }) =>
-      createMcpServer(store.getScopedReadApi((authInfo?.extra?.['services'] ?? null) as ServiceSet), options),
+    ({ authInfo }) => createMcpServer(store.getScopedReadApi(authInfo?.extra?.['principal'] as ReadAccess), options),
     {
       maxSubscriptions: 0,
       onerror: ({ message }) => logger.debug({ message }, 'received an invalid MCP request'),
@@ -25,11 +24,10 @@ export async function mcpRoutes(server: FastifyInstance, options: McpOptions): P
     config: { role: 'read' },
     bodyLimit: limits.mcpBodyBytesMax,
     handler: async ({ method, headers, body, principal }, reply) => {
-      const { services, name } = principal;
       const request = new Request('http://quorate/mcp', { method, headers: headers as Record<string, string> });
       const response = await handler.fetch(request, {
         ...(method === 'POST' ? { parsedBody: body } : {}),
-        authInfo: { token: '', clientId: name, scopes: [], extra: { services } },
+        authInfo: { token: '', clientId: principal.name, scopes: [], extra: { principal } },
       });
       return reply.send(response);
     },

@@ -16,7 +16,7 @@ import type { Signal } from '../../otlp/constants.ts';
 import { encodeExportResponse } from '../../otlp/responses.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Address } from '../../platform/pipe.ts';
-import type { ServiceSet } from '../../otlp/services.ts';
+import type { ReadAccess } from '../../otlp/services.ts';
 import type { TraceReadApi, TraceService } from '../../service/trace-store.ts';
 import { asQuorateError, toExportRejection, toRpcStatus, describeUnsupportedSignal } from '../http/error-responses.ts';
 import type { ServerOptions } from '../api-options.ts';
@@ -91,7 +91,7 @@ export interface GrpcOptions extends Omit<ServerOptions, 'corsOrigins'>, JaegerD
   readonly store: Pick<TraceService, 'ready' | 'unconfirmedWriteError'> & {
     /** `signal` is aborted when the call has ended. */
     readonly getScopedReadApi: (
-      services: ServiceSet,
+      access: ReadAccess,
       call: { readonly principal: Principal; readonly signal: AbortSignal },
     ) => TraceReadApi;
   };
@@ -329,7 +329,7 @@ class GrpcCall {
       const request = await this.#readSmallMessage(maxQueryBytes);
       const controller = new AbortController();
       stream.once('close', () => controller.abort(new QuorateError('unavailable', 'the call has ended')));
-      const reads = store.getScopedReadApi(principal.services, { principal, signal: controller.signal });
+      const reads = store.getScopedReadApi(principal, { principal, signal: controller.signal });
       const messages = method(request, reads, this.#options);
       try {
         const firstResult = await messages.next();

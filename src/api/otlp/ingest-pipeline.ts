@@ -9,8 +9,7 @@ import { type DecodedExport, JsonError } from '../../otlp/json/json-decode.ts';
 import { formatNoRecordsMessage, formatNoSpansMessage } from '../../otlp/no-spans-message.ts';
 import type { OtlpEncoding } from '../../otlp/responses.ts';
 import type { WalkedExport } from '../../otlp/walk.ts';
-import type { LogsWriteResult, WriteResult } from '../../service/ingest.ts';
-import type { ExportOrigin } from '../../store/blocks/export-list.ts';
+import type { ExportSource, LogsWriteResult, WriteResult } from '../../service/ingest.ts';
 import type { TraceService } from '../../service/trace-store.ts';
 import type { Mode } from '../../raft/types.ts';
 import { AdmissionController, type Reservation } from '../http/admission.ts';
@@ -57,10 +56,7 @@ export interface IncomingExport {
 
 export type TranslatedExport = Pick<DecodedExport, 'request'> & Pick<WalkedExport, 'rejected'>;
 
-export interface ExportingClient extends Pick<Principal, 'quota' | 'authorization'> {
-  /** Absent if the export came directly from the client. */
-  readonly origin?: ExportOrigin;
-}
+export type ExportingClient = Pick<Principal, 'quota' | 'authorization'> & ExportSource;
 
 /** Identifies the sender of an export in the log. */
 export interface ClientInfo {

@@ -21,7 +21,7 @@ export async function baselineRoutes(
     const { traces, lastMs } = query.q;
     const { at: centerNs } = query;
     const time = centerNs === null ? toEnclosingMs(resolveRange(query, nowMs, lastMs)) : getSurroundingHour(centerNs);
-    const { statistics } = store.getScopedReadApi(principal.services);
+    const { statistics } = store.getScopedReadApi(principal);
     const { result, ...freshness } = await statistics.computeBaselines(query.consistency, time, traces);
     void reply.headers(buildFreshnessHeaders(store.id, freshness));
     return { ...result, operations: result.operations.map(withQuantiles) };

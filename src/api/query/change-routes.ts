@@ -13,6 +13,6 @@ export async function changeRoutes(
     // The value is validated but has no effect, because changes are computed only for completed minutes.
     void query.consistency;
     void reply.header('quorate-node', store.id);
-    return store.changes.read(principal.services);
+    return store.changes.read(principal);
   });
 }

@@ -37,7 +37,7 @@ export async function differenceRoutes(
 ): Promise<void> {
   const serve = createRouter(server, clock);
   serve(routes.compareTraces, async ({ query, nowMs, principal }, reply) => {
-    const reads = store.getScopedReadApi(principal.services);
+    const reads = store.getScopedReadApi(principal);
     const { freshness, ...body } = await findDifferences(reads, query, nowMs, query.consistency);
     void reply.headers(buildFreshnessHeaders(store.id, freshness));
     return body;

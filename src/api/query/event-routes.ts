@@ -48,7 +48,7 @@ export async function eventRoutes(
   };
 
   serve(routes.followEvents, async ({ query, principal, request }, reply) => {
-    const { events } = store.getScopedReadApi(principal.services);
+    const { events } = store.getScopedReadApi(principal);
     const { errors: onlyErrors, service, timeout: timeoutMs } = query;
     const filter = { services: service === null ? null : new Set(service), onlyErrors };
     const subscriber = createSubscriber(events, reply);
@@ -73,7 +73,7 @@ export async function eventRoutes(
   });
 
   serve(routes.tailTraces, async ({ query, request }, reply) => {
-    const { events, searches } = store.getScopedReadApi(request.principal.services);
+    const { events, searches } = store.getScopedReadApi(request.principal);
     const tail = searches.startTail(query.q);
     const subscriber = createSubscriber(events, reply);
     const readPage = async (afterIndex: LogIndex): Promise<LogPage> => {

@@ -41,7 +41,7 @@ export async function searchRoutes(
       ...details.searchOptions,
       ...(query.archive && createArchiveSearchOptions(order, reply)),
     };
-    const reads = store.getScopedReadApi(request.principal.services);
+    const reads = store.getScopedReadApi(request.principal);
     const { searches } = reads;
     if (order !== 'newest') {
       const { traces, isTruncated, ...freshness } = await findOrderedTraces(order, search, reads, consistency);
@@ -66,7 +66,7 @@ export async function searchRoutes(
   });
   serve(routes.estimateArchiveSearch, async ({ query, nowMs, principal }) => {
     const { time } = resolveSearchScope(query, nowMs);
-    return store.getScopedReadApi(principal.services).searches.estimateArchiveSearch(time);
+    return store.getScopedReadApi(principal).searches.estimateArchiveSearch(time);
   });
 }
 

@@ -47,7 +47,7 @@ export async function statisticsRoutes(
     formatElement?: ElementFormatter,
   ): void =>
     serve(route, async (input, reply) =>
-      send(reply, await read(store.getScopedReadApi(input.principal.services).statistics, input), formatElement),
+      send(reply, await read(store.getScopedReadApi(input.principal).statistics, input), formatElement),
     );
 
   const formatSeries = (series: unknown): object => withQuantiles(series as CallSeries);
@@ -98,7 +98,7 @@ export async function statisticsRoutes(
   });
 
   serve(routes.groupSpans, async ({ query, nowMs, principal }, reply) => {
-    const reads = store.getScopedReadApi(principal.services);
+    const reads = store.getScopedReadApi(principal);
     return send(reply, await findGroups(reads, query, nowMs, query.consistency));
   });
 
@@ -106,7 +106,7 @@ export async function statisticsRoutes(
     const { traces, lastMs } = query.q;
     const steps = resolveSteps(query, resolveRange(query, nowMs, lastMs));
     const consistency = query.consistency;
-    const { searches, statistics } = store.getScopedReadApi(principal.services);
+    const { searches, statistics } = store.getScopedReadApi(principal);
     if (hasOnlySpanConditions(traces)) {
       if (headers.accept?.includes(ndjsonContentType) !== true)
         return send(reply, await statistics.computeHistogram(consistency, steps, traces));

@@ -57,7 +57,7 @@ export async function traceRoutes(
     const { consistency, after: cursor, asOf: maxIndex } = query;
     const startMs = clock.monotonicMs();
     const result = await store
-      .getScopedReadApi(request.principal.services)
+      .getScopedReadApi(request.principal)
       .read(Buffer.from(traceId, 'hex'), consistency, { after: cursor, maxIndex, contents });
     durations.add(clock.monotonicMs() - startMs);
     const { trace, next: nextCursor, expired: hasExpired, lacksArchive, skippedFiles = [], release } = result;
@@ -103,7 +103,7 @@ export async function traceRoutes(
 
   serve(routes.getTraceLogs, async (lookup, reply) => {
     const { trace } = await readPage(lookup, reply, { contents: 'records', suffix: '/logs' });
-    const { executor } = store.getScopedReadApi(lookup.request.principal.services);
+    const { executor } = store.getScopedReadApi(lookup.request.principal);
     const logs = await executor.run(restoreLogs(trace ?? new Uint8Array(0)));
     if (prefersProtobuf(lookup.request.headers.accept)) return reply.type(protobufContentType).send(logs);
     void reply.type('application/json');

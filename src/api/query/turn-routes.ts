@@ -43,7 +43,7 @@ export async function turnRoutes(
     const baseRequest = { ...resolveSearchScope(query, nowMs), after: null, timeBudgetMs: limits.searchWorkMs };
     // `limit` has no effect on this route, but an invalid value is rejected as in a search.
     void bindParameters(routes.searchTraces.query, { ...request.query }, nowMs).limit;
-    const reads = store.getScopedReadApi(principal.services);
+    const reads = store.getScopedReadApi(principal);
     // Fetch one extra trace to determine whether there is a next page.
     const search = { ...baseRequest, limit: Math.min(offset + maxTurnsPerPage + 1, limits.searchResultsMax) };
     const { traces, isTruncated, ...freshness } = await findOrderedTraces('oldest', search, reads, query.consistency);

@@ -25,7 +25,7 @@ export async function usageRoutes(
     if (calls === null)
       throw badRequest('usage is counted per call: remove braces and trace-level conditions from the query');
     const steps = resolveSteps(query, resolveRange(query, nowMs, lastMs));
-    const { searches } = store.getScopedReadApi(principal.services);
+    const { searches } = store.getScopedReadApi(principal);
     const request = {
       calls,
       steps,

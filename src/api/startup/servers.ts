@@ -4,7 +4,7 @@ import type { GrpcServer } from '../otlp/grpc-server.ts';
 import { toListenError } from '../http/listen-errors.ts';
 import type { AuthSetup } from '../auth/auth-files.ts';
 import { withClientCertificateCheck } from '../auth/client-certificate.ts';
-import { allowAllAuthorizer } from '../auth/authorizer.ts';
+import { allowAllAuthorizer, tenantHeaderAuthorizer } from '../auth/authorizer.ts';
 import type { NodeConfig } from '../../config/node-flags.ts';
 import { limits as fixedLimits } from '../../common/limits.ts';
 import type { Address } from '../../platform/pipe.ts';
@@ -13,7 +13,8 @@ import { getOpenFileLimit } from '../../platform/real/open-files.ts';
 import type { HttpServer } from '../server.ts';
 import type { Random } from '../../platform/random.ts';
 
-type ServerConfig = Pick<NodeConfig, 'http' | 'grpc' | 'tls' | 'limits' | 'corsOrigins' | 'maxConnectionAgeMs'>;
+type ServerConfig = Pick<NodeConfig, 'http' | 'grpc' | 'tls' | 'limits' | 'corsOrigins' | 'maxConnectionAgeMs'> &
+  Partial<Pick<NodeConfig, 'trustsTenantHeader'>>;
 
 export interface ServerDeps extends Pick<
   ServerOptions,
@@ -27,7 +28,10 @@ export function createServerOptions(config: ServerConfig, { auth, random, ...dep
   const mode = config.tls?.clientCertificates ?? 'none';
   return {
     ...deps,
-    authorizer: withClientCertificateCheck(auth.authorizer ?? allowAllAuthorizer, { mode, warnings: deps.warnings }),
+    authorizer: withClientCertificateCheck(
+      auth.authorizer ?? (config.trustsTenantHeader === true ? tenantHeaderAuthorizer : allowAllAuthorizer),
+      { mode, warnings: deps.warnings },
+    ),
     signInRoutes: auth.signInRoutes,
     limits: config.limits,
     corsOrigins: config.corsOrigins,

@@ -74,7 +74,7 @@ export async function tempoMetricRoutes(
     const result =
       metric.kind === 'compare'
         ? await store
-            .getScopedReadApi(request.principal.services)
+            .getScopedReadApi(request.principal)
             .searches.withSearchView(limits.searchStreamMs, null, (view) =>
               compareSpans(spans, metric, getGrid(false), view),
             )

@@ -66,7 +66,7 @@ export async function tagListingRoutes(
     if (!scopes.includes(scope)) throw badRequest(`invalid scope: ${scope} (must be one of ${scopes.join(', ')})`);
     const time = parseSearchTimeRange(query, clock.nowMs());
     const limit = parseListLimit(query);
-    const { searches } = store.getScopedReadApi(principal.services);
+    const { searches } = store.getScopedReadApi(principal);
     return searches.withSearchView(limits.sampleMs, null, async (view) => {
       const hasNames = scope !== 'trace' && scope !== 'intrinsic';
       const names = hasNames
@@ -94,7 +94,7 @@ export async function tagListingRoutes(
       limit: parseListLimit(query),
       onPartial: (reason: string) => markPartial(reply, reason),
     };
-    const { searches } = store.getScopedReadApi(principal.services);
+    const { searches } = store.getScopedReadApi(principal);
     return searches.withSearchView(limits.sampleMs, null, async (view) => {
       let values: readonly Scalar[] = [];
       for (const field of fields) if (values.length === 0) values = await listTagValues({ ...listing, field }, view);

@@ -42,7 +42,7 @@ export async function tempoRoutes(server: FastifyInstance, options: ApiOptions):
   await server.register(tempoMetricRoutes, {
     ...nestedOptions,
     isGateway: false,
-    createCounter: ({ principal }) => createSpanCounter(options.store.getScopedReadApi(principal.services)),
+    createCounter: ({ principal }) => createSpanCounter(options.store.getScopedReadApi(principal)),
   });
 }
 
@@ -73,7 +73,7 @@ export async function tempoTraceRoutes(
       limit: parseTraceLimit(query),
       maxSpansPerSet: parseSpansPerSet(query),
     };
-    const { searches } = store.getScopedReadApi(principal.services);
+    const { searches } = store.getScopedReadApi(principal);
     const result = await searches.withSearchView(limits.searchStreamMs, null, (view) => findTraces(search, view));
     if (result.searchedToNs !== null && result.traces.length === 0) throw createSearchTimeoutError();
     void reply.headers(buildFreshnessHeaders(store.id, result));

@@ -31,7 +31,7 @@ export async function traceByIdRoutes(
     // The range is only validated: the whole trace is returned, whichever part of it the range covers.
     parseOptionalTimeRange(query, clock.nowMs());
     const id = parseTraceId(params.traceId);
-    const result = await readAllPages(store.getScopedReadApi(principal.services), Buffer.from(id, 'hex'));
+    const result = await readAllPages(store.getScopedReadApi(principal), Buffer.from(id, 'hex'));
     onDisconnect(reply, result.lastPage.release);
     void reply.headers(buildFreshnessHeaders(store.id, result.lastPage));
     const { trace, gap } = result;

@@ -25,7 +25,7 @@ const octetStream = 'application/octet-stream';
 
 /**
  * Why a client that may read only some services is rejected. Each value completes the error message of
- * `checkServiceScope`.
+ * `checkRouteAccess`.
  */
 const scopeReasons = {
   wholeTraces: 'this request covers whole traces',
@@ -56,10 +56,16 @@ const adminReadDefaults = { method: 'GET', role: 'admin', gateway: 'forward', qu
 const adminWriteDefaults = { ...adminReadDefaults, method: 'POST', maxBodyBytes: limits.adminBodyBytesMax } as const;
 const holdDefaults = {
   gateway: 'fan-out',
+  tenantScope: 'one',
   requiresAllServices: scopeReasons.wholeTraces,
 } as const;
 const backupDefaults = { ...adminReadDefaults, requiresAllServices: scopeReasons.log } as const;
-const deletionDefaults = { role: 'admin', gateway: 'merge', requiresAllServices: scopeReasons.deletion } as const;
+const deletionDefaults = {
+  role: 'admin',
+  gateway: 'merge',
+  tenantScope: 'one',
+  requiresAllServices: scopeReasons.deletion,
+} as const;
 
 export const adminRoutes = {
   getClusterStatus: {
@@ -80,6 +86,7 @@ export const adminRoutes = {
     ...statusDefaults,
     path: '/api/v1/cluster/digest',
     summary: 'Get checksums of the data of a node, to compare replicas',
+    tenantScope: 'cluster',
     requiresAllServices: scopeReasons.digest,
     query: {
       index: field(logIndexSchema, 'The last log entry that the checksums cover.', (value) =>
@@ -146,6 +153,7 @@ export const adminRoutes = {
     ...statusDefaults,
     path: '/api/v1/cluster/archive/verification',
     summary: 'Verify archive files against the checksums in the log',
+    tenantScope: 'cluster',
     requiresAllServices: scopeReasons.archiveFiles,
     query: {
       after: {
@@ -252,6 +260,7 @@ export const adminRoutes = {
     ...adminReadDefaults,
     path: '/api/v1/cluster/proofs/:traceId',
     summary: 'Get a Merkle proof that a trace is in the archive',
+    tenantScope: 'one',
     requiresAllServices: scopeReasons.proof,
     gateway: 'fan-out',
     audit: { readsSpans: true },

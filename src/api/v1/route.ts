@@ -10,6 +10,7 @@ import type { Principal } from '../auth/authorizer.ts';
 import type { RawParameters } from '../query/parameters.ts';
 import type * as schemas from './schemas/index.ts';
 import type { Json } from './schemas/object.ts';
+import { requireOneTenant } from '../auth/tenant-access.ts';
 
 /** A path or query parameter. */
 export interface RouteField<Value = unknown> {
@@ -62,6 +63,13 @@ export interface Route {
   readonly role: 'read' | 'admin';
   /** If set, clients that may read only some services are rejected. The value is the reason in the error message. */
   readonly requiresAllServices?: string;
+  /**
+   * What the route acts on. The default is `selected` for the `read` role, and `cluster` for the `admin` role.
+   * - `selected`: the tenants that the request selects, or no spans at all.
+   * - `one`: a single tenant.
+   * - `cluster`: all tenants, so clients that are limited to some tenants are rejected.
+   */
+  readonly tenantScope?: 'selected' | 'one' | 'cluster';
   /**
    * How a gateway with several cells serves the route:
    * - `merge`: it combines the data of all cells.
@@ -122,15 +130,25 @@ export function createRouter(server: FastifyInstance, clock: ApiOptions['clock']
       // A HEAD request for an endless stream would never complete.
       ...(route.response.events !== undefined && { exposeHeadRoute: false }),
       handler: async (request, reply) => {
-        checkServiceScope(request.principal, route.requiresAllServices);
+        checkRouteAccess(request.principal, route);
         return handler(bindRequest(route, request, clock.nowMs()), reply);
       },
     });
   };
 }
 
-/** Throws `forbidden` if `reason` is given and the client may read only some services. */
-export function checkServiceScope({ name, services }: Principal, reason: string | undefined): void {
+/** Throws `forbidden` or `bad-request` if the client's tenants or services do not suit the route. */
+export function checkRouteAccess(
+  principal: Principal,
+  { role, requiresAllServices: reason, tenantScope = role === 'admin' ? 'cluster' : 'selected' }: Route,
+): void {
+  const { name, services, isTenantBound } = principal;
+  if (tenantScope === 'one') requireOneTenant(principal);
+  if (tenantScope === 'cluster' && isTenantBound === true)
+    throw new QuorateError(
+      'forbidden',
+      `${name} is restricted to specific tenants, but this request covers the whole cluster: use a token without "tenants", or with the tenant "*"`,
+    );
   if (reason !== undefined && services !== null)
     throw new QuorateError(
       'forbidden',

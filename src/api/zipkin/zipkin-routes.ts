@@ -37,8 +37,8 @@ export async function zipkinRoutes(
   { clock, json, logger, store }: Pick<ApiOptions, 'clock' | 'json' | 'logger'> & QueryDeps,
 ): Promise<void> {
   server.setErrorHandler(createErrorHandler(logger, (message) => message));
-  const createListingService = ({ services }: Principal, reply: FastifyReply): ListingService =>
-    new ListingService(store.getScopedReadApi(services), clock, reply);
+  const createListingService = (principal: Principal, reply: FastifyReply): ListingService =>
+    new ListingService(store.getScopedReadApi(principal), clock, reply);
   /** Lowercases, deduplicates and sorts the names, and drops empty ones. */
   const normalizeNames = (names: readonly string[]): string[] =>
     [...new Set(names.map((name) => name.toLowerCase()))].filter((name) => name !== '').toSorted();
@@ -85,7 +85,7 @@ export async function zipkinRoutes(
 
   server.get<CompatibilityRequest>('/api/v2/trace/:traceId', readRoute, async ({ params, principal }, reply) => {
     const traceId = parseTraceId(params.traceId);
-    const trace = await FullTraceReader.openComplete(store.getScopedReadApi(principal.services), traceId, null);
+    const trace = await FullTraceReader.openComplete(store.getScopedReadApi(principal), traceId, null);
     if (trace === null) throw new QuorateError('not-found', `${params.traceId} not found`);
     return sendJsonStream(reply, encodeTrace(trace), () => trace.release());
   });
@@ -95,11 +95,11 @@ export async function zipkinRoutes(
     if (ids.length < 2)
       throw badRequest('traceIds must contain at least two IDs: use /api/v2/trace/TRACE_ID for a single trace');
     if (new Set(ids).size < ids.length) throw badRequest('traceIds must not contain duplicates');
-    return sendTraces(reply, openTraces(store.getScopedReadApi(principal.services), ids, null));
+    return sendTraces(reply, openTraces(store.getScopedReadApi(principal), ids, null));
   });
 
   server.get<CompatibilityRequest>('/api/v2/traces', readRoute, async ({ query, principal }, reply) => {
-    const reads = store.getScopedReadApi(principal.services);
+    const reads = store.getScopedReadApi(principal);
     const search = await parseZipkinSearch(query, clock.nowMs(), new ListingService(reads, clock, reply));
     const result = await findZipkinTraces(reads.searches, search);
     setSearchHeaders(reply, store.id, result);

@@ -24,12 +24,12 @@ interface CellReport {
 }
 
 export const createFederatedChanges = (options: FederationOptions): QueryService['changes'] => ({
-  read: async (services) => {
+  read: async (access) => {
     const responses = await CellFanOut.run(options, null, (fanOut) =>
       fanOut.fetchJson<ChangesResponse>('/api/v1/changes', {}),
     );
     const { clock } = options;
-    const reads = new FederatedReads(options, services);
+    const reads = new FederatedReads(options, access?.services ?? null);
     const context = { reads, clock, deadlineMs: clock.monotonicMs() + limits.readDeadlineMs };
     const reports = responses.flatMap(({ changes, looked }) =>
       looked === null ? [] : changes.map((change) => ({ change, looked })),

@@ -24,7 +24,7 @@ export async function federatedMetricRoutes(
     const metrics = listBaseMetrics(metricRequest);
     return async ({ spans, metric }, getGrid) => {
       if (getMetricSpanCondition(spans, metric) === null) {
-        const { searches } = options.store.getScopedReadApi(principal.services);
+        const { searches } = options.store.getScopedReadApi(principal);
         const result = await searches.withSearchView(limits.searchStreamMs, null, (searchOptions) =>
           measureSpans(spans, metric, getGrid(false), searchOptions),
         );

@@ -27,7 +27,7 @@ export async function federatedRoutes(server: FastifyInstance, options: Federate
   const store: QueryService = {
     id: asNodeId('gateway'),
     ready: true,
-    getScopedReadApi: (services) => new FederatedReads(options, services),
+    getScopedReadApi: ({ services }) => new FederatedReads(options, services),
     changes: createFederatedChanges(options),
   };
   server.addHook('onSend', compressResponse);

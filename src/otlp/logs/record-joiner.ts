@@ -12,6 +12,7 @@ import type { Scope } from '../walk.ts';
 import { concatBytes, encodeBytesField } from '../wire.ts';
 import { encodeScopedSpans, type ScopedSpans, splitByScope } from './scoped-spans.ts';
 import { isRecordScope, mayHaveRecords, missingSpanId, withoutRecordMarker } from './stored-record.ts';
+import { withoutWriter } from '../provenance.ts';
 
 /** The boolean attribute that marks a span that stands in for a missing one. */
 export const placeholderKey = 'quorate.placeholder';
@@ -85,7 +86,7 @@ export class RecordJoiner {
     const [timeNs, observedNs] = [decodeTime(time), decodeTime(findValue(fields, spanTags.endTimeTag))];
     // The start time is left out, because it may be the time of receipt, which differs between retries.
     const identityFields = fields.filter(({ tag }) => tag !== spanTags.startTimeTag).map(({ value }) => value);
-    const identity = toKey(...identityFields, scope.scopeBytes, scope.resourceBytes);
+    const identity = toKey(...identityFields, scope.scopeBytes, withoutWriter(scope.resourceBytes));
     const copy = records.events.get(identity);
     if (copy === undefined) this.bytes += record.length;
     if (copy === undefined || timeNs < copy.timeNs)

@@ -144,8 +144,9 @@ export async function addRollups(
       else if (seriesLabels !== null)
         areRollupsSufficient =
           match?.isDecided !== false && aggregator.addRollup(seriesLabels, match?.row ?? row) !== false;
-      else if (aggregator.addUnlabeled === undefined) sourcesWithUnlabeled.add(getRollupSource(window as RollupWindow));
-      else if (view.visibility.allowsLabels(null)) areRollupsSufficient = aggregator.addUnlabeled(row) !== false;
+      else if (aggregator.addUnlabeled === undefined || !view.visibility.allowsLabels(null))
+        sourcesWithUnlabeled.add(getRollupSource(window as RollupWindow));
+      else areRollupsSufficient = aggregator.addUnlabeled(row) !== false;
       if (!areRollupsSufficient) return false;
     }
     return true;

@@ -19,6 +19,8 @@ import { toFineBucket, type RollupLabels, type Rollup, type Rollups } from '../.
 import { maxNameBytes } from '../../store/blocks/summary-constants.ts';
 import type { SpanProjection } from '../../store/packs/span-classes.ts';
 import { decodeUtf8Range } from '../filter/string-predicates.ts';
+import { readTenant } from '../../otlp/provenance.ts';
+import { toTenantLabel } from '../../store/blocks/series-labels.ts';
 
 /** An upper bound on the series index, which is packed into one key with the minute. */
 const maxSeries = 2 ** 24;
@@ -33,6 +35,7 @@ interface RowAccumulator {
 /** A name is null if it is too long for a label. */
 interface ServiceVersion {
   readonly id: number;
+  readonly tenant: RollupLabels['tenant'];
   readonly service: string | null;
   readonly version: string | null;
 }
@@ -93,8 +96,8 @@ export class ScannedRollups implements Rollups {
     if (series === undefined) {
       series = this.labels.length;
       this.#series.set(key, series);
-      const { service, version } = serviceVersion;
-      const commonLabels = { kind, status, isRoot };
+      const { tenant, service, version } = serviceVersion;
+      const commonLabels = { tenant, kind, status, isRoot };
       const operation = decodeUtf8Range(bytes, fields.nameOffset, Math.min(nameEnd, fields.nameOffset + maxNameBytes));
       const isTruncated = fields.nameLength > maxNameBytes;
       this.labels.push(
@@ -115,8 +118,9 @@ export class ScannedRollups implements Rollups {
       const attributes = getResourceAttributes(resourceBytes);
       const service = decodeLabel(readServiceName(resourceBytes, attributes), this.#maxServiceBytes);
       const version = decodeLabel(readServiceVersion(resourceBytes, attributes));
-      const key = JSON.stringify([service, version]);
-      serviceVersion = this.#servicesByKey.get(key) ?? { id: this.#servicesByKey.size, service, version };
+      const tenant = toTenantLabel(readTenant(scope));
+      const key = JSON.stringify([tenant, service, version]);
+      serviceVersion = this.#servicesByKey.get(key) ?? { id: this.#servicesByKey.size, tenant, service, version };
       this.#servicesByKey.set(key, serviceVersion);
       this.#servicesByScope.set(scope, serviceVersion);
     }

@@ -13,6 +13,8 @@ import { computeSpanKey } from '../scan/block-spans.ts';
 import type { CandidateBlock } from '../scan/candidate-blocks.ts';
 import type { SpanKeyRecorder } from '../scan/pack-scan.ts';
 import { SpanKeyTable } from './span-key-table.ts';
+import { readTenantBytes, withoutProvenance } from '../../otlp/provenance.ts';
+import { crc32 } from '../../platform/digest.ts';
 
 export class SpanDeduplicator implements SpanKeyRecorder {
   readonly #capacity: number;
@@ -81,8 +83,9 @@ export class SpanDeduplicator implements SpanKeyRecorder {
   #computeChecksum(scope: BlockScope, bytes: Uint8Array, { start, end }: SpanFields): number {
     let scopeSum = this.#scopeChecksums.get(scope);
     if (scopeSum === undefined) {
-      const { resourceBytes, scopeBytes } = scope;
-      scopeSum = sumBytes(resourceBytes, 0, resourceBytes.length) + sumBytes(scopeBytes, 0, scopeBytes.length);
+      const [resourceBytes, { scopeBytes }] = [withoutProvenance(scope.resourceBytes), scope];
+      const byteSum = sumBytes(resourceBytes, 0, resourceBytes.length) + sumBytes(scopeBytes, 0, scopeBytes.length);
+      scopeSum = byteSum ^ crc32(readTenantBytes(scope));
       this.#scopeChecksums.set(scope, scopeSum);
     }
     const spanSum = sumBytes(bytes, start, end);

@@ -20,7 +20,7 @@ import type { SpanProjection } from '../../store/packs/span-classes.ts';
 import { AttributeMatcher } from './attribute-matcher.ts';
 import { formatAttributeTest, formatQueryDuration, formatStringTest } from '../language/format-value.ts';
 import { compilePattern } from '../language/pattern.ts';
-import type { LeafCondition, ValueTest } from '../language/query.ts';
+import type { LeafCondition, StringTest, ValueTest } from '../language/query.ts';
 import { spanKinds, statuses } from '../language/keywords.ts';
 import {
   type SeriesPredicate,
@@ -37,6 +37,8 @@ import {
 import { compileStringTest, hasBytesAt } from './string-predicates.ts';
 import { isNumericPrefix, applyComparison, canEqualNonString } from './value-predicates.ts';
 import { FullTextMatcher } from './full-text-matcher.ts';
+import { defaultTenant } from '../../common/tenants.ts';
+import { readTenant, readWriter } from '../../otlp/provenance.ts';
 
 interface ConditionHandler {
   /** Formats the condition in query syntax. */
@@ -130,6 +132,23 @@ export const conditionKinds: {
         return predicate(version, 0, version.length);
       };
     },
+    columnAccess: { kind: 'scope' },
+    cost: 0,
+  }),
+  tenant: ({ test }) => ({
+    format: () => `quorate.tenant:${formatStringTest(test)}`,
+    compileForSummary: () => {
+      const predicate = compileNameTest(test);
+      return toSummaryPredicate(({ labels }) => (labels === null ? maybe : predicate(labels.tenant ?? defaultTenant)));
+    },
+    compileForSpan: () => compileProvenanceTest(test, readTenant),
+    columnAccess: { kind: 'scope' },
+    cost: 0,
+  }),
+  writer: ({ test }) => ({
+    format: () => `quorate.writer:${formatStringTest(test)}`,
+    compileForSummary: () => toSummaryPredicate(() => maybe),
+    compileForSpan: () => compileProvenanceTest(test, (scope) => readWriter(scope) ?? ''),
     columnAccess: { kind: 'scope' },
     cost: 0,
   }),
@@ -266,6 +285,14 @@ const toSummaryPredicate =
 function toScopePredicate(matches: ResidualPredicate['matches']): ScopePredicate {
   const residualPredicate = { requiredSubstring: null, matches };
   return () => residualPredicate;
+}
+
+function compileProvenanceTest(test: StringTest, read: (scope: BlockScope) => string): ScopePredicate {
+  const predicate = compileStringTest(test);
+  return (scope) => {
+    const name = Buffer.from(read(scope));
+    return predicate(name, 0, name.length);
+  };
 }
 
 /** Shorter substrings occur in too many spans to be selective. */

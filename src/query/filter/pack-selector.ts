@@ -122,11 +122,10 @@ function toNecessaryCondition(condition: LeafCondition): SpanCondition {
   return condition.kind === 'attribute' ? { ...condition, test: { kind: 'exists' } } : { kind: 'and', operands: [] };
 }
 
-/** Selects the log records of a pack, or its spans. */
-export const selectContents = (pack: Pack, contents: 'spans' | 'records'): SlotVerdicts =>
+export const selectAllowedScopes = (pack: Pack, allowsScope: (scope: BlockScope) => boolean): SlotVerdicts =>
   selectScopes(
     pack,
-    Uint8Array.from(pack.scopes, (scope) => (isRecordScope(scope) === (contents === 'records') ? yes : no)),
+    Uint8Array.from(pack.scopes, (scope) => (allowsScope(scope) ? yes : no)),
   );
 
 /** Gives each span the verdict of its scope. */

@@ -14,7 +14,14 @@ export const fieldKeywords = [
 ] as const;
 
 /** These are fields only when followed by a colon: `version=5` tests an attribute. */
-export const labelKeywords = ['version', 'to'] as const;
+export const labelKeywords: ReadonlyMap<string, LabelKind> = new Map([
+  ['version', 'version'],
+  ['to', 'to'],
+  // Many applications have attributes named `tenant` and `writer`.
+  ['quorate.tenant', 'tenant'],
+  ['quorate.writer', 'writer'],
+]);
+export type LabelKind = 'version' | 'to' | 'tenant' | 'writer';
 
 /** Other tools' names for the fields, in lowercase and without dots, underscores or hyphens. */
 const foreignFieldNames: ReadonlyMap<string, (typeof fieldKeywords)[number]> = new Map([

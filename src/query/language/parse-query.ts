@@ -13,6 +13,7 @@
  *     condition = "error" | "root" | compare duration
  *               | ( "service" | "operation" | "name" ) is ( text | pattern )
  *               | ( "version" | "to" | "tool" | "model" | "agent" | "conversation" ) ":" ( text | pattern )
+ *               | ( "quorate.tenant" | "quorate.writer" ) ":" ( text | pattern )
  *               | ( "text" | "said" [ ".user" | ".assistant" | ".tool" ] ) ":" ( value | quoted )
  *               | ( "kind" | "status" ) is word
  *               | key ( "=" | "!=" ) ( text | pattern )

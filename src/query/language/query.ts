@@ -64,6 +64,8 @@ export type LeafCondition =
    * are '' if absent.
    */
   | { readonly kind: 'version' | 'to'; readonly test: StringTest }
+  /** Tests what the node recorded about the export (otlp/provenance.ts). The writer is '' if there is none. */
+  | { readonly kind: 'tenant' | 'writer'; readonly test: StringTest }
   /** The OTLP SpanKind: 0 unspecified, 1 internal, 2 server, 3 client, 4 producer, 5 consumer. */
   | { readonly kind: 'span-kind'; readonly value: number }
   /** The OTLP status code: 0 unset, 1 ok, 2 error. */

@@ -20,6 +20,7 @@ import {
   fieldKeywords,
   foreignOperators,
   foreignKeywords,
+  type LabelKind,
   labelKeywords,
   mayBeNonString,
   resolveKeyAlias,
@@ -98,8 +99,8 @@ export class TermParser {
     const toSpanTerm = (condition: SpanCondition): QueryTerm => ({ ...range, kind: 'spans', condition, value });
     if (key.isQuoted) return toSpanTerm(this.#parseAttribute(rawTerm));
     if (key.text === '') return toSpanTerm({ kind: 'duration', ...this.#parseDurationComparison(rawTerm) });
-    // With any other operator, `version` and `to` are attribute names.
-    const label = rawTerm.operator === ':' ? labelKeywords.find((candidate) => candidate === key.text) : undefined;
+    // With any other operator, these keywords are attribute names.
+    const label = rawTerm.operator === ':' ? labelKeywords.get(key.text) : undefined;
     if (label !== undefined) return toSpanTerm(buildLabelCondition(label, value));
     if (key.text === 'text' && rawTerm.operator === ':')
       return toSpanTerm({ kind: 'text', text: this.#parseSearchText(rawTerm) });
@@ -447,7 +448,7 @@ const formatHttpStatusQuery = (code: string): string =>
   `(http.response.status_code=${code} or http.status_code=${code})`;
 
 /** A lone `*` matches any non-empty value. */
-function buildLabelCondition(kind: (typeof labelKeywords)[number], value: ValueToken): SpanCondition {
+function buildLabelCondition(kind: LabelKind, value: ValueToken): SpanCondition {
   if (value.kind !== 'any') return { kind, test: toStringTest(value) };
   return { kind: 'not', operands: { kind, test: { kind: 'equals', text: '' } } };
 }

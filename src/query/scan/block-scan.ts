@@ -1,6 +1,5 @@
-/** Scans a block for the spans, or the log records, that meet a condition and start in a time range. */
+/** Scans a block for the visible spans, or log records, that meet a condition and start in a time range. */
 import { limits } from '../../common/limits.ts';
-import { isRecordScope } from '../../otlp/logs/stored-record.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import type { Executor } from '../../platform/executor.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
@@ -15,6 +14,7 @@ import type { EntryBlock, Frame, OpenBlock } from './block-cache.ts';
 import { type CandidateBlock, findPack } from './candidate-blocks.ts';
 import { PackScan } from './pack-scan.ts';
 import type { SpanVisitor } from './span-slice.ts';
+import type { Visibility } from '../visibility.ts';
 
 const spansPerYield = 32;
 const noMatch: ScopeMatcher = { verdict: 'none', requiredSubstring: null, matches: () => false };
@@ -23,12 +23,13 @@ export interface BlockScanOptions {
   /** Whether a block keeps its frames that have a match. */
   readonly retainsFrames?: boolean;
   readonly contents?: 'spans' | 'records';
+  readonly visibility: Visibility;
 }
 
 /** Reuses its buffers, so its jobs must not overlap. */
 export class BlockScan {
   readonly #condition: SpanCondition;
-  readonly #contents: 'spans' | 'records';
+  readonly #allowsScope: Visibility['allowsScope'];
   readonly #matcher: SpanMatcher;
   readonly #time: TimeRangeNs;
   readonly #retainsFrames: boolean;
@@ -40,21 +41,21 @@ export class BlockScan {
   constructor(
     condition: SpanCondition,
     time: TimeRangeNs,
-    { retainsFrames = false, contents = 'spans' }: BlockScanOptions = {},
+    { retainsFrames = false, contents = 'spans', visibility }: BlockScanOptions,
   ) {
     const matcher = compileSpanCondition(condition);
     this.#condition = condition;
-    this.#contents = contents;
+    this.#allowsScope = visibility.select(contents).allowsScope;
     this.#matcher = {
       ...matcher,
-      forScope: (scope) => (isRecordScope(scope) === (contents === 'records') ? matcher.forScope(scope) : noMatch),
+      forScope: (scope) => (this.#allowsScope(scope) ? matcher.forScope(scope) : noMatch),
     };
     this.#time = time;
     this.#retainsFrames = retainsFrames;
   }
 
   get packScan(): PackScan {
-    return (this.#packScan ??= new PackScan(this.#condition, this.#matcher, this.#time, this.#contents));
+    return (this.#packScan ??= new PackScan(this.#condition, this.#matcher, this.#time, this.#allowsScope));
   }
 
   /** Returns the blocks that are not in a pack without matches. */

@@ -15,7 +15,7 @@ import type { Pack } from '../../store/packs/pack.ts';
 import { PackedBlock, type RowRange } from '../../store/packs/packed-block.ts';
 import { noClass, SpanClasses, type SpanProjection } from '../../store/packs/span-classes.ts';
 import { toDataView } from '../../store/record.ts';
-import { compilePackSelector, type PackSelector, selectContents } from '../filter/pack-selector.ts';
+import { compilePackSelector, type PackSelector, selectAllowedScopes } from '../filter/pack-selector.ts';
 import { combineVerdicts, no, type SlotVerdicts, yes } from '../filter/slot-verdicts.ts';
 import type { ScopeMatcher, SpanMatcher } from '../filter/span-matcher.ts';
 import type { SpanCondition } from '../language/query.ts';
@@ -88,11 +88,11 @@ export class PackScan {
     condition: SpanCondition,
     matcher: SpanMatcher,
     time: TimeRangeNs,
-    contents: 'spans' | 'records' = 'spans',
+    allowsScope: (scope: BlockScope) => boolean,
   ) {
     const selectMatches = compilePackSelector(condition);
     this.#select = function* (pack) {
-      const verdicts = selectContents(pack, contents);
+      const verdicts = selectAllowedScopes(pack, allowsScope);
       return verdicts === no ? no : combineVerdicts(verdicts, yield* selectMatches(pack), 'and');
     };
     this.#matcher = matcher;

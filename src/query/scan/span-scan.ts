@@ -75,7 +75,7 @@ export class SpanScan {
     this.#view = view;
     this.#time = time;
     this.#pruner = compilePruner(visibleCondition, scannedContents);
-    this.#blockScan = new BlockScan(visibleCondition, time, { contents: scannedContents });
+    this.#blockScan = new BlockScan(visibleCondition, time, { contents: scannedContents, visibility: view.visibility });
     this.#isDecidedByColumns = isDecidedByColumns(visibleCondition);
     const operands = visitedRecords === undefined ? [condition] : [condition, visitedRecords];
     const recordCondition =

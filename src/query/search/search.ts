@@ -238,7 +238,7 @@ class SearchRun {
 
   /** Queues the windows and remote searches of a scan. `spans` is the span condition that the scan serves. */
   #addScan(condition: SpanCondition, time: TimeRangeNs, contents: 'spans' | 'records', spans = condition): void {
-    const { remote } = this.#options;
+    const { remote, visibility } = this.#options;
     const windows = this.#options.windows(time, contents);
     const finders: readonly RecordFinder[] = (contents === 'spans' ? remote?.finders : remote?.recordFinders) ?? [];
     if (windows.length === 0 && finders.length === 0) return;
@@ -246,7 +246,7 @@ class SearchRun {
     const scan: Scan = {
       time,
       pruner: compilePruner(condition, contents),
-      blockScan: new BlockScan(condition, time, { retainsFrames: true, contents }),
+      blockScan: new BlockScan(condition, time, { retainsFrames: true, contents, visibility }),
       toBoundNs: (timeNs) =>
         contents === 'spans' ? timeNs : timeNs + recordSkewNs < toNs ? timeNs + recordSkewNs : toNs,
     };

@@ -7,7 +7,7 @@ import { toError } from '../../common/errors.ts';
 import type { DetectedChange, ChangesResponse } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
 import { minuteMs } from '../../common/units.ts';
-import type { ServiceSet } from '../../otlp/services.ts';
+import type { ReadAccess } from '../../otlp/services.ts';
 import { BoundedCache } from '../../platform/bounded-cache.ts';
 import { waitUntil } from '../../platform/timers.ts';
 import type { QueryThrottle } from '../../query/scan/throttle.ts';
@@ -85,8 +85,8 @@ export class ChangeService {
    * Returns the latest result. The first request starts the watcher, and `isReading` is set until the watcher has
    * caught up.
    */
-  async read(services: ServiceSet): Promise<ChangesResponse> {
-    const visibility = Visibility.forServices(services);
+  async read(access: ReadAccess | null): Promise<ChangesResponse> {
+    const visibility = access === null ? Visibility.all : Visibility.forClient(access);
     const { clock } = this.#options.nodeContext.platform;
     // The watcher was idle, so the cached changes may have ended long ago.
     if (this.#watcher.state === null) this.#getCache().clear();

@@ -4,7 +4,7 @@
  */
 import type { StringColumn } from '../varint.ts';
 import { type RollupColumns, getBucketsStart } from './rollup-columns.ts';
-import { labelBits, decodeLabelBits } from './series-labels.ts';
+import { labelBits, decodeLabelBits, parseStoredService } from './series-labels.ts';
 import type { RollupLabels, Rollup, Rollups } from './rollups.ts';
 
 export class BlockRollups implements Rollups {
@@ -36,11 +36,12 @@ export class BlockRollups implements Rollups {
       return (this.#stringCache[stringId] ??= this.strings.stringAt(stringId));
     };
     const deploymentId = deployment[series] as number;
-    const service = getString(deploymentService, deploymentId);
+    const { tenant, service } = parseStoredService(getString(deploymentService, deploymentId));
     const isOverflow = ((flags >>> labelBits.overflow) & 1) === 1;
     // Avoid object spread here: a week of data has 100,000 label objects, and spreading is several times slower.
     const { isTruncated, kind, status, isRoot } = decodeLabelBits(flags);
     return {
+      tenant,
       service,
       operation: isOverflow ? '' : getString(operation, series),
       // The operation of an overflow series is unknown, so treat it as truncated.

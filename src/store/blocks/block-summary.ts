@@ -18,7 +18,7 @@ import { ByteWriter, type StringColumn, VarintReader } from '../varint.ts';
 import { BlockRollups } from './block-rollups.ts';
 import { validateRollupColumns, readRollupColumns, type SummaryRollupColumns } from './rollup-columns.ts';
 import { readSeries, type SeriesColumns, type SeriesWithCounts } from './series-columns.ts';
-import { type SeriesLabels, decodeLabelBits, labelBits } from './series-labels.ts';
+import { type SeriesLabels, decodeLabelBits, labelBits, parseStoredService } from './series-labels.ts';
 import { filterShardCount } from './value-filter.ts';
 import { PairTable } from './pair-table.ts';
 
@@ -75,7 +75,7 @@ export interface SummaryColumns extends SeriesColumns {
   readonly far: TimeRange;
   /** The range of the times of log records. Absent if the block has none. */
   readonly records?: TimeRange;
-  /** Service and operation names, each truncated to `maxNameBytes`. */
+  /** Services (see `toStoredService`), and operation names truncated to `maxNameBytes`. */
   readonly strings: StringColumn;
   /** Attribute names. */
   readonly names: StringColumn;
@@ -93,7 +93,7 @@ export function getSeriesLabels(
   if (series === 0) return null;
   return {
     ...decodeLabelBits(bits[series] as number),
-    service: strings.stringAt(service[series] as number),
+    ...parseStoredService(strings.stringAt(service[series] as number)),
     operation: strings.stringAt(operation[series] as number),
   };
 }

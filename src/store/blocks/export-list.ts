@@ -12,9 +12,10 @@
 import { toDataView } from '../record.ts';
 import { type Fingerprint, computeFingerprintAt, mix32 } from './fingerprint.ts';
 import type { BlockScope } from './scope-table.ts';
+import { readTenantBytes } from '../../otlp/provenance.ts';
 
 export interface ListedExport {
-  /** A hash of the span count and the IDs of the first and last span. A resent export has the same fingerprint. */
+  /** A hash of the tenant, the span count and the IDs of the first and last span. A resent export has the same fingerprint. */
   readonly fingerprint: Fingerprint;
   /** The number of the export's spans in this block. */
   readonly spanCount: number;
@@ -82,13 +83,19 @@ function findResourceEnd({ spanCount, scopes, spans: { scope } }: WalkedSpanIds,
   return end;
 }
 
-function fingerprintExport(request: Uint8Array, { spans }: WalkedSpanIds, firstSpan: number, end: number): Fingerprint {
+function fingerprintExport(
+  request: Uint8Array,
+  { scopes, spans }: WalkedSpanIds,
+  firstSpan: number,
+  end: number,
+): Fingerprint {
   const view = toDataView(request);
   let [high, low] = [mix32(end - firstSpan), mix32(firstSpan - end)];
   const absorb = (word: number): void => {
     high = mix32(high ^ word);
     low = mix32(Math.imul(low, 0x9e3779b1) ^ word);
   };
+  for (const byte of readTenantBytes(scopes[spans.scope[firstSpan] as number] as BlockScope)) absorb(byte);
   for (const span of [firstSpan, end - 1]) {
     const trace = computeFingerprintAt(view, spans.traceIdOffset[span] as number);
     const spanIdOffset = spans.spanIdOffset[span] as number;

@@ -1,10 +1,13 @@
 /** The labels of a series, and the byte that packs all of them except the names. */
+import { defaultTenant } from '../../common/tenants.ts';
 import { rootBit, statusBit } from './summary-constants.ts';
 
 /**
- * The spans of a series have the same service, operation, kind and status, and are either all roots or all non-roots.
+ * The spans of a series have the same tenant, service, operation, kind and status, and are either all roots or all non-roots.
  */
 export interface SeriesLabels {
+  /** Undefined for the default tenant. */
+  readonly tenant?: string | undefined;
   readonly service: string;
   readonly operation: string;
   /**
@@ -27,3 +30,32 @@ export const decodeLabelBits = (bits: number): Omit<SeriesLabels, 'service' | 'o
   status: (bits >>> labelBits.status) & 3,
   isRoot: ((bits >>> labelBits.root) & 1) === 1,
 });
+
+/**
+ * Summaries and rollups store the tenant in the service name, as: separator, tenant, separator, service. The services of
+ * the default tenant are stored as they are, unless they start with the separator.
+ */
+const separator = '\u0001';
+
+const needsTenant = (tenant: string, service: string): boolean =>
+  tenant !== defaultTenant || service.startsWith(separator);
+
+export const toStoredService = ({ tenant = defaultTenant, service }: ServiceLabels): string =>
+  needsTenant(tenant, service) ? `${separator}${tenant}${separator}${service}` : service;
+
+/** Like `toStoredService`, for a name that may not be valid UTF-8. Returns null if the name is stored as it is. */
+export const encodeStoredService = (tenant: string, service: Uint8Array): Uint8Array | null =>
+  needsTenant(tenant, String.fromCharCode(service[0] ?? 0))
+    ? Buffer.concat([Buffer.from(`${separator}${tenant}${separator}`), service])
+    : null;
+
+export function parseStoredService(name: string): ServiceLabels {
+  const end = name.startsWith(separator) ? name.indexOf(separator, 1) : -1;
+  if (end < 0) return { tenant: undefined, service: name };
+  return { tenant: toTenantLabel(name.slice(1, end)), service: name.slice(end + 1) };
+}
+
+export const toTenantLabel = (tenant: string): SeriesLabels['tenant'] =>
+  tenant === defaultTenant ? undefined : tenant;
+
+type ServiceLabels = Pick<SeriesLabels, 'tenant' | 'service'>;

@@ -37,6 +37,9 @@ import {
 } from './summary-constants.ts';
 import { computeShardBytes, filterShardCount } from './value-filter.ts';
 import { canonicalizeAttribute } from './canonical-value.ts';
+import { readTenant } from '../../otlp/provenance.ts';
+import { toDataView } from '../record.ts';
+import { encodeStoredService } from './series-labels.ts';
 
 /** The maximum size of the Bloom filter, as a fraction of the uncompressed block. */
 const maxFilterRatio = 1 / 32;
@@ -44,7 +47,11 @@ const maxFilterRatio = 1 / 32;
 export class Summarizer {
   /** The pooled WebAssembly instance, which is held from `begin` until `finish`. */
   #instance: WasmSummarizer | null = null;
+  /** Labeled with their tenant ID. */
   readonly #services = new NameTable();
+  readonly #tenantIds = new Map<string, number>();
+  /** By service ID, the names that are stored together with their tenant. */
+  readonly #storedServices = new Map<number, Uint8Array>();
   /** Indexed by service ID. */
   #serviceHashes: number[] = [];
   /** Service versions, each labeled with its service ID. */
@@ -64,6 +71,8 @@ export class Summarizer {
     this.#instance.wasm.begin(blockTimeMs - nearRangeMs.before, blockTimeMs + nearRangeMs.after, format === 2);
     this.#format = format;
     this.#services.clear();
+    this.#tenantIds.clear();
+    this.#storedServices.clear();
     this.#deployments.clear();
     this.#serviceHashes = [];
     this.#scopeCount = 0;
@@ -99,7 +108,7 @@ export class Summarizer {
       const scopeAddress = address + resourceBytes.length;
       let ids = this.#resources.get(resourceBytes);
       if (ids === undefined) {
-        ids = this.#resolveResource(address, scopeAddress);
+        ids = this.#resolveResource(address, scopeAddress, readTenant({ resourceBytes }));
         this.#resources.set(resourceBytes, ids);
         wasm.addEnvelope(address, scopeAddress, resourceAttributesTag, ids.service);
       }
@@ -111,10 +120,10 @@ export class Summarizer {
   }
 
   /** Returns the service and deployment of the resource at [start, end) in WebAssembly memory. */
-  #resolveResource(start: number, end: number): ResourceIds {
+  #resolveResource(start: number, end: number, tenant: string): ResourceIds {
     const { wasm, view } = this.#activeInstance;
     wasm.readResource(start, end);
-    const service = this.#internService(view, wasm.serviceStart.value, wasm.serviceEnd.value);
+    const service = this.#internService(view, wasm.serviceStart.value, wasm.serviceEnd.value, tenant);
     if (this.#services.getLength(service) > maxNameBytes) return { service, deployment: anyDeployment };
     if (this.#format === 1) return { service, deployment: service };
     const [versionStart, versionEnd] = [wasm.versionStart.value, wasm.versionEnd.value];
@@ -128,11 +137,24 @@ export class Summarizer {
   }
 
   /** Returns the ID of the service whose name is in [start, end) of `view`. */
-  #internService(view: DataView, start: number, end: number): number {
-    const service = this.#services.add(view, start, end);
-    if (service === this.#serviceHashes.length)
-      this.#serviceHashes.push(hashServiceName(new Uint8Array(view.buffer, view.byteOffset + start, end - start)));
+  #internService(view: DataView, start: number, end: number, tenant: string): number {
+    if (!this.#tenantIds.has(tenant)) this.#tenantIds.set(tenant, this.#tenantIds.size);
+    const service = this.#services.add(view, start, end, this.#tenantIds.get(tenant));
+    if (service < this.#serviceHashes.length) return service;
+    const name = new Uint8Array(view.buffer, view.byteOffset + start, end - start);
+    this.#serviceHashes.push(hashServiceName(name));
+    const storedName = encodeStoredService(tenant, name);
+    if (storedName !== null) this.#storedServices.set(service, storedName);
     return service;
+  }
+
+  /** Adds a service to the string table, and returns its string ID. */
+  #addServiceString(service: number): number {
+    if (this.#services.getLength(service) > maxNameBytes) return 0;
+    const storedName = this.#storedServices.get(service);
+    return storedName === undefined
+      ? this.#strings.addFrom(this.#services, service)
+      : this.#strings.add(toDataView(storedName), 0, storedName.length);
   }
 
   /**
@@ -166,9 +188,7 @@ export class Summarizer {
     const { wasm, view } = instance;
     const strings = this.#strings;
     strings.clear();
-    const serviceStringIds = Uint32Array.from(this.#serviceHashes, (_, serviceId) =>
-      this.#services.getLength(serviceId) > maxNameBytes ? 0 : strings.addFrom(this.#services, serviceId),
-    );
+    const serviceStringIds = Uint32Array.from(this.#serviceHashes, (_, service) => this.#addServiceString(service));
     const series = this.#readSeries(instance);
     const nameCount = wasm.namesSize.value;
     const pairCounts = new Int32Array(view.buffer, wasm.pairsOfName.value, nameCount);

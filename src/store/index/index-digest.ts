@@ -8,6 +8,7 @@ import { sha256 } from '../../platform/digest.ts';
 import { type Fingerprint, mix32 } from '../blocks/fingerprint.ts';
 import type { RollupLabels, Rollups } from '../blocks/rollups.ts';
 import { toDataView } from '../record.ts';
+import { toStoredService } from '../blocks/series-labels.ts';
 
 /**
  * Increment this whenever rollups change their labels or buckets. Rollup digests are compared only between nodes with
@@ -82,7 +83,8 @@ class HashSum {
 type LabelHash = readonly [low: number, high: number];
 
 function hashLabels(labels: RollupLabels | null): LabelHash {
-  const { service, version, operation, to, kind, status, isRoot, isTruncated, isOverflow } = labels ?? catchAllLabels;
+  const { version, operation, to, kind, status, isRoot, isTruncated, isOverflow } = labels ?? catchAllLabels;
+  const service = toStoredService(labels ?? catchAllLabels);
   const json = JSON.stringify([service, version, operation, to, kind, status, isRoot, isTruncated, isOverflow]);
   const hash = toDataView(sha256(Buffer.from(json)));
   return [hash.getUint32(0), hash.getUint32(4)];

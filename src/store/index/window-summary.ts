@@ -26,6 +26,7 @@ import { filterShardCount } from '../blocks/value-filter.ts';
 import { CorruptionError, UnsupportedFormatError } from '../storage-errors.ts';
 import { setUint64, toDataView } from '../record.ts';
 import { ByteWriter, type StringColumn, VarintReader } from '../varint.ts';
+import { parseStoredService, toStoredService } from '../blocks/series-labels.ts';
 
 /**
  * Maximum numbers of series and attribute names in a window. A block that exceeds them is treated as possibly
@@ -331,23 +332,26 @@ const location = 'search summary of an index window';
 const headerBytes = 5;
 
 function writeLabels(writer: ByteWriter, labels: readonly SeriesLabels[]): void {
-  const services = [...new Set(labels.map(({ service }) => service))];
+  const storedServices = labels.map(toStoredService);
+  const services = [...new Set(storedServices)];
   const ids = new Map(services.map((service, id) => [service, id]));
   writer.writeStrings(services);
   writer.writeStrings(labels.map(({ operation }) => operation));
-  for (const { service } of labels) writer.writeVarint(ids.get(service) as number);
+  for (const service of storedServices) writer.writeVarint(ids.get(service) as number);
   for (const { kind, status, isRoot, isTruncated } of labels)
     writer.writeByte(kind | (status << 3) | (Number(isRoot) << 5) | (Number(isTruncated) << 6));
 }
 
 function readLabels(reader: VarintReader): SeriesLabels[] {
-  const services = reader.readStrings();
+  const services = reader.readStrings().map(parseStoredService);
   const operations = reader.readStrings();
   const serviceIds = readColumn(operations.length, reader, () => reader.readVarint());
   return operations.map((operation, i) => {
     const bits = reader.readByte();
+    const { tenant, service } = services[serviceIds[i] as number] ?? parseStoredService('');
     return {
-      service: services[serviceIds[i] as number] ?? '',
+      tenant,
+      service,
       operation,
       kind: bits & 7,
       status: (bits >>> 3) & 3,

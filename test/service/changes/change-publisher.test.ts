@@ -47,7 +47,7 @@ async function readEvents(
   filter: Partial<EventFilter> = {},
   allowedServices: ServiceSet = null,
 ): Promise<readonly BlockEvent[]> {
-  const { events } = runningStore.getScopedReadApi(allowedServices);
+  const { events } = runningStore.getScopedReadApi({ services: allowedServices });
   return (await cluster.scheduler.complete(events.read(asIndex(0), { services: null, onlyErrors: false, ...filter })))
     .events;
 }

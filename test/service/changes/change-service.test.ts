@@ -63,7 +63,7 @@ async function write(node: ClusterNode, batch: readonly (readonly WatchedSpan[])
 /** Polls until the node has caught up with the log. */
 async function readChanges({ runningStore }: ClusterNode, services: ServiceSet = null): Promise<ChangesResponse> {
   for (let attempt = 0; attempt < 50; attempt += 1) {
-    const response = await cluster.scheduler.complete(runningStore.changes.read(services));
+    const response = await cluster.scheduler.complete(runningStore.changes.read({ services }));
     if (!response.isReading) return response;
     await cluster.runFor(500);
   }

@@ -43,7 +43,7 @@ async function startNode() {
     async read(services: ServiceSet = null): Promise<ChangesResponse> {
       for (let attempt = 0; attempt < 50; attempt += 1) {
         await cluster.runFor(1_000);
-        const response = await cluster.scheduler.complete(node.runningStore.changes.read(services));
+        const response = await cluster.scheduler.complete(node.runningStore.changes.read({ services }));
         if (!response.isReading) return response;
       }
       throw new Error('the node did not catch up with the log');

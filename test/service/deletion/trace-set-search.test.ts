@@ -118,7 +118,7 @@ test('finds the same traces and totals as the ranked search for random logs and 
       const pickTimeNs = (): bigint => BigInt(random.pick(spans).startTimeUnixNano ?? 0);
       for (let round = 0; round < 30; round += 1) {
         const services = random.below(4) === 0 ? new Set([getSpanService(random.pick(spans))]) : null;
-        const { searches } = store.getScopedReadApi(services);
+        const { searches } = store.getScopedReadApi({ services });
         const criteria: DeletionCriteria = {
           query: { traces: generateTraceCondition(random, random.pick(traces), 2), lastMs: null },
           time: random.pick([allTime, { ...allTime, fromNs: pickTimeNs() }, { ...allTime, toNs: pickTimeNs() }]),

@@ -1,0 +1,94 @@
+/** Determines the tenants that a request may use, from the client's permissions and the X-Scope-OrgID header. */
+import { badRequest, QuorateError } from '../../common/errors.ts';
+import {
+  anyTenant,
+  defaultTenant,
+  invalidTenantNameMessage,
+  isTenantName,
+  maxTenants,
+  tenantHeader,
+} from '../../common/tenants.ts';
+import type { GrantedRole, Permissions } from '../../config/client-roles.ts';
+import type { ServiceSet } from '../../otlp/services.ts';
+import type { Principal, RequestMetadata } from './authorizer.ts';
+
+const defaultTenants: ReadonlySet<string> = new Set([defaultTenant]);
+
+/**
+ * Returns the principal of one request on a server with tenants. `grants` are the client's entries in the `--auth` file.
+ * A role applies only in the tenants of the entries that grant it. If none does, the role is an anonymous one, which
+ * applies in the default tenant. Throws `forbidden` or `bad-request`.
+ */
+export function selectTenants(
+  principal: Principal,
+  grants: readonly Permissions[],
+  role: GrantedRole,
+  request: RequestMetadata,
+): Principal {
+  const lists = grants.filter(({ roles }) => roles.has(role)).map(({ tenants }) => tenants);
+  const grantedTenants = lists.length === 0 ? defaultTenants : unionOf(lists.map((list) => list ?? defaultTenants));
+  // Clients such as Grafana already send the header, so it is ignored for entries that predate tenants.
+  const requestedTenants = lists.some((list) => list !== undefined) ? parseTenantHeader(request) : null;
+  const hasAnyTenant = grantedTenants.has(anyTenant);
+  for (const tenant of requestedTenants ?? [])
+    if (!hasAnyTenant && !grantedTenants.has(tenant))
+      throw new QuorateError(
+        'forbidden',
+        `${principal.name} does not have the ${role} role in tenant "${tenant}": check the X-Scope-OrgID header, or add the tenant to the client's entry in the --auth file`,
+        { client: principal.name },
+      );
+  const tenants = requestedTenants ?? (hasAnyTenant ? defaultTenants : grantedTenants);
+  const selection = {
+    ...principal,
+    tenants,
+    grantedTenants,
+    isTenantBound: !hasAnyTenant && lists.length > 0 && !lists.includes(undefined),
+  };
+  if (role !== 'write') return { ...selection, services: findReadableServices(grants, tenants) };
+  const tenant = requireOneTenant(selection);
+  return { ...selection, tenant, writableServices: findServices(grants, 'write', tenant) ?? undefined };
+}
+
+/** Returns the tenant that a write or an administrative request applies to. Throws `bad-request` if there are several. */
+export function requireOneTenant({ tenants = defaultTenants }: Pick<Principal, 'tenants'>): string {
+  const [tenant] = tenants;
+  if (tenant !== undefined && tenants.size === 1) return tenant;
+  throw badRequest('this request applies to a single tenant: name it in the X-Scope-OrgID header, or with --tenant');
+}
+
+/** Returns the services in which the entries grant a role within one tenant. */
+export function findServices(grants: readonly Permissions[], role: 'read' | 'write', tenant: string): ServiceSet {
+  const sets = grants
+    .filter(({ roles, tenants = defaultTenants }) => roles.has(role) && (tenants.has(tenant) || tenants.has(anyTenant)))
+    .map(({ services, writableServices = null }) => (role === 'read' ? services : writableServices));
+  return sets.length === 0 || sets.includes(null) ? null : unionOf(sets.filter((set) => set !== null));
+}
+
+function findReadableServices(grants: readonly Permissions[], tenants: ReadonlySet<string>): ServiceSet {
+  const [first = null, ...others] = Array.from(tenants, (tenant) => findServices(grants, 'read', tenant));
+  if (others.every((services) => isSameSet(services, first))) return first;
+  throw badRequest(
+    'this client may read different services in each of the selected tenants: select one in the X-Scope-OrgID header',
+  );
+}
+
+/** Returns null if the header is absent or empty. */
+function parseTenantHeader({ headers }: RequestMetadata): ReadonlySet<string> | null {
+  // Node.js joins repeated headers with commas, which no name contains.
+  const value = String(headers[tenantHeader] ?? '').trim();
+  if (value === '') return null;
+  const names = new Set(value.split('|').map((name) => name.trim()));
+  if (![...names].every(isTenantName))
+    throw new QuorateError(
+      'forbidden',
+      `invalid X-Scope-OrgID header: separate several tenants with "|". Each name ${invalidTenantNameMessage}`,
+    );
+  if (names.size > maxTenants) throw badRequest(`a request can select at most ${maxTenants} tenants`);
+  return names;
+}
+
+const unionOf = (sets: readonly ReadonlySet<string>[]): ReadonlySet<string> =>
+  sets.reduce((union, set) => union.union(set));
+
+export const isSameSet = (a: ReadonlySet<string> | null, b: ReadonlySet<string> | null): boolean =>
+  a === b || (a !== null && b !== null && a.symmetricDifference(b).size === 0);

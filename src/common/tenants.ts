@@ -1,0 +1,20 @@
+/** Tenant names, and the request header that selects tenants (docs/tenants.md). The web UI shares this file. */
+
+/** The tenant of all spans that were stored without one. */
+export const defaultTenant = 'default';
+/** In a client's list of tenants, grants all of them. */
+export const anyTenant = '*';
+/** Names one tenant, or several that are separated by `|`, as in Grafana Tempo. */
+export const tenantHeader = 'x-scope-orgid';
+/** Bounds metric cardinality, because each tenant has its own series. */
+export const maxTenants = 1_000;
+
+/** Names appear in metrics and file names, so they are restricted to characters that need no escaping. */
+export const isTenantName = (name: unknown): name is string =>
+  typeof name === 'string' && /^\w[\w.-]{0,63}$/.test(name);
+
+/** Completes an error message that starts with an invalid tenant name. */
+export const invalidTenantNameMessage =
+  'must be 1 to 64 letters, digits, dots, dashes or underscores, and must not start with a dot or dash';
+
+export const formatTenantHeader = (tenants: Iterable<string>): string => [...tenants].join('|');

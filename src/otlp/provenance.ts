@@ -1,0 +1,101 @@
+/**
+ * The tenant and writer of stored spans (rule C9 in docs/protocol.md). The node that receives an export records them as
+ * two fields in front of the bytes of each resource:
+ *
+ *   ResourceSpans field 536,870,001   the writer; absent if the client was not authenticated
+ *   ResourceSpans field 536,870,002   the tenant; absent for the default tenant
+ *
+ * Everything that stores, moves or proves a resource therefore covers both. The fields count only in that position and
+ * order, from which ingest removes any that the client sent.
+ *
+ * The web UI shares this file, so it must not use Node.js APIs.
+ */
+import { defaultTenant } from '../common/tenants.ts';
+import type { Scope } from './walk.ts';
+import { concatBytes, encodeBytesField } from './wire.ts';
+
+export interface Provenance {
+  readonly tenant: string;
+  /** The name of the authenticated client, or null if there was none. */
+  readonly writer: string | null;
+}
+
+type Resource = Pick<Scope, 'resourceBytes'>;
+
+const [writerField, tenantField] = [536_870_001, 536_870_002];
+/** The encoded tags of the two fields. */
+const writerTag = /* @__PURE__ */ Uint8Array.of(0x8a, 0xc7, 0xff, 0xff, 0x0f);
+const tenantTag = /* @__PURE__ */ Uint8Array.of(0x92, 0xc7, 0xff, 0xff, 0x0f);
+const noBytes: Uint8Array = /* @__PURE__ */ new Uint8Array(0);
+const [encoder, decoder] = [/* @__PURE__ */ new TextEncoder(), /* @__PURE__ */ new TextDecoder()];
+
+/** Returns the bounds of the value if the field at `offset` has this tag, and otherwise null. */
+function findValue(bytes: Uint8Array, offset: number, tag: Uint8Array): { start: number; end: number } | null {
+  for (let index = 0; index < tag.length; index += 1) if (bytes[offset + index] !== tag[index]) return null;
+  let start = offset + tag.length;
+  let length = 0;
+  for (let scale = 1, byte = 0x80; byte >= 0x80; scale *= 0x80, start += 1) {
+    byte = bytes[start] ?? 0;
+    length += (byte & 0x7f) * scale;
+  }
+  return { start, end: start + length };
+}
+
+const findWriterEnd = (bytes: Uint8Array): number => findValue(bytes, 0, writerTag)?.end ?? 0;
+
+/** Returns a view of the tenant's name. It is empty for the default tenant. */
+export function readTenantBytes({ resourceBytes }: Resource): Uint8Array {
+  const value = findValue(resourceBytes, findWriterEnd(resourceBytes), tenantTag);
+  return value === null ? noBytes : resourceBytes.subarray(value.start, value.end);
+}
+
+export function readTenant(resource: Resource): string {
+  const name = readTenantBytes(resource);
+  return name.length === 0 ? defaultTenant : decoder.decode(name);
+}
+
+export function readWriter({ resourceBytes }: Resource): string | null {
+  const value = findValue(resourceBytes, 0, writerTag);
+  return value && decoder.decode(resourceBytes.subarray(value.start, value.end));
+}
+
+export const readProvenance = (resource: Resource): Provenance => ({
+  tenant: readTenant(resource),
+  writer: readWriter(resource),
+});
+
+/** Returns the part of a resource that belongs to the identity of its spans (rule C4). */
+export function withoutWriter(resourceBytes: Uint8Array): Uint8Array {
+  const end = findWriterEnd(resourceBytes);
+  return end === 0 ? resourceBytes : resourceBytes.subarray(end);
+}
+
+/** Returns the resource as the client sent it. */
+export function withoutProvenance(resourceBytes: Uint8Array): Uint8Array {
+  for (let offset = 0; ;) {
+    const value = findValue(resourceBytes, offset, writerTag) ?? findValue(resourceBytes, offset, tenantTag);
+    if (value === null) return offset === 0 ? resourceBytes : resourceBytes.subarray(offset);
+    offset = value.end;
+  }
+}
+
+/** Returns the bytes that precede each resource. They are empty for an anonymous client of the default tenant. */
+export const encodeProvenance = ({ tenant, writer }: Provenance): Uint8Array =>
+  concatBytes([
+    writer === null ? noBytes : encodeBytesField(writerField, encoder.encode(writer)),
+    tenant === defaultTenant ? noBytes : encodeBytesField(tenantField, encoder.encode(tenant)),
+  ]);
+
+/** Replaces the provenance of all scopes. Scopes that shared their resource still do. */
+export function withProvenance(scopes: readonly Scope[], provenance: Provenance): readonly Scope[] {
+  const isAnonymous = provenance.writer === null && provenance.tenant === defaultTenant;
+  if (isAnonymous && scopes.every(({ resourceBytes }) => withoutProvenance(resourceBytes) === resourceBytes))
+    return scopes;
+  const prefix = encodeProvenance(provenance);
+  let [original, replacement]: [Uint8Array | null, Uint8Array] = [null, noBytes];
+  return scopes.map(({ resourceBytes, scopeBytes }) => {
+    if (resourceBytes !== original)
+      [original, replacement] = [resourceBytes, concatBytes([prefix, withoutProvenance(resourceBytes)])];
+    return { resourceBytes: replacement, scopeBytes };
+  });
+}
