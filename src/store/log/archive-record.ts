@@ -117,13 +117,15 @@ const settings = shape({
 export interface Hold {
   /** 32 hex digits. */
   readonly traceId: string;
+  /** The tenant whose trace is held. Absent for the default tenant; any other tenant requires format level 9. */
+  readonly tenant?: string;
   /** The reason for the hold, for example a case number. */
   readonly ticket: string;
   readonly sinceMs: number;
   /** The client that requested the hold. */
   readonly by: string;
 }
-const holdKeyFields = { traceId: string, ticket: string };
+const holdKeyFields = { traceId: string, tenant: optional(string), ticket: string };
 
 export const storedHold: Reader<Hold> = shape({
   ...holdKeyFields,

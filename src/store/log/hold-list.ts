@@ -2,17 +2,23 @@
  * Legal holds are stored in `holds` entries as deltas with periodic snapshots. The log cost of a hold is therefore
  * small regardless of how many exist, and released holds soon drop out of the journal.
  */
+import { defaultTenant } from '../../common/tenants.ts';
 import type { LogIndex } from '../../raft/types.ts';
 import type { ArchiveRecord, Hold } from './archive-record.ts';
 
 export type HoldsEntry = ArchiveRecord & { readonly what: 'holds'; readonly index: LogIndex };
-type HoldKey = Pick<Hold, 'traceId' | 'ticket'>;
+type HoldKey = Pick<Hold, 'traceId' | 'tenant' | 'ticket'>;
 export type HoldChange = Pick<HoldsEntry, 'added' | 'ended'>;
 
 /** A snapshot is written after this many deltas, and whenever there are at most this many holds. */
 export const maxHoldChanges = 64;
 
-const formatHoldKey = ({ traceId, ticket }: HoldKey): string => `${traceId} ${ticket}`;
+export const getHoldTenant = ({ tenant = defaultTenant }: Pick<Hold, 'tenant'>): string => tenant;
+
+export const selectTenantHolds = <Item extends Pick<Hold, 'tenant'>>(holds: readonly Item[], tenant: string): Item[] =>
+  holds.filter((hold) => getHoldTenant(hold) === tenant);
+
+const formatHoldKey = (hold: HoldKey): string => `${getHoldTenant(hold)} ${hold.traceId} ${hold.ticket}`;
 
 /** Returns the active holds after these changes. The first change must be a snapshot. */
 export function replayHolds(changes: readonly HoldChange[]): readonly Hold[] {
