@@ -3,6 +3,7 @@ import { resolve } from 'node:path';
 import { roles as allRoles } from './client-roles.ts';
 import { groupOrderNames } from '../common/group-orders.ts';
 import { limits } from '../common/limits.ts';
+import { invalidTenantNameMessage, isTenantName } from '../common/tenants.ts';
 import { isNodeId } from '../raft/types.ts';
 import {
   parseDurationMs,
@@ -31,6 +32,20 @@ function registerTable<const Table extends Settings>(settings: Table): Table {
   return settings;
 }
 
+export const tenantSettings = {
+  tenant: {
+    placeholder: 'NAME',
+    description: 'Tenant to use, sent as the X-Scope-OrgID header. Reads accept several, as in "prod|staging".',
+    parse: (text) => {
+      const names = [...new Set(text.split('|').map((name) => name.trim()))];
+      return names.every(isTenantName)
+        ? names
+        : new InvalidValue(`is not a valid tenant. Separate several with "|". Each name ${invalidTenantNameMessage}`);
+    },
+    default: "<the client's tenants>",
+  },
+} as const satisfies Settings;
+
 /** Settings of every command that connects to a running cluster. */
 export const connectionSettings = registerTable({
   url: {
@@ -40,6 +55,7 @@ export const connectionSettings = registerTable({
     default: 'http://127.0.0.1:4318',
   },
   ...credentialSettings,
+  ...tenantSettings,
 });
 
 const jsonSetting: Setting<boolean> = {
@@ -252,6 +268,7 @@ const maintenanceSettings = registerTable({
     default: '<none>',
   },
   ...credentialSettings,
+  ...tenantSettings,
   json: jsonSetting,
 });
 

@@ -12,7 +12,7 @@ describe('client command settings', () => {
       flags: { consistency: 'stale' },
       environment: { QUORATE_URL: 'http://n2:4318/' },
     });
-    const files = { 'token-file': null, 'ca-file': null, certificate: null };
+    const files = { 'token-file': null, 'ca-file': null, certificate: null, tenant: null };
     expect(settings).toEqual({ url: 'http://n2:4318', consistency: 'stale', format: 'tree', json: false, ...files });
   });
 
@@ -31,7 +31,7 @@ describe('client command settings', () => {
 
   it('reject flags of other commands', () => {
     expect(() => readCommandSettings(connectionSettings, { flags: { format: 'json' }, environment: {} })).toThrow(
-      '--format is not a valid setting for this command. Valid settings are --url, --token-file, --ca-file, --certificate.',
+      '--format is not a valid setting for this command. Valid settings are --url, --token-file, --ca-file, --certificate, --tenant.',
     );
   });
 

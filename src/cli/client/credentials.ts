@@ -1,14 +1,18 @@
 /**
- * The credentials with which a command connects to nodes: trusted CAs, a client certificate, and a token or session.
+ * The credentials with which a command connects to nodes: trusted CAs, a client certificate, a token or session, and
+ * the selected tenants.
  */
 import { readFileSync } from 'node:fs';
 import { getCACertificates } from 'node:tls';
+import { formatTenantHeader, tenantHeader } from '../../common/tenants.ts';
+import { readCommandSettings, tenantSettings } from '../../config/command-flags.ts';
 import { type NodeCredentials, readNodeCredentials } from '../../config/node-credentials.ts';
 import { decodeTextFile } from '../../platform/text-file.ts';
 import { extractFlags } from '../command.ts';
 import { findSession } from './sessions.ts';
 
 let readCredentials = (): NodeCredentials => ({ token: null, ca: null, certificate: null });
+let readTenants = (): readonly string[] | null => null;
 let cachedCredentials: Promise<NodeCredentials> | null = null;
 /** The URL of the first request, which is the one that the user specified. */
 let initialUrl: string | null = null;
@@ -16,25 +20,28 @@ const sessionWithheldUrls = new Set<string>();
 
 /** Records the flags. The files are read lazily, because commands that contact no node do not need them. */
 export function registerCredentialFlags(argv: Readonly<Record<string, unknown>>): void {
+  const [flags, environment] = [extractFlags(argv), process.env];
   readCredentials = () =>
-    readNodeCredentials({
-      flags: extractFlags(argv),
-      environment: process.env,
-      readFile: (path) => decodeTextFile(readFileSync(path)),
-    });
+    readNodeCredentials({ flags, environment, readFile: (path) => decodeTextFile(readFileSync(path)) });
+  readTenants = () => readCommandSettings(tenantSettings, { flags: { tenant: flags['tenant'] }, environment }).tenant;
 }
 
+/** Returns the tenants that `--tenant` selects, or null if it is not set. Throws ConfigError. */
+export const getSelectedTenants = (): readonly string[] | null => readTenants();
+
 /**
- * Returns the headers that authenticate a request to `url`. A token is sent to every node. The user's session is sent
- * to nodes other than the initial one only over TLS or loopback. Throws ConfigError.
+ * Returns the headers that authenticate a request to `url` and select its tenants. A token is sent to every node. The
+ * user's session is sent to nodes other than the initial one only over TLS or loopback. Throws ConfigError.
  */
 export async function getAuthHeaders(url: string): Promise<Readonly<Record<string, string>>> {
   initialUrl ??= url;
   const { token } = await (cachedCredentials ??= configureTls(readCredentials()));
+  const tenants = getSelectedTenants();
+  const selection = tenants === null ? {} : { [tenantHeader]: formatTenantHeader(tenants) };
   const bearerToken = token ?? (findSession(url) ?? (isSecureTransport(url) ? findSession(initialUrl) : null))?.session;
-  if (bearerToken !== undefined) return { authorization: `Bearer ${bearerToken}` };
+  if (bearerToken !== undefined) return { ...selection, authorization: `Bearer ${bearerToken}` };
   if (findSession(initialUrl) !== null) sessionWithheldUrls.add(url);
-  return {};
+  return selection;
 }
 
 /** Whether the user is signed in, but the session was not sent to `url`. */
