@@ -132,12 +132,17 @@ export class ArchivePurger {
     const purgedThrough = group.replica.status.applied;
     try {
       // Apply all deletions, because the accepted contents may come from an old copy of the file.
-      const traceIds = collectDeletedIds(await this.#loadDeletions(group), {
+      const deletedTraces = collectDeletedIds(await this.#loadDeletions(group), {
         afterIndex: emptyLog.index,
         lastIndex: purgedThrough,
       });
       const heldTraceIds = node.context.archiveJournal.holds.map(({ traceId }) => traceId);
-      const files = await worker.purge({ file, traceIds, cleanTo: purgedThrough, accepted: { sha256, heldTraceIds } });
+      const files = await worker.purge({
+        file,
+        deletedTraces,
+        cleanTo: purgedThrough,
+        accepted: { sha256, heldTraceIds },
+      });
       this.#retryAtMs = 0;
       const atMs = node.context.platform.clock.nowMs();
       return { what: 'clean', to: archive.to, names: [file.name], files, cleanTo: emptyLog.index, atMs };
@@ -208,9 +213,9 @@ export class ArchivePurger {
     await this.#findAffectedFiles(unpurgedFiles, deletions, deletionIndex);
     for (const { file, cleanTo: previousWatermark } of this.#selectCandidates(unpurgedFiles)) {
       this.#faultyFiles.delete(file.name);
-      const traceIds = collectDeletedIds(deletions, { afterIndex: previousWatermark, lastIndex: purgedThrough });
+      const deletedTraces = collectDeletedIds(deletions, { afterIndex: previousWatermark, lastIndex: purgedThrough });
       try {
-        const rewrittenFiles = await this.#options.worker.purge({ file, traceIds, cleanTo: purgedThrough });
+        const rewrittenFiles = await this.#options.worker.purge({ file, deletedTraces, cleanTo: purgedThrough });
         if (rewrittenFiles[0]?.name === file.name) {
           this.#mayHaveDeletedTraces.set(file.name, false);
           continue;
@@ -265,10 +270,10 @@ export class ArchivePurger {
       (min, { cleanTo: purgedThrough }) => (purgedThrough < min ? purgedThrough : min),
       deletionIndex,
     );
-    const traceIds =
-      reader === null
-        ? new Uint8Array(0)
-        : collectDeletedIds(deletions, { afterIndex: lowestWatermark, lastIndex: deletionIndex });
+    const deletedTraces =
+      reader === null ? [] : collectDeletedIds(deletions, { afterIndex: lowestWatermark, lastIndex: deletionIndex });
+    // The index has no tenants. A file that has only another tenant's trace with the same ID is read, but not replaced.
+    const traceIds = Buffer.concat(deletedTraces.map((group) => group.traceIds));
     for (let offset = 0; offset < traceIds.length && affectedNames.size < files.length; offset += traceIdBytes)
       for (const { name } of await this.#findFilesWithTrace(traceIds.subarray(offset, offset + traceIdBytes), files))
         affectedNames.add(name);

@@ -5,6 +5,7 @@
  */
 import type { Entry, LogIndex } from '../raft/types.ts';
 import type { ArchivedFile, KeepRule } from '../store/log/archive-record.ts';
+import type { TenantTraceIds } from '../store/log/tombstone-record.ts';
 import type { ArchiveListener } from '../common/archive-faults.ts';
 import type { FileNameRange } from './file-name.ts';
 import type { SweepTask } from './sweep.ts';
@@ -47,8 +48,8 @@ export interface WriteTask {
 /** A request to purge deleted traces from a file. */
 export interface PurgeTask {
   readonly file: ArchivedFile;
-  /** Concatenated 16-byte IDs of all traces that were deleted since the file was last purged, up to `cleanTo`. */
-  readonly traceIds: Uint8Array;
+  /** All traces that were deleted since the file was last purged, up to `cleanTo`. */
+  readonly deletedTraces: readonly TenantTraceIds[];
   readonly cleanTo: LogIndex;
   /** Present if an operator accepts contents that differ from the record in the log. */
   readonly accepted?: AcceptedContents;

@@ -3,15 +3,16 @@
  * restored log. Performs no I/O.
  */
 import { traceIdBytes } from '../otlp/constants.ts';
-import { type TombstoneSet, toTraceSet } from '../store/tombstone-set.ts';
+import type { TraceSet } from '../store/blocks/trace-removal.ts';
+import { hasTrace, toTraceSet } from '../store/tombstone-set.ts';
 import type { Hold } from '../store/log/archive-record.ts';
 import { decodeDeletions } from '../store/log/deletion-list.ts';
-import type { TombstoneRecord } from '../store/log/tombstone-record.ts';
+import { getDeletionTenant, type TombstoneRecord } from '../store/log/tombstone-record.ts';
 import { findMissingHolds } from '../store/log/hold-list.ts';
 import { parseHeldTraceId } from './file-name.ts';
 import type { LogVersion, PublishedState } from './location-control.ts';
 
-export type InheritedDeletion = Pick<TombstoneRecord, 'traceIds' | 'spans' | 'ticket' | 'by' | 'atMs'>;
+export type InheritedDeletion = Pick<TombstoneRecord, 'tenant' | 'traceIds' | 'spans' | 'ticket' | 'by' | 'atMs'>;
 
 export interface CompliancePlan {
   readonly addedHolds: readonly Hold[];
@@ -33,7 +34,7 @@ export interface ComplianceInput {
   readonly abandonedHolds: readonly Hold[];
   /** The names of the files that are new to the journal. */
   readonly newFileNames: readonly string[];
-  readonly tombstones: Pick<TombstoneSet, 'has'>;
+  readonly tombstones: Pick<TraceSet, 'has'>;
   /** The last log entry of each previous cluster from which this cluster inherited a complete list of holds. */
   readonly inheritedLogEnds: readonly LogVersion[];
   /** Holds placed up to this time came from the previous cluster. */
@@ -43,8 +44,6 @@ export interface ComplianceInput {
 
 /** The ticket for a copy of a held trace whose hold is unknown. Without a hold, the copy would expire at once. */
 export const unknownHoldTicket = 'held by the previous cluster';
-
-const toIdBytes = (traceId: string): Uint8Array => Buffer.from(traceId, 'hex');
 
 /**
  * Whether a log that ends at `logEnd` contains all entries through `publishedVersion` (Leader Completeness and Log
@@ -61,18 +60,24 @@ export function planCompliance(input: ComplianceInput): CompliancePlan {
   const deletionParts = publishedStates.flatMap((state) =>
     state.kind === 'deletions' ? decodeDeletions(state.list, 'published deletion list').parts : [],
   );
-  const deletedTraces = toTraceSet(Buffer.concat(deletionParts.map(({ traceIds }) => traceIds)));
-  const affectedHolds = holds.filter(({ traceId }) => deletedTraces.has(toIdBytes(traceId)));
+  const deletedTraces = toTraceSet(deletionParts);
+  const affectedHolds = holds.filter((hold) => hasTrace(deletedTraces, hold));
   const conflicts = affectedHolds.filter(({ sinceMs }) => sinceMs > inheritedAtMs);
-  const exemptTraces = toTraceSet(Buffer.concat(conflicts.map(({ traceId }) => toIdBytes(traceId))));
+  const exemptTraces = toTraceSet(
+    conflicts.map(({ tenant, traceId }) => ({ tenant, traceIds: Buffer.from(traceId, 'hex') })),
+  );
 
-  const deletions = deletionParts.flatMap(({ traceIds, isLast, spans, ticket, by, atMs }) => {
+  const deletions = deletionParts.flatMap((part) => {
+    const { traceIds, isLast, spans, ticket, by, atMs } = part;
+    const tenant = getDeletionTenant(part);
     const ids: Uint8Array[] = [];
     for (let offset = 0; offset < traceIds.length; offset += traceIdBytes)
-      if (!tombstones.has(traceIds, offset) && !exemptTraces.has(traceIds, offset))
+      if (!tombstones.has(traceIds, offset, tenant) && !exemptTraces.has(traceIds, offset, tenant))
         ids.push(traceIds.subarray(offset, offset + traceIdBytes));
     // Every part of a deletion carries the total span count, so count it only once.
-    return ids.length === 0 ? [] : [{ traceIds: Buffer.concat(ids), spans: isLast ? spans : 0, ticket, by, atMs }];
+    return ids.length === 0
+      ? []
+      : [{ tenant: part.tenant, traceIds: Buffer.concat(ids), spans: isLast ? spans : 0, ticket, by, atMs }];
   });
 
   // Ignore a published list of holds if an inherited log already covers it. It adds nothing, and may be stale: it would
@@ -89,7 +94,7 @@ export function planCompliance(input: ComplianceInput): CompliancePlan {
     .filter((traceId) => !heldIds.has(traceId))
     .map((traceId) => ({ traceId, ticket: unknownHoldTicket, sinceMs: Math.round(nowMs), by: 'take-over' }));
   const addedHolds = findMissingHolds(holds, [...previousHolds, ...impliedHolds]).filter(
-    ({ traceId }) => !deletedTraces.has(toIdBytes(traceId)) && !tombstones.has(toIdBytes(traceId)),
+    (hold) => !hasTrace(deletedTraces, hold) && !hasTrace(tombstones, hold),
   );
   return { addedHolds, endedHolds: affectedHolds.filter((hold) => !conflicts.includes(hold)), deletions, conflicts };
 }

@@ -15,9 +15,9 @@ import { limits } from '../common/limits.ts';
 import { waitUntil } from '../platform/timers.ts';
 import { type ArchiveState, asIndex, emptyLog, type LogIndex } from '../raft/types.ts';
 import { getClusterEpoch } from '../store/epoch.ts';
-import { toTraceSet } from '../store/tombstone-set.ts';
+import { hasTrace, toTraceSet } from '../store/tombstone-set.ts';
 import type { ArchivedFile, ArchiveRecord, ArchiveSettings, SkippedFile } from '../store/log/archive-record.ts';
-import { encodeTombstoneRecord } from '../store/log/tombstone-record.ts';
+import { encodeTombstoneRecord, getDeletionFormatLevel } from '../store/log/tombstone-record.ts';
 import { createHoldsUpdate } from '../store/log/hold-list.ts';
 import type { JournalEntry } from '../store/log/archive-journal.ts';
 import { getArchiveState } from '../store/log/log-metadata.ts';
@@ -111,13 +111,15 @@ export class TakeOverAttempt {
   async #proposeDeletion(deletion: InheritedDeletion): Promise<void> {
     const { tombstoneJournal, archiveJournal } = this.#deps.node.context;
     const { metadata, replica } = this.#group;
-    const traces = toTraceSet(deletion.traceIds);
+    if (getDeletionFormatLevel(deletion) > replica.status.formatLevel)
+      throw new Error('the previous cluster deleted traces of tenants: upgrade every member to Quorate 0.10 or newer');
+    const traces = toTraceSet([deletion]);
     await this.#appendEntry(async () => {
       const { erased: tombstoneState } = metadata.current;
       const latestTombstone =
         tombstoneState === undefined ? undefined : (await tombstoneJournal.loadThrough(tombstoneState)).at(-1);
       await this.#readJournal();
-      if (archiveJournal.holds.some(({ traceId }) => traces.has(Buffer.from(traceId, 'hex'))))
+      if (archiveJournal.holds.some((hold) => hasTrace(traces, hold)))
         throw new Error('a legal hold was placed during the take-over, which will restart');
       const { index, hash } = latestTombstone ?? emptyLog;
       const record = {

@@ -383,6 +383,8 @@ export interface DeletionPreviewChunk extends DeletionPreview {
 /** A deletion and its progress. `deletion` is its ID, and `traces` and `spans` are counts. */
 export interface Deletion {
   readonly deletion: number;
+  /** Absent for the default tenant. */
+  readonly tenant?: string;
   /** Set only by a gateway with several cells, each of which numbers its deletions independently. */
   readonly cell?: string;
   readonly traces: number;

@@ -51,10 +51,14 @@ export const deduplicateFaults = (faults: Iterable<FileFault>): readonly FileFau
  * Masks the trace ID in the name of a file that holds a trace under legal hold. Only clients that may list holds are
  * allowed to see that ID.
  */
-export const maskHeldTraceId = (fault: FileFault): FileFault => {
-  const mask = (text: string): string => text.replaceAll(/-[\da-f]{32}\./g, '-*.');
-  return { ...fault, name: mask(fault.name), reason: mask(fault.reason) };
-};
+export const maskHeldTraceId = (fault: FileFault): FileFault => ({
+  ...fault,
+  name: maskHeldCopyNames(fault.name),
+  reason: maskHeldCopyNames(fault.reason),
+});
+
+/** Like `maskHeldTraceId`, for any text that names files. */
+export const maskHeldCopyNames = (text: string): string => text.replaceAll(/-[\da-f]{32}\./g, '-*.');
 
 /** An operation failed solely because of the given files. The HTTP error body lists them in `skippedFiles`. */
 export class ArchiveFileError extends QuorateError {

@@ -50,7 +50,10 @@ export interface ReadView extends ScanPlatform {
   readonly rollupWindows: (time: TimeRangeNs) => Promise<readonly RollupWindow[]>;
   /** Returns the blocks that may hold spans of a trace, in log order. */
   readonly findBlocks: (traceId: Uint8Array) => Promise<BlockAddress[]>;
-  /** Whether the trace has been deleted, even if that happened after the view was opened. */
+  /**
+   * Whether a result for this trace must be discarded. That is so if all visible tenants have deleted the trace, or if
+   * any of them did after the view was opened, because the result may then include deleted spans.
+   */
   readonly isDeleted: (traceId: string) => boolean;
 }
 

@@ -43,8 +43,16 @@ export class Visibility {
   readonly contents: TraceContents;
   readonly #tenants: TenantScope;
   readonly #services: ServiceSet;
+  /** The exceptions to `all`. Empty for any other scope. */
+  readonly #hiddenTenants: readonly string[];
 
-  private constructor(tenants: TenantScope, services: ServiceSet, contents: TraceContents) {
+  private constructor(
+    tenants: TenantScope,
+    services: ServiceSet,
+    contents: TraceContents,
+    hiddenTenants: readonly string[] = [],
+  ) {
+    this.#hiddenTenants = hiddenTenants;
     this.#tenants = tenants;
     this.#services = services;
     this.contents = contents;
@@ -52,7 +60,9 @@ export class Visibility {
 
   /** Returns the visibility of the same client for other contents. It affects `allowsScope` only. */
   select(contents: TraceContents): Visibility {
-    return contents === this.contents ? this : new Visibility(this.#tenants, this.#services, contents);
+    return contents === this.contents
+      ? this
+      : new Visibility(this.#tenants, this.#services, contents, this.#hiddenTenants);
   }
 
   static forClient({ tenants, services }: ReadAccess): Visibility {
@@ -71,12 +81,21 @@ export class Visibility {
   narrow(services: Iterable<string> | null): Visibility {
     if (services === null) return this;
     const names = [...services].filter((name) => this.#allowsName(name) && !name.includes(replacementCharacter));
-    return new Visibility(this.#tenants, new Set(names), this.contents);
+    return new Visibility(this.#tenants, new Set(names), this.contents, this.#hiddenTenants);
+  }
+
+  /** Hides these tenants as well, for the lookup of a trace that they have deleted. Returns null if none remains. */
+  withoutTenants(tenants: readonly string[]): Visibility | null {
+    if (!tenants.some((tenant) => this.allowsTenant(tenant))) return this;
+    const remaining = this.tenants?.difference(new Set(tenants));
+    if (remaining === undefined)
+      return new Visibility('all', this.#services, this.contents, [...this.#hiddenTenants, ...tenants]);
+    return remaining.size === 0 ? null : new Visibility(remaining, this.#services, this.contents);
   }
 
   /** If true, nothing that is derived from all spans, such as the attribute names in a summary, may be returned. */
   get isRestricted(): boolean {
-    return this.#services !== null || typeof this.#tenants === 'object';
+    return this.#services !== null || typeof this.#tenants === 'object' || this.#hiddenTenants.length > 0;
   }
 
   /** The visible tenants, or null for all. */
@@ -87,7 +106,7 @@ export class Visibility {
   /** Equal for equal visibilities. It must be part of the key of every cached result. */
   get cacheKey(): string {
     const tenants = typeof this.#tenants === 'string' ? this.#tenants : [...this.#tenants].toSorted();
-    return JSON.stringify([tenants, this.#services && [...this.#services].toSorted()]);
+    return JSON.stringify([tenants, this.#services && [...this.#services].toSorted(), ...this.#hiddenTenants]);
   }
 
   /** Whether a visible span can be unlabeled in the index, because its service name is too long. */
@@ -96,7 +115,7 @@ export class Visibility {
   }
 
   allowsTenant(tenant = defaultTenant): boolean {
-    return this.tenants?.has(tenant) ?? true;
+    return this.tenants?.has(tenant) ?? !this.#hiddenTenants.includes(tenant);
   }
 
   allowsService(name: string, tenant = defaultTenant): boolean {

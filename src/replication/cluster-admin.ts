@@ -254,9 +254,9 @@ export class ClusterAdmin {
     await this.#node.requireGroup().replica.linearize();
   }
 
-  /** Whether this node has applied a deletion of the trace. */
-  isDeleted(traceId: Uint8Array): boolean {
-    return this.#node.requireGroup().tombstones.has(traceId);
+  /** Whether this node has applied a deletion of the tenant's trace. */
+  isDeleted(traceId: Uint8Array, tenant: string): boolean {
+    return this.#node.requireGroup().tombstones.has(traceId, 0, tenant);
   }
 
   /** Returns all deletions that this node has applied, with their traces. */

@@ -4,6 +4,7 @@
  *
  * Blocks on disk are purged in the background. Until then, an affected block is rebuilt on every read.
  */
+import { readTenant } from '../otlp/provenance.ts';
 import { emptyLog, type Entry, type LogIndex } from '../raft/types.ts';
 import { mayContainTraces, removeTraces } from '../store/blocks/trace-removal.ts';
 import type { TombstoneSet } from '../store/tombstone-set.ts';
@@ -55,7 +56,7 @@ export class FilteredLog {
     const pack = await this.#options.packs.openPack(index, options);
     const { tombstones } = this;
     if (pack === null || tombstones === null || this.#cleanPacks.get(pack) === tombstones.newestIndex) return pack;
-    if (pack.fingerprints.some((fingerprint) => tombstones.hasFingerprint(fingerprint as Fingerprint))) return null;
+    if (mayHaveDeletedSpans(pack, tombstones)) return null;
     this.#cleanPacks.set(pack, tombstones.newestIndex);
     return pack;
   }
@@ -71,12 +72,16 @@ export class FilteredLog {
     return payload === entry.payload ? entry : withPurgedPayload(entry, payload, newestIndex);
   }
 
+  /** Returns the tenants that have deleted a trace with this ID. */
+  listDeletingTenants(traceId: Uint8Array): readonly string[] {
+    return this.tombstones?.listTenants(traceId) ?? [];
+  }
+
   /**
-   * Returns a reader for looking up a single trace, or null if that trace is deleted. A lookup decodes no other traces,
-   * so its blocks need no filtering.
+   * Returns a reader for looking up a single trace. A lookup decodes no other traces, so its blocks are not filtered.
+   * The caller must instead hide the spans of the tenants that `listDeletingTenants` returns.
    */
-  getTraceReader(traceId: Uint8Array): (Pick<LogReader, 'read'> & Pick<PackedLogStore, 'openPack'>) | null {
-    if (this.tombstones?.has(traceId) === true) return null;
+  getTraceReader(): Pick<LogReader, 'read'> & Pick<PackedLogStore, 'openPack'> {
     const { logReader, packs } = this.#options;
     return { read: (...args) => logReader.read(...args), openPack: (...args) => packs.openPack(...args) };
   }
@@ -90,6 +95,11 @@ export class FilteredLog {
   /** The index of the newest deletion that this view applies. */
   get tombstoneIndex(): LogIndex {
     return this.tombstones?.newestIndex ?? emptyLog.index;
+  }
+
+  /** Like `tombstoneIndex`, for the deletions of these tenants. Null stands for all of them. */
+  getTombstoneIndex(tenants: Iterable<string> | null): LogIndex {
+    return this.tombstones?.getNewestIndex(tenants) ?? emptyLog.index;
   }
 
   /**
@@ -107,4 +117,16 @@ export class FilteredLog {
       return value;
     };
   }
+}
+
+/** Compares tenants too. Otherwise, another tenant's trace with a deleted ID would keep its pack unusable for good. */
+function mayHaveDeletedSpans(pack: Pack, tombstones: TombstoneSet): boolean {
+  const { fingerprints } = pack;
+  if (!fingerprints.some((fingerprint) => tombstones.hasFingerprint(fingerprint as Fingerprint))) return false;
+  const deletedIdsByScope = pack.scopes.map((scope) => tombstones.forTenant(readTenant(scope)));
+  return pack.rows.rowTrace.some(
+    (trace, row) =>
+      deletedIdsByScope[pack.assembler.getScopeNumber(row)]?.hasFingerprint(fingerprints[trace] as Fingerprint) ===
+      true,
+  );
 }

@@ -6,7 +6,7 @@ import { toError } from '../common/errors.ts';
 import type { Logger } from '../common/logger.ts';
 import { emptyLog, type Entry, type LogIndex } from '../raft/types.ts';
 import type { LogConsumer } from './replica/log-consumer.ts';
-import { type TombstoneSet, TombstoneTable } from '../store/tombstone-set.ts';
+import { MutableTombstoneSet, type TombstoneSet } from '../store/tombstone-set.ts';
 import { decodeTombstoneRecord } from '../store/log/tombstone-record.ts';
 import type { TombstoneJournal } from '../store/log/tombstone-journal.ts';
 import type { LogMetadataTracker } from '../store/log/log-metadata.ts';
@@ -21,7 +21,7 @@ export class TombstoneTracker implements LogConsumer {
   readonly name = 'list of deleted traces';
   readonly applied = null;
   readonly #options: TombstoneTrackerOptions;
-  readonly #table = new TombstoneTable();
+  readonly #table = new MutableTombstoneSet();
   #loading: Promise<void> | null = null;
 
   constructor(options: TombstoneTrackerOptions) {

@@ -23,7 +23,7 @@ import { BatchDelayEstimator } from '../platform/batch-delay-estimator.ts';
 import { BlockBuilder } from '../store/blocks/block-builder.ts';
 import { getSummaryFormat } from '../store/blocks/block-summary.ts';
 import type { ExportOrigin } from '../store/blocks/export-list.ts';
-import type { TombstoneSet } from '../store/tombstone-set.ts';
+import type { DeletedTraceIds } from '../store/tombstone-table.ts';
 import type { LogIndex, Mode } from '../raft/types.ts';
 import { defaultTenant } from '../common/tenants.ts';
 import { withProvenance } from '../otlp/provenance.ts';
@@ -42,8 +42,8 @@ export interface IngestOptions {
   readonly limits: SpanLimits & Pick<Limits, 'blockRawBytesTarget'>;
   /** Null if redaction is disabled. */
   readonly redactor: Redactor | null;
-  /** Returns null if no trace has ever been deleted. */
-  readonly getTombstones: () => Pick<TombstoneSet, 'has' | 'newestIndex'> | null;
+  /** Returns null if the tenant has never deleted a trace. */
+  readonly getTombstones: (tenant: string) => Pick<DeletedTraceIds, 'has' | 'newestIndex'> | null;
   /** Whether this node has applied deletions whose trace IDs it still has to fetch from another node. */
   readonly isFetchingTombstones: () => boolean;
   /** The error for a write whose outcome is unknown. */
@@ -143,7 +143,7 @@ export class IngestBatcher {
    * outcome is unknown, no later than the write deadline, regardless of the queue length.
    */
   write(request: Uint8Array, source: ExportSource = {}): Promise<WriteResult> {
-    const knownDeletionIndex = this.#options.getTombstones()?.newestIndex;
+    const knownDeletionIndex = this.#options.getTombstones(source.tenant ?? defaultTenant)?.newestIndex;
     return this.#store(this.#walkExport(request, source), source, knownDeletionIndex);
   }
 
@@ -155,7 +155,7 @@ export class IngestBatcher {
   ): Promise<LogsWriteResult> {
     const { clock, executor, getFormatLevel, getTombstones } = this.#options;
     const spanLimits = this.#getSpanLimits(source);
-    const deletedTraces = getTombstones();
+    const deletedTraces = getTombstones(source.tenant ?? defaultTenant);
     const knownDeletionIndex = deletedTraces?.newestIndex;
     const job = translateLogs(logs, { policy, limits: spanLimits, deletedTraces, receivedAtMs: clock.nowMs() });
     let translated: TranslatedLogs;
@@ -194,7 +194,7 @@ export class IngestBatcher {
           )
         : 'committed';
     if (outcome === 'unknown') throw this.#options.createUnavailableError();
-    if (spanCount > 0) this.#checkTombstones({ request, walked }, knownDeletionIndex, outcome);
+    if (spanCount > 0) this.#checkTombstones({ request, walked }, source, knownDeletionIndex, outcome);
     const { count, firstMessage, countsByReason } = rejected;
     const warning = checkTimeUnit(walked);
     return {
@@ -235,12 +235,13 @@ export class IngestBatcher {
    */
   #checkTombstones(
     { request, walked }: ExportWithSpans,
+    source: ExportSource,
     knownDeletionIndex: LogIndex | undefined,
     outcome: ProposalOutcome,
   ): void {
     if (outcome === 'committed' && this.#options.isFetchingTombstones())
       throw new QuorateError('unavailable', 'this node is still fetching the list of deleted traces: retry the export');
-    const tombstones = this.#options.getTombstones();
+    const tombstones = this.#options.getTombstones(source.tenant ?? defaultTenant);
     if (tombstones === null || tombstones.newestIndex === knownDeletionIndex) return;
     if (walked.spans.traceIdOffset.subarray(0, walked.spanCount).some((offset) => tombstones.has(request, offset)))
       throw new QuorateError(
@@ -298,7 +299,7 @@ export class IngestBatcher {
   async #walkExport(request: Uint8Array, source: ExportSource): Promise<ExportWithSpans> {
     const spanLimits = this.#getSpanLimits(source);
     try {
-      const tombstones = this.#options.getTombstones();
+      const tombstones = this.#options.getTombstones(source.tenant ?? defaultTenant);
       const walked =
         request.length <= maxSyncWalkBytes
           ? walkExportSync(request, spanLimits, tombstones)

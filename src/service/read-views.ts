@@ -147,7 +147,7 @@ export class ReadViewFactory {
         logs: [...local, coveredRange],
         limiter,
         rebuiltWindows: resources.getCaches().rebuiltWindows,
-        isDeleted: (traceId) => filteredLog.tombstones?.has(Buffer.from(traceId, 'hex')) === true,
+        isDeleted: createDeletionCheck(filteredLog, visibility, context.group.tombstones.newestIndex),
       });
       return { view, coveredRange, limiter, release };
     } catch (error) {
@@ -156,6 +156,24 @@ export class ReadViewFactory {
     }
   }
 }
+
+/** Implements `ReadView.isDeleted` for a view that was opened after the deletion at `knownDeletionIndex`. */
+const createDeletionCheck =
+  (
+    filteredLog: NodeContext['filteredLog'],
+    visibility: Visibility,
+    knownDeletionIndex: LogIndex,
+  ): ReadView['isDeleted'] =>
+  (hexId) => {
+    const { tombstones } = filteredLog;
+    if (tombstones === null) return false;
+    const traceId = Buffer.from(hexId, 'hex');
+    const tenants = tombstones.listTenants(traceId).filter((tenant) => visibility.allowsTenant(tenant));
+    return (
+      visibility.withoutTenants(tenants) === null ||
+      tenants.some((tenant) => tombstones.forTenant(tenant)?.asOf(knownDeletionIndex).has(traceId) === false)
+    );
+  };
 
 export const createNodeBehindError = (): QuorateError =>
   new QuorateError(

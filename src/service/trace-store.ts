@@ -134,7 +134,7 @@ export class TraceStore {
       bootId,
       limits,
       redactor,
-      getTombstones: () => (node.group?.tombstones.isEmpty === false ? node.group.tombstones : null),
+      getTombstones: (tenant) => node.group?.tombstones.forTenant(tenant) ?? null,
       isFetchingTombstones: () => node.group?.tombstoneTracker.isRebuilding ?? false,
       propose: (id, payload) => {
         const { group } = node;
@@ -286,13 +286,16 @@ export class TraceStore {
     requestedConsistency: Consistency | null,
     { after = null, visibility: permissions = Visibility.all, contents = 'spans', maxIndex = null }: ReadOptions = {},
   ): Promise<TraceReadResult> {
-    const visibility = permissions.select(contents);
     const { platform, limits, log, filteredLog } = this.#node.context;
+    /** Returns null if the trace is deleted in all of the client's tenants. */
+    const getVisibility = (): Visibility | null =>
+      permissions.select(contents).withoutTenants(filteredLog.listDeletingTenants(traceId));
     this.#lookupCount += 1;
     const lookUp = async ({ group, consistency, deadlineMs }: ReadContext): Promise<TraceLookupPage> => {
       if (maxIndex !== null && maxIndex > group.index.applied) throw createNodeBehindError();
-      const traceLog = filteredLog.getTraceReader(traceId);
-      if (traceLog === null) return deletedTracePage;
+      const visibility = getVisibility();
+      if (visibility === null) return deletedTracePage;
+      const traceLog = filteredLog.getTraceReader();
       const limiter = this.#resources.lookupReadSemaphore.createLimiter(deadlineMs);
       return this.#lookupPacks.run(
         (block, arena) => traceLog.openPack(block, { limiter, arena }),
@@ -313,8 +316,9 @@ export class TraceStore {
     };
     const page = await readWithConsistency(this.#node, requestedConsistency, lookUp, ({ release }) => release());
     const archive = this.#readableArchive;
-    if (archive === null || (after !== null && !isArchiveCursor(after)) || filteredLog.getTraceReader(traceId) === null)
-      return page;
+    if (archive === null || (after !== null && !isArchiveCursor(after))) return page;
+    const visibility = getVisibility();
+    if (visibility === null) return page;
     // Read this after the lookup, because the index can drop entries in the meantime.
     const firstIndexedEntry = this.#node.requireGroup().index.first;
     return addArchivedSpans(

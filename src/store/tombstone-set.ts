@@ -1,211 +1,137 @@
 /**
- * The set of deleted traces, built from the `erase` entries that this node has applied. Every read consults the set, so
- * it must hold a million IDs and make negative lookups cheap.
+ * The deleted traces of all tenants, built from the `erase` entries that this node has applied. A trace is identified
+ * by its tenant and its ID. Fingerprints cover only the ID, so they can rule a block out, but a match may be another
+ * tenant's trace.
  */
-import { traceIdBytes } from '../otlp/constants.ts';
-import { asIndex, type LogIndex } from '../raft/types.ts';
-import { type Fingerprint, computeFingerprintAt, computeFingerprint, FingerprintTable } from './blocks/fingerprint.ts';
-import type { TombstonePart } from './log/tombstone-record.ts';
-import { toDataView } from './record.ts';
+import { defaultTenant } from '../common/tenants.ts';
+import { asIndex, emptyLog, type LogIndex } from '../raft/types.ts';
+import type { Fingerprint } from './blocks/fingerprint.ts';
+import type { TraceSet } from './blocks/trace-removal.ts';
+import { getDeletionTenant, type TenantTraceIds } from './log/tombstone-record.ts';
+import { type DeletedTraceIds, type PartTraceIds, TombstoneTable } from './tombstone-table.ts';
 
-export interface TombstoneSet {
-  readonly isEmpty: boolean;
-  /** The number of distinct fingerprints. */
-  readonly size: number;
-  /** The index of the `erase` entry that completed the newest deletion, or 0 if there is none. */
-  readonly newestIndex: LogIndex;
-  /** Tests the 16-byte ID that starts at `offset` in `traceId`. */
-  has(traceId: Uint8Array, offset?: number): boolean;
-  /** Returns false if no deleted trace has this fingerprint. This is a cheap way to rule out a whole block. */
-  hasFingerprint(fingerprint: Fingerprint): boolean;
+export class TombstoneSet implements TraceSet {
+  readonly #idsByTenant: ReadonlyMap<string, DeletedTraceIds>;
+  readonly #defaultIds: DeletedTraceIds;
+  /** The union over all tenants except `default`, so that the cost of a lookup does not depend on their number. */
+  readonly #otherIds: DeletedTraceIds;
+
+  protected constructor(
+    idsByTenant: ReadonlyMap<string, DeletedTraceIds>,
+    defaultIds: DeletedTraceIds,
+    otherIds: DeletedTraceIds,
+  ) {
+    this.#idsByTenant = idsByTenant;
+    this.#defaultIds = defaultIds;
+    this.#otherIds = otherIds;
+  }
+
+  get isEmpty(): boolean {
+    return this.#defaultIds.isEmpty && this.#otherIds.isEmpty;
+  }
+
+  /** The number of deleted traces. An ID counts once for each tenant that has deleted it. */
+  get size(): number {
+    return this.#idsByTenant.values().reduce((sum, { size }) => sum + size, 0);
+  }
+
+  /** The index of the `erase` entry that completed the newest deletion in any tenant, or 0 if there is none. */
+  get newestIndex(): LogIndex {
+    return asIndex(Math.max(this.#defaultIds.newestIndex, this.#otherIds.newestIndex));
+  }
+
+  /** Like `newestIndex`, for these tenants. Null stands for all of them. */
+  getNewestIndex(tenants: Iterable<string> | null): LogIndex {
+    if (tenants === null) return this.newestIndex;
+    return asIndex(Math.max(0, ...Array.from(tenants, (tenant) => this.forTenant(tenant)?.newestIndex ?? 0)));
+  }
+
+  /** Returns null if the tenant has deleted nothing. */
+  forTenant(tenant: string): DeletedTraceIds | null {
+    const ids = this.#idsByTenant.get(tenant);
+    return ids === undefined || ids.isEmpty ? null : ids;
+  }
+
+  has(traceId: Uint8Array, offset: number, tenant: string): boolean {
+    return this.#idsByTenant.get(tenant)?.has(traceId, offset) ?? false;
+  }
+
+  hasFingerprint(fingerprint: Fingerprint): boolean {
+    return (
+      this.#defaultIds.hasFingerprint(fingerprint) ||
+      (!this.#otherIds.isEmpty && this.#otherIds.hasFingerprint(fingerprint))
+    );
+  }
+
+  /** Returns the tenants that have deleted a trace with this ID. */
+  listTenants(traceId: Uint8Array): string[] {
+    if (!this.#otherIds.has(traceId)) return this.#defaultIds.has(traceId) ? [defaultTenant] : [];
+    return [...this.#idsByTenant].filter(([, ids]) => ids.has(traceId)).map(([tenant]) => tenant);
+  }
+
+  /** Yields the fingerprints of the traces whose deletion took effect after `index`, once for each tenant. */
+  *fingerprintsAfter(index: LogIndex): Generator<Fingerprint, void, void> {
+    for (const ids of this.#idsByTenant.values()) yield* ids.fingerprintsAfter(index);
+  }
+
   /**
    * Returns an immutable view of the traces deleted up to `index`. The view is identical on every node that has applied
    * that entry.
    */
-  asOf(index: LogIndex): TombstoneSet;
-  /** Returns the fingerprints of the traces whose deletion took effect after `index`. */
-  fingerprintsAfter(index: LogIndex): Iterable<Fingerprint>;
+  asOf(index: LogIndex): TombstoneSet {
+    const idsByTenant = new Map(this.#idsByTenant.entries().map(([tenant, ids]) => [tenant, ids.asOf(index)]));
+    return new TombstoneSet(idsByTenant, this.#defaultIds.asOf(index), this.#otherIds.asOf(index));
+  }
 }
 
-/** The state of the table after a deletion: as of entry `index`, its first `size` traces are deleted. */
-interface Checkpoint {
-  readonly index: LogIndex;
-  readonly size: number;
-}
+export class MutableTombstoneSet extends TombstoneSet {
+  readonly #tables: Map<string, TombstoneTable>;
+  readonly #otherTable: TombstoneTable;
+  /** The deletion whose last part has not arrived. */
+  #pendingDeletion: { readonly deletion: number; readonly tenant: string } | null = null;
+  #appliedIndex = emptyLog.index;
 
-const emptyCheckpoint: Checkpoint = { index: asIndex(0), size: 0 };
-
-type PartTraceIds = Pick<TombstonePart, 'index' | 'deletion' | 'isLast' | 'traceIds'>;
-
-export class TombstoneTable implements TombstoneSet {
-  /** Assigns ordinals to the IDs in order of deletion. */
-  readonly #fingerprints = new FingerprintTable();
-  readonly #suffixFilter = new SuffixFilter();
-  /** The full 16-byte ID for each fingerprint, by ordinal. */
-  #ids = new Uint8Array(64 * traceIdBytes);
-  /**
-   * The rare IDs whose fingerprint collides with that of an earlier ID, mapped to the index of the entry that deleted
-   * them.
-   */
-  readonly #collisions = new Map<string, number>();
-  readonly #checkpoints: Checkpoint[] = [];
-  #newestCheckpoint = emptyCheckpoint;
-  /** The deletion whose last part has not arrived. Its IDs are already in the table, beyond the newest checkpoint. */
-  #pendingDeletion: { readonly deletion: number; readonly collisions: string[] } | null = null;
-  #appliedIndex = asIndex(0);
+  constructor() {
+    const [defaultTable, otherTable] = [new TombstoneTable(), new TombstoneTable()];
+    const tables = new Map([[defaultTenant, defaultTable]]);
+    super(tables, defaultTable, otherTable);
+    this.#tables = tables;
+    this.#otherTable = otherTable;
+  }
 
   /** The index of the last applied `erase` entry, even if its deletion is incomplete. */
   get appliedIndex(): LogIndex {
     return this.#appliedIndex;
   }
 
-  get isEmpty(): boolean {
-    return this.#checkpoints.length === 0;
-  }
-
-  get size(): number {
-    return this.#newestCheckpoint.size;
-  }
-
-  get newestIndex(): LogIndex {
-    return this.#newestCheckpoint.index;
-  }
-
-  /**
-   * Applies the next `erase` entry. Parts are inserted as they arrive, because inserting a million IDs at once would
-   * delay heartbeats.
-   */
-  apply({ index, deletion, isLast, traceIds }: PartTraceIds): void {
+  /** Applies the next `erase` entry. */
+  apply(part: PartTraceIds & TenantTraceIds): void {
+    const { index, deletion, isLast } = part;
+    const tenant = getDeletionTenant(part);
+    const pending = this.#pendingDeletion;
+    // A table cannot detect this itself: a restored cluster reuses numbers, so its next deletion may have the same one.
+    if (pending !== null && (pending.deletion !== deletion || pending.tenant !== tenant))
+      for (const table of this.#getTables(pending.tenant)) table.discardPendingDeletion();
+    for (const table of this.#getTables(tenant)) table.apply(part);
+    this.#pendingDeletion = isLast ? null : { deletion, tenant };
     this.#appliedIndex = index;
-    if (this.#pendingDeletion?.deletion !== deletion) {
-      // Discard the IDs of an abandoned deletion, whose last part never arrived.
-      this.#fingerprints.truncate(this.#newestCheckpoint.size);
-      this.#pendingDeletion = { deletion, collisions: [] };
-    }
-    const { collisions } = this.#pendingDeletion;
-    const view = toDataView(traceIds);
-    for (let offset = 0; offset < traceIds.length; offset += traceIdBytes)
-      if (!this.#add(computeFingerprintAt(view, offset), traceIds, offset))
-        collisions.push(formatTraceId(traceIds, offset));
-    if (!isLast) return;
-    for (const collision of collisions) if (!this.#collisions.has(collision)) this.#collisions.set(collision, index);
-    this.#pendingDeletion = null;
-    this.#newestCheckpoint = { index, size: this.#fingerprints.size };
-    this.#checkpoints.push(this.#newestCheckpoint);
   }
 
-  /** Returns false if a different ID already has this fingerprint. */
-  #add(fingerprint: Fingerprint, traceIds: Uint8Array, offset: number): boolean {
-    this.#suffixFilter.add(traceIds, offset);
-    const { size } = this.#fingerprints;
-    const ordinal = this.#fingerprints.add(fingerprint);
-    if (ordinal < size) return this.#matchesId(ordinal, traceIds, offset);
-    const start = ordinal * traceIdBytes;
-    if (this.#ids.length === start) {
-      const newIds = new Uint8Array(2 * this.#ids.length);
-      newIds.set(this.#ids);
-      this.#ids = newIds;
-    }
-    for (let byte = 0; byte < traceIdBytes; byte += 1) this.#ids[start + byte] = traceIds[offset + byte] as number;
-    return true;
-  }
-
-  #matchesId(ordinal: number, traceId: Uint8Array, offset: number): boolean {
-    const start = ordinal * traceIdBytes;
-    for (let byte = 0; byte < traceIdBytes; byte += 1)
-      if (this.#ids[start + byte] !== traceId[offset + byte]) return false;
-    return true;
-  }
-
-  has(traceId: Uint8Array, offset = 0): boolean {
-    return !this.isEmpty && this.#hasAsOf(this.#newestCheckpoint, traceId, offset);
-  }
-
-  hasFingerprint(fingerprint: Fingerprint): boolean {
-    return this.#hasFingerprintAsOf(this.#newestCheckpoint, fingerprint);
-  }
-
-  #hasFingerprintAsOf({ size }: Checkpoint, fingerprint: Fingerprint): boolean {
-    const ordinal = this.#fingerprints.find(fingerprint);
-    return ordinal >= 0 && ordinal < size;
-  }
-
-  #hasAsOf({ index, size }: Checkpoint, traceId: Uint8Array, offset: number): boolean {
-    if (!this.#suffixFilter.mayContain(traceId, offset)) return false;
-    const ordinal = this.#fingerprints.find(computeFingerprint(traceId, offset));
-    if (ordinal < 0 || ordinal >= size) return false;
-    if (this.#matchesId(ordinal, traceId, offset)) return true;
-    return this.#collisions.size > 0 && (this.#collisions.get(formatTraceId(traceId, offset)) ?? Infinity) <= index;
-  }
-
-  *fingerprintsAfter(index: LogIndex, lastCheckpoint = this.#newestCheckpoint): Generator<Fingerprint, void, void> {
-    const firstOrdinal = this.#checkpoints.findLast((candidate) => candidate.index <= index)?.size ?? 0;
-    for (let ordinal = firstOrdinal; ordinal < lastCheckpoint.size; ordinal += 1) yield this.#fingerprints.at(ordinal);
-  }
-
-  asOf(index: LogIndex): TombstoneSet {
-    const checkpoint = this.#checkpoints.findLast((candidate) => candidate.index <= index) ?? emptyCheckpoint;
-    return {
-      isEmpty: checkpoint.size === 0,
-      size: checkpoint.size,
-      newestIndex: checkpoint.index,
-      has: (traceId, offset = 0) => this.#hasAsOf(checkpoint, traceId, offset),
-      hasFingerprint: (fingerprint) => this.#hasFingerprintAsOf(checkpoint, fingerprint),
-      fingerprintsAfter: (otherIndex) => this.fingerprintsAfter(otherIndex, checkpoint),
-      asOf: (otherIndex) => this.asOf(asIndex(Math.min(otherIndex, index))),
-    };
+  #getTables(tenant: string): readonly TombstoneTable[] {
+    const table = this.#tables.get(tenant) ?? new TombstoneTable();
+    this.#tables.set(tenant, table);
+    return tenant === defaultTenant ? [table] : [table, this.#otherTable];
   }
 }
 
-/**
- * A bitmap prefilter over the last four bytes of each ID, which are random even in zero-padded 64-bit IDs. Every
- * incoming span is tested, and computing its fingerprint would take 20 times as long.
- */
-class SuffixFilter {
-  #bits = new Uint32Array(2_048);
-  #suffixes = new Uint32Array(64);
-  #size = 0;
-
-  add(traceIds: Uint8Array, offset: number): void {
-    if (this.#size === this.#suffixes.length) {
-      const suffixes = new Uint32Array(2 * this.#suffixes.length);
-      suffixes.set(this.#suffixes);
-      this.#suffixes = suffixes;
-    }
-    const suffix = readSuffix(traceIds, offset);
-    this.#suffixes[this.#size] = suffix;
-    this.#size += 1;
-    this.#setBit(suffix);
-    // Keep at most one bit in 32 set, so that few false positives reach the table.
-    if (this.#size <= this.#bits.length) return;
-    this.#bits = new Uint32Array(4 * this.#bits.length);
-    for (let ordinal = 0; ordinal < this.#size; ordinal += 1) this.#setBit(this.#suffixes[ordinal] as number);
-  }
-
-  #setBit(suffix: number): void {
-    const word = (suffix >>> 5) & (this.#bits.length - 1);
-    this.#bits[word] = (this.#bits[word] as number) | (1 << (suffix & 31));
-  }
-
-  mayContain(traceId: Uint8Array, offset: number): boolean {
-    const suffix = readSuffix(traceId, offset);
-    return (((this.#bits[(suffix >>> 5) & (this.#bits.length - 1)] as number) >>> (suffix & 31)) & 1) === 1;
-  }
+export function toTraceSet(groups: readonly TenantTraceIds[]): TraceSet {
+  const traces = new MutableTombstoneSet();
+  for (const group of groups) traces.apply({ ...group, index: asIndex(1), deletion: 1, isLast: true });
+  return traces;
 }
 
-/** Returns the last four bytes of an ID as an integer. */
-const readSuffix = (bytes: Uint8Array, offset: number): number =>
-  ((bytes[offset + 12] as number) << 24) |
-  ((bytes[offset + 13] as number) << 16) |
-  ((bytes[offset + 14] as number) << 8) |
-  (bytes[offset + 15] as number);
-
-/** Builds a set from concatenated 16-byte trace IDs. */
-export function toTraceSet(traceIds: Uint8Array): Pick<TombstoneSet, 'has' | 'hasFingerprint'> {
-  const table = new TombstoneTable();
-  table.apply({ index: asIndex(1), deletion: 1, isLast: true, traceIds });
-  return table;
-}
-
-const formatTraceId = (bytes: Uint8Array, offset: number): string =>
-  Buffer.from(bytes.buffer, bytes.byteOffset + offset, traceIdBytes).toString('hex');
+/** Tests a trace in the form that legal holds use: a hex ID, and a tenant unless it is `default`. */
+export const hasTrace = (
+  traces: Pick<TraceSet, 'has'>,
+  { traceId, tenant = defaultTenant }: { readonly traceId: string; readonly tenant?: string | undefined },
+): boolean => traces.has(Buffer.from(traceId, 'hex'), 0, tenant);

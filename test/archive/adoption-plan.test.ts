@@ -189,7 +189,7 @@ test.each([
     ...{
       abandonedHolds: [],
       newFileNames: [],
-      tombstones: toTraceSet(new Uint8Array(0)),
+      tombstones: toTraceSet([]),
       inheritedLogEnds: [],
       inheritedAtMs: 10,
       nowMs: 30,
@@ -213,7 +213,7 @@ test.for([
       holds: [],
       abandonedHolds: [],
       newFileNames: [],
-      tombstones: toTraceSet(new Uint8Array(0)),
+      tombstones: toTraceSet([]),
       inheritedAtMs: 10,
       nowMs: 30,
     },

@@ -71,13 +71,13 @@ export class MemoryWorker implements ArchiveWorker {
     ];
   }
 
-  async purge({ file, traceIds, cleanTo }: PurgeTask): Promise<readonly ArchivedFile[]> {
+  async purge({ file, deletedTraces, cleanTo }: PurgeTask): Promise<readonly ArchivedFile[]> {
     if (this.failureMessage !== null) throw new Error(this.failureMessage);
     await this.delay();
     const originalEntries = this.files.get(file.name) ?? [];
     const entries = originalEntries.map((entry) => ({
       ...entry,
-      payload: removeTracesSync(entry.payload, toTraceSet(traceIds), simCodec),
+      payload: removeTracesSync(entry.payload, toTraceSet(deletedTraces), simCodec),
     }));
     if (entries.every(({ payload }, index) => payload === originalEntries[index]?.payload)) return [file];
     const remainingEntries = entries.filter(({ payload }) => !new BlockReader(payload, simCodec).slices().next().done);

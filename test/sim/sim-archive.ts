@@ -9,6 +9,7 @@ import { toPurgedName, formatFileName, toHeldCopyName, parseHeldTraceId } from '
 import { removeRanges, sweepOrphans } from '../../src/archive/sweep.ts';
 import type { Entry, LogIndex } from '../../src/raft/types.ts';
 import { BlockReader } from '../../src/store/blocks/block-reader.ts';
+import { defaultTenant } from '../../src/common/tenants.ts';
 import { toTraceSet } from '../../src/store/tombstone-set.ts';
 import { removeTracesSync } from '../../src/store/blocks/trace-removal.ts';
 import {
@@ -164,7 +165,9 @@ export class SimArchive {
           const heldTraceId = parseHeldTraceId(task.file.name);
           // A copy of a held trace contains no other trace.
           if (heldTraceId !== null)
-            return toTraceSet(task.traceIds).has(Buffer.from(heldTraceId, 'hex')) ? [] : [task.file];
+            return toTraceSet(task.deletedTraces).has(Buffer.from(heldTraceId, 'hex'), 0, defaultTenant)
+              ? []
+              : [task.file];
           const stored = this.#files.get(task.file.name);
           if (stored === undefined) throw new Error(`${task.file.name} is missing`);
           if (!areUploadsReliable() && scheduler.nowMs < (this.#busyUntilMs.get(task.file.name) ?? 0))
@@ -332,8 +335,8 @@ interface PreparedFile {
 }
 
 /** Rewrites a file without the deleted traces. Returns null if it contains none of them. */
-function purgeFile({ file, traceIds, cleanTo }: PurgeTask, stored: StoredFile): readonly PreparedFile[] | null {
-  const deleted = toTraceSet(traceIds);
+function purgeFile({ file, deletedTraces, cleanTo }: PurgeTask, stored: StoredFile): readonly PreparedFile[] | null {
+  const deleted = toTraceSet(deletedTraces);
   const payloads = stored.payloads.map((payload) => removeTracesSync(payload, deleted, simCodec));
   if (payloads.every((payload, position) => payload === stored.payloads[position])) return null;
   if (payloads.every((payload) => new BlockReader(payload, simCodec).slices().next().done)) return [];

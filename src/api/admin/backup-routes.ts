@@ -1,7 +1,12 @@
-/** Routes for `quorate backup`: this node's committed log, and the tombstones of all deleted traces. */
-import type { FastifyInstance } from 'fastify';
-import { encodeDeletions } from '../../store/log/deletion-list.ts';
+/**
+ * Routes for `quorate backup`: this node's committed log, and the tombstones of all deleted traces.
+ * Gateways download the tombstones of one tenant.
+ */
+import type { FastifyInstance, FastifyReply } from 'fastify';
+import { type DeletionList, encodeDeletions } from '../../store/log/deletion-list.ts';
+import { getDeletionTenant } from '../../store/log/tombstone-record.ts';
 import type { ApiOptions } from '../api-options.ts';
+import { requireOneTenant } from '../auth/tenant-access.ts';
 import { sendStream } from '../http/streaming.ts';
 import { createRouter } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
@@ -20,7 +25,22 @@ export async function backupRoutes(server: FastifyInstance, { clock, cluster }: 
 
   serve(routes.downloadTombstones, async ({ query }, reply) => {
     if (query.consistency === 'linearizable') await cluster.linearize();
-    const record = encodeDeletions(await cluster.copyDeletions());
-    return reply.type('application/octet-stream').send(Buffer.from(record.buffer, record.byteOffset, record.length));
+    return sendDeletions(reply, await cluster.copyDeletions());
   });
+
+  serve(routes.downloadTenantTombstones, async ({ query, principal }, reply) => {
+    if (query.consistency === 'linearizable') await cluster.linearize();
+    const tenant = requireOneTenant(principal);
+    const { parts, ...header } = await cluster.copyDeletions();
+    return sendDeletions(reply, {
+      ...header,
+      tenant,
+      parts: parts.filter((part) => getDeletionTenant(part) === tenant),
+    });
+  });
+}
+
+function sendDeletions(reply: FastifyReply, list: DeletionList): FastifyReply {
+  const record = encodeDeletions(list);
+  return reply.type('application/octet-stream').send(Buffer.from(record.buffer, record.byteOffset, record.length));
 }

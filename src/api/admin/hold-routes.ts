@@ -3,6 +3,7 @@ import type { FastifyInstance } from 'fastify';
 import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { StatusOptions } from '../api-options.ts';
+import { requireOneTenant } from '../auth/tenant-access.ts';
 import { createRouter } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
 
@@ -46,7 +47,7 @@ export async function holdRoutes(
         throw new QuorateError('conflict', error.message, { details: { isStored: false } });
       });
     // Check for a deletion only after placing the hold, because a deletion can commit between the lookup and the hold.
-    if (cluster.isDeleted(Buffer.from(traceId, 'hex'))) {
+    if (cluster.isDeleted(Buffer.from(traceId, 'hex'), requireOneTenant(principal))) {
       await archive.requestChange({ what: 'release', traceId, ticket });
       throw new QuorateError('conflict', `cannot place a legal hold on trace ${traceId}: it has been deleted`);
     }

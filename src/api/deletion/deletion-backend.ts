@@ -10,6 +10,7 @@ import type { Principal } from '../auth/authorizer.ts';
  */
 export type DeletionMatches = DeletionCandidates & Pick<DeletionPreview, 'uncopied' | 'gaps' | 'unfinished'>;
 
+/** Each operation applies to the one tenant that the client's request selects. */
 export interface DeletionBackend {
   /** Finds the matching traces in batches. Aborting `signal` cancels the search. */
   readonly find: (
@@ -18,7 +19,7 @@ export interface DeletionBackend {
     signal: AbortSignal,
   ) => AsyncGenerator<DeletionMatches, void, void>;
   /** Resolves once the traces are hidden from reads. The result lists where copies may remain. */
-  readonly deleteTraces: (request: DeletionCommand, client: Principal) => Promise<DeletionResult>;
-  /** Returns all deletions, newest first. */
+  readonly deleteTraces: (request: Omit<DeletionCommand, 'tenant'>, client: Principal) => Promise<DeletionResult>;
+  /** Returns the tenant's deletions, newest first. */
   readonly list: (client: Principal) => Promise<readonly Deletion[]>;
 }

@@ -42,7 +42,7 @@ export function parseDeletionCondition(
 }
 
 /** The traces to delete, and the gaps of the search that found them. */
-export interface ResolvedDeletion extends Omit<DeletionCommand, 'by'> {
+export interface ResolvedDeletion extends Omit<DeletionCommand, 'by' | 'tenant'> {
   readonly gaps: readonly DeletionGap[];
   /** For a deletion by ID, whether the trace has spans or log records. */
   readonly found?: boolean;

@@ -2,15 +2,19 @@
  * Deletion on a node: finds the traces in the log and the archive, and commits a tombstone that hides them on every
  * node. Any data that either step could not reach is reported as a gap (docs/deletion.md).
  */
-import type { FileFault } from '../../common/archive-faults.ts';
+import { type FileFault, maskHeldCopyNames } from '../../common/archive-faults.ts';
 import { createBugError, QuorateError } from '../../common/errors.ts';
 import type { Deletion, DeletionGap } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
 import { includePlaceholders } from '../../query/language/record-condition.ts';
 import type { TimeRangeNs } from '../../query/time-range.ts';
+import { Visibility } from '../../query/visibility.ts';
 import type { SearchService } from '../../service/searches.ts';
 import { findTracesToDelete } from '../../service/deletion/traces-to-delete.ts';
+import { getDeletionTenant } from '../../store/log/tombstone-record.ts';
 import type { ApiOptions } from '../api-options.ts';
+import type { Principal } from '../auth/authorizer.ts';
+import { requireOneTenant } from '../auth/tenant-access.ts';
 import type { DeletionBackend } from './deletion-backend.ts';
 import {
   backupsGap,
@@ -25,12 +29,13 @@ import { DeletionSearchPlan } from './search-plan.ts';
 type Options = Pick<ApiOptions, 'archive' | 'cluster' | 'deletions' | 'redaction' | 'store'>;
 
 export function createNodeDeletionBackend({ archive, cluster, store, deletions, redaction }: Options): DeletionBackend {
-  const listDeletions = (): Deletion[] =>
+  const listDeletions = (client: Principal): Deletion[] =>
     deletions.completedDeletions
+      .filter((deletion) => getDeletionTenant(deletion) === requireOneTenant(client))
       .map(({ index, ...deletion }) => ({
         ...deletion,
         nodes: deletions.getNodeStatuses(deletion.deletion),
-        archive: archive.getPurgeProgress(index),
+        archive: maskFailure(archive.getPurgeProgress(index), client),
       }))
       .toReversed();
   /**
@@ -45,8 +50,9 @@ export function createNodeDeletionBackend({ archive, cluster, store, deletions, 
     );
   };
   return {
-    async *find({ query, time }, _client, signal) {
-      const { searches } = store.getScopedReadApi({ services: null });
+    async *find({ query, time }, client, signal) {
+      const tenants = client.tenants && new Set([requireOneTenant(client)]);
+      const { searches } = store.getScopedReadApi({ services: null, tenants });
       const barrier = await deletions.prepareSearch();
       // Until the file list is fully loaded, the status may count only some of the files.
       await archive.loadFiles();
@@ -75,10 +81,10 @@ export function createNodeDeletionBackend({ archive, cluster, store, deletions, 
           gaps: [...plan.gaps, ...gaps, ...findFileGaps(skippedFiles), ...findTimeGaps(time, hasExpired), backupsGap],
         };
     },
-    deleteTraces: async (request) => {
-      const deletionNumber = await deletions.deleteTraces(request);
+    deleteTraces: async (request, client) => {
+      const deletionNumber = await deletions.deleteTraces({ ...request, tenant: requireOneTenant(client) });
       const index = deletions.completedDeletions.find(({ deletion }) => deletion === deletionNumber)?.index;
-      const recordedDeletion = listDeletions().find(({ deletion }) => deletion === deletionNumber);
+      const recordedDeletion = listDeletions(client).find(({ deletion }) => deletion === deletionNumber);
       if (recordedDeletion === undefined || index === undefined)
         throw createBugError(`deletion ${deletionNumber} is not in the log`);
       // The operator may have just restored a file, and be repeating the deletion as its result advised.
@@ -86,14 +92,20 @@ export function createNodeDeletionBackend({ archive, cluster, store, deletions, 
       const gaps = [
         ...findNodeGaps(recordedDeletion.nodes, deletions.listLaggingNodes(index)),
         ...findArchiveGaps(archive.status),
-        ...findFileGaps(listUnsearchedFaults()),
+        ...findFileGaps(Visibility.forClient(client).maskFaults(listUnsearchedFaults())),
         backupsGap,
       ];
       return { ...recordedDeletion, gaps };
     },
-    list: async () => listDeletions(),
+    list: async (client) => listDeletions(client),
   };
 }
+
+/** The failure can name the copy of another tenant's held trace. */
+const maskFailure = (status: Deletion['archive'], client: Principal): Deletion['archive'] =>
+  status?.failure != null && Visibility.forClient(client).isRestricted
+    ? { ...status, failure: maskHeldCopyNames(status.failure) }
+    : status;
 
 /**
  * Searches the newest spans for values that appear to be hashed, and returns a gap if there are any. This probe is

@@ -296,6 +296,14 @@ export const adminRoutes = {
     query: { consistency, cell },
     response: { description: 'The deleted traces, in the format of `quorate backup`.', binary: octetStream },
   },
+  downloadTenantTombstones: {
+    ...deletionDefaults,
+    ...adminReadDefaults,
+    path: '/api/v1/deletions/tombstones',
+    summary: "Download the IDs of one tenant's deleted traces",
+    query: { consistency, cell },
+    response: { description: 'The deleted traces, which a gateway compares between its cells.', binary: octetStream },
+  },
   previewDeletion: {
     ...deletionDefaults,
     method: 'POST',
@@ -337,7 +345,7 @@ export const adminRoutes = {
     summary: 'List deletions and their progress',
     audit: notAudited,
     query: { consistency: ignoredField },
-    response: { description: 'All deletions.', json: 'deletionList' },
+    response: { description: 'All deletions of the tenant.', json: 'deletionList' },
   },
   getDeletion: {
     ...deletionDefaults,

@@ -23,7 +23,7 @@ import { toFilterObject, toParquetObject, type VerifyingReader } from './object-
 
 /** Implements `ArchiveWorker.purge`. The same file and trace IDs produce the same bytes. */
 export async function purgeFile(verifyingReader: VerifyingReader, task: PurgeTask): Promise<readonly ArchivedFile[]> {
-  const { file, traceIds, cleanTo: purgedThrough, accepted } = task;
+  const { file, deletedTraces, cleanTo: purgedThrough, accepted } = task;
   const { store } = verifyingReader;
   const kind = getContentKind(file.name);
   const [sourcePath, path] = [await store.createTempPath(), await store.createTempPath()];
@@ -31,7 +31,7 @@ export async function purgeFile(verifyingReader: VerifyingReader, task: PurgeTas
     const sourceExists = await downloadSource(verifyingReader, task, sourcePath);
     const writtenFile = !sourceExists
       ? null
-      : await writeParquetFile(path, readStoredSpans(await openAsBlob(sourcePath), toTraceSet(traceIds), kind), {
+      : await writeParquetFile(path, readStoredSpans(await openAsBlob(sourcePath), toTraceSet(deletedTraces), kind), {
           kind,
         }).catch((error: unknown) => {
           throw new Error(`failed to rewrite archive file ${toParquetKey(file.name)}: ${toError(error).message}`);

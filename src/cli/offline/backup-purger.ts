@@ -17,7 +17,7 @@ export class BackupPurger {
   readonly #codec: Codec;
 
   constructor({ parts }: DeletionList, codec: Codec) {
-    this.#deletedTraces = toTraceSet(Buffer.concat(parts.map(({ traceIds }) => traceIds)));
+    this.#deletedTraces = toTraceSet(parts);
     this.#purgedThrough = parts.at(-1)?.index ?? asIndex(0);
     this.#codec = codec;
   }

@@ -6,7 +6,7 @@
 import { listLiveFiles } from '../../archive/live-files.ts';
 import { type ArchiveState, emptyLog, type LogIndex, type EntryRef } from '../../raft/types.ts';
 import { getClusterEpoch } from '../../store/epoch.ts';
-import { toTraceSet } from '../../store/tombstone-set.ts';
+import { hasTrace, toTraceSet } from '../../store/tombstone-set.ts';
 import {
   type ArchivedFile,
   toArchiveState,
@@ -73,8 +73,8 @@ export function dropHoldsOnDeletedTraces(
   holds: readonly Hold[],
   deletions: readonly TombstoneRecord[],
 ): readonly Hold[] {
-  const deletedTraces = toTraceSet(Buffer.concat(deletions.map(({ traceIds }) => traceIds)));
-  return findMissingHolds([], holds).filter(({ traceId }) => !deletedTraces.has(Buffer.from(traceId, 'hex')));
+  const deletedTraces = toTraceSet(deletions);
+  return findMissingHolds([], holds).filter((hold) => !hasTrace(deletedTraces, hold));
 }
 
 export const listInheritedFiles = ({ chain }: InheritedArchive): readonly ArchivedFile[] =>

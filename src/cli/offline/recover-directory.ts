@@ -23,6 +23,7 @@ import {
   encodeFormatLevel,
   minFormatLevelForDeletion,
   minFormatLevelForTakeOver,
+  minFormatLevelForTenants,
   getRequiredFormatLevel,
 } from '../../raft/format-level.ts';
 import {
@@ -142,6 +143,8 @@ function deriveNewClusterMetadata({ facts }: BaseRecord, { deletions }: CarriedS
 
 /** Returns the format level that the carried entries require. */
 function getCarriedFormatLevel({ archive, deletions }: CarriedState): number {
+  const hasTenants = [...(deletions ?? []), ...(archive?.holds ?? [])].some(({ tenant }) => tenant !== undefined);
+  if (hasTenants) return minFormatLevelForTenants;
   if (archive !== null) return minFormatLevelForTakeOver;
   return deletions === null ? 1 : minFormatLevelForDeletion;
 }

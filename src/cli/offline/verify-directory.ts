@@ -13,7 +13,7 @@ import type { KeyValueStore } from '../../platform/key-value.ts';
 import type { Disk } from '../../platform/platform.ts';
 import { asIndex, type LogIndex, type LogPosition } from '../../raft/types.ts';
 import { removeTracesSync } from '../../store/blocks/trace-removal.ts';
-import { TombstoneTable } from '../../store/tombstone-set.ts';
+import { MutableTombstoneSet, type TombstoneSet } from '../../store/tombstone-set.ts';
 import type { Finding } from '../../store/finding.ts';
 import type { HardState } from '../../store/log/hard-state.ts';
 import { IndexVerifier } from '../../store/index/index-verifier.ts';
@@ -118,7 +118,7 @@ export async function verifyDirectory(options: VerifyOptions): Promise<VerifiedD
 async function checkDeletions(
   node: StoredNode,
   onFinding: VerifyOptions['onFinding'],
-): Promise<{ readonly tombstones: TombstoneTable; readonly lacksDeletions: boolean }> {
+): Promise<{ readonly tombstones: TombstoneSet; readonly lacksDeletions: boolean }> {
   const { parts, missing: missingIndex } = await readStoredTombstones(node.kvStore, node.log.base);
   if (missingIndex !== null && !(await isTombstoneUnfetched(node, missingIndex)))
     onFinding({
@@ -126,7 +126,7 @@ async function checkDeletions(
       where: `erase entry ${missingIndex}`,
       what: 'it is missing from the list of deleted traces',
     });
-  const tombstones = new TombstoneTable();
+  const tombstones = new MutableTombstoneSet();
   for (const part of parts) tombstones.apply(part);
   return { tombstones, lacksDeletions: missingIndex !== null };
 }
@@ -180,7 +180,7 @@ async function checkEntries(
     codec,
     onFinding,
     onProgress,
-  }: VerifyOptions & { readonly node: StoredNode; readonly tombstones: TombstoneTable },
+  }: VerifyOptions & { readonly node: StoredNode; readonly tombstones: TombstoneSet },
 ): Promise<Omit<VerifiedDirectory, 'ownBlocks' | 'lacksDeletions'>> {
   const { base } = log;
   const { state } = node;

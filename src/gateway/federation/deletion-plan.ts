@@ -1,16 +1,18 @@
 /**
- * Decides what each cell must delete, based on the holds and recorded deletions of all cells. A plan never contains a
- * trace that is held in any cell.
+ * Decides what each cell must delete, based on one tenant's holds and recorded deletions in all cells. A plan never
+ * contains a trace that is held in any cell.
  */
 import { buffer } from 'node:stream/consumers';
+import type { Principal } from '../../api/auth/authorizer.ts';
 import { createGap } from '../../api/deletion/gaps.ts';
 import { badRequest, QuorateError } from '../../common/errors.ts';
 import type { DeletionPreview, DeletionGap } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
+import { defaultTenant } from '../../common/tenants.ts';
 import type { Executor } from '../../platform/executor.ts';
-import { toTraceSet } from '../../store/tombstone-set.ts';
-import { decodeDeletions } from '../../store/log/deletion-list.ts';
-import { type CellAdmin, formatCells } from './cell-admin.ts';
+import { hasTrace, toTraceSet } from '../../store/tombstone-set.ts';
+import { decodeDeletions, type DeletionList } from '../../store/log/deletion-list.ts';
+import { type AdminCellClient, type CellAdmin, formatCells } from './cell-admin.ts';
 import { fetchHolds, type FederatedHold, mergeHolds } from './federated-holds.ts';
 import { findUnfinishedDeletions, formatTraceIds, type UnfinishedDeletion } from './unfinished-deletions.ts';
 
@@ -36,17 +38,16 @@ export class DeletionPlan {
   }
 
   /** Rejects if any cell fails, because that cell could have a hold on any trace. */
-  static async load(admin: CellAdmin, executor: Pick<Executor, 'run'>): Promise<DeletionPlan> {
+  static async load(admin: CellAdmin, client: Principal, executor: Pick<Executor, 'run'>): Promise<DeletionPlan> {
     const states = await admin.runOnAllOrThrow(
       'nothing was deleted, because not every cell could be checked for legal holds',
       async (cell) => {
         const { holds } = await fetchHolds(cell);
-        const path = '/api/v1/deletions/traces?consistency=linearizable';
-        const list = await buffer(await cell.requestStream({ path, accept: 'application/octet-stream' }));
-        return { holds, deletions: decodeDeletions(list, 'the list of deletions') };
+        return { holds, deletions: await fetchDeletions(cell) };
       },
     );
     const deletionsByCell = new Map(states.map(({ cell, value }) => [cell.name, value.deletions]));
+    requireSameTenant(deletionsByCell, client);
     return new DeletionPlan(mergeHolds(states), await executor.run(findUnfinishedDeletions(deletionsByCell)));
   }
 
@@ -99,8 +100,9 @@ export class DeletionPlan {
           }
         : clientRequest;
     if (this.#holds.length === 0) return request;
-    const traces = toTraceSet(request.traceIds);
-    const blockingHolds = this.#holds.filter(({ traceId }) => traces.has(Buffer.from(traceId, 'hex')));
+    // The request and the holds belong to the same tenant, so only their IDs are compared.
+    const traces = toTraceSet([{ traceIds: request.traceIds }]);
+    const blockingHolds = this.#holds.filter(({ traceId }) => hasTrace(traces, { traceId }));
     if (blockingHolds.length === 0) return request;
     throw new QuorateError(
       'conflict',
@@ -141,6 +143,41 @@ export class DeletionPlan {
   #selectHolds(traceIds: ReadonlySet<string>): readonly FederatedHold[] {
     return this.#holds.filter(({ traceId }) => traceIds.has(traceId));
   }
+}
+
+/** Returns the deletions of the tenant that the cell selects for this client. */
+async function fetchDeletions(cell: AdminCellClient): Promise<DeletionList> {
+  const download = (name: string): Promise<Buffer> =>
+    cell
+      .requestStream({ path: `/api/v1/deletions/${name}?consistency=linearizable`, accept: 'application/octet-stream' })
+      .then(buffer);
+  const list = await download('tombstones').catch((error: unknown) => {
+    // Releases before 0.10.0 take the name for a deletion number. All their deletions belong to the default tenant.
+    if (error instanceof QuorateError && error.code === 'not-found') return download('traces');
+    throw error;
+  });
+  const deletions = decodeDeletions(list, 'the list of deletions');
+  // The fallback request may have reached a node that has already been upgraded.
+  return {
+    ...deletions,
+    parts: deletions.parts.filter(({ tenant = defaultTenant }) => tenant === getListTenant(deletions)),
+  };
+}
+
+const getListTenant = ({ tenant = defaultTenant }: DeletionList): string => tenant;
+
+/** A cell without tenants ignores the client's choice, and would delete the default tenant's traces instead. */
+function requireSameTenant(deletionsByCell: ReadonlyMap<string, DeletionList>, client: Principal): void {
+  const cellsByTenant = Map.groupBy(deletionsByCell, ([, list]) => getListTenant(list));
+  if (new Set([...cellsByTenant.keys(), ...(client.tenants ?? [])]).size <= 1) return;
+  const selections = Array.from(
+    cellsByTenant,
+    ([tenant, cells]) => `tenant "${tenant}" in ${formatCells(cells.map(([cell]) => cell))}`,
+  );
+  throw new QuorateError(
+    'conflict',
+    `nothing was deleted, because this request does not select the same tenant everywhere (${selections.join('; ')}): upgrade all cells, and configure the same tenants on them and on the gateway`,
+  );
 }
 
 const parseTraceIds = (traceIds: readonly string[]): Uint8Array => Buffer.from(traceIds.join(''), 'hex');

@@ -118,7 +118,7 @@ export function createFederatedDeletions({
           'cannot delete by a trace-level condition across cells, because each cell sees only its own spans: use a condition on a single span, such as user.id=4711',
         );
       const admin = createAdmin(client);
-      const plan = await DeletionPlan.load(admin, executor);
+      const plan = await DeletionPlan.load(admin, client, executor);
       const joinedResults = await evaluateSplitTraces(criteria, client, signal);
       const conditionText = formatQuery({ traces: query.traces, lastMs: null });
       const body = { where: conditionText, from: formatNs(time.fromNs), to: formatNs(time.toNs) };
@@ -162,7 +162,7 @@ export function createFederatedDeletions({
 
     async deleteTraces(clientRequest, client) {
       const admin = createAdmin(client);
-      const plan = await DeletionPlan.load(admin, executor);
+      const plan = await DeletionPlan.load(admin, client, executor);
       const request = plan.resolveRequest(clientRequest);
       const results: DeletionResult[] = [];
       // One cell at a time: if one reports a hold that was placed after the check, the remaining cells keep their spans.

@@ -3,7 +3,7 @@
  * so a stateless gateway can complete a deletion even when the spans that matched its condition are gone.
  */
 import { traceIdBytes } from '../../otlp/constants.ts';
-import { TombstoneTable } from '../../store/tombstone-set.ts';
+import { TombstoneTable } from '../../store/tombstone-table.ts';
 import type { DeletionList } from '../../store/log/deletion-list.ts';
 import { groupCompleteDeletions } from '../../store/log/tombstone-record.ts';
 
@@ -19,7 +19,7 @@ export interface UnfinishedDeletion {
   readonly missingByCell: ReadonlyMap<string, readonly string[]>;
 }
 
-/** Returns the unfinished deletions, newest first. Yields periodically. */
+/** Returns the unfinished deletions, newest first. The lists must be those of one tenant. Yields periodically. */
 export function* findUnfinishedDeletions(
   deletionsByCell: ReadonlyMap<string, Pick<DeletionList, 'parts'>>,
 ): Generator<void, UnfinishedDeletion[], void> {

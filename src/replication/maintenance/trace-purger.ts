@@ -220,15 +220,13 @@ export class TracePurger {
 
   /** Purges `blocks`, and adds those that fail to `failedBlocks`. */
   async #purge(blocks: readonly LogIndex[], failedBlocks: Map<LogIndex, Error>): Promise<void> {
-    const { tombstones, index, log } = this.#options;
+    const { index, log } = this.#options;
     for (const block of this.#filterUnexpired(blocks)) {
       if (this.#stopped) return;
       await this.#rewrite(block).catch((error: unknown) => failedBlocks.set(block, toError(error)));
     }
     const rewrittenBlocks = blocks.filter((block) => !failedBlocks.has(block));
-    const unreadableBlocks = await index.purgeTraces(rewrittenBlocks, (fingerprint) =>
-      tombstones.hasFingerprint(fingerprint),
-    );
+    const unreadableBlocks = await index.purgeTraces(rewrittenBlocks);
     for (const [block, error] of unreadableBlocks) failedBlocks.set(block, error);
     for (const [first, last] of groupNearbyBlocks(this.#filterUnexpired(rewrittenBlocks))) {
       if (this.#stopped) return;

@@ -19,7 +19,7 @@ import {
   zeroHash,
 } from '../../raft/types.ts';
 import { type ArchiveRecord, encodeArchiveRecord } from '../../store/log/archive-record.ts';
-import { decodeTombstoneRecord } from '../../store/log/tombstone-record.ts';
+import { decodeTombstoneRecord, getDeletionFormatLevel } from '../../store/log/tombstone-record.ts';
 import { hashPayload } from '../../store/log/entry.ts';
 import { getArchiveState, encodeMode, getTrimLimit, toStoredMetadata } from '../../store/log/log-metadata.ts';
 import { encodeTrim } from '../../store/log/trim-record.ts';
@@ -83,7 +83,9 @@ export class ControlProposer {
    */
   proposeTombstone(payload: Uint8Array): ProposeResult {
     const newest = this.#deps.metadata.current.erased?.newest.hash ?? zeroHash;
-    if (decodeTombstoneRecord(payload).previous.hash !== newest || this.#hasPendingExclusiveEntry) return 'busy';
+    const record = decodeTombstoneRecord(payload);
+    if (record.previous.hash !== newest || this.#hasPendingExclusiveEntry) return 'busy';
+    if (getDeletionFormatLevel(record) > this.#core.formatLevel) return 'busy';
     const result = this.#proposeWhenReady('erase', payload);
     if (result === 'appended') this.#lastExclusiveEntry = this.#core.last;
     return result;

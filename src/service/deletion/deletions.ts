@@ -16,10 +16,13 @@ import { listReplicas } from '../../raft/configuration.ts';
 import { minFormatLevelForDeletion } from '../../raft/format-level.ts';
 import { asIndex, type LogIndex, type NodeId, toNodeId, zeroHash } from '../../raft/types.ts';
 import { toTraceSet } from '../../store/tombstone-set.ts';
+import { selectTenantHolds } from '../../store/log/hold-list.ts';
 import type { Hold } from '../../store/log/archive-record.ts';
 import {
   decodeTombstoneRecord,
   encodeTombstoneRecord,
+  getDeletionFormatLevel,
+  getDeletionTenant,
   type TombstonePart,
   type TombstoneRecord,
 } from '../../store/log/tombstone-record.ts';
@@ -30,6 +33,8 @@ import { awaitSearchBarrier, type SearchBarrier } from './search-barrier.ts';
 export type { SearchBarrier };
 
 export interface DeletionCommand {
+  /** The tenant whose traces are deleted. The default is `default`. */
+  readonly tenant?: string | undefined;
   /** Distinct 16-byte IDs, concatenated in any order. */
   readonly traceIds: Uint8Array;
   /** The total number of spans in these traces when they were counted. */
@@ -41,8 +46,10 @@ export interface DeletionCommand {
 }
 
 export interface CompletedDeletion {
-  /** The sequence number of the deletion, starting at 1. */
+  /** The sequence number of the deletion, starting at 1. All tenants share the sequence. */
   readonly deletion: number;
+  /** Absent for the default tenant. */
+  readonly tenant?: string;
   /** The index of its last tombstone entry, at which it took effect. */
   readonly index: LogIndex;
   readonly traces: number;
@@ -98,11 +105,17 @@ export class DeletionService {
   }
 
   async #deleteTraces(command: DeletionCommand): Promise<number> {
+    const { formatLevel } = this.#node.requireGroup().replica.status;
     // An older leader cannot decode the request.
-    if (this.#node.requireGroup().replica.status.formatLevel < minFormatLevelForDeletion)
+    if (formatLevel < minFormatLevelForDeletion)
       throw new QuorateError(
         'conflict',
         'deleting traces requires Quorate 0.6 or newer on every member: check their versions with `quorate cluster status` and upgrade them first',
+      );
+    if (formatLevel < getDeletionFormatLevel(command))
+      throw new QuorateError(
+        'conflict',
+        `deleting traces in tenant "${getDeletionTenant(command)}" requires Quorate 0.10 or newer on every member: check their versions with \`quorate cluster status\` and upgrade them first`,
       );
     if (command.traceIds.length === 0 || command.traceIds.length % traceIdBytes !== 0)
       throw new QuorateError('bad-request', 'a deletion requires at least one trace ID, and each ID must be 16 bytes');
@@ -192,16 +205,20 @@ export class DeletionService {
   #proposeAsLeader(payload: Uint8Array): TombstoneResult {
     const { group, context } = this.#node;
     if (group?.replica.status.role !== 'leader') return busyResult;
-    const { deletion, traceIds, isLast, ticket } = decodeTombstoneRecord(payload);
+    const record = decodeTombstoneRecord(payload);
+    const { deletion, tenant, traceIds, isLast, ticket } = record;
     const [holds, earlierParts] = [this.#getHolds(group), isLast ? this.#getEarlierParts(group, deletion) : []];
     if (holds === null || earlierParts === null) return busyResult;
     // A hold may have been placed on a trace of an earlier part in the meantime.
-    const blockingHolds = findHolds([...earlierParts, traceIds], holds);
+    const blockingHolds = findHolds([...earlierParts, traceIds], holds, getDeletionTenant(record));
     if (blockingHolds.length > 0)
       return { outcome: 'refused', code: 'conflict', sentence: formatHeldMessage(blockingHolds) };
     const result = group.replica.controlProposer.proposeTombstone(payload);
     if (result !== 'appended') return busyResult;
-    context.logger.info({ deletion, traces: traceIds.length / traceIdBytes, isLast, ticket }, 'deleting traces');
+    context.logger.info(
+      { deletion, tenant, traces: traceIds.length / traceIdBytes, isLast, ticket },
+      'deleting traces',
+    );
     return { outcome: 'begun' };
   }
 
@@ -292,6 +309,7 @@ const toChainLink = (part: TombstonePart | null): TombstoneRecord['previous'] =>
   part === null ? { index: asIndex(0), hash: zeroHash } : { index: part.index, hash: part.hash };
 
 const isSameRecord = (a: UnlinkedRecord, b: UnlinkedRecord): boolean =>
+  getDeletionTenant(a) === getDeletionTenant(b) &&
   a.isLast === b.isLast &&
   a.atMs === b.atMs &&
   a.by === b.by &&
@@ -309,24 +327,35 @@ function formatHeldMessage(blockingHolds: readonly Hold[]): string {
 
 /** Sorts each part lazily, because sorting a million IDs at once would delay heartbeats. */
 function* splitIntoParts(
-  { traceIds, spans, ticket, by }: DeletionCommand,
+  { tenant, traceIds, spans, ticket, by }: DeletionCommand,
   atMs: number,
 ): Generator<UnlinkedRecord, void, void> {
   const maxPartBytes = limits.erasedTracesMax * traceIdBytes;
   for (let offset = 0; offset < traceIds.length; offset += maxPartBytes) {
     const isLast = offset + maxPartBytes >= traceIds.length;
-    yield { traceIds: sortTraceIds(traceIds.subarray(offset, offset + maxPartBytes)), isLast, ticket, by, spans, atMs };
+    yield {
+      tenant,
+      traceIds: sortTraceIds(traceIds.subarray(offset, offset + maxPartBytes)),
+      isLast,
+      ticket,
+      by,
+      spans,
+      atMs,
+    };
   }
 }
 
-/** Returns the holds that cover traces in these parts. */
-function findHolds(parts: readonly Uint8Array[], holds: readonly Hold[]): readonly Hold[] {
+/** Returns the holds that cover the tenant's traces in these parts. */
+function findHolds(parts: readonly Uint8Array[], allHolds: readonly Hold[], tenant: string): readonly Hold[] {
+  const holds = selectTenantHolds(allHolds, tenant);
   if (holds.length === 0) return [];
-  const heldTraces = toTraceSet(Buffer.from(holds.map(({ traceId }) => traceId).join(''), 'hex'));
+  const heldTraces = toTraceSet([
+    { tenant, traceIds: Buffer.from(holds.map(({ traceId }) => traceId).join(''), 'hex') },
+  ]);
   const heldIds = new Set<string>();
   for (const traceIds of parts)
     for (let offset = 0; offset < traceIds.length; offset += traceIdBytes)
-      if (heldTraces.has(traceIds, offset))
+      if (heldTraces.has(traceIds, offset, tenant))
         heldIds.add(Buffer.from(traceIds.subarray(offset, offset + traceIdBytes)).toString('hex'));
   return holds.filter(({ traceId }) => heldIds.has(traceId));
 }
@@ -342,10 +371,20 @@ function sortTraceIds(traceIds: Uint8Array): Uint8Array {
 function listCompletedDeletions(parts: readonly TombstonePart[]): CompletedDeletion[] {
   const traceCounts = new Map<number, number>();
   const deletions: CompletedDeletion[] = [];
-  for (const { deletion, traceIds, isLast, index, spans, ticket, by, atMs } of parts) {
+  for (const { deletion, tenant, traceIds, isLast, index, spans, ticket, by, atMs } of parts) {
     const traceCount = (traceCounts.get(deletion) ?? 0) + traceIds.length / traceIdBytes;
     traceCounts.set(deletion, traceCount);
-    if (isLast) deletions.push({ deletion, index, traces: traceCount, spans, ticket, by, atMs });
+    if (isLast)
+      deletions.push({
+        deletion,
+        ...(tenant !== undefined && { tenant }),
+        index,
+        traces: traceCount,
+        spans,
+        ticket,
+        by,
+        atMs,
+      });
   }
   return deletions;
 }

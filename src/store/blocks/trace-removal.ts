@@ -11,6 +11,7 @@
 import type { Codec } from '../../platform/codec.ts';
 import { runSync } from '../../platform/executor.ts';
 import { isRecordScope } from '../../otlp/logs/stored-record.ts';
+import { readTenant } from '../../otlp/provenance.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import { digestSizeBytes } from '../../platform/digest.ts';
 import { getUint64, toHex, toDataView } from '../record.ts';
@@ -26,9 +27,9 @@ import { Summarizer } from './summarizer.ts';
 
 /** The traces to remove. */
 export interface TraceSet {
-  /** Tests the 16-byte ID that starts at `offset` in `traceId`. */
-  has(traceId: Uint8Array, offset?: number): boolean;
-  /** Returns false if no trace in the set has this fingerprint. */
+  /** Tests the 16-byte ID that starts at `offset` in `traceId`, within one tenant. */
+  has(traceId: Uint8Array, offset: number, tenant: string): boolean;
+  /** Returns false if no trace in the set has this fingerprint, in any tenant. */
   hasFingerprint(fingerprint: Fingerprint): boolean;
 }
 
@@ -42,7 +43,10 @@ interface FilteredFrame {
 
 const emptyScope: BlockScope = { resourceBytes: new Uint8Array(0), scopeBytes: new Uint8Array(0) };
 
-/** Checks only the block's directory, without decompressing. Fingerprint collisions can cause false positives. */
+/**
+ * Checks only the block's directory, without decompressing. Fingerprint collisions and other tenants' traces with the
+ * same ID cause false positives.
+ */
 export function mayContainTraces(payload: Uint8Array, traces: TraceSet, codec: Codec): boolean {
   return new BlockReader(payload, codec).mayContainAny(traces);
 }
@@ -124,7 +128,7 @@ function filterFrame(slices: Iterable<Slice>, traces: TraceSet, usedScopes: Set<
     for (const cursor = new SpanCursor(raw, start, end); cursor.next(); recordStart = cursor.end) {
       if (isCandidate) {
         fields.read(raw, cursor.start, cursor.end);
-        if (traces.has(raw, fields.traceIdOffset)) {
+        if (traces.has(raw, fields.traceIdOffset, readTenant(getScope(scopes, cursor.scope)))) {
           isChanged = true;
           continue;
         }

@@ -305,10 +305,7 @@ export class TraceIndexer {
    * retains the deleted traces. Resolves with the blocks whose window could not be rebuilt because an entry is
    * unreadable. If it rejects, the caller must retry.
    */
-  async purgeTraces(
-    blocks: readonly LogIndex[],
-    isDeleted: (fingerprint: Fingerprint) => boolean,
-  ): Promise<ReadonlyMap<LogIndex, Error>> {
+  async purgeTraces(blocks: readonly LogIndex[]): Promise<ReadonlyMap<LogIndex, Error>> {
     const { entries, platform } = this.#options;
     if (!this.#canFlush) throw this.#createNotReadyError();
     return this.#runGuarded(async () => {
@@ -320,9 +317,7 @@ export class TraceIndexer {
         if (postings === null) continue;
         const base = this.#base.index;
         const windowInfo = { first: window.first, last: window.last, ...window.stats };
-        const rebuiltWindow = await rebuildWindow(windowInfo, { platform, entries, base, postings, isDeleted }).catch(
-          toError,
-        );
+        const rebuiltWindow = await rebuildWindow(windowInfo, { platform, entries, base, postings }).catch(toError);
         if (!(rebuiltWindow instanceof Error)) await this.#index.updater.replace(window, rebuiltWindow);
         else
           for (const block of blocks)

@@ -1,7 +1,8 @@
 /**
  * Rebuilds an index window after deleted traces have been purged from its entries. A window depends only on its
  * entries, so nothing of those traces remains. Expired entries cannot be read from the log, so their postings are
- * carried over from the old window, except those of deleted traces.
+ * carried over from the old window. That includes the fingerprints of deleted traces: another tenant may have a trace
+ * with the same ID, and a lookup needs the posting to find it in the archive.
  */
 import { limits } from '../../common/limits.ts';
 import type { Platform } from '../../platform/platform.ts';
@@ -23,16 +24,15 @@ export interface WindowRebuildOptions {
   readonly base: LogIndex;
   /** The postings of the existing window. */
   readonly postings: readonly Posting[];
-  readonly isDeleted: (fingerprint: Fingerprint) => boolean;
 }
 
 export async function rebuildWindow(
   { first, last, timeMs }: WindowInfo,
-  { platform, entries, base, postings, isDeleted }: WindowRebuildOptions,
+  { platform, entries, base, postings }: WindowRebuildOptions,
 ): Promise<IndexWindow> {
   const rebuiltWindow = new IndexWindow(asIndex(first - 1), zeroHash);
   const summarizer = new Summarizer();
-  const expiredTraces = groupExpiredTraces(postings, base, isDeleted);
+  const expiredTraces = groupExpiredTraces(postings, base);
   for (let index = first; index <= last; index = asIndex(index + 1)) {
     if (index <= base) {
       rebuiltWindow.add(
@@ -61,11 +61,9 @@ export async function rebuildWindow(
 function groupExpiredTraces(
   postings: readonly Posting[],
   base: LogIndex,
-  isDeleted: (fingerprint: Fingerprint) => boolean,
 ): ReadonlyMap<LogIndex, readonly Fingerprint[]> {
   const traces = new Map<LogIndex, Fingerprint[]>();
   for (const { fingerprint, indices } of postings) {
-    if (isDeleted(fingerprint)) continue;
     for (const index of indices) {
       if (index > base) break;
       const fingerprints = traces.get(index);

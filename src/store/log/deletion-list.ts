@@ -5,14 +5,16 @@
  *
  *   checksum u32 | header length u32 | header as JSON | for each part: length u32 | payload of its `erase` entry
  */
+import { defaultTenant } from '../../common/tenants.ts';
 import { asIndex, type LogIndex } from '../../raft/types.ts';
 import { CorruptionError, UnsupportedFormatError } from '../storage-errors.ts';
 import { verifyChecksum, checksumBytes, parseJson, validateFields, toDataView, writeChecksum } from '../record.ts';
-import { list, logIndex, type ReadersOf, shape, string, wholeNumber, boolean } from '../shape.ts';
+import { list, logIndex, optional, type ReadersOf, shape, string, wholeNumber, boolean } from '../shape.ts';
 import { hashPayload } from './entry.ts';
 import {
   decodeTombstoneRecord,
   encodeTombstoneRecord,
+  getDeletionTenant,
   type TombstoneRecord,
   groupCompleteDeletions,
 } from './tombstone-record.ts';
@@ -21,6 +23,8 @@ export interface DeletionList {
   readonly clusterId: string;
   /** When the list was created. */
   readonly atMs: number;
+  /** Set if the list covers only this tenant. Such a list is for gateways, and is not sufficient for a restore. */
+  readonly tenant?: string | undefined;
   /** Oldest first. */
   readonly parts: readonly ListedPart[];
 }
@@ -36,18 +40,25 @@ interface Header extends Omit<DeletionList, 'parts'> {
   readonly isClean: boolean;
 }
 
-const formatVersion = 1;
+/**
+ * Version 2 adds tenants. It is used only if necessary, so that older releases can read all other lists. They must
+ * reject this one, because they would apply every deletion to the default tenant.
+ */
+const formatVersions = { withoutTenants: 1, newest: 2 };
 const headerReader = shape({
   format: wholeNumber,
   clusterId: string,
   atMs: wholeNumber,
+  tenant: optional(string),
   indexes: list(logIndex),
   isClean: boolean,
 } satisfies ReadersOf<Header>);
 const lengthBytes = 4;
 
 export function encodeDeletions({ parts, ...fields }: DeletionList, isClean = false): Uint8Array {
-  const headerFields = { ...fields, format: formatVersion, isClean, indexes: parts.map(({ index }) => index) };
+  const hasTenants = fields.tenant !== undefined || parts.some((part) => getDeletionTenant(part) !== defaultTenant);
+  const format = hasTenants ? formatVersions.newest : formatVersions.withoutTenants;
+  const headerFields = { ...fields, format, isClean, indexes: parts.map(({ index }) => index) };
   const chunks = [Buffer.from(JSON.stringify(headerFields)), ...parts.map(encodeTombstoneRecord)].flatMap((bytes) => {
     const length = Buffer.alloc(lengthBytes);
     length.writeUInt32BE(bytes.length);
@@ -71,14 +82,15 @@ export function decodeDeletions(record: Uint8Array, location: string): DeletionL
   }
   const [headerChunk = new Uint8Array(0), ...payloads] = chunks;
   const fields = parseJson(headerChunk, location) as { readonly format?: unknown };
-  if (typeof fields.format === 'number' && fields.format > formatVersion)
+  if (typeof fields.format === 'number' && fields.format > formatVersions.newest)
     throw new UnsupportedFormatError(location, `format ${fields.format}`);
-  const { indexes, clusterId, atMs, isClean } = validateFields(headerReader, fields, location);
+  const { indexes, clusterId, atMs, isClean, tenant } = validateFields(headerReader, fields, location);
   const parts = payloads.map((payload, i) => ({ ...decodeTombstoneRecord(payload), index: indexes[i] ?? asIndex(0) }));
-  return { clusterId, atMs, isClean, parts };
+  return { clusterId, atMs, isClean, ...(tenant !== undefined && { tenant }), parts };
 }
 
-const getPartKey = ({ atMs, traceIds }: TombstoneRecord): string => `${atMs} ${hashPayload(traceIds)}`;
+const getPartKey = (part: TombstoneRecord): string =>
+  `${getDeletionTenant(part)} ${part.atMs} ${hashPayload(part.traceIds)}`;
 
 /**
  * Returns the union of the lists, without duplicates. A backup can contain deletions that an exported file lacks, and

@@ -5,13 +5,33 @@
  *
  *   length of the JSON u32 | fields as JSON | trace IDs, 16 bytes each
  */
+import { defaultTenant } from '../../common/tenants.ts';
 import { traceIdBytes } from '../../otlp/constants.ts';
+import { minFormatLevelForDeletion, minFormatLevelForTenants } from '../../raft/format-level.ts';
 import type { TombstoneState, Entry, LogIndex, EntryRef } from '../../raft/types.ts';
 import { CorruptionError } from '../storage-errors.ts';
 import { parseJson, validateFields, toDataView } from '../record.ts';
-import { logIndex, nullable, type ReadersOf, shape, storedHash, string, wholeNumber, boolean } from '../shape.ts';
+import {
+  logIndex,
+  nullable,
+  optional,
+  type ReadersOf,
+  shape,
+  storedHash,
+  string,
+  wholeNumber,
+  boolean,
+} from '../shape.ts';
 
-export interface TombstoneRecord {
+/** Traces of one tenant. */
+export interface TenantTraceIds {
+  /** Absent for the default tenant. */
+  readonly tenant?: string | undefined;
+  /** Concatenated 16-byte IDs. */
+  readonly traceIds: Uint8Array;
+}
+
+export interface TombstoneRecord extends TenantTraceIds {
   /** The previous `erase` entry. Its index is 0 if there is none. */
   readonly previous: EntryRef;
   /**
@@ -42,13 +62,23 @@ const jsonFields = shape({
   by: nullable(string),
   atMs: wholeNumber,
   spans: wholeNumber,
+  tenant: optional(string),
 } satisfies ReadersOf<Omit<TombstoneRecord, 'traceIds'>>);
 
 const lengthBytes = 4;
 
+export const getDeletionTenant = ({ tenant = defaultTenant }: Pick<TenantTraceIds, 'tenant'>): string => tenant;
+
+/** An older binary would ignore the tenant, and delete the default tenant's traces instead. */
+export const getDeletionFormatLevel = (deletion: Pick<TenantTraceIds, 'tenant'>): number =>
+  getDeletionTenant(deletion) === defaultTenant ? minFormatLevelForDeletion : minFormatLevelForTenants;
+
 /** Validates the record first and throws `ShapeError`, because an undecodable entry would stop every node. */
-export function encodeTombstoneRecord({ traceIds, ...fields }: TombstoneRecord): Uint8Array {
-  const json = Buffer.from(JSON.stringify(jsonFields(fields)), 'utf8');
+export function encodeTombstoneRecord({ traceIds, tenant, ...fields }: TombstoneRecord): Uint8Array {
+  const json = Buffer.from(
+    JSON.stringify(jsonFields(tenant === defaultTenant ? fields : { ...fields, tenant })),
+    'utf8',
+  );
   const payload = new Uint8Array(lengthBytes + json.length + traceIds.length);
   toDataView(payload).setUint32(0, json.length);
   payload.set(json, lengthBytes);
@@ -90,14 +120,17 @@ export function groupCompleteDeletions<Part extends TombstoneRecord>(
   return deletions;
 }
 
-/** Returns the concatenated 16-byte trace IDs of all deletions that took effect in (afterIndex, lastIndex]. */
+/** Returns the traces of all deletions that took effect in (afterIndex, lastIndex], grouped by tenant. */
 export function collectDeletedIds(
   parts: readonly TombstonePart[],
   { afterIndex, lastIndex }: { readonly afterIndex: LogIndex; readonly lastIndex: LogIndex },
-): Uint8Array {
+): readonly TenantTraceIds[] {
   const deletionsInRange = groupCompleteDeletions(parts).filter((deletion) => {
     const index = deletion.at(-1)?.index ?? 0;
     return index > afterIndex && index <= lastIndex;
   });
-  return Buffer.concat(deletionsInRange.flat().map(({ traceIds }) => traceIds));
+  return Array.from(Map.groupBy(deletionsInRange.flat(), getDeletionTenant), ([tenant, tenantParts]) => ({
+    tenant,
+    traceIds: Buffer.concat(tenantParts.map(({ traceIds }) => traceIds)),
+  }));
 }

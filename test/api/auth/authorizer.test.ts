@@ -134,6 +134,7 @@ test('every route and gRPC method declares the expected role', () => {
     'GET /api/v1/cluster/checkpoint': 'admin',
     'GET /api/v1/cluster/proofs/:traceId': 'admin',
     'GET /api/v1/log': 'admin',
+    'GET /api/v1/deletions/tombstones': 'admin',
     'GET /api/v1/deletions/traces': 'admin',
     'POST /api/v1/deletions/found': 'admin',
     'POST /api/v1/deletions': 'admin',

@@ -59,7 +59,8 @@ beforeEach(async () => {
 describe('a fenced cluster changes nothing', () => {
   const changes: Record<string, () => Promise<unknown>> = {
     write: () => write(10),
-    purge: () => worker.purge({ file, traceIds: Buffer.from(traceIds[0], 'hex'), cleanTo: asIndex(20) }),
+    purge: () =>
+      worker.purge({ file, deletedTraces: [{ traceIds: Buffer.from(traceIds[0], 'hex') }], cleanTo: asIndex(20) }),
     sweep: () =>
       worker.sweep({ epoch, archivedThrough: asIndex(99), latestEntryIndex: asIndex(99), liveNames: new Set() }),
     copyTraces: () => worker.copyTraces(file, traceIds),

@@ -45,9 +45,14 @@ test('rewrites a file under a new name, and the sweep deletes the old one', asyn
   expect(readAsText(`spans/${file.name}.parquet`)).toContain('user2');
 
   const task = { file, cleanTo: asIndex(20) };
-  expect(await worker.purge({ ...task, traceIds: toTraceId(7) })).toEqual([file]);
-  expect(await worker.purge({ ...task, traceIds: Buffer.concat([1, 2, 3].map(toTraceId)) })).toEqual([]);
-  const [purged, ...others] = await worker.purge({ ...task, traceIds: Buffer.concat([toTraceId(2), toTraceId(7)]) });
+  expect(await worker.purge({ ...task, deletedTraces: [{ traceIds: toTraceId(7) }] })).toEqual([file]);
+  expect(
+    await worker.purge({ ...task, deletedTraces: [{ traceIds: Buffer.concat([1, 2, 3].map(toTraceId)) }] }),
+  ).toEqual([]);
+  const [purged, ...others] = await worker.purge({
+    ...task,
+    deletedTraces: [{ traceIds: Buffer.concat([toTraceId(2), toTraceId(7)]) }],
+  });
   expect(others).toEqual([]);
   expect(purged).toMatchObject({ name: `${file.name}-c000000000020`, spans: 2, cleanTo: 20, first: 4, last: 9 });
   const written = readAsText(`spans/${purged?.name}.parquet`);
@@ -76,12 +81,14 @@ test('does not rewrite a corrupt or missing file', async () => {
   const bytes = readFileSync(path);
   bytes[60] = (bytes[60] ?? 0) ^ 1;
   writeFileSync(path, bytes);
-  await expect(worker.purge({ file, traceIds: toTraceId(1), cleanTo: asIndex(20) })).rejects.toThrow(
-    `${file.name}.parquet is corrupt`,
-  );
+  await expect(
+    worker.purge({ file, deletedTraces: [{ traceIds: toTraceId(1) }], cleanTo: asIndex(20) }),
+  ).rejects.toThrow(`${file.name}.parquet is corrupt`);
   expect(existsSync(path)).toBe(true);
   rmSync(path);
-  await expect(worker.purge({ file, traceIds: toTraceId(1), cleanTo: asIndex(20) })).rejects.toThrow('is missing');
+  await expect(
+    worker.purge({ file, deletedTraces: [{ traceIds: toTraceId(1) }], cleanTo: asIndex(20) }),
+  ).rejects.toThrow('is missing');
 });
 
 test('purges a manually rewritten file only after its exact contents are accepted', async () => {
@@ -89,7 +96,11 @@ test('purges a manually rewritten file only after its exact contents are accepte
   // Overwrite the file with a longer one that lacks trace 2.
   const [replacement] = await write(createEntry(1, 3, 4, 5, 6), 14);
   if (file === undefined || replacement === undefined) throw new Error('the blocks have spans');
-  const task = { file, traceIds: Buffer.concat([toTraceId(1), toTraceId(2)]), cleanTo: asIndex(20) };
+  const task = {
+    file,
+    deletedTraces: [{ traceIds: Buffer.concat([toTraceId(1), toTraceId(2)]) }],
+    cleanTo: asIndex(20),
+  };
   await expect(worker.purge(task)).rejects.toThrow(`${file.name}.parquet is corrupt`);
   for (const sha256 of [file.sha256, null])
     await expect(worker.purge({ ...task, accepted: { sha256, heldTraceIds: [] } })).rejects.toThrow('has changed');

@@ -129,7 +129,11 @@ test('a record is kept as long as its trace', async () => {
 
 test('a purge removes the records of a deleted trace, and the sweep removes the old file', async () => {
   const { store, verifyingReader, files, recordFile, readRows, readTrace } = await archive(mixedBlock);
-  const task = { file: recordFile, traceIds: Buffer.from(deleted.traceId, 'hex'), cleanTo: asIndex(12) };
+  const task = {
+    file: recordFile,
+    deletedTraces: [{ traceIds: Buffer.from(deleted.traceId, 'hex') }],
+    cleanTo: asIndex(12),
+  };
   const [purgedFile] = (await purgeFile(verifyingReader, task)) as [ArchivedFile];
   expect(purgedFile).toMatchObject({ name: `${recordFile.name}-c000000000012`, spans: 1, tree: recordFile.tree });
   expect(JSON.stringify(await readRows('logs'))).toContain('hunter2');

@@ -174,7 +174,7 @@ test('a deletion keeps the Merkle leaf, so the proofs of other traces do not cha
   const original = early as ArchivedFile;
   const [purged] = await purgeFile(new VerifyingReader(store), {
     file: original,
-    traceIds: getTraceId(5),
+    deletedTraces: [{ traceIds: getTraceId(5) }],
     cleanTo: asIndex(30),
   });
   expect(purged?.spans).toBe(original.spans - 6);

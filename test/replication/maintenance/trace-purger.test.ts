@@ -23,7 +23,7 @@ import {
 import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
 import { readSpanCount } from '../../../src/store/blocks/block-format.ts';
 import { computeFingerprint } from '../../../src/store/blocks/fingerprint.ts';
-import { TombstoneTable } from '../../../src/store/tombstone-set.ts';
+import { MutableTombstoneSet } from '../../../src/store/tombstone-set.ts';
 import type { Finding } from '../../../src/store/finding.ts';
 import { TraceIndexer } from '../../../src/store/index/trace-indexer.ts';
 import { CorruptEntryError } from '../../../src/store/storage-errors.ts';
@@ -123,7 +123,7 @@ test.each([
     expect(await verifyDeletions(dataDir)).toEqual({ deletedTraces: 1, uncleanBlocks: 2 });
     node = await openNode(dataDir);
   }
-  const tombstones = new TombstoneTable();
+  const tombstones = new MutableTombstoneSet();
   const fingerprint = computeFingerprint(makeTraceId(5));
   const purged = new Set<LogIndex>();
   const purger = new TracePurger({
@@ -169,7 +169,7 @@ function createPurger(
   >,
   log: { base: { readonly position: LogPosition } | null; deletedTo: number } = { base: null, deletedTo: 0 },
 ) {
-  const tombstones = new TombstoneTable();
+  const tombstones = new MutableTombstoneSet();
   const addTombstone = (deletion: number): void =>
     tombstones.apply({
       ...{ previous: emptyLog, deletion, isLast: true, ticket: null, by: null, atMs: 0, spans: 1 },

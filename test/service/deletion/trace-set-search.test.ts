@@ -19,7 +19,7 @@ import { generateTraceCondition } from '../../query/random-query.ts';
 import { makeTraceId } from '../../store/export-fixtures.ts';
 import { isDeep } from '../../support/depth.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
-import { StoreCluster, type StoreClusterOptions } from '../store-cluster.ts';
+import { type ClusterNode, StoreCluster, type StoreClusterOptions } from '../store-cluster.ts';
 
 /** The tests have fewer traces than fit on a page, so the set search never starts. */
 const rankedTuning: DeletionSearchTuning = { tracesPerPage: 2_000, maxTraces: 2_000, bytesPerLookup: 1 };
@@ -37,6 +37,9 @@ async function startCluster(
   await cluster.waitUntilCaughtUp();
   return cluster;
 }
+
+const getSearches = ({ runningStore }: ClusterNode): SearchService =>
+  runningStore.getScopedReadApi({ services: null }).searches;
 
 /** Counts the calls to a service, and ends each step of a set search as early as possible. */
 function observe(searches: SearchService) {
@@ -146,7 +149,7 @@ test('omits traces that are written or deleted during the search', async () => {
   const cluster = await startCluster();
   const [node] = cluster.nodes;
   await cluster.write(node, [1, 2, 3, 4]);
-  const { calls, service } = observe(node.runningStore.searches);
+  const { calls, service } = observe(getSearches(node));
   const pages = find(service, setTuning);
   const changeTraces = once(async () => {
     await cluster.write(node, [5]);
@@ -160,7 +163,7 @@ test('omits a trace that is deleted after it was evaluated', async () => {
   const cluster = await startCluster();
   const [node] = cluster.nodes;
   await cluster.write(node, [1, 2, 3, 4]);
-  const pages = find(node.runningStore.searches, setTuning);
+  const pages = find(getSearches(node), setTuning);
   // The first page is ranked. The set search then returns the newest entries first.
   for (const trace of [1, 4])
     expect((await cluster.scheduler.complete(pages.next())).value?.traceIds).toEqual(toIds(trace));
@@ -172,7 +175,7 @@ test('reports that entries have expired during the search', async () => {
   const cluster = await startCluster({ retention: { ageMs: 60_000, bytes: null } });
   const [node] = cluster.nodes;
   await cluster.write(node, [1, 2, 3]);
-  const pages = find(observe(node.runningStore.searches).service, setTuning);
+  const pages = find(observe(getSearches(node)).service, setTuning);
   const expire = once(() => cluster.runFor(180_000));
   expect(await collect(cluster, pages, expire)).toMatchObject({ traceIds: toIds(1), hasExpired: true });
 });
@@ -181,7 +184,7 @@ test('resumes the ranked search with the archive if entries move there during th
   const cluster = await startCluster();
   const [node] = cluster.nodes;
   await cluster.write(node, [1, 2, 3]);
-  const { service } = observe(node.runningStore.searches);
+  const { service } = observe(getSearches(node));
   let files = 0;
   const usesArchive: boolean[] = [];
   const archivedService: DeletionSearchService = {
@@ -205,7 +208,7 @@ test('keeps the ranked search while the local log has unreplicated spans', async
   for (const peer of peers) peer.crash();
   await cluster.runFor(3_000);
   await cluster.write(node, [2, 3, 4]);
-  const { calls, service } = observe(node.runningStore.searches);
+  const { calls, service } = observe(getSearches(node));
   expect(await collect(cluster, find(service, setTuning))).toMatchObject({ traceIds: toIds(1, 2, 3, 4), spans: 4 });
   expect(calls.pages).toBeGreaterThan(1);
 });
@@ -214,7 +217,7 @@ test('holds no permit between steps, and stops when it is aborted', async () => 
   const cluster = await startCluster();
   const [node] = cluster.nodes;
   await cluster.write(node, [1, 2, 3]);
-  const { service } = observe(node.runningStore.searches);
+  const { service } = observe(getSearches(node));
   const controller = new AbortController();
   const searches = Array.from({ length: limits.searchesAtOnce + 1 }, () =>
     findTracesToDelete(service, everyTrace, controller.signal, setTuning),

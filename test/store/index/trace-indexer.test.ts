@@ -321,7 +321,7 @@ describe('log base (invariant X11)', () => {
       reached.resolve();
       return resumed.promise;
     };
-    const purge = indexer.purgeTraces([1, 2].map(asIndex), () => false);
+    const purge = indexer.purgeTraces([1, 2].map(asIndex));
     await log.machine.wait(reached.promise);
     log.base = log.positionAt(28);
     indexer.trimTo(log.base.index);

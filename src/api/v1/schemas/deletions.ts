@@ -71,6 +71,7 @@ const archiveProgress = object({
 export const deletion = schemaFor<Deletion>()(
   object({
     deletion: [integer, 'The number of the deletion, which is unique within a cluster.'],
+    tenant: [string.optional(), 'The tenant whose traces were deleted. Absent for `default`.'],
     cell: [string.optional(), 'On a gateway with several cells, the cell that recorded it.'],
     traces: [integer, 'The number of deleted traces.'],
     spans: [integer, 'The number of spans in these traces.'],

@@ -6,8 +6,9 @@ import { type Data, type RecordBatch, tableFromIPC } from 'apache-arrow';
 import type * as ParquetWasm from 'parquet-wasm/esm';
 import { nsPerUs } from '../../../common/units.ts';
 import { isRecordScope } from '../../../otlp/logs/stored-record.ts';
+import { readTenant } from '../../../otlp/provenance.ts';
 import { noId, type BlockScope, ScopeTable } from '../../../store/blocks/scope-table.ts';
-import type { TombstoneSet } from '../../../store/tombstone-set.ts';
+import type { TraceSet } from '../../../store/blocks/trace-removal.ts';
 import type { FileContentKind } from '../../file-name.ts';
 import { getParquetLibrary } from './parquet.ts';
 import type { SpanBatch, RawSpan } from './row-groups.ts';
@@ -42,7 +43,7 @@ const otherColumnNames = [
 
 const recordColumnNames = ['TraceId', 'Exact', 'ResourcePart', 'ScopePart'];
 
-type ExcludedTraces = Pick<TombstoneSet, 'has'>;
+type ExcludedTraces = Pick<TraceSet, 'has'>;
 
 /** Yields all rows of the file, except those of `excludedTraces`. */
 export async function* readStoredSpans(
@@ -115,8 +116,8 @@ class StoredBatch {
     const traceId = Buffer.alloc(16);
     for (let row = 0; row < this.#rows.numRows; row += 1) {
       traceId.write(traceIds.at(row).toString('latin1'), 'hex');
-      if (excludedTraces.has(traceId)) continue;
       const rowScope: BlockScope = { resourceBytes: resource.at(row), scopeBytes: scope.at(row) };
+      if (excludedTraces.has(traceId, 0, readTenant(rowScope))) continue;
       const existingIndex = scopeTable.find(rowScope);
       // An operator may have accepted the wrong file.
       if (isRecordScope(rowScope) !== (kind === 'records'))

@@ -23,6 +23,10 @@ export const restoreCommand = defineCommand({
     const providedDeletions = deletionsPath === null ? null : await readDeletions(deletionsPath);
     if (deletionsPath !== null && providedDeletions === null)
       throw new CommandError(`file ${deletionsPath} not found: create it with \`quorate deletions --export FILE\``);
+    if (providedDeletions?.tenant !== undefined)
+      throw new CommandError(
+        `file ${deletionsPath} lists only the deletions of one tenant: create a complete list with \`quorate deletions --export FILE\``,
+      );
     const deletionLists = [await readBackupDeletions(backupDir), providedDeletions].filter((list) => list !== null);
     const deletions = mergeDeletionLists(deletionLists);
     const journal = await readBackupJournal(backupDir);

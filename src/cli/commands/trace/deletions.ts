@@ -17,6 +17,10 @@ const uncoveredCopiesNote =
 export const formatTraceCount = (traceCount: number, spanCount: number | null = null): string =>
   `${pluralize(traceCount, 'trace')}${spanCount === null ? '' : ` with ${pluralize(spanCount, 'span')}`}`;
 
+/** Returns a phrase such as ` in tenant staging`, or nothing for the default tenant. */
+export const formatTenantSuffix = ({ tenant }: Pick<Deletion, 'tenant'>): string =>
+  tenant === undefined ? '' : ` in tenant ${sanitizeForTerminal(tenant)}`;
+
 export const deletionsCommand = defineCommand({
   command: 'deletions [number]',
   describe: 'List deletions and their purge status',
@@ -75,7 +79,7 @@ function formatDeletion(deletion: Deletion): string {
   if (archive !== null) locations.push(['archive', formatArchivePurge(archive)]);
   const width = Math.max(0, ...locations.map(([name]) => name.length));
   return [
-    `${formatTraceCount(traces, spans)}, deleted${attribution} and no longer readable.`,
+    `${formatTraceCount(traces, spans)}${formatTenantSuffix(deletion)}, deleted${attribution} and no longer readable.`,
     ...locations.map(([name, text]) => `${name.padEnd(width)}  ${text}`),
     uncoveredCopiesNote,
   ].join('\n');

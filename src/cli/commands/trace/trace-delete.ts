@@ -14,7 +14,7 @@ import { invalidTraceIdMessage, extractTraceId } from '../../../otlp/trace-id.ts
 import { TraceIdList } from '../../../service/trace-id-list.ts';
 import { promptUser } from '../../output/prompt.ts';
 import { defineCommand, CommandError } from '../../command.ts';
-import { formatTraceCount } from './deletions.ts';
+import { formatTenantSuffix, formatTraceCount } from './deletions.ts';
 import { createTruncatedResponseError, fetchJson, fetchLines, clientTimeoutMs } from '../../client/fetch-json.ts';
 import { formatShortTime } from '../../output/local-time.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
@@ -66,7 +66,7 @@ export const traceDelete = defineCommand({
     if (result.found ?? result.spans > 0) printResult(result, isComplete);
     else
       process.stdout.write(
-        `Trace ${traceId} was not found. Its ID was recorded as deletion ${result.deletion}, so the trace will be purged from backups and its new spans will be rejected. If you expected it to exist, check the ID.\n`,
+        `Trace ${traceId} was not found${formatTenantSuffix(result)}. Its ID was recorded as deletion ${result.deletion}, so the trace will be purged from backups and its new spans will be rejected. If you expected it to exist, check the ID.\n`,
       );
     printGaps(gaps);
     requireCompleteDeletion(gaps);
@@ -182,12 +182,14 @@ function formatMatches({
   return lines.join('\n');
 }
 
-function printResult({ deletion, cell, traces, spans }: DeletionResult, isComplete: boolean): void {
+function printResult(result: DeletionResult, isComplete: boolean): void {
+  const { deletion, tenant, cell, traces, spans } = result;
   const unreadableNote = isComplete ? ' and can no longer be read' : '';
+  const tenantFlag = tenant === undefined ? '' : ` --tenant ${sanitizeForTerminal(tenant)}`;
   // Each cell numbers its own deletions, so a number is ambiguous at a gateway.
-  const statusCommand = `quorate deletions${cell === undefined ? ` ${deletion}` : ''}`;
+  const statusCommand = `quorate deletions${cell === undefined ? ` ${deletion}` : ''}${tenantFlag}`;
   process.stdout.write(
-    `${formatTraceCount(traces, spans)} ${traces === 1 ? 'was' : 'were'} deleted${unreadableNote}. Run \`${statusCommand}\` to check the purge status.\n`,
+    `${formatTraceCount(traces, spans)} ${traces === 1 ? 'was' : 'were'} deleted${formatTenantSuffix(result)}${unreadableNote}. Run \`${statusCommand}\` to check the purge status.\n`,
   );
 }
 

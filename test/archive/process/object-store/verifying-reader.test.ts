@@ -104,7 +104,7 @@ const corruptions: readonly { name: string; problem: FileProblem; apply: (key: s
 ];
 
 const deleteFirst = (files: VerifyingReader): Promise<readonly ArchivedFile[]> =>
-  purgeFile(files, { file, traceIds: getTraceId(first), cleanTo: asIndex(9) });
+  purgeFile(files, { file, deletedTraces: [{ traceIds: getTraceId(first) }], cleanTo: asIndex(9) });
 const lookUp = (files: VerifyingReader): Promise<readonly Uint8Array[]> =>
   createReader(files).readTrace(getTraceId(first), [{ file, groups: [0] }]);
 const copyHeld = (files: VerifyingReader): Promise<readonly ArchivedFile[]> =>
@@ -254,7 +254,7 @@ describe('accepting a file', () => {
     held: readonly SmallExport[],
   ): Promise<readonly ArchivedFile[]> =>
     purgeFile(open(), {
-      ...{ file: target, traceIds: new Uint8Array(0), cleanTo: asIndex(9) },
+      ...{ file: target, deletedTraces: [], cleanTo: asIndex(9) },
       accepted: { sha256, heldTraceIds: held.map(({ traceId }) => traceId) },
     });
 

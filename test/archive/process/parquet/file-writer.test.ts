@@ -80,7 +80,7 @@ test('rewrites a file without some traces, and preserves the others byte for byt
   const deleted = new Set(ids.filter((_, n) => n % 3 === 0));
   const remaining = readStoredSpans(
     await openAsBlob(before),
-    toTraceSet(Buffer.concat([...deleted].map((id) => Buffer.from(id, 'hex')))),
+    toTraceSet([...deleted].map((id) => ({ traceIds: Buffer.from(id, 'hex') }))),
   );
   const written = await writeParquetFile(after, remaining, { maxGroupSpans: 500 });
 
@@ -97,7 +97,7 @@ test('rewrites a file without some traces, and preserves the others byte for byt
 
   // A rewrite that deletes no trace produces an identical file.
   const copyPath = join(directory, 'same');
-  await writeParquetFile(copyPath, readStoredSpans(await openAsBlob(before), toTraceSet(Buffer.alloc(0))), {
+  await writeParquetFile(copyPath, readStoredSpans(await openAsBlob(before), toTraceSet([])), {
     maxGroupSpans: 500,
   });
   expect(readFileSync(copyPath).equals(readFileSync(before))).toBe(true);

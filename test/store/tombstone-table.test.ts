@@ -1,8 +1,9 @@
-/** The in-memory set of deleted traces. */
+/** The in-memory set of one tenant's deleted traces. */
 import { expect, test } from 'vitest';
 import { asHash, asIndex, zeroHash } from '../../src/raft/types.ts';
 import { computeFingerprint } from '../../src/store/blocks/fingerprint.ts';
-import { TombstoneTable } from '../../src/store/tombstone-set.ts';
+import { MutableTombstoneSet } from '../../src/store/tombstone-set.ts';
+import { TombstoneTable } from '../../src/store/tombstone-table.ts';
 import type { TombstonePart } from '../../src/store/log/tombstone-record.ts';
 import { toDataView } from '../../src/store/record.ts';
 import { SimRandom } from '../sim/platform/random.ts';
@@ -31,12 +32,13 @@ test('an empty table contains no trace', () => {
 });
 
 test('hides all traces of a deletion atomically, when its last part is applied', () => {
-  const table = new TombstoneTable();
-  table.apply(makePart(5, 1, false, [makeId(1), makeId(2)]));
-  expect([table.isEmpty, table.has(makeId(1)), table.appliedIndex, table.newestIndex]).toEqual([true, false, 5, 0]);
-  table.apply(makePart(7, 1, true, [makeId(3)]));
-  expect([1, 2, 3, 4].map((id) => table.has(makeId(id)))).toEqual([true, true, true, false]);
-  expect(table.newestIndex).toBe(7);
+  const set = new MutableTombstoneSet();
+  const has = (id: number): boolean => set.has(makeId(id), 0, 'default');
+  set.apply(makePart(5, 1, false, [makeId(1), makeId(2)]));
+  expect([set.isEmpty, has(1), set.appliedIndex, set.newestIndex]).toEqual([true, false, 5, 0]);
+  set.apply(makePart(7, 1, true, [makeId(3)]));
+  expect([1, 2, 3, 4].map(has)).toEqual([true, true, true, false]);
+  expect(set.newestIndex).toBe(7);
 });
 
 test('abandons an incomplete deletion when the next one starts', () => {
@@ -103,6 +105,39 @@ test('distinguishes two traces with the same fingerprint', () => {
   table.apply(makePart(4, 4, true, [colliding]));
   expect([table.has(original), table.has(colliding)]).toEqual([true, true]);
   expect([table.asOf(asIndex(1)).has(original), table.asOf(asIndex(1)).has(colliding)]).toEqual([true, false]);
+  // The purger must look up the second trace, although the fingerprint was already in the table.
+  expect([table.size, [...table.fingerprintsAfter(asIndex(3))]]).toEqual([3, [computeFingerprint(colliding)]]);
+  expect([[...table.asOf(asIndex(3)).fingerprintsAfter(asIndex(3))], [...table.fingerprintsAfter(asIndex(4))]]).toEqual(
+    [[], []],
+  );
+});
+
+test('tracks the same ID separately in each tenant that deletes it', () => {
+  const set = new MutableTombstoneSet();
+  const id = makeId(1);
+  const tenants = ['a', 'default', 'b'];
+  for (const [position, tenant] of tenants.entries()) {
+    const index = position + 1;
+    expect(set.has(id, 0, tenant)).toBe(false);
+    set.apply({ ...makePart(index, index, true, [id]), tenant });
+    expect([set.has(id, 0, tenant), set.size, set.newestIndex]).toEqual([true, index, index]);
+    expect([...set.fingerprintsAfter(asIndex(position))]).toEqual([computeFingerprint(id)]);
+  }
+  for (const index of [0, 1, 2, 3]) {
+    const snapshot = set.asOf(asIndex(index));
+    expect(snapshot.listTenants(id).toSorted()).toEqual(tenants.slice(0, index).toSorted());
+    expect([snapshot.isEmpty, snapshot.hasFingerprint(computeFingerprint(id))]).toEqual([index === 0, index > 0]);
+  }
+  expect([['a'], ['a', 'default'], ['c'], null].map((names) => set.getNewestIndex(names))).toEqual([1, 2, 0, 3]);
+  expect([set.forTenant('c'), set.listTenants(makeId(2))]).toEqual([null, []]);
+});
+
+test('does not revive an abandoned deletion when a restored cluster reuses its number', () => {
+  const set = new MutableTombstoneSet();
+  set.apply({ ...makePart(1, 2, false, [makeId(1)]), tenant: 'a' });
+  set.apply(makePart(2, 1, true, [makeId(2)]));
+  set.apply({ ...makePart(3, 2, true, [makeId(3)]), tenant: 'a' });
+  expect([1, 2, 3].map((id) => set.listTenants(makeId(id)))).toEqual([[], ['default'], ['a']]);
 });
 
 /**
