@@ -40,7 +40,7 @@ export class LabeledHistogram {
     this.series.length = 0;
   }
 
-  /** `values` are the label values, in the order of `labelNames`. */
+  /** `values` are the label values, in the order of `labelNames`. Trailing labels can be omitted. */
   add(durationMs: number, ...values: readonly string[]): void {
     this.getSeries(values).durations.add(durationMs);
   }
@@ -62,7 +62,7 @@ export class LabeledHistogram {
   }
 
   #createSeries(values: readonly string[]): Series {
-    const labels = Object.fromEntries(this.labelNames.map((name, index) => [name, values[index] ?? '']));
+    const labels = Object.fromEntries(values.map((value, index) => [this.labelNames[index] as string, value]));
     const series = { labels, durations: new LatencyHistogram(), exemplars: new Map<number, Exemplar>() };
     this.series.push(series);
     return series;

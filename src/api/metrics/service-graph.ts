@@ -8,10 +8,13 @@
  *
  * As on the service map, every call to an address is counted: either under the name of the service at that address,
  * even if the callee's span is in another cell, or as an external service.
+ *
+ * Spans are paired only within a tenant. The series of tenants other than `default` have a `tenant` label.
  */
 import { limits } from '../../common/limits.ts';
 import { nsPerMsNumber } from '../../common/units.ts';
 import { readPeerAddress } from '../../otlp/peer-address.ts';
+import { readTenant } from '../../otlp/provenance.ts';
 import { readServiceName } from '../../otlp/span-fields.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Codec } from '../../platform/codec.ts';
@@ -25,13 +28,19 @@ import { readSystemName, systemKeys } from '../../query/analysis/call-graph.ts';
 import { decodeUtf8Range } from '../../query/filter/string-predicates.ts';
 import { BlockReader } from '../../store/blocks/block-reader.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
+import { toTenantLabel } from '../../store/blocks/series-labels.ts';
 import { LabeledHistogram, registerHistogram, registerMetric } from './histogram.ts';
 import type { ServerMetrics } from './server-metrics.ts';
 import { Visibility } from '../../query/visibility.ts';
 
-/** The caller's or the callee's span of a call. The other span may arrive later. */
-interface CallSide {
+interface SpanSource {
+  /** Undefined for the default tenant. */
+  readonly tenant: string | undefined;
   readonly service: string;
+}
+
+/** The caller's or the callee's span of a call. The other span may arrive later. */
+interface CallSide extends SpanSource {
   readonly durationMs: number;
   readonly hasFailed: boolean;
 }
@@ -44,7 +53,15 @@ interface Caller extends CallSide {
   readonly seenAtMs: number;
 }
 
-const toAddressKey = ({ service, address }: Caller): string => JSON.stringify([service, address]);
+const toAddressKey = ({ tenant, service, address }: Caller): string => JSON.stringify([tenant, service, address]);
+
+/** Identifies a span within the cluster. The default tenant uses numbers, which are cheaper as map keys. */
+type TenantSpanKey = number | string;
+
+const toTenantSpanKey = (tenant: string | undefined, spanKey: number): TenantSpanKey =>
+  tenant === undefined ? spanKey : `${tenant} ${spanKey}`;
+
+const edgeLabelNames = ['client', 'server', 'connection_type', 'tenant'];
 
 /** The values of Tempo's `connection_type` label. */
 type ConnectionType = '' | 'database' | 'messaging_system' | 'virtual_node';
@@ -76,11 +93,11 @@ export class ServiceGraph implements LogConsumer {
   #processingTask: Promise<void> | null = null;
   #isClosed = false;
   #skippedBlockCount = 0;
-  readonly #spanDurations = new LabeledHistogram(['service', 'span_name', 'span_kind', 'status_code']);
-  readonly #serverDurations = new LabeledHistogram(['client', 'server', 'connection_type']);
-  readonly #clientDurations = new LabeledHistogram(['client', 'server', 'connection_type']);
+  readonly #spanDurations = new LabeledHistogram(['service', 'span_name', 'span_kind', 'status_code', 'tenant']);
+  readonly #serverDurations = new LabeledHistogram(edgeLabelNames);
+  readonly #clientDurations = new LabeledHistogram(edgeLabelNames);
   /** Calls that failed on either side. Only their count is used. */
-  readonly #failedCalls = new LabeledHistogram(['client', 'server', 'connection_type']);
+  readonly #failedCalls = new LabeledHistogram(edgeLabelNames);
   readonly #callers = new GenerationalMap<Caller>();
   /** Calls to addresses, oldest first. */
   readonly #pendingCalls: Caller[] = [];
@@ -167,33 +184,35 @@ export class ServiceGraph implements LogConsumer {
   }
 
   *#countBlock(block: BlockReader): Generator<void, void, void> {
-    const services = new Map<BlockScope, string>();
+    const sources = new Map<BlockScope, SpanSource>();
     yield* visitBlockSpans(block, Visibility.all, (span) => {
-      let service = services.get(span.scope);
-      if (service === undefined) {
-        service = Buffer.from(readServiceName(span.scope.resourceBytes)).toString();
-        services.set(span.scope, service);
+      let source = sources.get(span.scope);
+      if (source === undefined) {
+        const service = Buffer.from(readServiceName(span.scope.resourceBytes)).toString();
+        source = { tenant: toTenantLabel(readTenant(span.scope)), service };
+        sources.set(span.scope, source);
       }
-      this.#addSpan(span, service);
+      this.#addSpan(span, source);
     });
   }
 
-  #addSpan({ bytes, fields }: StoredSpan, service: string): void {
+  #addSpan({ bytes, fields }: StoredSpan, { tenant, service }: SpanSource): void {
     const { kind, statusCode, attributes, traceIdOffset, spanIdOffset, parentSpanIdOffset } = fields;
     const durationMs = fields.durationNs / nsPerMsNumber;
-    const side = { service, durationMs, hasFailed: statusCode === errorStatusCode };
+    const side = { tenant, service, durationMs, hasFailed: statusCode === errorStatusCode };
     const addressBytes = kind === kinds.client ? readPeerAddress(bytes, fields) : new Uint8Array(0);
     const operation = decodeUtf8Range(bytes, fields.nameOffset, fields.nameOffset + fields.nameLength);
     const labels = [
       `SPAN_KIND_${(spanKinds[kind] ?? 'unspecified').toUpperCase()}`,
       `STATUS_CODE_${(statuses[statusCode] ?? 'unset').toUpperCase()}`,
     ];
+    if (tenant !== undefined) labels.push(tenant);
     // Cap the cardinality: span names that contain IDs would exhaust the memory of Prometheus.
     const isFull = this.#spanDurations.series.length >= limits.serviceGraphSeriesMax;
     this.#spanDurations.add(durationMs, service, isFull ? 'other' : operation, ...labels);
     const database = kind === kinds.client ? readSystemName(bytes, attributes, systemKeys.database) : null;
     if (database !== null) this.#recordEdge(side, { ...side, service: database }, 'database');
-    const key = computeSpanKey(bytes, traceIdOffset, spanIdOffset);
+    const key = toTenantSpanKey(tenant, computeSpanKey(bytes, traceIdOffset, spanIdOffset));
     const seenAtMs = this.#options.clock.nowMs();
     const caller: Caller = {
       ...side,
@@ -206,7 +225,7 @@ export class ServiceGraph implements LogConsumer {
     for (const { isConsumer, ...callee } of this.#calleesByParent.get(key) ?? [])
       this.#pairSpans(caller, callee, isConsumer);
     if ((kind !== kinds.server && kind !== kinds.consumer) || fields.isRoot(bytes)) return;
-    const parentKey = computeSpanKey(bytes, traceIdOffset, parentSpanIdOffset);
+    const parentKey = toTenantSpanKey(tenant, computeSpanKey(bytes, traceIdOffset, parentSpanIdOffset));
     const parentSpan = this.#callers.get(parentKey);
     const isConsumer = kind === kinds.consumer;
     if (parentSpan !== undefined) this.#pairSpans(parentSpan, side, isConsumer);
@@ -250,7 +269,8 @@ export class ServiceGraph implements LogConsumer {
   }
 
   #recordEdge(client: CallSide, server: CallSide, connectionType: ConnectionType): void {
-    const labels = [client.service, server.service, connectionType] as const;
+    const labels = [client.service, server.service, connectionType];
+    if (client.tenant !== undefined) labels.push(client.tenant);
     if (this.#serverDurations.series.length >= limits.serviceGraphSeriesMax) return;
     this.#serverDurations.add(server.durationMs, ...labels);
     this.#clientDurations.add(client.durationMs, ...labels);
@@ -299,10 +319,10 @@ export class ServiceGraph implements LogConsumer {
 
 /** A two-generation map that retains at least the last `maxTrackedSpans` entries, and at most twice as many. */
 class GenerationalMap<Value> {
-  #currentGeneration = new Map<number, Value>();
-  #previousGeneration = new Map<number, Value>();
+  #currentGeneration = new Map<TenantSpanKey, Value>();
+  #previousGeneration = new Map<TenantSpanKey, Value>();
 
-  get(key: number): Value | undefined {
+  get(key: TenantSpanKey): Value | undefined {
     return this.#currentGeneration.get(key) ?? this.#previousGeneration.get(key);
   }
 
@@ -311,7 +331,7 @@ class GenerationalMap<Value> {
     this.#previousGeneration.clear();
   }
 
-  set(key: number, value: Value): void {
+  set(key: TenantSpanKey, value: Value): void {
     this.#currentGeneration.set(key, value);
     if (this.#currentGeneration.size < maxTrackedSpans) return;
     this.#previousGeneration = this.#currentGeneration;

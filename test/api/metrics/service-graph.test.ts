@@ -1,6 +1,6 @@
 /** `--service-graph`: the metrics from which Grafana draws its service graph. */
 import { readFileSync } from 'node:fs';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import { ServerMetrics } from '../../../src/api/metrics/server-metrics.ts';
 import { ServiceGraph } from '../../../src/api/metrics/service-graph.ts';
 import { limits } from '../../../src/common/limits.ts';
@@ -13,6 +13,7 @@ import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
 import { eventually } from '../../support/quorate-client.ts';
 import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
 import { makeEntryAfter } from '../../store/entry-fixtures.ts';
+import { sendSpans, toNs } from '../../support/json-spans.ts';
 import { TestNode } from '../test-node.ts';
 
 const inputs = readFileSync(new URL('../tempo/inputs.jsonl', import.meta.url), 'utf8')
@@ -152,4 +153,23 @@ test('a deletion removes the series whose labels came only from deleted traces',
   await eventually('the next span', async () => (await listSpanNames()).includes('GET /cart'));
   expect(await listSpanNames()).toEqual(['GET /cart']);
   await graph.close();
+});
+
+test('pairs and counts spans within their tenant, and labels all tenants but the default', async () => {
+  const node = await TestNode.start({ serviceGraph: true, trustsTenantHeader: true });
+  onTestFinished(() => node.stop());
+  const times = { startNs: toNs(Date.now()), endNs: toNs(Date.now() + 1) };
+  const client = { trace: 't', id: 'a', service: 'gate', kind: 3, ...times };
+  const server = { trace: 't', id: 'b', parent: 'a', service: 'shop', kind: 2, ...times };
+  const exports = { callers: [client], callees: [server], default: [client, server], prod: [client, server] };
+  for (const [tenant, spans] of Object.entries(exports)) await sendSpans(node.url, spans, { 'x-scope-orgid': tenant });
+  const readSeries = async (name: string): Promise<string[]> =>
+    (await (await fetch(`${node.url}/metrics`)).text())
+      .split('\n')
+      .flatMap((line) => (line.startsWith(`traces_${name}_total{`) ? line.slice(line.indexOf('{')) : []));
+  await eventually('all spans', async () => (await readSeries('spanmetrics_calls')).length === 6);
+  expect(await readSeries('service_graph_request')).toEqual([
+    '{client="gate",server="shop",connection_type=""} 1',
+    '{client="gate",server="shop",connection_type="",tenant="prod"} 1',
+  ]);
 });
