@@ -47,6 +47,7 @@ export class TestNode {
       nats = null,
       prices = null,
       archive = null,
+      packAfterMs = limits.packAfterMs,
       ...clientLimits
     }: Partial<
       ClientLimits &
@@ -60,6 +61,7 @@ export class TestNode {
           | 'audit'
           | 'maxConnectionAgeMs'
           | 'nats'
+          | 'packAfterMs'
           | 'prices'
           | 'tls'
           | 'redaction'
@@ -94,6 +96,7 @@ export class TestNode {
         audit,
         tls,
         archive,
+        packAfterMs,
         nats,
         prices,
         redaction,

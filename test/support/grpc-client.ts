@@ -96,10 +96,16 @@ export class GrpcClient {
   }
 
   /** Returns all messages of a server-streaming call. Resolves even if the status is an error. */
-  readStream(path: string, body: Uint8Array): Promise<{ readonly code: number; readonly messages: readonly Buffer[] }> {
+  readStream(
+    path: string,
+    body: Uint8Array,
+    headers: Readonly<Record<string, string>> = {},
+  ): Promise<{ readonly code: number; readonly messages: readonly Buffer[] }> {
     return new Promise((resolve) => {
       const messages: Buffer[] = [];
-      const call = this.#client.makeServerStreamRequest(path, identity, identity, Buffer.from(body));
+      const metadata = new Metadata();
+      for (const [name, value] of Object.entries(headers)) metadata.set(name, value);
+      const call = this.#client.makeServerStreamRequest(path, identity, identity, Buffer.from(body), metadata);
       call.on('data', (message: Buffer) => messages.push(message));
       // The `status` event follows and reports the error.
       call.on('error', () => undefined);

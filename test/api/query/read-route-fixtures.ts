@@ -1,9 +1,11 @@
 /**
  * Fixtures for tests that hide spans from a restricted reader: sample requests for every route that returns span data,
  * visible spans of the `shop` service, and hidden spans that contain a marker in every string. A mixed trace has both
- * visible and hidden spans. service-restrictions.test.ts fails if a route is missing here.
+ * visible and hidden spans. service-restrictions.test.ts and tenant-isolation.test.ts fail if a route is missing here.
  */
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { Client, StreamableHTTPClientTransport } from '@modelcontextprotocol/client';
+import type { FastifyInstance } from 'fastify';
 import { expect } from 'vitest';
 import { readServerSentEvents } from '../../../src/common/server-sent-events.ts';
 import {
@@ -20,7 +22,7 @@ import type { TestNode } from '../test-node.ts';
 export const leakMarker = 'xyzzy';
 export const hiddenService = `vault-${leakMarker}`;
 export const tracesPerGroup = 6;
-const nowMs = Date.now();
+export const nowMs = Date.now();
 
 const listTraceNumbers = (first: number): number[] =>
   Array.from({ length: tracesPerGroup }, (_, index) => first + index);
@@ -66,7 +68,7 @@ export function encodeSpans(service: string, spans: readonly SpanSpec[]): Buffer
   return messageField(1, [resource, messageField(2, [scope, ...encoded])]);
 }
 
-const encodeErrorStatus = (message: string): EncodedProtobuf =>
+export const encodeErrorStatus = (message: string): EncodedProtobuf =>
   messageField(15, [bytesField(2, message), varintField(3, 2)]);
 
 /** All model calls belong to the same conversation. */
@@ -100,8 +102,8 @@ export const encodeVisibleSpans = (trace: number): Buffer =>
  * Encodes two hidden spans: the parent of one visible span, and the child of another. They start earlier and last
  * longer than the visible spans, and one fails, so a leak would change every statistic.
  */
-export const encodeHiddenSpans = (trace: number): Buffer =>
-  encodeSpans(hiddenService, [
+export const encodeHiddenSpans = (trace: number, service = hiddenService): Buffer =>
+  encodeSpans(service, [
     {
       trace,
       id: 9,
@@ -349,13 +351,17 @@ export const argumentsByTool: Readonly<Record<string, readonly object[]>> = {
 
 /** Whether the route returns an empty trace, rather than 404, for an unknown trace ID. */
 export const returnsEmptyTraceIfUnknown = (route: string): boolean => route.includes('/api/v2/traces/');
-export const sendExport = async (node: TestNode, body: Buffer): Promise<void> => {
-  const headers = { 'content-type': 'application/x-protobuf' };
+export const sendExport = async (
+  node: TestNode,
+  body: Buffer,
+  clientHeaders: Readonly<Record<string, string>> = {},
+): Promise<void> => {
+  const headers = { ...clientHeaders, 'content-type': 'application/x-protobuf' };
   const response = await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body: new Uint8Array(body) });
   expect(response.status).toBe(200);
 };
 export const concatTraces = (ids: readonly number[], encode: (trace: number) => Buffer): Buffer =>
-  Buffer.concat(ids.map(encode));
+  Buffer.concat(ids.map((trace) => encode(trace)));
 /** Returns the data of the first event that a live tail sends. */
 export const readFirstTailEvent = async (node: TestNode, query: string, token: string): Promise<string | null> => {
   const headers = { authorization: `Bearer ${token}` };
@@ -376,3 +382,19 @@ export const callTool = async (node: TestNode, token: string, name: string, args
   await client.close();
   return JSON.stringify(content).replaceAll(/after=[\w-]+/g, 'after=');
 };
+
+/** Returns the result of `start`, and every route with the `read` role that it registers, as "METHOD path". */
+export async function recordReadRoutes<Result>(start: () => Promise<Result>): Promise<[Result, string[]]> {
+  const routes: string[] = [];
+  const channel = 'fastify.initialization';
+  const addHook = (message: unknown): void =>
+    void (message as { readonly fastify: FastifyInstance }).fastify.addHook('onRoute', ({ method, url, config }) => {
+      if (method !== 'HEAD' && config?.role === 'read') routes.push(`${String(method)} ${url}`);
+    });
+  subscribe(channel, addHook);
+  try {
+    return [await start(), routes];
+  } finally {
+    unsubscribe(channel, addHook);
+  }
+}

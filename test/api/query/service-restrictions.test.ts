@@ -3,11 +3,9 @@
  * compares two nodes: one with the spans of two services, and one that received only those of the first.
  */
 import { createHash } from 'node:crypto';
-import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { FastifyInstance, RouteOptions } from 'fastify';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { TestNode } from '../test-node.ts';
 import {
@@ -35,6 +33,7 @@ import {
   tracesPerGroup,
   normalizeResponse,
   leakMarker,
+  recordReadRoutes,
 } from './read-route-fixtures.ts';
 
 const restrictedToken = 'token-of-limited';
@@ -52,14 +51,7 @@ const authFile = {
   anonymous: ['write'],
 };
 
-const routes: RouteOptions[] = [];
-const channel = 'fastify.initialization';
-const recordRoutes = (message: unknown): void =>
-  void (message as { readonly fastify: FastifyInstance }).fastify.addHook(
-    'onRoute',
-    (route) => void routes.push(route),
-  );
-
+let readRoutes: readonly string[];
 let directory: string;
 /** Has the spans of both services. */
 let fullNode: TestNode;
@@ -70,10 +62,8 @@ beforeAll(async () => {
   directory = mkdtempSync(join(tmpdir(), 'quorate-auth-'));
   const auth = join(directory, 'auth.json');
   writeFileSync(auth, JSON.stringify(authFile));
-  subscribe(channel, recordRoutes);
   // Each trace has more blocks than fit on one page.
-  fullNode = await TestNode.start({ auth, lookupBlocksMax: 2 });
-  unsubscribe(channel, recordRoutes);
+  [fullNode, readRoutes] = await recordReadRoutes(() => TestNode.start({ auth, lookupBlocksMax: 2 }));
   referenceNode = await TestNode.start({ auth, lookupBlocksMax: 2 });
   // Use few blocks, so that sampling never skips one.
   for (const node of [fullNode, referenceNode]) await sendExport(node, concatTraces(visibleTraces, encodeVisibleSpans));
@@ -126,9 +116,6 @@ const mcpRoutes = ['GET,POST,DELETE /mcp', 'GET,POST,DELETE /tempo/api/mcp'];
 const wildcardTagRoutes = ['GET /tempo/api/search/tag/*', 'GET /tempo/api/v2/search/tag/*'];
 
 test('this file covers every route that requires the read role', () => {
-  const registered = routes
-    .filter(({ method, config }) => method !== 'HEAD' && config?.role === 'read')
-    .map(({ method, url }) => `${String(method)} ${url}`);
   const covered = [
     ...Object.keys(requestsByRoute),
     ...streamingRoutes,
@@ -143,7 +130,7 @@ test('this file covers every route that requires the read role', () => {
     ...mcpRoutes,
     ...wildcardTagRoutes,
   ];
-  expect(registered.toSorted()).toEqual(covered.toSorted());
+  expect(readRoutes.toSorted()).toEqual(covered.toSorted());
 });
 
 describe.each(Object.entries(requestsByRoute))('%s', (route, requests) => {
