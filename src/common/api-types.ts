@@ -247,6 +247,8 @@ export interface LatencyChange {
  */
 export interface DetectedChange {
   readonly kind: 'failed' | 'slow' | 'calls';
+  /** The tenant that stores the spans (docs/tenants.md), not an attribute such as `tenant.id`. Absent for `default`. */
+  readonly tenant?: string;
   readonly service: string;
   /** Null if the change affects all operations that the service handles. */
   readonly operation: string | null;

@@ -13,7 +13,7 @@ export interface ChangeHeadline {
 /** Example: `cards 7.33.0: error rate rose from 0.2% to 5% (107 of 2,130 calls)` */
 export function formatChange(change: DetectedChange): string {
   const { subject, finding } = formatChangeHeadline(change);
-  return `${subject}: ${finding}`;
+  return `${change.tenant === undefined ? '' : `[${change.tenant}] `}${subject}: ${finding}`;
 }
 
 export function formatChangeHeadline(change: DetectedChange): ChangeHeadline {

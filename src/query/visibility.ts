@@ -93,6 +93,17 @@ export class Visibility {
     return remaining.size === 0 ? null : new Visibility(remaining, this.#services, this.contents);
   }
 
+  /** Returns the intersection of this visibility and one tenant. */
+  narrowToTenant(tenant: string): Visibility {
+    if (this.tenants?.size === 1 && this.allowsTenant(tenant)) return this;
+    return new Visibility(new Set(this.allowsTenant(tenant) ? [tenant] : []), this.#services, this.contents);
+  }
+
+  /** Whether every service of the visible tenants is visible. */
+  get includesAllServices(): boolean {
+    return this.#services === null;
+  }
+
   /** If true, nothing that is derived from all spans, such as the attribute names in a summary, may be returned. */
   get isRestricted(): boolean {
     return this.#services !== null || typeof this.#tenants === 'object' || this.#hiddenTenants.length > 0;
@@ -118,7 +129,8 @@ export class Visibility {
     return this.tenants?.has(tenant) ?? !this.#hiddenTenants.includes(tenant);
   }
 
-  allowsService(name: string, tenant = defaultTenant): boolean {
+  /** `tenant` is undefined for the default tenant. */
+  allowsService(name: string, tenant: string | undefined): boolean {
     return this.allowsTenant(tenant) && this.#allowsName(name);
   }
 

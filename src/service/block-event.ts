@@ -2,7 +2,9 @@
  * Builds the CloudEvent that announces a committed block, with its traces, services and error count (docs/events.md).
  */
 import { limits } from '../common/limits.ts';
+import { defaultTenant } from '../common/tenants.ts';
 import { statusCode as statusCodes, traceIdBytes } from '../otlp/constants.ts';
+import { readTenant } from '../otlp/provenance.ts';
 import type { ServiceSet } from '../otlp/services.ts';
 import { readServiceName, SpanFields } from '../otlp/span-fields.ts';
 import { type StoredSpan, visitBlockSpans } from '../query/scan/block-spans.ts';
@@ -11,6 +13,7 @@ import type { Entry, LogIndex } from '../raft/types.ts';
 import type { BlockReader } from '../store/blocks/block-reader.ts';
 import { labelBits } from '../store/blocks/block-summary.ts';
 import type { BlockScope } from '../store/blocks/scope-table.ts';
+import { parseStoredService } from '../store/blocks/series-labels.ts';
 import { SpanCursor } from '../store/blocks/span-cursor.ts';
 import { readRecordCount } from '../store/blocks/block-format.ts';
 
@@ -33,9 +36,18 @@ export interface BlockEvent {
   readonly json: string;
 }
 
-/** The spans of one service in one trace, within one block. */
-interface ServiceSpanCounts {
+export interface SpansEvent extends BlockEvent {
+  /** Whether all spans that the event covers belong to the default tenant. */
+  readonly hasOnlyDefaultTenant: boolean;
+}
+
+interface TenantService {
+  readonly tenant: string;
   readonly service: string;
+}
+
+/** The spans of one service in one trace, within one block. */
+interface ServiceSpanCounts extends TenantService {
   spans: number;
   errors: number;
 }
@@ -47,12 +59,12 @@ export interface BlockTraceCounts {
   readonly traces: ReadonlyMap<string, readonly ServiceSpanCounts[]>;
 }
 
-/** Counts the spans of a block by trace and service. Yields periodically. Throws `CorruptionError` or `WireError`. */
+/** Counts the spans of a block by trace, tenant and service. Yields periodically. Throws `CorruptionError` or `WireError`. */
 export function* readTraceCounts(
   { index, timeMs }: Entry,
   block: BlockReader,
 ): Generator<void, BlockTraceCounts, void> {
-  const services = new Map<BlockScope, string>();
+  const services = new Map<BlockScope, TenantService>();
   const traces = new Map<string, ServiceSpanCounts[]>();
   // The spans of a trace are adjacent, so its ID is decoded only once.
   let traceCounts: ServiceSpanCounts[] = [];
@@ -65,15 +77,17 @@ export function* readTraceCounts(
       traces.set(traceId, traceCounts);
       lastTraceId = { bytes, offset };
     }
-    let service = services.get(scope);
-    if (service === undefined) {
-      service = Buffer.from(readServiceName(scope.resourceBytes)).toString();
-      services.set(scope, service);
+    let source = services.get(scope);
+    if (source === undefined) {
+      source = { tenant: readTenant(scope), service: Buffer.from(readServiceName(scope.resourceBytes)).toString() };
+      services.set(scope, source);
     }
+    const { tenant, service } = source;
     let serviceCounts: ServiceSpanCounts | undefined;
-    for (const candidate of traceCounts) if (candidate.service === service) serviceCounts = candidate;
+    for (const candidate of traceCounts)
+      if (candidate.service === service && candidate.tenant === tenant) serviceCounts = candidate;
     if (serviceCounts === undefined) {
-      serviceCounts = { service, spans: 0, errors: 0 };
+      serviceCounts = { tenant, service, spans: 0, errors: 0 };
       traceCounts.push(serviceCounts);
     }
     serviceCounts.spans += 1;
@@ -88,28 +102,53 @@ function isSameId(bytes: Uint8Array, offsetA: number, offsetB: number): boolean 
   return true;
 }
 
-/** The `data` of an event, serialized as is. */
-interface EventTotals {
+interface SpanTotals {
   readonly spans: number;
   readonly errors: number;
   readonly services: readonly string[];
   readonly traceIds: readonly string[];
 }
 
+/** The `data` of an event, serialized as is. */
+interface EventTotals extends SpanTotals {
+  /** The totals of each tenant, sorted by name. Absent if all spans belong to the default tenant. */
+  readonly tenants?: readonly (SpanTotals & { readonly tenant: string })[];
+}
+
+class TotalsAccumulator {
+  readonly #traceIds = new Set<string>();
+  readonly #services = new Set<string>();
+  #spanCount = 0;
+  #errorCount = 0;
+
+  add(traceId: string, { service, spans, errors }: ServiceSpanCounts, onlyErrors: boolean): void {
+    this.#traceIds.add(traceId);
+    this.#services.add(service);
+    this.#spanCount += onlyErrors ? errors : spans;
+    this.#errorCount += errors;
+  }
+
+  toTotals(): SpanTotals {
+    const [services, traceIds] = [[...this.#services], [...this.#traceIds]];
+    return { spans: this.#spanCount, errors: this.#errorCount, services, traceIds };
+  }
+}
+
 function computeTotals({ traces }: BlockTraceCounts, { visibility, onlyErrors }: VisibleEventFilter): EventTotals {
-  const traceIds = new Set<string>();
-  const serviceNames = new Set<string>();
-  let spanCount = 0;
-  let errorCount = 0;
+  const total = new TotalsAccumulator();
+  const byTenant = new Map<string, TotalsAccumulator>();
   for (const [traceId, traceServices] of traces)
     for (const serviceCounts of traceServices) {
-      if ((onlyErrors && serviceCounts.errors === 0) || !visibility.allowsService(serviceCounts.service)) continue;
-      traceIds.add(traceId);
-      serviceNames.add(serviceCounts.service);
-      spanCount += onlyErrors ? serviceCounts.errors : serviceCounts.spans;
-      errorCount += serviceCounts.errors;
+      const { tenant, service, errors } = serviceCounts;
+      if ((onlyErrors && errors === 0) || !visibility.allowsService(service, tenant)) continue;
+      let tenantTotal = byTenant.get(tenant);
+      if (tenantTotal === undefined) byTenant.set(tenant, (tenantTotal = new TotalsAccumulator()));
+      total.add(traceId, serviceCounts, onlyErrors);
+      tenantTotal.add(traceId, serviceCounts, onlyErrors);
     }
-  return { spans: spanCount, errors: errorCount, services: [...serviceNames], traceIds: [...traceIds] };
+  if (byTenant.keys().every((tenant) => tenant === defaultTenant)) return total.toTotals();
+  const tenants = Array.from(byTenant, ([tenant, tenantTotal]) => ({ tenant, ...tenantTotal.toTotals() }));
+  return { ...total.toTotals(), tenants: tenants.toSorted((a, b) => (a.tenant < b.tenant ? -1 : 1)) };
 }
 
 /**
@@ -121,7 +160,7 @@ export function* readBlockEvent(
   entry: Entry,
   block: BlockReader,
   identity: EventIdentity,
-): Generator<void, BlockEvent | null, void> {
+): Generator<void, SpansEvent | null, void> {
   const recordCount = readRecordCount(entry.payload);
   if (block.header.spanCount === recordCount) return null;
   const totals =
@@ -130,7 +169,7 @@ export function* readBlockEvent(
   return formatEvent(entry, totals, identity);
 }
 
-/** Returns null if the summary is missing or incomplete. */
+/** Returns null if the summary is missing or incomplete, or if the block has spans of a named tenant. */
 function* readSummaryTotals(block: BlockReader): Generator<void, EventTotals | null, void> {
   const summary = block.storedSummary;
   // Series 0 holds the spans whose labels are unknown.
@@ -139,7 +178,10 @@ function* readSummaryTotals(block: BlockReader): Generator<void, EventTotals | n
   const services = new Set<string>();
   let errorCount = 0;
   for (let series = 1; series < columns.bits.length; series += 1) {
-    services.add(columns.strings.stringAt(columns.service[series] as number));
+    const { tenant, service } = parseStoredService(columns.strings.stringAt(columns.service[series] as number));
+    // A summary does not record the traces of each tenant.
+    if (tenant !== undefined) return null;
+    services.add(service);
     const isError = (((columns.bits[series] as number) >>> labelBits.status) & 3) === statusCodes.error;
     if (isError) errorCount += spanCounts[series] as number;
   }
@@ -177,7 +219,7 @@ function formatEvent(
   { index, timeMs }: Pick<Entry, 'index' | 'timeMs'>,
   totals: EventTotals,
   identity: EventIdentity,
-): BlockEvent {
+): SpansEvent {
   const event = {
     specversion: '1.0',
     ...identity,
@@ -187,5 +229,5 @@ function formatEvent(
     datacontenttype: 'application/json',
     data: { index, ...totals },
   };
-  return { id: identity.id, json: JSON.stringify(event) };
+  return { id: identity.id, json: JSON.stringify(event), hasOnlyDefaultTenant: totals.tenants === undefined };
 }

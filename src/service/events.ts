@@ -26,6 +26,7 @@ import {
   createFilteredEvent,
   readBlockEvent,
   readTraceCounts,
+  type SpansEvent,
   type VisibleEventFilter,
 } from './block-event.ts';
 import { createChangeEvent, decodeChange } from './changes/change-event.ts';
@@ -74,7 +75,7 @@ export class EventReader {
   readonly #platform: NodeContext['platform'];
   /** Most subscribers use no filter, so their finished events are cached separately. */
   readonly #getCaches: () => {
-    readonly unfilteredEvents: RecentBlockCache<BlockEvent | null>;
+    readonly unfilteredEvents: RecentBlockCache<SpansEvent | null>;
     readonly traceCounts: RecentBlockCache<BlockTraceCounts>;
   };
 
@@ -121,10 +122,13 @@ export class EventReader {
         const { index } = entry;
         if (entry.kind === 'notice') return createChangeEvent(decodeChange(entry), filter, getIdentity(index));
         const block = new BlockReader(entry.payload, codec);
-        if (isUnfiltered)
-          return unfilteredEvents.getOrLoad(index, block, () =>
+        if (isUnfiltered) {
+          const event = await unfilteredEvents.getOrLoad(index, block, () =>
             runner.run(readBlockEvent(entry, block, getIdentity(index))),
           );
+          // A node without tenants can still have their spans, which its clients must not see.
+          if (event === null || event.hasOnlyDefaultTenant || filter.visibility.tenants === null) return event;
+        }
         return createFilteredEvent(
           await traceCounts.getOrLoad(index, block, () => runner.run(readTraceCounts(entry, block))),
           filter,
@@ -239,7 +243,7 @@ export class EventFeed {
       visibility: this.#visibility.narrow(requestedServices),
       onlyErrors,
       // Change events can be derived from services that this client may not see.
-      withChanges: !this.#visibility.isRestricted,
+      withChanges: this.#visibility.includesAllServices,
     };
     if (appliedIndex <= afterIndex) return { events: [], lastIndex: afterIndex };
     this.#requireRetained(afterIndex);

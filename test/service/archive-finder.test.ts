@@ -42,7 +42,7 @@ test('returns the same traces in the same order as a full scan, across pages', a
         const services = random.below(3) === 0 ? new Set([getSpanService(random.pick(stored.flat()))]) : null;
         const traces = generateTraceCondition(random, random.pick(stored), 2);
         const visible = stored.map((trace) =>
-          trace.filter((span) => Visibility.forServices(services).allowsService(getSpanService(span))),
+          trace.filter((span) => Visibility.forServices(services).allowsService(getSpanService(span), undefined)),
         );
         const expected = naiveSearch(visible.flat(), { traces });
         const finder = createArchiveFinder(

@@ -160,18 +160,24 @@ export class EventPublisher {
 }
 
 /**
- * Shrinks an event to at most `maxBytes`. A block event first loses its trace IDs, and then its services. A change
- * event keeps only the beginning of its text. Throws if even the smallest form is too large.
+ * Shrinks an event to at most `maxBytes`. A block event first loses its trace IDs, then its services, and
+ * then its list of tenants. A change event keeps only the beginning of its text. Throws if even the smallest form is too large.
  */
 export function fitEventToSize({ json }: Pick<BlockEvent, 'json'>, maxBytes: number): string {
   const isWithinLimit = (text: string): boolean => Buffer.byteLength(text) <= maxBytes;
   if (isWithinLimit(json)) return json;
-  const event = JSON.parse(json) as { readonly text?: string; readonly data: object };
-  const serializeWith = (overrides: object): string =>
-    JSON.stringify({ ...event, data: { ...event.data, ...overrides } });
+  const event = JSON.parse(json) as { readonly text?: string; readonly data: { readonly tenants?: readonly object[] } };
+  const serializeWith = (overrides: object): string => {
+    const tenants = event.data.tenants?.map((totals) => ({ ...totals, ...overrides }));
+    return JSON.stringify({ ...event, data: { ...event.data, tenants, ...overrides } });
+  };
   const candidates =
     event.text === undefined
-      ? [serializeWith({ traceIds: null }), serializeWith({ traceIds: null, services: null })]
+      ? [
+          serializeWith({ traceIds: null }),
+          serializeWith({ traceIds: null, services: null }),
+          serializeWith({ traceIds: null, services: null, tenants: null }),
+        ]
       : [JSON.stringify({ ...event, text: event.text.slice(0, maxChangeTextLength), data: null })];
   const fittingJson = candidates.find(isWithinLimit);
   if (fittingJson !== undefined) return fittingJson;

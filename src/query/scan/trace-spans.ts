@@ -12,7 +12,7 @@ import { collectSpans, groupByScope } from '../../otlp/trace-merge.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { PackedBlock } from '../../store/packs/packed-block.ts';
 import { getUint32 } from '../../store/record.ts';
-import type { ReadView } from '../read-view.ts';
+import type { BlockAddress, ReadView } from '../read-view.ts';
 import type { Visibility } from '../visibility.ts';
 import { type StoredSpan, visitTraceSpans } from './block-spans.ts';
 import type { OpenBlock, OpenBlockCache } from './block-cache.ts';
@@ -34,7 +34,7 @@ export async function readTraceSpans(
   const { remote } = view;
   const visibility = view.visibility.select('both');
   if (remote !== undefined) return extractFromMessages(await remote.read(traceId), traceId, visibility);
-  const addresses = (await view.findBlocks(traceId)).slice(-maxBlocks);
+  const addresses = await findNewestBlocks(view, traceId, cache, maxBlocks);
   const collected: CollectedSpans = { spans: [], records: [], spanIdHashes: new Set() };
   const blocks: OpenBlock[] = [];
   for (let offset = 0; offset < addresses.length; offset += scanConcurrency) {
@@ -47,6 +47,27 @@ export async function readTraceSpans(
     for (const block of await Promise.all(batch)) if (block !== null) blocks.push(block);
   }
   return extractFromBlocks(blocks, traceId, visibility, collected);
+}
+
+/** Returns the blocks oldest first. Blocks in which the trace has only hidden spans do not count toward `maxBlocks`. */
+async function findNewestBlocks(
+  view: ReadView,
+  traceId: Uint8Array,
+  cache: OpenBlockCache,
+  maxBlocks: number,
+): Promise<readonly BlockAddress[]> {
+  const addresses = await view.findBlocks(traceId);
+  if (addresses.length <= maxBlocks || !view.visibility.isRestricted) return addresses.slice(-maxBlocks);
+  const visibility = view.visibility.select('both');
+  const selected: BlockAddress[] = [];
+  for (const address of addresses.toReversed()) {
+    const block = await cache.open(address.source, address.index);
+    if (block === null) continue;
+    let visibleCount = 0;
+    await view.executor.run(visitTraceSpans(block, { traceId, visibility }, () => void (visibleCount += 1)));
+    if (visibleCount > 0 && selected.push(address) === maxBlocks) break;
+  }
+  return selected.toReversed();
 }
 
 interface CollectedSpans {

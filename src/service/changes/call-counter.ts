@@ -1,7 +1,9 @@
 /**
  * Adds the calls of complete traces to the call table. A span counts as failed only if none of its outgoing calls
  * failed, and as slow only if none of them was slow, so a problem is attributed to its origin rather than to every
- * caller. Outgoing calls inherit the attributes of their request, so that a slow query can be attributed to a tenant.
+ * caller. Outgoing calls inherit the attributes of their request, so that a slow query can be attributed to a customer.
+ *
+ * Each tenant has its own counter, so that its call graph and grouping attributes depend only on its own spans.
  */
 import { minuteMs } from '../../common/units.ts';
 import { CallTable, type CallObservation, type WatchedOperation } from './call-table.ts';
@@ -18,15 +20,23 @@ const failedDescendantFlag = 1;
 const slowDescendantFlag = 2;
 
 export class CallCounter {
-  readonly table = new CallTable();
+  readonly table: CallTable;
   /** The call graph: the services that each service calls. */
   readonly callees = new Map<string, Set<string>>();
   readonly #requestKeys = new RequestKeySelector();
   readonly #resourceKeys = new ResourceKeySelector();
 
+  /** The log's time, in minutes, at which the last trace was added. */
+  lastMinute = 0;
+
+  constructor(table = new CallTable()) {
+    this.table = table;
+  }
+
   /** `nowMs` is the time of the current log entry. */
   add(trace: readonly WatchedSpan[], nowMs: number): void {
     const nowMinute = Math.floor(nowMs / minuteMs);
+    this.lastMinute = nowMinute;
     this.table.advanceTo(nowMinute);
     this.#requestKeys.add(trace, nowMinute);
     const operations = trace.map((span) => this.#getOperation(span));
@@ -66,6 +76,7 @@ export class CallCounter {
       return null;
     const { resource, name, kind, peer } = span;
     return this.table.getOperation({
+      tenant: resource.tenant,
       service: resource.service,
       name,
       kind,

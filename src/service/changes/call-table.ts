@@ -1,9 +1,10 @@
 /**
  * Per-minute counts of calls, failures and slow calls, and sums of log durations, in a ring buffer. Each operation has
  * one row for all its calls and one for each attribute value. Memory is fixed: when the table is full, the rows with
- * the fewest calls are evicted.
+ * the fewest calls are evicted. All tenants share the table, and those with the most rows lose rows first.
  */
 import { limits } from '../../common/limits.ts';
+import { defaultTenant } from '../../common/tenants.ts';
 import type { Visibility } from '../../query/visibility.ts';
 import { invariant } from '../../raft/invariant.ts';
 import type { StringAttribute, CallAttribute } from './watched-span.ts';
@@ -29,6 +30,8 @@ const evictionFraction = 1 / 8;
 export interface WatchedOperation {
   /** The key in `CallTable.operations`. */
   readonly id: string;
+  /** Undefined for the default tenant. */
+  readonly tenant?: string | undefined;
   readonly service: string;
   /** Null for the total of all requests to the service. */
   readonly name: string | null;
@@ -49,7 +52,7 @@ export interface WatchedOperation {
 }
 
 /** The identity of an operation. */
-export type OperationLabels = Pick<WatchedOperation, 'service' | 'name' | 'kind' | 'peer' | 'isRequest'>;
+export type OperationLabels = Pick<WatchedOperation, 'tenant' | 'service' | 'name' | 'kind' | 'peer' | 'isRequest'>;
 
 export interface SeriesRow {
   readonly attribute: CallAttribute | null;
@@ -83,10 +86,18 @@ export class CallTable {
   /** The last minute that may have calls, counted from the Unix epoch. */
   #lastMinute = -1;
 
+  /** Returns the tenants in which a visible service has calls, sorted by name. */
+  listTenants(visibility: Visibility): string[] {
+    return [...new Set(this.listOperations(visibility).map(({ tenant = defaultTenant }) => tenant))].toSorted();
+  }
+
+  listOperations(visibility: Visibility): WatchedOperation[] {
+    return [...this.operations.values()].filter(({ tenant, service }) => visibility.allowsService(service, tenant));
+  }
+
   /** Returns the first minute in which a visible service has calls, or the minute after the last if there is none. */
   findFirstMinute(visibility: Visibility): number {
-    const visibleOperations = [...this.operations.values()].filter(({ service }) => visibility.allowsService(service));
-    const slots = visibleOperations.flatMap(({ rows }) => rows.get('')?.slot ?? []);
+    const slots = this.listOperations(visibility).flatMap(({ rows }) => rows.get('')?.slot ?? []);
     for (let minute = Math.max(0, this.#lastMinute - retainedMinutes + 1); minute <= this.#lastMinute; minute += 1) {
       const index = (minute % retainedMinutes) * columnCount * maxRows;
       if (slots.some((slot) => this.#counts[index + slot] !== 0)) return minute;
@@ -115,13 +126,13 @@ export class CallTable {
   }
 
   getOperation(labels: OperationLabels): WatchedOperation {
-    const { service, name, kind, peer, isRequest } = labels;
-    const id = `${service}\0${kind}\0${name ?? '\0'}\0${peer?.value ?? ''}`;
+    const { tenant, service, name, kind, peer, isRequest } = labels;
+    const id = `${tenant ?? ''}\0${service}\0${kind}\0${name ?? '\0'}\0${peer?.value ?? ''}`;
     const existing = this.operations.get(id);
     if (existing !== undefined) return existing;
     const isNamedRequest = isRequest && name !== null;
     const serviceTotal = isNamedRequest
-      ? this.getOperation({ service, name: null, kind: 0, peer: null, isRequest })
+      ? this.getOperation({ tenant, service, name: null, kind: 0, peer: null, isRequest })
       : null;
     const initialState = {
       baseline: new LatencyBaseline(),
@@ -181,7 +192,11 @@ export class CallTable {
     );
     // On a tie, evict an operation's total row last.
     rows.sort((a, b) => a.calls - b.calls || (a.key === '' ? 1 : 0) - (b.key === '' ? 1 : 0));
-    for (const { operation, key, row } of rows.slice(0, Math.ceil(maxRows * evictionFraction))) {
+    // A row's rank is the number of larger rows of its tenant, so a busy tenant cannot evict a quiet tenant's few rows.
+    const rankedRows = [...Map.groupBy(rows, ({ operation }) => operation.tenant).values()]
+      .flatMap((tenantRows) => tenantRows.map((row, index) => ({ ...row, rank: tenantRows.length - 1 - index })))
+      .sort((a, b) => b.rank - a.rank);
+    for (const { operation, key, row } of rankedRows.slice(0, Math.ceil(maxRows * evictionFraction))) {
       operation.rows.delete(key);
       this.#clearRow(row);
       this.#freeSlots.push(row.slot);

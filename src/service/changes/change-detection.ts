@@ -108,6 +108,7 @@ export const isSignificant = (
 /** The minutes and services of the table to analyze. */
 export interface DetectionRequest extends MinuteRange {
   readonly table: CallTable;
+  /** Must not cover the operations of more than one tenant. */
   readonly visibility: Visibility;
 }
 
@@ -126,7 +127,7 @@ export function* detectChanges({
   // Reuse one buffer, because thousands of rows are tested and few have changed.
   const scratch = createPrefixSums(end - start);
   const requestSumsByService = new Map<string, PrefixSums>();
-  const operations = [...table.operations.values()].filter(({ service }) => visibility.allowsService(service));
+  const operations = table.listOperations(visibility);
   for (const { service, name, rows } of operations) {
     const totalRow = rows.get('');
     if (name === null && totalRow !== undefined)
@@ -370,8 +371,8 @@ class OperationChangeDetector {
 }
 
 /** Whether the calls go to a visible service that sends spans itself. */
-export const hasInstrumentedCallee = ({ callee }: WatchedOperation, visibility: Visibility): boolean =>
-  callee !== null && visibility.allowsService(callee);
+export const hasInstrumentedCallee = ({ tenant, callee }: WatchedOperation, visibility: Visibility): boolean =>
+  callee !== null && visibility.allowsService(callee, tenant);
 
 export const sumRange = (sums: Float64Array, start: number, end: number): number =>
   (sums[end] as number) - (sums[start] as number);

@@ -18,7 +18,7 @@ export function createChangeEvent(
   { visibility, onlyErrors }: VisibleEventFilter,
   { id, source }: EventIdentity,
 ): BlockEvent | null {
-  if (!visibility.allowsService(change.service) || (onlyErrors && change.kind !== 'failed')) return null;
+  if (!visibility.allowsService(change.service, change.tenant) || (onlyErrors && change.kind !== 'failed')) return null;
   const event = {
     specversion: '1.0',
     id,

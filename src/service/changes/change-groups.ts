@@ -20,12 +20,14 @@ export interface ChangeGroup {
   readonly related: readonly CallChange[];
 }
 
+/** All changes must belong to one tenant, and `callees` is that tenant's call graph. */
 export function groupChangesByCause(
   changes: readonly CallChange[],
   callees: ReadonlyMap<string, ReadonlySet<string>>,
   visibility: Visibility,
 ): ChangeGroup[] {
-  const getDownstream = createDownstreamLookup(callees, visibility);
+  const tenant = changes[0]?.operation.tenant;
+  const getDownstream = createDownstreamLookup(callees, (service) => visibility.allowsService(service, tenant));
   const isCallToInstrumentedService = ({ operation }: CallChange): boolean =>
     hasInstrumentedCallee(operation, visibility);
   const isSymptomOf = (candidate: CallChange, primary: CallChange): boolean => {
@@ -102,7 +104,7 @@ function isSignificantWithout({ kind, start, end, sums, operationSums }: CallCha
 /** Returns a memoized function that lists the services that a service calls, directly or transitively. */
 function createDownstreamLookup(
   callees: ReadonlyMap<string, ReadonlySet<string>>,
-  visibility: Visibility,
+  isVisible: (service: string) => boolean,
 ): (service: string) => ReadonlySet<string> {
   const cache = new Map<string, ReadonlySet<string>>();
   return (service) => {
@@ -112,7 +114,7 @@ function createDownstreamLookup(
     const queue = [service];
     for (let next = queue.pop(); next !== undefined; next = queue.pop())
       for (const callee of callees.get(next) ?? [])
-        if (visibility.allowsService(callee) && !reachable.has(callee)) {
+        if (isVisible(callee) && !reachable.has(callee)) {
           reachable.add(callee);
           queue.push(callee);
         }

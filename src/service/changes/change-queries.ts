@@ -3,6 +3,7 @@
  * rollups can count those conditions without a scan.
  */
 import type { DetectedChange } from '../../common/api-types.ts';
+import { defaultTenant } from '../../common/tenants.ts';
 import { spanKind, statusCode } from '../../otlp/constants.ts';
 import { getPrimarySpanCondition } from '../../query/language/query-rewrites.ts';
 import type { SpanCondition, TraceCondition } from '../../query/language/query.ts';
@@ -21,7 +22,7 @@ const requestCondition: SpanCondition = {
   ],
 };
 
-const matchText = (kind: 'service' | 'operation' | 'version' | 'to', text: string): SpanCondition => ({
+const matchText = (kind: 'tenant' | 'service' | 'operation' | 'version' | 'to', text: string): SpanCondition => ({
   kind,
   test: { kind: 'equals', text },
 });
@@ -35,18 +36,27 @@ const matchAll = (...operands: readonly SpanCondition[]): TraceCondition => ({
 export const requiresScan = (attribute: CallAttribute | null): boolean =>
   attribute !== null && !(attribute.isResourceAttribute && attribute.key === versionKey);
 
-export const buildRequestsQuery = (service: string): TraceCondition =>
-  matchAll(matchText('service', service), requestCondition);
+/** Returns a query for the requests to a service. It has the same tenant condition as `callsQuery`, if any. */
+export function buildRequestsQuery(service: string, callsQuery: TraceCondition): TraceCondition {
+  const tenantConditions = listConjuncts(getPrimarySpanCondition(callsQuery)).filter(({ kind }) => kind === 'tenant');
+  return matchAll(...tenantConditions, matchText('service', service), requestCondition);
+}
 
-/** Returns a query for the calls that a change describes, regardless of their outcome. */
-export function buildCallsQuery({ operation, attribute }: Pick<CallChange, 'operation' | 'attribute'>): TraceCondition {
-  const { name, kind, peer, isRequest } = operation;
-  const service = matchText('service', operation.service);
+/**
+ * Returns a query for the calls that a change describes, regardless of their outcome. A client that reads several
+ * tenants needs `includesTenant`, or the query would also match the calls of the others.
+ */
+export function buildCallsQuery(
+  { operation, attribute }: Pick<CallChange, 'operation' | 'attribute'>,
+  includesTenant = false,
+): TraceCondition {
+  const { tenant = defaultTenant, name, kind, peer, isRequest } = operation;
+  const service = [...(includesTenant ? [matchText('tenant', tenant)] : []), matchText('service', operation.service)];
   const call: readonly SpanCondition[] =
     name === null
-      ? [service, requestCondition]
+      ? [...service, requestCondition]
       : [
-          service,
+          ...service,
           matchText('operation', name),
           { kind: 'span-kind', value: kind },
           ...(peer === null ? [] : [matchText('to', peer.value)]),
@@ -59,7 +69,7 @@ export function buildCallsQuery({ operation, attribute }: Pick<CallChange, 'oper
   // An outgoing call inherits the attributes of its request, which is a different span of the trace.
   return isResourceAttribute || isRequest
     ? matchAll(...call, hasAttribute)
-    : { kind: 'and', operands: [matchAll(...call), matchAll(service, hasAttribute)] };
+    : { kind: 'and', operands: [matchAll(...call), matchAll(...service, hasAttribute)] };
 }
 
 /** Widens a result of `buildCallsQuery` to all values of its attribute. */

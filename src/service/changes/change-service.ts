@@ -1,11 +1,12 @@
 /**
  * Reports what changed in the last three hours, as shown at the top of the web UI's first page. Changes are detected in
  * the watcher's call table, and reported only once exact counts have confirmed them. A client that may see only some
- * services gets the result that it would get if no others existed.
+ * services gets the result that it would get if no others existed. Each tenant is analyzed separately.
  */
 import { toError } from '../../common/errors.ts';
 import type { DetectedChange, ChangesResponse } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
+import { maxTenants } from '../../common/tenants.ts';
 import { minuteMs } from '../../common/units.ts';
 import type { ReadAccess } from '../../otlp/services.ts';
 import { BoundedCache } from '../../platform/bounded-cache.ts';
@@ -17,9 +18,9 @@ import type { NodeContext } from '../../replication/log-group.ts';
 import type { EventFeed } from '../events.ts';
 import type { ChangeReads } from './call-series.ts';
 import { retainedMinutes } from './call-table.ts';
-import { detectChanges } from './change-detection.ts';
+import { detectChanges, type MinuteRange } from './change-detection.ts';
 import { decodeChange } from './change-event.ts';
-import { confirmGroups } from './confirm-groups.ts';
+import { compareOngoingFirst, confirmGroups, type Suspicions } from './confirm-groups.ts';
 import { type WatchState, type WatchedLog, ChangeWatcher } from './watcher.ts';
 
 export interface ChangeServiceOptions {
@@ -41,7 +42,10 @@ interface CachedResult {
   pendingRefresh: Promise<void> | null;
 }
 
-const maxCachedResults = 16;
+/** One result for each tenant, and some for clients with other permissions. */
+const maxCachedResults = maxTenants + 16;
+/** Well under a minute, after which the result is out of date. */
+const confirmationTimeoutMs = 30_000;
 /** How long a request waits for a fresh result. */
 const refreshTimeoutMs = 1_500;
 const pollIntervalMs = 20;
@@ -150,26 +154,56 @@ export class ChangeService {
   }
 
   async #refresh(cachedResult: CachedResult, state: WatchState, visibility: Visibility): Promise<void> {
-    const { nodeContext, throttle, createReadApi } = this.#options;
-    const { logger, platform } = nodeContext;
-    const { table, callees } = state.counter;
     const { endMinute: end, countedLateSpans, samplingFraction } = state;
-    const start = Math.min(table.findFirstMinute(visibility), end);
     const analyzedRange = { start: end - retainedMinutes, end };
     try {
-      const suspects = start < end ? await throttle.run(detectChanges({ table, visibility, start, end })) : [];
-      const { changes, unconfirmed } =
-        suspects.length === 0
-          ? { changes: [], unconfirmed: 0 }
-          : await confirmGroups(
-              { suspects, firstMinute: start, analyzedRange, callees, visibility },
-              { reads: createReadApi(visibility), clock: platform.clock, logger },
-            );
+      const { changes, unconfirmed } = await this.#confirm(await this.#detect(state, visibility, analyzedRange));
       const looked = { fromMs: analyzedRange.start * minuteMs, toMs: end * minuteMs };
       cachedResult.response = { changes, looked, isReading: false, share: samplingFraction, unconfirmed };
       cachedResult.countedLateSpans = countedLateSpans;
     } catch (error) {
+      const { logger } = this.#options.nodeContext;
       logger.warn({ error: toError(error).message }, 'change detection failed and will be retried');
     }
+  }
+
+  /** Returns one element for each visible tenant that has suspected changes. */
+  async #detect(state: WatchState, clientVisibility: Visibility, analyzedRange: MinuteRange): Promise<Suspicions[]> {
+    const { table } = state;
+    const { end } = analyzedRange;
+    // Published changes, which cover all tenants, are delivered to the clients of single tenants.
+    const includesTenant = (clientVisibility.tenants?.size ?? 1) > 1;
+    const suspicions: Suspicions[] = [];
+    for (const tenant of table.listTenants(clientVisibility)) {
+      const visibility = clientVisibility.narrowToTenant(tenant);
+      const start = table.findFirstMinute(visibility);
+      if (start >= end) continue;
+      const suspects = await this.#options.throttle.run(detectChanges({ table, visibility, start, end }));
+      const callees = state.getCallees(tenant);
+      if (suspects.length > 0)
+        suspicions.push({ suspects, firstMinute: start, analyzedRange, callees, visibility, includesTenant });
+    }
+    return suspicions;
+  }
+
+  /** Each tenant gets an equal share of the remaining time, so that its scans cannot starve the others. */
+  async #confirm(suspicions: readonly Suspicions[]): Promise<{ changes: DetectedChange[]; unconfirmed: number }> {
+    const { nodeContext, createReadApi } = this.#options;
+    const { logger, platform } = nodeContext;
+    const { clock } = platform;
+    const totalDeadlineMs = clock.monotonicMs() + confirmationTimeoutMs;
+    const changes: DetectedChange[] = [];
+    let unconfirmed = 0;
+    // Tenants with few suspects come first, and leave their unused time to the rest.
+    const queue = suspicions.toSorted((a, b) => a.suspects.length - b.suspects.length);
+    for (const [position, tenantSuspicions] of queue.entries()) {
+      const nowMs = clock.monotonicMs();
+      const deadlineMs = nowMs + (totalDeadlineMs - nowMs) / (queue.length - position);
+      const reads = createReadApi(tenantSuspicions.visibility);
+      const result = await confirmGroups(tenantSuspicions, { reads, clock, deadlineMs, logger });
+      changes.push(...result.changes);
+      unconfirmed += result.unconfirmed;
+    }
+    return { changes: changes.toSorted(compareOngoingFirst), unconfirmed };
   }
 }

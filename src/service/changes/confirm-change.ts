@@ -29,7 +29,7 @@ import {
 /** Ranges are in minutes since the Unix epoch. */
 export interface SuspectedChange extends Pick<
   DetectedChange,
-  'kind' | 'service' | 'operation' | 'to' | 'attribute' | 'tookMs' | 'usualMs' | 'alternatives'
+  'kind' | 'tenant' | 'service' | 'operation' | 'to' | 'attribute' | 'tookMs' | 'usualMs' | 'alternatives'
 > {
   /** Finds the calls that the change describes, regardless of their outcome. */
   readonly callsQuery: TraceCondition;
@@ -80,7 +80,7 @@ async function chooseCountedRange(
   context: CountContext,
 ): Promise<MinuteRange | null> {
   if (range.start <= analyzedRange.start || range.start >= analyzedRange.end) return null;
-  const query = kind === 'calls' ? buildRequestsQuery(service) : operationQuery;
+  const query = kind === 'calls' ? buildRequestsQuery(service, operationQuery) : operationQuery;
   const { calls } = await countSpans(query, { start: analyzedRange.start, end: range.start }, context);
   let [callCount, minuteCount] = [0, 0];
   for (const [age, count] of calls.toReversed().entries()) {
@@ -128,7 +128,7 @@ async function measureCalls(
         series: new RatioSeries(await calls.countSlow(slowThresholdNs), calls.calls),
       };
     default: {
-      const totalQuery = buildRequestsQuery(service);
+      const totalQuery = buildRequestsQuery(service, query);
       const requests = await countSpans(totalQuery, countedRange, context);
       return {
         ...common,
@@ -203,12 +203,12 @@ interface Period extends Measurement {
 }
 
 function describeCalls(
-  { kind, service, operation, to, attribute, tookMs, usualMs, alternatives = [] }: SuspectedChange,
+  { kind, tenant, service, operation, to, attribute, tookMs, usualMs, alternatives = [] }: SuspectedChange,
   observed: Period,
   baseline: Period,
 ): Omit<DetectedChange, keyof ChangeTimes | 'counted'> {
   return {
-    ...{ kind, service, operation, to, attribute },
+    ...{ kind, ...(tenant !== undefined && { tenant }), service, operation, to, attribute },
     ...describePeriod(observed),
     usual: toRate(baseline.ratio),
     baseline: describePeriod(baseline),

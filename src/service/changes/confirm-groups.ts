@@ -15,6 +15,7 @@ import { buildCallsQuery, requiresScan } from './change-queries.ts';
 import { confirmChange, type SuspectedChange } from './confirm-change.ts';
 import { removeRepeatedChanges } from './same-change.ts';
 
+/** The suspected changes of one tenant. */
 export interface Suspicions {
   /** The result of `detectChanges`. */
   readonly suspects: readonly CallChange[];
@@ -23,22 +24,21 @@ export interface Suspicions {
   readonly analyzedRange: MinuteRange;
   readonly callees: ReadonlyMap<string, ReadonlySet<string>>;
   readonly visibility: Visibility;
+  /** Whether the queries of a change must have a condition on its tenant. */
+  readonly includesTenant: boolean;
 }
 
 const maxChanges = 20;
 const changeTimeoutMs = 15_000;
-/** Well under a minute, after which the result is out of date. */
-const totalTimeoutMs = 30_000;
 
 export const compareOngoingFirst = (a: DetectedChange, b: DetectedChange): number =>
   Number(a.untilMs !== null) - Number(b.untilMs !== null);
 
 export async function confirmGroups(
   suspicions: Suspicions,
-  { reads, clock, logger }: Omit<CountContext, 'deadlineMs'> & { readonly logger: Logger },
+  { reads, clock, deadlineMs: totalDeadlineMs, logger }: CountContext & { readonly logger: Logger },
 ): Promise<Required<Pick<ChangesResponse, 'changes' | 'unconfirmed'>>> {
   const { callees, visibility } = suspicions;
-  const totalDeadlineMs = clock.monotonicMs() + totalTimeoutMs;
   const remaining = new Set(suspicions.suspects);
   const confirmed = new Map<CallChange, readonly DetectedChange[]>();
   let unconfirmed = 0;
@@ -85,10 +85,14 @@ const isCoveredByBroaderSuspect = (
   changes.every((change) => change.attribute === null) &&
   [...suspects].some((other) => other.kind === kind && other.operation === operation && other.attribute === null);
 
-function toSuspectedChange(group: ChangeGroup, { firstMinute, analyzedRange }: Suspicions): SuspectedChange {
+function toSuspectedChange(
+  group: ChangeGroup,
+  { firstMinute, analyzedRange, includesTenant }: Suspicions,
+): SuspectedChange {
   const { kind, operation, attribute, start, end, durationMs, baselineMs } = group.primary;
   return {
     kind,
+    ...(operation.tenant !== undefined && { tenant: operation.tenant }),
     service: operation.service,
     operation: operation.name,
     to: operation.peer?.value ?? null,
@@ -96,7 +100,7 @@ function toSuspectedChange(group: ChangeGroup, { firstMinute, analyzedRange }: S
     tookMs: durationMs,
     usualMs: baselineMs,
     alternatives: findAlternatives(group),
-    callsQuery: buildCallsQuery(group.primary),
+    callsQuery: buildCallsQuery(group.primary, includesTenant),
     range: { start: firstMinute + start, end: firstMinute + end },
     analyzedRange,
   };

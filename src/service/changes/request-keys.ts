@@ -1,5 +1,5 @@
 /**
- * Automatically selects the request attributes that identify the tenant or customer of a request, such as `tenant.id`.
+ * Automatically selects the request attributes that identify the customer of a request, such as `customer.id`.
  * A key qualifies if its value is the same on all requests of a trace that have it, and its cardinality is low. Thread
  * names and client addresses do not qualify.
  */

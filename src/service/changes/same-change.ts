@@ -20,6 +20,7 @@ export function isSameChange(first: DetectedChange, second: DetectedChange): boo
     return false;
   return (
     first.kind === second.kind &&
+    first.tenant === second.tenant &&
     first.service === second.service &&
     !startsMuchLater(first, second) &&
     !startsMuchLater(second, first)
@@ -30,6 +31,7 @@ export function isSameChange(first: DetectedChange, second: DetectedChange): boo
 export function removeRepeatedChanges(changes: readonly DetectedChange[]): DetectedChange[] {
   const isRepeat = (a: DetectedChange, b: DetectedChange): boolean =>
     a.kind === b.kind &&
+    a.tenant === b.tenant &&
     a.qOf === b.qOf &&
     (a.kind !== 'calls' || a.q === b.q) &&
     BigInt(a.time.from) <= BigInt(b.time.to) &&

@@ -1,12 +1,15 @@
 /**
  * Assembles traces from spans that arrive in several blocks, because the services of a request, and often its calls,
- * are exported separately. Timeouts use only the log's time, so all nodes assemble the same traces.
+ * are exported separately. Timeouts use only the log's time, so all nodes assemble the same traces. All spans of
+ * a trace belong to one tenant, even if other tenants use the same trace ID.
  */
 import { nsPerMs, nsPerMsNumber } from '../../common/units.ts';
 import { traceIdBytes } from '../../otlp/constants.ts';
+import { readTenant, withoutWriter } from '../../otlp/provenance.ts';
 import { getResourceAttributes, readServiceName } from '../../otlp/span-fields.ts';
 import type { StoredSpan } from '../../query/scan/block-spans.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
+import { toTenantLabel } from '../../store/blocks/series-labels.ts';
 import { addShortAttribute, isShortAttribute } from './short-attributes.ts';
 import { PackedSpanBuffer } from './packed-spans.ts';
 import type { WatchedResource, WatchedSpan } from './watched-span.ts';
@@ -44,9 +47,9 @@ export class TraceAssembler {
 
   add(span: StoredSpan, nowMs: number): void {
     const { traceIdOffset } = span.fields;
-    const id = span.bytes.toString('latin1', traceIdOffset, traceIdOffset + traceIdBytes);
-    const address = this.#spanBuffer.add(span);
     const resource = this.#resources.intern(span.scope);
+    const id = span.bytes.toString('latin1', traceIdOffset, traceIdOffset + traceIdBytes) + (resource.tenant ?? '');
+    const address = this.#spanBuffer.add(span);
     let trace = this.#traces.get(id);
     if (trace === undefined) {
       const endMs = Number(span.fields.startNs / nsPerMs) + span.fields.durationNs / nsPerMsNumber;
@@ -104,7 +107,7 @@ class ResourceInterner {
   intern(scope: BlockScope): WatchedResource {
     const cached = this.#byScope.get(scope);
     if (cached !== undefined) return cached;
-    const { buffer, byteOffset, length } = scope.resourceBytes;
+    const { buffer, byteOffset, length } = withoutWriter(scope.resourceBytes);
     const resourceBytes = Buffer.from(buffer, byteOffset, length);
     const key = resourceBytes.toString('latin1');
     let resource = this.#resources.get(key);
@@ -135,5 +138,5 @@ function decodeResource(resourceBytes: Buffer): WatchedResource {
   // The service name is used even if it is not short.
   const service = Buffer.from(readServiceName(resourceBytes, ranges)).toString();
   attributes.delete('service.name');
-  return { service, attributes };
+  return { tenant: toTenantLabel(readTenant({ resourceBytes })), service, attributes };
 }

@@ -2,6 +2,8 @@
 
 /** A service name and the other resource attributes. All spans of a resource share this object. */
 export interface WatchedResource {
+  /** The tenant that stores the spans. Undefined for the default tenant. */
+  readonly tenant?: string | undefined;
   readonly service: string;
   readonly attributes: ReadonlyMap<string, string>;
 }

@@ -4,6 +4,7 @@
  */
 import { toError } from '../../common/errors.ts';
 import type { Logger } from '../../common/logger.ts';
+import { defaultTenant } from '../../common/tenants.ts';
 import { minuteMs, nsPerMs } from '../../common/units.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Codec } from '../../platform/codec.ts';
@@ -15,7 +16,7 @@ import type { QueryThrottle } from '../../query/scan/throttle.ts';
 import { emptyLog, type Entry, type LogIndex } from '../../raft/types.ts';
 import { BlockReader } from '../../store/blocks/block-reader.ts';
 import { CallCounter } from './call-counter.ts';
-import { retainedMinutes } from './call-table.ts';
+import { CallTable, retainedMinutes } from './call-table.ts';
 import { FrameSampler } from './frame-sampler.ts';
 import { countingDelayMs, lateAfterMs, TraceAssembler } from './trace-assembler.ts';
 import { readRecordCount, readSpanCount } from '../../store/blocks/block-format.ts';
@@ -56,7 +57,7 @@ const maxLateFraction = 0.02;
 
 /** The state that one run of the watcher has accumulated. */
 export class WatchState {
-  readonly counter = new CallCounter();
+  readonly table = new CallTable();
   /** The log's time up to which all entries have been read. */
   timeMs: number;
   /** The latest log time that this run has seen. Reading began a little over three hours before the first. */
@@ -72,6 +73,8 @@ export class WatchState {
   readonly #minutes = new Map<number, { samplingFraction: number; spanCount: number }>();
   /** The log's time when the watcher had last read every entry. */
   #caughtUpAtMs = 0;
+  /** Keyed by tenant. */
+  readonly #counters = new Map<string, CallCounter>();
   readonly #sampler = new FrameSampler();
   readonly #assembler = new TraceAssembler();
 
@@ -96,6 +99,11 @@ export class WatchState {
   isMissingLateSpans(countedLateSpans: number): boolean {
     const spanCount = sumCounts(Array.from(this.#minutes.values(), (minute) => minute.spanCount));
     return this.#assembler.lateSpans.added - countedLateSpans > maxLateFraction * spanCount;
+  }
+
+  /** Returns the services that each service of a tenant calls. */
+  getCallees(tenant: string): ReadonlyMap<string, ReadonlySet<string>> {
+    return this.#counters.get(tenant)?.callees ?? new Map();
   }
 
   get hasPendingTraces(): boolean {
@@ -149,11 +157,17 @@ export class WatchState {
   /** Counts the traces that are complete at this log time. Yields after each one. */
   *#advanceTo(timeMs: number): Generator<void, void, void> {
     for (const trace of this.#assembler.takeCompleted(timeMs)) {
-      this.counter.add(trace, timeMs);
+      const tenant = trace[0]?.resource.tenant ?? defaultTenant;
+      let counter = this.#counters.get(tenant);
+      if (counter === undefined) this.#counters.set(tenant, (counter = new CallCounter(this.table)));
+      counter.add(trace, timeMs);
       yield;
     }
     const minute = Math.floor(timeMs / minuteMs);
-    this.counter.table.advanceTo(minute);
+    this.table.advanceTo(minute);
+    if (minute !== Math.floor(this.timeMs / minuteMs))
+      for (const [tenant, { lastMinute }] of this.#counters)
+        if (lastMinute <= minute - retainedMinutes) this.#counters.delete(tenant);
     for (const oldMinute of this.#minutes.keys()) {
       if (oldMinute > minute - retainedMinutes) break;
       this.#minutes.delete(oldMinute);

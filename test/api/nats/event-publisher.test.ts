@@ -21,3 +21,16 @@ test('shrinks an oversized change event to the start of its text', () => {
     data: null,
   });
 });
+
+test('shrinks the totals of each tenant along with those of the block', () => {
+  const totals = { services: ['shop'.repeat(9)], traceIds: ['ab'.repeat(16)] };
+  const json = JSON.stringify({ data: { ...totals, tenants: [{ tenant: 'prod', ...totals }] } });
+  const withoutIds = fitEventToSize({ json }, json.length - 1);
+  const withoutServices = fitEventToSize({ json }, withoutIds.length - 1);
+  const smallest = fitEventToSize({ json }, withoutServices.length - 1);
+  expect([withoutIds, withoutServices, smallest].map((text) => JSON.parse(text) as object)).toMatchObject([
+    { data: { tenants: [{ tenant: 'prod', services: totals.services, traceIds: null }] } },
+    { data: { tenants: [{ tenant: 'prod', services: null, traceIds: null }] } },
+    { data: { tenants: null } },
+  ]);
+});

@@ -224,7 +224,7 @@ test.each([
   const [graph = null, ...others] = await Promise.all(
     [unpacked, packed, mixed].map((windows) => scan(createTestView(windows, frozenClockPlatform, visibility), time)),
   );
-  expectSentCalls(graph, time, ({ service }) => visibility.allowsService(service));
+  expectSentCalls(graph, time, ({ service }) => visibility.allowsService(service, undefined));
   expect(others).toEqual([graph, graph]);
   expect(packs.every((pack) => pack.rows.rowShape.some((shape) => pack.isVerbatim(shape)))).toBe(true);
 });

@@ -261,7 +261,7 @@ test('returns the same traces in the same order as a full scan, with pages from 
           };
           const visible = stored
             .map((trace) =>
-              trace.filter((span) => Visibility.forServices(services).allowsService(getSpanService(span))),
+              trace.filter((span) => Visibility.forServices(services).allowsService(getSpanService(span), undefined)),
             )
             .filter((trace) => trace.length > 0);
           const count = await expectSearchResults(searchers, testQuery, visible, random);

@@ -88,3 +88,16 @@ test('reads a whole backfill whose original span rate was below the limit, and s
   for (let minutesAgo = 120; minutesAgo >= 0; minutesAgo -= 1) expect(sample(minutesAgo).frames).toHaveLength(4);
   expect(sample(retainedMinutes).frames).toEqual([]);
 });
+
+test("keeps the rows of a quiet tenant while another tenant's busier rows fill the table", () => {
+  const table = new CallTable();
+  table.advanceTo(startMinute);
+  const quiet = table.getOperation({ ...labels('shop', 'order 0'), tenant: 'quiet' });
+  table.add(quiet, [], call(startMinute));
+  for (let id = 0; id < 5_000; id += 1) {
+    const operation = table.getOperation(labels('shop', `order ${id}`));
+    for (let count = 0; count < 2; count += 1) table.add(operation, [], call(startMinute));
+  }
+  expect(table.operations.size).toBeLessThan(5_000);
+  expect(quiet).toMatchObject({ isEvicted: false, callCount: 1 });
+});

@@ -59,7 +59,7 @@ const shop = { stringValue: 'shop' };
 const desk = { stringValue: 'desk' };
 
 test('counts both sides of a call that share a span ID, as in Zipkin, and ignores a resent export', () => {
-  const { table, callees } = watchBlock(
+  const state = watchBlock(
     [
       { service: shop, id: 'cc', parent: 'aa', kind: 2 },
       { service: shop, id: 'dd', parent: 'cc', kind: 3 },
@@ -67,17 +67,17 @@ test('counts both sides of a call that share a span ID, as in Zipkin, and ignore
       { service: desk, id: 'aa', kind: 2 },
     ],
     2,
-  ).counter;
-  const calls = [...table.operations.values()].filter(({ name }) => name !== null);
+  );
+  const calls = [...state.table.operations.values()].filter(({ name }) => name !== null);
   expect(calls.map(({ service, kind, callCount: count }) => `${service} ${kind} ${count}`).toSorted()).toEqual([
     ...['desk 2 1', 'desk 3 1', 'shop 2 1', 'shop 3 1'],
   ]);
-  expect([...callees]).toEqual([['desk', new Set(['shop'])]]);
+  expect([...state.getCallees('default')]).toEqual([['desk', new Set(['shop'])]]);
 });
 
 test('uses the same service name as access control does, whatever its length or type', () => {
   const long = `checkout.${'production.'.repeat(6)}example`;
   const names = [{ stringValue: long }, { intValue: '5' }, shop];
-  const { table } = watchBlock(names.map((service, index) => ({ service, id: `a${index}`, kind: 2 }))).counter;
+  const { table } = watchBlock(names.map((service, index) => ({ service, id: `a${index}`, kind: 2 })));
   expect(new Set([...table.operations.values()].map(({ service }) => service))).toEqual(new Set([long, '', 'shop']));
 });

@@ -266,6 +266,7 @@ const changeTime = object({
 
 const change = object({
   kind: [z.enum(['failed', 'slow', 'calls']), 'Whether the calls fail more often, take longer, or are more frequent.'],
+  tenant: [string.optional(), 'The tenant that stores the spans. Absent for `default`.'],
   service: [string, 'The affected service.'],
   operation: [string.nullable(), 'The affected operation, or null for all requests to the service.'],
   to: [string.nullable(), 'The called address, or null for calls that the service receives.'],

@@ -121,6 +121,14 @@ export const traceComparison = object({
   sampled: [boolean, 'Whether only a sample of the traces was compared.'],
 });
 
+const tenantTotals = object({
+  tenant: [string, 'The name of the tenant.'],
+  spans: [integer, 'The number of its spans.'],
+  errors: [integer, 'The number of its failed spans.'],
+  services: [strings, 'The services of its spans.'],
+  traceIds: [z.array(hexId), 'The traces of its spans.'],
+});
+
 export const blockEvent = object({
   specversion: [z.literal('1.0'), 'The version of the CloudEvents specification.'],
   id: [string, 'The position in the log. Pass it as `after` to resume.'],
@@ -135,6 +143,7 @@ export const blockEvent = object({
       errors: [integer, 'The number of failed spans.'],
       services: [strings, 'The services of the spans.'],
       traceIds: [z.array(hexId), 'The traces of the spans.'],
+      tenants: [z.array(tenantTotals).optional(), 'The same for each tenant. Absent if all spans belong to `default`.'],
     }),
     'The spans of the block that pass the filter.',
   ],
