@@ -107,11 +107,11 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
   });
   const audit = new AuditLog({ clock, logger });
   const store = {
-    admissionError: exportSender.admissionError,
+    getAdmissionError: () => exportSender.admissionError,
     write: exportSender.write.bind(exportSender),
     writeLogs: logSender?.write ?? null,
   };
-  const ingestPipeline = new IngestPipeline({ store, json, limits, metrics, warnings });
+  const ingestPipeline = new IngestPipeline({ store, json, limits, metrics, tenants: auth.tenants, warnings });
   const baseOptions = createServerOptions(config, {
     audit,
     auth,
@@ -173,6 +173,7 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
         const headers = getUpstreamCredentials(principal, token);
         const client = {
           headers,
+          permitOwner: principal.tenants,
           isPartialAllowed: false,
           missingCells: new Set<string>(),
           hasSentHeaders: false,

@@ -18,10 +18,12 @@ import type { ServerMetrics } from './metrics/server-metrics.ts';
 import type { PriceList } from './prices/prices.ts';
 import type { SelfTracer } from './self-traces/self-traces.ts';
 import type { SignInPlugin } from './auth/sign-in/sign-in-plugin.ts';
+import type { TenantRegistry } from './auth/tenant-registry.ts';
 
 /** Dependencies of the HTTP and gRPC servers, on both a node and a gateway. */
 export interface ServerOptions {
   readonly authorizer: Authorizer;
+  readonly tenants: Pick<TenantRegistry, 'countQuery'>;
   readonly audit: AuditLog;
   /** Null if clients connect without TLS. */
   readonly tls: ClientTls | null;

@@ -42,7 +42,7 @@ export async function createHttpServer(
   options: ServerOptions,
   registerRoutes: (server: FastifyInstance) => Promise<void>,
 ): Promise<HttpServer> {
-  const { audit, authorizer, limits, logger, metrics, selfTraces } = options;
+  const { audit, authorizer, limits, logger, metrics, selfTraces, tenants } = options;
   /** Path prefixes by local port. */
   const prefixes = new Map<number | undefined, string>();
   const tracker = new ConnectionTracker(options);
@@ -122,6 +122,7 @@ export async function createHttpServer(
       },
     );
     if (isAudited) audit.logOnClose(request, reply);
+    if (isAudited && role === 'read') tenants.countQuery(request.principal.tenants);
     if (isAudited && isTraced) selfTraces?.traceRequest(request, reply);
     // A cached response could be served to a client with different permissions.
     if (role !== 'open') void reply.header('cache-control', 'no-store');

@@ -53,6 +53,7 @@ interface QuorateErrorOptions {
   readonly details?: Readonly<Record<string, unknown>>;
   readonly retryAfterSeconds?: number | null;
   readonly client?: string | null;
+  readonly tenants?: readonly string[] | null;
 }
 
 /** An error that is reported to the client, with a stable code and a message. */
@@ -69,11 +70,20 @@ export class QuorateError extends Error {
   readonly retryAfterSeconds: number | null;
   /** The name of the rejected client, for the audit log. Null if it is unknown or irrelevant. */
   readonly client: string | null;
+  /** For the audit log, the selected tenants if the client lacks its role in one of them. */
+  readonly tenants: readonly string[] | null;
 
   constructor(
     code: ErrorCode,
     message: string,
-    { limit = null, field = null, details = {}, retryAfterSeconds = null, client = null }: QuorateErrorOptions = {},
+    {
+      limit = null,
+      field = null,
+      details = {},
+      retryAfterSeconds = null,
+      client = null,
+      tenants = null,
+    }: QuorateErrorOptions = {},
   ) {
     super(message);
     this.code = code;
@@ -82,6 +92,7 @@ export class QuorateError extends Error {
     this.details = details;
     this.retryAfterSeconds = retryAfterSeconds;
     this.client = client;
+    this.tenants = tenants;
   }
 }
 

@@ -6,7 +6,8 @@
  * docs/limits.md is generated from the first sentence of the comment on each limit in `documentedLimits`, so each
  * comment in the table must stay on one line. The rules that the comments cite are defined in docs/protocol.md.
  */
-import { KiB, MiB } from './units.ts';
+import { maxTenants } from './tenants.ts';
+import { dayMs, KiB, MiB } from './units.ts';
 
 export const limits = {
   /** Duration of one tick, the unit of the heartbeat interval and election timeouts below (rule G1). */
@@ -179,6 +180,10 @@ export const limits = {
   spareBufferBytesMax: 8 * MiB,
   /** A node rejects new exports while an earlier one has been queued for this long. Shedding load lets the accepted exports, which queue for space in a block, meet their deadline. */
   queueWaitMsMax: 500,
+  /** Maximum number of tenants besides `default`, both in the `--auth` file and on each node. Exports for additional tenants are rejected with 403. */
+  tenantsMax: maxTenants,
+  /** A tenant that the `--auth` file does not name stops counting against `tenantsMax` after this long without an export. */
+  tenantIdleMs: dayMs,
   /** Maximum combined size of the URL and headers of an HTTP request. It is large enough for an access token that lists hundreds of groups. */
   headerBytesMax: 64 * KiB,
   /** Timeout for receiving the headers of a request. Metrics count violations under `requestTimeoutMs`. */
@@ -530,6 +535,8 @@ export const documentedLimits = [
   'writeDeadlineMs',
   'leaderlessMs',
   'queueWaitMsMax',
+  'tenantsMax',
+  'tenantIdleMs',
   'spaceLowPercent',
   'translatedBytesMax',
   'headerBytesMax',

@@ -2,12 +2,12 @@
  * Parses the `--auth` file, which defines clients and their permissions. It stores only the SHA-256 hashes of tokens,
  * so reading it grants no access. Errors never quote a value, because an operator may have pasted a token by mistake.
  */
-import { type Permissions, parsePermissions, parseRoles, permissionKeys } from './client-roles.ts';
+import { type Permissions, parsePermissions, parseRoles, parseTenants, permissionKeys } from './client-roles.ts';
 import { parseBytes } from './flag-values.ts';
 import { expectList, expectObject, parseJsonFile } from './json-file.ts';
 import { type UserRule, parseUserRules } from './user-rules.ts';
 import { ConfigError } from './settings.ts';
-import { anyTenant, maxTenants } from '../common/tenants.ts';
+import { anyTenant, defaultTenant, maxTenants } from '../common/tenants.ts';
 
 /** The name under which clients without a token appear in logs and metrics. */
 export const anonymousName = 'anybody';
@@ -16,7 +16,7 @@ export interface Identity extends Permissions {
   readonly name: string;
 }
 
-/** The ingest rate limit of a client name, measured after decompression. */
+/** The ingest rate limit of a client name or a tenant, measured after decompression. */
 export interface IngestRateLimit {
   readonly bytesPerSecond: number;
   /** The capacity of the token bucket. */
@@ -33,21 +33,28 @@ export interface AuthFile {
   readonly userRules: readonly UserRule[];
   /** Keyed by client name. A name without an entry has no limit. */
   readonly byteLimits: ReadonlyMap<string, IngestRateLimit>;
-  /** All tenants that the file names, including `anyTenant`. Empty if it configures no tenants. */
+  /** Keyed by tenant. The limit of `anyTenant` applies to each tenant that has none of its own. */
+  readonly tenantLimits: ReadonlyMap<string, IngestRateLimit>;
+  /** All tenants that the file names, and `anyTenant` if it grants that. Empty if it configures no tenants. */
   readonly tenants: ReadonlySet<string>;
 }
 
-/** Bounds metric cardinality, because each name has its own series. */
-const maxClients = 1_000;
+/** Bounds metric cardinality, because each name has its own series. Each tenant can still have several tokens. */
+export const maxClients = 5 * maxTenants;
 /** `burstBytes` defaults to this many seconds of the client's rate. */
 const defaultBurstSeconds = 2;
 const clientKeys = ['name', ...permissionKeys, 'bytesPerSecond', 'burstBytes'];
+
+export const createRateLimit = (bytesPerSecond: number, burstBytes: number | null = null): IngestRateLimit => ({
+  bytesPerSecond,
+  burstBytes: burstBytes ?? bytesPerSecond * defaultBurstSeconds,
+});
 
 /** Throws ConfigError. The message does not name the file. */
 export const parseAuthFile = (text: string): AuthFile => parseJsonFile(text, decodeAuthFile);
 
 function decodeAuthFile(value: unknown): AuthFile {
-  const file = expectObject(value, 'the file', ['tokens', 'certificates', 'anonymous', 'people']);
+  const file = expectObject(value, 'the file', ['tokens', 'certificates', 'anonymous', 'people', 'tenantLimits']);
   const byteLimits = new Map<string, IngestRateLimit>();
   /** Parses a list of clients, keyed by the credential in their field `credentialKey`. */
   const parseClients = (
@@ -80,10 +87,32 @@ function decodeAuthFile(value: unknown): AuthFile {
     throw new ConfigError('the file grants no access: add at least one token');
   const entries = [...tokens.values(), ...certificates.values(), ...userRules];
   const tenants = new Set(entries.flatMap((entry) => [...(entry.tenants ?? [])]));
-  const tenantCount = tenants.size - Number(tenants.has(anyTenant));
+  const tenantLimits = parseTenantLimits(file['tenantLimits'] ?? []);
+  // Limits enable tenants even if no entry has any, so that they also apply to the default tenant.
+  for (const tenant of tenantLimits.keys()) tenants.add(tenant === anyTenant ? defaultTenant : tenant);
+  const tenantCount = tenants.difference(new Set([anyTenant, defaultTenant])).size;
   if (tenantCount > maxTenants)
     throw new ConfigError(`the file names ${tenantCount} tenants, but the limit is ${maxTenants}`);
-  return { tokens, certificates, anonymous, userRules, byteLimits, tenants };
+  return { tokens, certificates, anonymous, userRules, byteLimits, tenantLimits, tenants };
+}
+
+function parseTenantLimits(value: unknown): ReadonlyMap<string, IngestRateLimit> {
+  const tenantLimits = new Map<string, IngestRateLimit>();
+  for (const [index, item] of expectList(value, 'tenantLimits').entries()) {
+    const path = `tenantLimits[${index}]`;
+    const entry = expectObject(item, path, ['tenants', 'bytesPerSecond', 'burstBytes']);
+    const limit = parseByteLimit(entry, path);
+    if (limit === null || entry['tenants'] === undefined)
+      throw new ConfigError(
+        `${path} must have "tenants" and "bytesPerSecond", as in { "tenants": ["*"], "bytesPerSecond": "10MB" }`,
+      );
+    for (const tenant of parseTenants(entry['tenants'], `${path}.tenants`)) {
+      if (tenantLimits.has(tenant))
+        throw new ConfigError(`${path} names the same tenant as an earlier entry: give each tenant one limit`);
+      tenantLimits.set(tenant, limit);
+    }
+  }
+  return tenantLimits;
 }
 
 function parseIdentity(entry: Readonly<Record<string, unknown>>, path: string): Identity {
@@ -125,8 +154,7 @@ function parseByteLimit(entry: Readonly<Record<string, unknown>>, path: string):
   };
   const bytesPerSecond = readBytes('bytesPerSecond');
   const burstBytes = readBytes('burstBytes');
-  if (bytesPerSecond !== null)
-    return { bytesPerSecond, burstBytes: burstBytes ?? bytesPerSecond * defaultBurstSeconds };
+  if (bytesPerSecond !== null) return createRateLimit(bytesPerSecond, burstBytes);
   if (burstBytes !== null) throw new ConfigError(`${path} sets burstBytes, which requires bytesPerSecond`);
   return null;
 }

@@ -47,10 +47,11 @@ export function parsePermissions(entry: Readonly<Record<string, unknown>>, path:
   return { roles: grantedRoles, services, ...(writableServices && { writableServices }), ...(tenants && { tenants }) };
 }
 
-function parseTenants(value: unknown, path: string): ReadonlySet<string> {
+/** Throws ConfigError. */
+export function parseTenants(value: unknown, path: string): ReadonlySet<string> {
   const names = expectList(value, path);
   if (names.length === 0)
-    throw new ConfigError(`${path} must be a list of tenants such as ["production"]: omit it for the default tenant`);
+    throw new ConfigError(`${path} must be a list of tenants such as ["production"] or ["default"]`);
   const index = names.findIndex((name) => name !== anyTenant && !isTenantName(name));
   if (index >= 0) throw new ConfigError(`${path}[${index}] ${invalidTenantNameMessage}`);
   return new Set(names as string[]);

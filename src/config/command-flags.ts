@@ -3,7 +3,7 @@ import { resolve } from 'node:path';
 import { roles as allRoles } from './client-roles.ts';
 import { groupOrderNames } from '../common/group-orders.ts';
 import { limits } from '../common/limits.ts';
-import { invalidTenantNameMessage, isTenantName } from '../common/tenants.ts';
+import { anyTenant, invalidTenantNameMessage, isTenantName } from '../common/tenants.ts';
 import { isNodeId } from '../raft/types.ts';
 import {
   parseDurationMs,
@@ -536,6 +536,28 @@ export const tokenSettings = registerTable({
         : new InvalidValue(`is not a valid list of roles. Use one or more of ${allRoles.join(', ')}`);
     },
     requiredHint: `ROLE,... with one or more of ${allRoles.join(', ')}`,
+  },
+  tenants: {
+    placeholder: 'TENANT,...|*',
+    description: 'Comma-separated tenants in which the roles apply. `*` grants all tenants.',
+    parse: (text) => {
+      const names = text.split(',').map((name) => name.trim());
+      return names.every((name) => name === anyTenant || isTenantName(name))
+        ? names
+        : new InvalidValue(`is not a valid list of tenants. Each name ${invalidTenantNameMessage}`);
+    },
+    default: '<the default tenant>',
+  },
+  writes: {
+    placeholder: 'SERVICE,...',
+    description: 'Comma-separated services whose spans the client may write. Requires the write role.',
+    parse: (text) => {
+      const names = text.split(',').map((name) => name.trim());
+      return names.includes('')
+        ? new InvalidValue('contains an empty service name. Use a list such as cart,pay')
+        : names;
+    },
+    default: '<all services>',
   },
 });
 

@@ -218,6 +218,13 @@ const authSettings = {
     parse: createBooleanParser('tenant-header'),
     default: 'false',
   },
+  'tenant-bytes-per-second': {
+    placeholder: 'SIZE',
+    description:
+      'Ingest rate limit of each tenant on this node, in decompressed bytes per second. Requires --tenant-header. With --auth, set "tenantLimits" in that file instead.',
+    parse: parseBytes,
+    default: '<none>',
+  },
   oidc: {
     placeholder: 'FILE',
     description:
@@ -465,6 +472,10 @@ export function readNodeConfig(sources: SettingSources): { config: NodeConfig; w
   if (values['tenant-header'] === true && values.auth !== undefined)
     throw new ConfigError(
       '--tenant-header and --auth are mutually exclusive. To let a client select any tenant, set "tenants": ["*"] in its entry in the --auth file.',
+    );
+  if (values['tenant-bytes-per-second'] !== undefined && values['tenant-header'] !== true)
+    throw new ConfigError(
+      '--tenant-bytes-per-second requires --tenant-header. With --auth, set "tenantLimits" in that file instead.',
     );
   const getRequired = <Name extends 'id' | 'data'>(name: Name) => {
     const value = values[name];

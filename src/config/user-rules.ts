@@ -6,6 +6,7 @@
 import { type Permissions, parsePermissions, permissionKeys } from './client-roles.ts';
 import { expectList, expectObject } from './json-file.ts';
 import { ConfigError } from './settings.ts';
+import { maxTenants } from '../common/tenants.ts';
 
 export interface UserRule extends Permissions {
   /** The required issuer, or null for the first issuer in the `--oidc` file. */
@@ -18,7 +19,7 @@ export interface UserRule extends Permissions {
   readonly claims: ReadonlyMap<string, ReadonlySet<string>>;
 }
 
-const maxRules = 1_000;
+const maxRules = 5 * maxTenants;
 
 /** Throws ConfigError. */
 export function parseUserRules(value: unknown): readonly UserRule[] {

@@ -1,12 +1,15 @@
 /**
- * A counting semaphore with a FIFO queue. A released permit passes directly to the first waiter, so a new caller cannot
- * overtake the queue. Deadlines are in monotonic time.
+ * A counting semaphore that is fair between tenants. A released permit passes directly to a waiter, so a new caller
+ * cannot overtake the queue. It goes to the tenant that holds the fewest permits, so a tenant that holds half of them
+ * gets no more while another one is waiting. Permits are never revoked. Within a tenant, the queue is FIFO. Deadlines
+ * are in monotonic time.
  */
-import { QuorateError } from '../common/errors.ts';
+import { createBugError, QuorateError } from '../common/errors.ts';
+import { defaultTenant, formatTenantHeader } from '../common/tenants.ts';
 import type { Clock } from './clock.ts';
 
 export interface SemaphoreOptions {
-  readonly clock: Clock;
+  readonly clock: Pick<Clock, 'after' | 'monotonicMs'>;
   readonly permits: number;
   /** The message of the `unavailable` error that a caller gets when its deadline expires. */
   readonly timeoutMessage?: string;
@@ -27,27 +30,40 @@ export function createMutex(): Limiter {
   };
 }
 
+/** The tenants that a permit counts against. Null and undefined mean the default tenant. */
+export type PermitOwner = ReadonlySet<string> | null | undefined;
+
+const defaultOwner: ReadonlySet<string> = new Set([defaultTenant]);
+
+interface WaiterQueue {
+  readonly tenants: ReadonlySet<string>;
+  readonly waiters: Set<(tenants: ReadonlySet<string>) => void>;
+}
+
 export class Semaphore {
-  readonly #clock: Clock;
+  readonly #clock: SemaphoreOptions['clock'];
   readonly #timeoutMessage: string;
-  readonly #waiters = new Set<() => void>();
-  #availablePermits: number;
+  readonly #permits: number;
+  /** The tenants of each permit that is in use. */
+  readonly #holders: ReadonlySet<string>[] = [];
+  /** One non-empty queue per selection of tenants. The one that was served least recently comes first. */
+  readonly #queues = new Map<string, WaiterQueue>();
 
   constructor({ clock, permits, timeoutMessage = 'timed out waiting in a queue' }: SemaphoreOptions) {
     this.#clock = clock;
     this.#timeoutMessage = timeoutMessage;
-    this.#availablePermits = permits;
+    this.#permits = permits;
   }
 
   /** Resolves with an idempotent function that releases the permit. Rejects if it is still queued at `deadlineMs`. */
-  async acquire(deadlineMs: number): Promise<() => void> {
-    if (this.#availablePermits > 0) this.#availablePermits -= 1;
-    else await this.#waitUntil(deadlineMs);
+  async acquire(deadlineMs: number, owner?: PermitOwner): Promise<() => void> {
+    const tenants = owner ?? defaultOwner;
+    const holder = this.#tryAcquire(tenants) ?? (await this.#waitUntil(deadlineMs, tenants));
     let isReleased = false;
     return () => {
       if (isReleased) return;
       isReleased = true;
-      this.#release();
+      this.#release(holder);
     };
   }
 
@@ -56,40 +72,79 @@ export class Semaphore {
    * rejected without being started, so that live work does not queue behind abandoned work after a stall. Unlike
    * `acquire`, it sets no timer, which makes it cheap enough for individual disk reads.
    */
-  createLimiter(deadlineMs = Infinity): Limiter {
+  createLimiter(deadlineMs = Infinity, owner?: PermitOwner): Limiter {
+    const tenants = owner ?? defaultOwner;
     return async (task) => {
-      if (this.#availablePermits > 0) this.#availablePermits -= 1;
-      else await new Promise<void>((resolve) => this.#waiters.add(resolve));
+      const holder =
+        this.#tryAcquire(tenants) ??
+        (await new Promise<ReadonlySet<string>>((resolve) => void this.#enqueue(tenants, resolve)));
       try {
         if (this.#clock.monotonicMs() >= deadlineMs) throw new QuorateError('unavailable', this.#timeoutMessage);
         return await task();
       } finally {
-        this.#release();
+        this.#release(holder);
       }
     };
   }
 
-  #waitUntil(deadlineMs: number): Promise<void> {
+  /** Returns the entry in `#holders`, or null if no permit is available. */
+  #tryAcquire(tenants: ReadonlySet<string>): ReadonlySet<string> | null {
+    if (this.#holders.length >= this.#permits) return null;
+    this.#holders.push(tenants);
+    return tenants;
+  }
+
+  #waitUntil(deadlineMs: number, tenants: ReadonlySet<string>): Promise<ReadonlySet<string>> {
     return new Promise((resolve, reject) => {
-      const grant = (): void => {
-        cancelTimer();
-        resolve();
-      };
       const cancelTimer = this.#clock.after(Math.max(0, deadlineMs - this.#clock.monotonicMs()), () => {
-        this.#waiters.delete(grant);
+        leaveQueue();
         reject(new QuorateError('unavailable', this.#timeoutMessage));
       });
-      this.#waiters.add(grant);
+      const leaveQueue = this.#enqueue(tenants, (holder) => {
+        cancelTimer();
+        resolve(holder);
+      });
     });
   }
 
-  #release(): void {
-    const [grant] = this.#waiters;
-    if (grant === undefined) {
-      this.#availablePermits += 1;
-      return;
+  /** Returns a function that removes the waiter, which must still be queued. */
+  #enqueue(tenants: ReadonlySet<string>, grant: (holder: ReadonlySet<string>) => void): () => void {
+    const key = formatTenantHeader(tenants);
+    const queue = this.#queues.get(key) ?? { tenants, waiters: new Set() };
+    this.#queues.set(key, queue);
+    queue.waiters.add(grant);
+    return () => {
+      queue.waiters.delete(grant);
+      if (queue.waiters.size === 0) this.#queues.delete(key);
+    };
+  }
+
+  #release(holder: ReadonlySet<string>): void {
+    this.#holders.splice(this.#holders.indexOf(holder), 1);
+    const next = this.#selectQueue(holder);
+    if (next === null) return;
+    const [key, queue] = next;
+    const [grant] = queue.waiters;
+    if (grant === undefined) throw createBugError('a semaphore has an empty queue');
+    queue.waiters.delete(grant);
+    this.#queues.delete(key);
+    if (queue.waiters.size > 0) this.#queues.set(key, queue);
+    this.#holders.push(queue.tenants);
+    grant(queue.tenants);
+  }
+
+  /** The released permit counts as half, so that tenants take turns even if there is only one permit. */
+  #selectQueue(released: ReadonlySet<string>): [string, WaiterQueue] | null {
+    let selected: [string, WaiterQueue] | null = null;
+    let minLoad = Infinity;
+    for (const entry of this.#queues) {
+      if (this.#queues.size === 1) return entry;
+      const [, { tenants }] = entry;
+      let load = tenants.isDisjointFrom(released) ? 0 : 0.5;
+      for (const holder of this.#holders) if (!tenants.isDisjointFrom(holder)) load += 1;
+      if (load === 0) return entry;
+      if (load < minLoad) [selected, minLoad] = [entry, load];
     }
-    this.#waiters.delete(grant);
-    grant();
+    return selected;
   }
 }

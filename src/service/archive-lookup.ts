@@ -115,7 +115,10 @@ export async function addArchivedSpans<Page extends TraceLookupPage>(
     const bytes = slices.reduce((sum, { length }) => sum + length, 0);
     if (bytes > limits.largeLookupBytes) {
       page.release();
-      releasePermit = await largeLookupSemaphore.acquire(clock.monotonicMs() + limits.readDeadlineMs);
+      releasePermit = await largeLookupSemaphore.acquire(
+        clock.monotonicMs() + limits.readDeadlineMs,
+        visibility.tenants,
+      );
     }
     const trace = await executor.run(mergeTrace(slices, traceId, visibility.allowsScope));
     const next = archivePage.next ?? page.next;

@@ -110,7 +110,9 @@ export class EventReader {
     const { tombstoneIndex } = this.#filteredLog;
     const { unfilteredEvents, traceCounts } = this.#getCaches();
     const isRecent = this.#log.getCachedEntries(firstIndex, lastIndex) !== null;
-    const entries = await (isRecent ? read() : this.#diskReadSemaphore.createLimiter(deadlineMs)(read));
+    const entries = await (isRecent
+      ? read()
+      : this.#diskReadSemaphore.createLimiter(deadlineMs, filter.visibility.tenants)(read));
     const runner = isRecent ? executor : this.#throttle;
     const isUnfiltered = !filter.visibility.isRestricted && !filter.onlyErrors;
     const events = entries

@@ -27,6 +27,7 @@ import type { DeletedTraceIds } from '../store/tombstone-table.ts';
 import type { LogIndex, Mode } from '../raft/types.ts';
 import { defaultTenant } from '../common/tenants.ts';
 import { withProvenance } from '../otlp/provenance.ts';
+import { ExportQueue, type QueuedExport } from './export-queue.ts';
 
 export interface IngestOptions {
   readonly clock: Clock;
@@ -71,6 +72,8 @@ export interface WriteResult {
   /** Describes why the first rejected span was rejected. Null if none was. */
   readonly firstMessage: string | null;
   readonly countsByReason: ReadonlyMap<SpanRejectionReason, number>;
+  /** The bytes that the accepted spans added to log blocks, before compression. */
+  readonly storedBytes: number;
   /** Describes a likely error in spans that were nevertheless stored. */
   readonly warning?: string;
   /** The durability of the acknowledgment: `ap` if any part of the export is so far only on this node's disk. */
@@ -80,13 +83,20 @@ export interface WriteResult {
 /** The result for the log records of an acknowledged export. `rejected` does not include `unselected`. */
 export type LogsWriteResult = WriteResult & Pick<TranslatedLogs, 'unselected'>;
 
-interface PendingExport {
-  readonly enqueuedAtMs: number;
-  readonly request: Uint8Array;
+interface ExportOutcome {
+  readonly outcome: ProposalOutcome;
+  readonly storedBytes: number;
+}
+
+const emptyExportOutcome: ExportOutcome = { outcome: 'committed', storedBytes: 0 };
+
+interface PendingExport extends QueuedExport {
   readonly walked: WalkedExport;
   readonly origin: ExportOrigin;
   /** The number of spans already added to a block. */
   addedSpanCount: number;
+  /** The uncompressed bytes that those spans added to their blocks. */
+  storedBytes: number;
   /** The number of blocks that hold a part of this export and have no outcome yet. */
   pendingBlockCount: number;
   outcome: ProposalOutcome;
@@ -110,7 +120,7 @@ const maxSyncSealBytes = 512 * 1024;
 
 export class IngestBatcher {
   readonly #options: IngestOptions;
-  readonly #queue: PendingExport[] = [];
+  readonly #queue = new ExportQueue<PendingExport>();
   #builder: BlockBuilder;
   /** The builder of a sealed block, kept for reuse. */
   #spareBuilder: BlockBuilder | null = null;
@@ -186,13 +196,10 @@ export class IngestBatcher {
     const { redactor, executor } = this.#options;
     // Redact first, so that sensitive data never enters a block.
     const redactedExport = redactor && (await executor.run(redactor.redact({ request, walked })));
-    const outcome =
+    const { outcome, storedBytes } =
       spanCount > 0
-        ? await this.#enqueueExport(
-            this.#addProvenance(redactedExport ?? { request, walked }, source),
-            source.origin ?? {},
-          )
-        : 'committed';
+        ? await this.#enqueueExport(this.#addProvenance(redactedExport ?? { request, walked }, source), source)
+        : emptyExportOutcome;
     if (outcome === 'unknown') throw this.#options.createUnavailableError();
     if (spanCount > 0) this.#checkTombstones({ request, walked }, source, knownDeletionIndex, outcome);
     const { count, firstMessage, countsByReason } = rejected;
@@ -202,6 +209,7 @@ export class IngestBatcher {
       rejected: count,
       firstMessage,
       countsByReason,
+      storedBytes,
       ...(warning !== null && { warning }),
       mode: outcome === 'alone' ? 'ap' : 'cp',
     };
@@ -250,13 +258,17 @@ export class IngestBatcher {
       );
   }
 
-  /**
-   * True if the queueing delay is so long that a new export would miss its deadline. The node then sheds new exports
-   * before reading them, so that those it accepts meet their deadline under any load.
-   */
+  /** True if the queueing delay of any tenant is so long that a new export would miss its deadline. */
   get isOverloaded(): boolean {
-    const oldest = this.#queue[0];
-    return oldest !== undefined && this.#options.clock.monotonicMs() - oldest.enqueuedAtMs > limits.queueWaitMsMax;
+    return this.#queue.hasOverdueExport(this.#options.clock.monotonicMs());
+  }
+
+  /**
+   * True if the node is overloaded, and the tenant contributes at least its share of the load. The node then sheds the
+   * tenant's new exports before reading them, so that those it accepts meet their deadline under any load.
+   */
+  shouldShed(tenant: string): boolean {
+    return this.#queue.shouldShed(tenant, this.#options.clock.monotonicMs());
   }
 
   /** The number of exports that have not been completely added to blocks. */
@@ -264,12 +276,14 @@ export class IngestBatcher {
     return this.#queue.length;
   }
 
-  #enqueueExport({ request, walked }: ExportWithSpans, origin: ExportOrigin): Promise<ProposalOutcome> {
+  #enqueueExport(
+    { request, walked }: ExportWithSpans,
+    { origin = {}, tenant = defaultTenant }: ExportSource,
+  ): Promise<ExportOutcome> {
     return new Promise((resolve) => {
       const cancelDeadline = this.#options.clock.after(limits.writeDeadlineMs, () => {
         // Spans that are not in a block yet are dropped. Those in a block may still be committed.
-        const index = this.#queue.indexOf(pendingExport);
-        if (index >= 0) this.#queue.splice(index, 1);
+        this.#queue.remove(pendingExport);
         pendingExport.resolve('unknown');
       });
       const pendingExport: PendingExport = {
@@ -277,7 +291,9 @@ export class IngestBatcher {
         request,
         walked,
         origin,
+        tenant,
         addedSpanCount: 0,
+        storedBytes: 0,
         pendingBlockCount: 0,
         outcome: 'committed',
         isResolved: false,
@@ -287,7 +303,7 @@ export class IngestBatcher {
           cancelDeadline();
           if (outcome !== 'unknown')
             this.#options.onAcknowledged(this.#options.clock.monotonicMs() - pendingExport.enqueuedAtMs);
-          resolve(outcome);
+          resolve({ outcome, storedBytes: pendingExport.storedBytes });
         },
       };
       this.#queue.push(pendingExport);
@@ -323,10 +339,10 @@ export class IngestBatcher {
     for (let turn = 0; turn < batchingTurns; turn += 1) await this.#options.executor.nextTurn();
     for (;;) {
       for (let addedExportCount = 0; addedExportCount < exportsPerTurn && this.#canStartBlock; addedExportCount += 1) {
-        const pendingExport = this.#queue[0];
+        const pendingExport = this.#queue.peek();
         if (pendingExport === undefined) break;
         this.#addToBlock(pendingExport);
-        if (pendingExport.addedSpanCount === pendingExport.walked.spanCount) this.#queue.shift();
+        if (pendingExport.addedSpanCount === pendingExport.walked.spanCount) this.#queue.remove(pendingExport);
       }
       if (this.#inFlightBlockCount === 0 && !this.#shouldWaitForClients()) this.#flushBlock();
       if (this.#queue.length === 0 || !this.#canStartBlock) break;
@@ -355,12 +371,16 @@ export class IngestBatcher {
 
   #addToBlock(pendingExport: PendingExport): void {
     const previousSpanCount = pendingExport.addedSpanCount;
+    const previousBytes = this.#builder.rawBytes;
     pendingExport.addedSpanCount = this.#builder.add(
       pendingExport.request,
       pendingExport.walked,
       previousSpanCount,
       pendingExport.origin,
     );
+    const addedBytes = this.#builder.rawBytes - previousBytes;
+    pendingExport.storedBytes += addedBytes;
+    this.#queue.charge(pendingExport.tenant, addedBytes);
     if (pendingExport.addedSpanCount > previousSpanCount) {
       this.#blockExports.add(pendingExport);
       pendingExport.pendingBlockCount += 1;

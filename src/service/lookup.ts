@@ -336,7 +336,8 @@ class TraceLookup {
     const { executor, largeLookupSemaphore } = this.#plan.options;
     const step = await executor.run(this.#runUntilLarge(job));
     if (step.done === true) return step.value;
-    this.#releasePermit = await largeLookupSemaphore.acquire(this.#plan.request.deadlineMs);
+    const { deadlineMs, visibility } = this.#plan.request;
+    this.#releasePermit = await largeLookupSemaphore.acquire(deadlineMs, visibility.tenants);
     return executor.run(job);
   }
 

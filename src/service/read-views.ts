@@ -127,10 +127,12 @@ export class ReadViewFactory {
         releaseCallbacks.push(
           await (kind === 'search' ? resources.searchSemaphore : resources.archiveSearchSemaphore).acquire(
             context.deadlineMs,
+            visibility.tenants,
           ),
         );
       const limiter = (isAggregation ? resources.lookupReadSemaphore : resources.searchReadSemaphore).createLimiter(
         context.deadlineMs,
+        visibility.tenants,
       );
       // List the unpurged blocks before pinning. Otherwise a purge in between would make a stale window appear to be
       // purged.

@@ -37,6 +37,7 @@ import { LookupPacks } from './lookup-packs.ts';
 import { createNodeBehindError, ReadResources, ReadViewFactory } from './read-views.ts';
 import { SearchService, type CombinedTrace } from './searches.ts';
 import { StatisticsService } from './statistics.ts';
+import { defaultTenant } from '../common/tenants.ts';
 
 export interface TraceStoreOptions extends RaftNodeOptions {
   /** Removes sensitive data from spans before they are stored. If absent or null, spans are stored unchanged. */
@@ -84,7 +85,14 @@ export type NodeReadApi = Pick<TraceStore, 'read' | 'executor' | 'searches' | 's
 /** The part of the store that the OTLP servers and query routes use. Reads must be scoped to a client's permissions. */
 export type TraceService = Pick<
   TraceStore,
-  'id' | 'ready' | 'admissionError' | 'unconfirmedWriteError' | 'write' | 'writeLogs' | 'getScopedReadApi' | 'changes'
+  | 'id'
+  | 'ready'
+  | 'getAdmissionError'
+  | 'unconfirmedWriteError'
+  | 'write'
+  | 'writeLogs'
+  | 'getScopedReadApi'
+  | 'changes'
 >;
 
 /** The dependencies of the read-only routes. */
@@ -187,7 +195,7 @@ export class TraceStore {
   }
 
   /**
-   * The error with which to reject a new export before reading it: `no-space`, `overloaded`, or `unavailable` if there
+   * Returns the error with which to reject a tenant's new export before reading it: `no-space`, `overloaded`, or `unavailable` if there
    * is no leader. Null if the node can accept it. Conditions can change before the spans reach the log, so they are
    * checked again:
    *
@@ -196,12 +204,12 @@ export class TraceStore {
    * 3. by `LeaderHealthMonitor.canAcceptBlocks`, on the leader: a majority has space, and the entry would get a correct time
    * 4. by `DiskSpaceMonitor`, on each follower: there is space for the entry
    */
-  get admissionError(): QuorateError | null {
+  getAdmissionError(tenant = defaultTenant): QuorateError | null {
     const { group, context } = this.#node;
     if (context.diskMonitor.noSpaceError !== null) return context.diskMonitor.noSpaceError;
     if (group === null) return null;
     if (group.replica.isLeaderless && !group.localWrites.canAckLocally) return group.replica.createUnavailableError();
-    if (!this.#ingest.isOverloaded) return null;
+    if (!this.#ingest.shouldShed(tenant)) return null;
     if (!this.ready) return group.replica.createUnavailableError();
     return new QuorateError('overloaded', 'too many exports are queued on this node: retry later', {
       limit: 'queueWaitMsMax',
@@ -296,7 +304,7 @@ export class TraceStore {
       const visibility = getVisibility();
       if (visibility === null) return deletedTracePage;
       const traceLog = filteredLog.getTraceReader();
-      const limiter = this.#resources.lookupReadSemaphore.createLimiter(deadlineMs);
+      const limiter = this.#resources.lookupReadSemaphore.createLimiter(deadlineMs, permissions.tenants);
       return this.#lookupPacks.run(
         (block, arena) => traceLog.openPack(block, { limiter, arena }),
         (openPack) =>

@@ -35,6 +35,7 @@ export class TestNode {
       auth = null,
       oidc = null,
       trustsTenantHeader = false,
+      tenantBytesPerSecond = null,
       http = { host: '127.0.0.1', port: 0 },
       audit = null,
       tls = null,
@@ -58,6 +59,7 @@ export class TestNode {
           | 'http'
           | 'oidc'
           | 'trustsTenantHeader'
+          | 'tenantBytesPerSecond'
           | 'audit'
           | 'maxConnectionAgeMs'
           | 'nats'
@@ -93,6 +95,7 @@ export class TestNode {
         auth,
         oidc,
         trustsTenantHeader,
+        tenantBytesPerSecond,
         audit,
         tls,
         archive,

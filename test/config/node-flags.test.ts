@@ -464,6 +464,12 @@ describe('redaction', () => {
   });
 });
 
+it('accepts --tenant-bytes-per-second only with --tenant-header', () => {
+  const flags = { ...requiredFlags, 'tenant-bytes-per-second': '5MB' };
+  expect(read({ flags: { ...flags, 'tenant-header': true } }).config.tenantBytesPerSecond).toBe(5e6);
+  expect(() => read({ flags })).toThrow('requires --tenant-header');
+});
+
 describe('valid but risky configurations', () => {
   const reached = { ...requiredFlags, http: '0.0.0.0:4318', auth: '/etc/quorate/auth.json', 'peer-tls': '/tls' };
   it.each([

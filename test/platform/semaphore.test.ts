@@ -1,5 +1,5 @@
 import { setImmediate as settle } from 'node:timers/promises';
-import { expect, test, vi } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { Semaphore } from '../../src/platform/semaphore.ts';
 import { ManualClock } from '../support/manual-clock.ts';
 
@@ -57,4 +57,44 @@ test('a limiter skips a task whose deadline expired in the queue', async () => {
   release();
   expect(await results).toMatchObject([{ reason: timeout }, { value: 'done' }]);
   expect(task).toHaveBeenCalledOnce();
+});
+
+describe('tenants', () => {
+  /** Queues one request for each selection, releases the oldest permit repeatedly, and returns the order of grants. */
+  async function listGrants(permits: number, selections: string, method: string): Promise<string> {
+    const { semaphore } = createSemaphore(permits);
+    const grants: string[] = [];
+    const releases: (() => void)[] = [];
+    for (const selection of selections.split(' ')) {
+      const tenants = new Set(selection.split('|'));
+      const hold = (release: () => void): void => {
+        grants.push(selection);
+        releases.push(release);
+      };
+      if (method === 'acquire') void semaphore.acquire(Infinity, tenants).then(hold);
+      else void semaphore.createLimiter(Infinity, tenants)(() => new Promise<void>(hold));
+    }
+    for (await settle(); releases.length > 0; await settle()) releases.shift()?.();
+    return grants.join(' ');
+  }
+
+  describe.each(['acquire', 'createLimiter'])('%s', (method) => {
+    test.each([
+      ['a tenant gets at most half while another waits', 4, 'a a a a a a a a b b b', 'a a a a b b a a b a a'],
+      ['tenants take turns on a single permit', 1, 'a a a b b c', 'a b a c b a'],
+      ['selecting more tenants gains no permits', 2, 'a a a|x a|y b', 'a a b a|x a|y'],
+    ])('%s', async (_, permits, selections, grants) => {
+      expect(await listGrants(permits, selections, method)).toBe(grants);
+    });
+  });
+
+  test('a tenant whose waiter has timed out does not hold up the others', async () => {
+    const { clock, semaphore } = createSemaphore(1);
+    const release = await semaphore.acquire(Infinity, new Set(['a']));
+    const expired = semaphore.acquire(100, new Set(['b'])).catch((error: unknown) => error);
+    const next = semaphore.acquire(Infinity, new Set(['a']));
+    clock.advance(100);
+    release();
+    expect([await expired, await next]).toMatchObject([timeout, expect.any(Function)]);
+  });
 });

@@ -24,7 +24,13 @@ export function listFileContract(): string[] {
     (name) => !/monitoring.alerts|sidecar/.test(name),
   );
   return [
-    ...listAcceptedKeys('--auth', parseAuthFile, ['[]', '{"tokens":[0]}', '{"certificates":[0]}', '{"people":[0]}']),
+    ...listAcceptedKeys('--auth', parseAuthFile, [
+      '[]',
+      '{"tokens":[0]}',
+      '{"certificates":[0]}',
+      '{"people":[0]}',
+      '{"anonymous":"read","tenantLimits":[0]}',
+    ]),
     ...roles.map((role) => `--auth: role ${role}`),
     ...listAcceptedKeys('--oidc', parseOidcFile, ['[]', '{"issuers":[0]}']),
     ...listAcceptedKeys('--cells', parseCellsFile, ['[]', '{"cells":[0]}']),

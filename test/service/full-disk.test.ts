@@ -51,7 +51,7 @@ describe('a follower', () => {
     const [low, healthy] = followers;
     fill(low, lowBytes);
     await cluster.runFor(1_000);
-    expect(low.runningStore.admissionError).toMatchObject({
+    expect(low.runningStore.getAdmissionError()).toMatchObject({
       code: 'no-space',
       message:
         'this node is low on disk space (50 MiB free, 4.9%) and rejects exports below 64 MiB: free up space, lower --free-space-min, or export to another node',
@@ -65,7 +65,7 @@ describe('a follower', () => {
 
     low.disk.heal();
     await cluster.runFor(1_000);
-    expect(low.runningStore.admissionError).toBeNull();
+    expect(low.runningStore.getAdmissionError()).toBeNull();
     expect(await tryWrite(fixture, low, 3)).toBe('ok');
     expect(low.logLines.filter((line) => /rejecting exports|accepting exports again/.test(line))).toHaveLength(2);
   });
@@ -190,7 +190,7 @@ describe('a completely full disk', () => {
 
     full.disk.heal();
     await cluster.scheduler.complete(starting);
-    await cluster.runUntil(() => full.runningStore.ready && full.runningStore.admissionError === null);
+    await cluster.runUntil(() => full.runningStore.ready && full.runningStore.getAdmissionError() === null);
     expect(await tryWrite(fixture, full, 4)).toBe('ok');
     for (const trace of [1, 2, 3]) expect(await cluster.readSpanNames(full, trace)).toEqual([`span of ${trace}`]);
   });

@@ -5,7 +5,7 @@ import { realCodec } from '../../src/platform/real/codec.ts';
 import type { Executor } from '../../src/platform/executor.ts';
 import type { ProposalOutcome } from '../../src/replication/replica/proposals.ts';
 import { QuorateError } from '../../src/common/errors.ts';
-import { minFormatLevelForRollups } from '../../src/raft/format-level.ts';
+import { minFormatLevelForRollups, minFormatLevelForTenants } from '../../src/raft/format-level.ts';
 import { BlockReader } from '../../src/store/blocks/block-reader.ts';
 import { IngestBatcher } from '../../src/service/ingest.ts';
 import { encodeSpansAsExport, encodeSpanFields } from '../otlp/bytes.ts';
@@ -68,6 +68,24 @@ test('reports being behind while the oldest export has waited too long for a blo
   }
   expect(ingest.isOverloaded).toBe(false);
   expect((await Promise.all(writes)).map(({ accepted }) => accepted)).toEqual(writes.map(() => 1));
+});
+
+test("a tenant's export is neither shed nor queued behind another tenant's backlog", async () => {
+  const { clock, ingest, proposals, cluster } = setUp();
+  cluster.formatLevel = minFormatLevelForTenants;
+  for (let count = 0; count < 4 * limits.blocksInFlightMax; count += 1)
+    void ingest.write(largeExport, { tenant: 'busy' });
+  await runEventLoop();
+  let isAcknowledged = false;
+  void ingest.write(encodeSpansAsExport(encodeSpanFields()), { tenant: 'quiet' }).then(() => (isAcknowledged = true));
+  await runEventLoop();
+  clock.advance(limits.queueWaitMsMax + 1);
+  expect(['busy', 'quiet'].map((tenant) => ingest.shouldShed(tenant))).toEqual([true, false]);
+  for (let block = 0; block < limits.blocksInFlightMax + 2; block += 1) {
+    proposals[block]?.('committed');
+    await runEventLoop();
+  }
+  expect([isAcknowledged, ingest.shouldShed('busy')]).toEqual([true, true]);
 });
 
 test('removes a write from the queue if it is not in a block by its deadline', async () => {

@@ -38,14 +38,14 @@ test('without a quorum, fails pending requests before their deadline and new one
   expect(waiting).toEqual(noMajority);
   expect(cluster.scheduler.nowMs - sentMs).toBeGreaterThanOrEqual(limits.leaderlessMs);
   expect(cluster.scheduler.nowMs - sentMs).toBeLessThan(limits.writeDeadlineMs - 1_000);
-  expect(survivor.runningStore.admissionError).toMatchObject({ code: 'unavailable' });
+  expect(survivor.runningStore.getAdmissionError()).toMatchObject({ code: 'unavailable' });
   const late = startWriteAndRead(survivor);
   await cluster.runFor(10);
   expect(late).toEqual(noMajority);
 
   await cluster.start(otherFollower);
   await cluster.runUntil(() => survivor.runningStore.ready);
-  expect(survivor.runningStore.admissionError).toBeNull();
+  expect(survivor.runningStore.getAdmissionError()).toBeNull();
   const afterRecovery = startWriteAndRead(survivor);
   await cluster.runUntil(() => afterRecovery.length === 2);
   expect(afterRecovery.toSorted()).toEqual(['read: ok', 'write: ok']);

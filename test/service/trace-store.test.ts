@@ -295,9 +295,9 @@ describe('a node with a full ingest queue', () => {
     const writes = Array.from({ length: limits.blocksInFlightMax + 2 }, async () =>
       store.write(largeExport).catch((error: unknown) => error),
     );
-    expect(store.admissionError).toBeNull();
+    expect(store.getAdmissionError()).toBeNull();
     await node.runFor(limits.queueWaitMsMax + 500);
-    expect(store.admissionError).toMatchObject({ code: 'unavailable' });
+    expect(store.getAdmissionError()).toMatchObject({ code: 'unavailable' });
     await node.runFor(limits.writeDeadlineMs);
     for (const outcome of await Promise.all(writes)) expect(outcome).toMatchObject({ code: 'unavailable' });
   });

@@ -584,7 +584,7 @@ class Simulation {
     if (!isWholeCluster) this.#marks.add('majority alone');
     const members = (): readonly SimNode[] => this.#members.filter(isAvailable);
     const areEqual = (): boolean =>
-      members().every(({ store }) => store?.ready === true && store.admissionError === null) &&
+      members().every(({ store }) => store?.ready === true && store.getAdmissionError() === null) &&
       new Set(members().map(({ store }) => store?.cluster.replicaStatus?.applied)).size === 1;
     await this.#runUntil(convergenceTimeoutMs, description, areEqual);
     const nodes = members();

@@ -23,10 +23,16 @@ export interface AuditedRequest {
   readonly asked?: Readonly<Record<string, string>>;
 }
 
-interface AuditRecord extends AuditedRequest {
+interface AuditedClient {
   /** Null if the client was not identified. */
   readonly client: string | null;
+  /** Distinguishes a user from a client with the same name in the `--auth` file. */
   readonly issuer?: string;
+  /** The tenants that the request selected, or was not allowed to select. Absent on a server without tenants. */
+  readonly tenants?: readonly string[];
+}
+
+interface AuditRecord extends AuditedRequest, AuditedClient {
   /** The HTTP status, or the equivalent one for a gRPC call. */
   readonly status: number;
 }
@@ -57,7 +63,12 @@ export class AuditLog {
   ): Result | Promise<Result> {
     const recordAndRethrow = (error: unknown): never => {
       if (error instanceof QuorateError)
-        this.logRejection({ client: error.client, ...describeAuditedRequest(), status: errorCodes[error.code].http });
+        this.logRejection({
+          client: error.client,
+          ...(error.tenants && { tenants: error.tenants }),
+          ...describeAuditedRequest(),
+          status: errorCodes[error.code].http,
+        });
       throw error;
     };
     try {
@@ -80,8 +91,7 @@ export class AuditLog {
       this.#logger.info(
         {
           audit: readsSpans ? 'read' : 'change',
-          client: request.principal.name,
-          ...getIssuerField(request.principal),
+          ...describeClient(request.principal),
           ...describeRequest(request),
           ...request.outcome,
           status: raw.headersSent || raw.statusCode === switchingProtocolsStatus ? raw.statusCode : null,
@@ -141,9 +151,11 @@ export class AuditLog {
   }
 }
 
-/** The issuer distinguishes a user from a client with the same name in the `--auth` file. */
-export const getIssuerField = ({ issuer }: Principal): { readonly issuer?: string } =>
-  issuer === undefined ? {} : { issuer };
+export const describeClient = ({ name, issuer, tenants }: Principal): AuditedClient => ({
+  client: name,
+  ...(issuer !== undefined && { issuer }),
+  ...(tenants !== undefined && { tenants: [...tenants] }),
+});
 
 /** Allowlist of the parameters that identify what is read or changed. Any other parameter could contain a token. */
 const auditedParameters = [

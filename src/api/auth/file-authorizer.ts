@@ -4,7 +4,7 @@
  * time, and each client keeps its token bucket across reloads.
  */
 import { createHash } from 'node:crypto';
-import type { AuthFile, Identity } from '../../config/auth-file.ts';
+import { type AuthFile, type Identity, maxClients } from '../../config/auth-file.ts';
 import type { GrantedRole, Permissions } from '../../config/client-roles.ts';
 import { errorCodes, QuorateError } from '../../common/errors.ts';
 import type { Clock } from '../../platform/clock.ts';
@@ -61,7 +61,7 @@ interface ClientTable {
 }
 
 /** Authorization headers are cached because hashing a token takes as long as all the rest of authorization. */
-const maxCachedHeaders = 1_000;
+const maxCachedHeaders = maxClients;
 
 export class FileAuthorizer implements Authorizer {
   readonly #options: FileAuthorizerOptions;

@@ -1,5 +1,5 @@
 /**
- * Per-client token bucket for ingest, measured in uncompressed bytes. A request consumes its declared length before its
+ * The token bucket of a client or a tenant for ingest, measured in uncompressed bytes. A request consumes its declared length before its
  * body is read, and is charged its actual size afterward. A compressed request can therefore make the balance negative,
  * in which case the client is rejected until the bucket has refilled.
  */
@@ -67,4 +67,29 @@ export class TokenBucket {
     this.sentBytes += inflatedBytes;
     this.#availableBytes -= inflatedBytes - declaredBytes;
   }
+}
+
+/**
+ * Consumes the declared bytes from all buckets, or from none if one of them throws. Returns a function that reconciles
+ * them with the actual size.
+ */
+export function consumeQuotas(
+  quotas: readonly (TokenBucket | null)[],
+  declaredBytes: number,
+): (inflatedBytes: number) => void {
+  const chargedQuotas: TokenBucket[] = [];
+  const reconcile = (inflatedBytes: number): void => {
+    for (const quota of chargedQuotas) quota.reconcile({ declaredBytes, inflatedBytes });
+  };
+  try {
+    for (const quota of quotas) {
+      if (quota === null) continue;
+      quota.consume(declaredBytes);
+      chargedQuotas.push(quota);
+    }
+  } catch (error) {
+    reconcile(0);
+    throw error;
+  }
+  return reconcile;
 }

@@ -3,11 +3,38 @@
  * exhausted, requests are rejected before their body is read (rule C6 in docs/protocol.md). A named client may reserve
  * at most half of the budget. Otherwise it could starve all others by declaring a few large bodies and never sending
  * them.
+ *
+ * On a server with tenants, a tenant may reserve at most as much as it leaves free (a dynamic threshold, as in the
+ * shared buffer of a switch). That is half of the budget for one busy tenant, and a third each for two. Clients are then
+ * limited within each tenant, because a proxy sends the exports of many tenants with one token.
+ *
+ * The largest request needs the whole budget, so a request is exempt from each limit that it has to itself. To keep such
+ * a request from blocking other tenants, those with little memory may use a headroom beyond the budget.
  */
+
+/** A tenant that has reserved at most this fraction of the budget may use the headroom. */
+const guaranteedFraction = 1 / 16;
+/** The size of the headroom, as a fraction of the budget. */
+const headroomFraction = 1 / 4;
+
+/** The reservations of one tenant, or of all requests on a server without tenants. */
+interface Account {
+  bytes: number;
+  readonly bytesByClient: Map<object, number>;
+}
+
+interface RequestState {
+  /** Null for a client without a name. */
+  readonly client: object | null;
+  /** Null on a server without tenants. */
+  readonly tenant: string | null;
+  bytes: number;
+}
+
 export class AdmissionController {
   readonly #maxBytes: number;
   #reservedBytes = 0;
-  readonly #bytesByClient = new Map<object, number>();
+  readonly #accounts = new Map<string | null, Account>();
 
   constructor(maxBytes: number) {
     this.#maxBytes = maxBytes;
@@ -17,46 +44,55 @@ export class AdmissionController {
     return this.#reservedBytes;
   }
 
-  /** Reserves `bytes`, or returns null if they are not available. `client` is null for a client without a name. */
-  admit(bytes: number, client: object | null = null): Reservation | null {
-    let requestBytes = 0;
+  /**
+   * Reserves `bytes`, or returns null if they are not available. `client` is null for a client without a name, and
+   * `tenant` is null on a server without tenants.
+   */
+  admit(bytes: number, client: object | null = null, tenant: string | null = null): Reservation | null {
+    const request: RequestState = { client, tenant, bytes: 0 };
     const grow = (totalBytes: number): boolean => {
-      const extraBytes = Math.max(0, totalBytes - requestBytes);
-      if (
-        this.#reservedBytes + extraBytes > this.#maxBytes ||
-        !this.#isWithinClientLimit(client, requestBytes, extraBytes)
-      )
-        return false;
-      this.#adjustReservedBytes(extraBytes, client);
-      requestBytes += extraBytes;
+      const extraBytes = Math.max(0, totalBytes - request.bytes);
+      if (!this.#canGrow(request, extraBytes)) return false;
+      this.#adjustReservedBytes(request, extraBytes);
       return true;
     };
     if (!grow(bytes)) return null;
     return {
       get bytes() {
-        return requestBytes;
+        return request.bytes;
       },
       grow,
-      release: () => {
-        this.#adjustReservedBytes(-requestBytes, client);
-        requestBytes = 0;
-      },
+      release: () => this.#adjustReservedBytes(request, -request.bytes),
     };
   }
 
-  /** A client that has no other request in progress is exempt from the per-client limit. */
-  #isWithinClientLimit(client: object | null, requestBytes: number, extraBytes: number): boolean {
-    if (client === null) return true;
-    const clientBytes = this.#bytesByClient.get(client) ?? 0;
-    return clientBytes === requestBytes || clientBytes + extraBytes <= this.#maxBytes / 2;
+  #canGrow({ client, tenant, bytes: requestBytes }: RequestState, extraBytes: number): boolean {
+    const account = this.#accounts.get(tenant);
+    const freeBytes = this.#maxBytes - this.#reservedBytes - extraBytes;
+    const isWithin = (reservedBytes: number, maxBytes: number): boolean =>
+      reservedBytes === requestBytes || reservedBytes + extraBytes <= maxBytes;
+    const clientBytes = client === null ? requestBytes : (account?.bytesByClient.get(client) ?? 0);
+    if (tenant === null) return freeBytes >= 0 && isWithin(clientBytes, this.#maxBytes / 2);
+    // A request that was admitted keeps its memory, even if the tenant's limit has shrunk since.
+    if (extraBytes === 0) return true;
+    const tenantBytes = account?.bytes ?? 0;
+    if (tenantBytes + extraBytes <= this.#maxBytes * guaranteedFraction)
+      return freeBytes + this.#maxBytes * headroomFraction >= 0;
+    return freeBytes >= 0 && isWithin(tenantBytes, freeBytes) && isWithin(clientBytes, this.#maxBytes / 4);
   }
 
-  #adjustReservedBytes(bytes: number, client: object | null): void {
+  #adjustReservedBytes(request: RequestState, bytes: number): void {
+    const { client, tenant } = request;
+    const account = this.#accounts.get(tenant) ?? { bytes: 0, bytesByClient: new Map<object, number>() };
+    request.bytes += bytes;
+    account.bytes += bytes;
     this.#reservedBytes += bytes;
+    if (account.bytes === 0) this.#accounts.delete(tenant);
+    else this.#accounts.set(tenant, account);
     if (client === null) return;
-    const clientBytes = (this.#bytesByClient.get(client) ?? 0) + bytes;
-    if (clientBytes === 0) this.#bytesByClient.delete(client);
-    else this.#bytesByClient.set(client, clientBytes);
+    const clientBytes = (account.bytesByClient.get(client) ?? 0) + bytes;
+    if (clientBytes === 0) account.bytesByClient.delete(client);
+    else account.bytesByClient.set(client, clientBytes);
   }
 }
 

@@ -14,14 +14,18 @@ import type { Clock } from '../../platform/clock.ts';
 import type { Executor } from '../../platform/executor.ts';
 import type { DecodeLimits } from './json-messages.ts';
 import { JsonThread } from './json-thread.ts';
+import { Semaphore } from '../../platform/semaphore.ts';
 
 export interface JsonCodecOptions {
-  readonly clock: Pick<Clock, 'after'>;
+  readonly clock: Pick<Clock, 'after' | 'monotonicMs'>;
   readonly executor: Executor;
   readonly logger: Logger;
   /** Overrides the worker script. Tests use one that fails. */
   readonly workerUrl?: URL;
 }
+
+/** The decoder works on one export while the next is being transferred. */
+const maxPendingDecodes = 2;
 
 export class JsonCodec {
   readonly #executor: Executor;
@@ -31,11 +35,14 @@ export class JsonCodec {
    */
   readonly #encoder: LazyThread;
   readonly #decoder: LazyThread;
+  /** The decoder's own queue is FIFO, so the exports of tenants wait here, where they take turns. */
+  readonly #decodeSemaphore: Semaphore;
 
   constructor(options: JsonCodecOptions) {
     this.#executor = options.executor;
     this.#encoder = new LazyThread(options, limits.jsonNice);
     this.#decoder = new LazyThread(options, 0);
+    this.#decodeSemaphore = new Semaphore({ clock: options.clock, permits: maxPendingDecodes });
   }
 
   /**
@@ -59,10 +66,19 @@ export class JsonCodec {
     }
   }
 
-  /** Returns the result of `decodeJsonExport`, or rejects with `JsonError`. `body` must not be used afterward. */
-  async decode(body: Uint8Array, decodeLimits: DecodeLimits, signal: Signal = 'traces'): Promise<DecodedExport> {
+  /**
+   * Returns the result of `decodeJsonExport`, or rejects with `JsonError`. `body` must not be used afterward. `tenant` is
+   * absent on a server without tenants.
+   */
+  async decode(
+    body: Uint8Array,
+    decodeLimits: DecodeLimits,
+    signal: Signal = 'traces',
+    tenant?: string,
+  ): Promise<DecodedExport> {
     if (body.length < limits.jsonInlineBytesMax) return decodeJsonExport(body, decodeLimits, signal);
-    return this.#decoder.getOrStart().decode(body, decodeLimits, signal);
+    const decode = (): Promise<DecodedExport> => this.#decoder.getOrStart().decode(body, decodeLimits, signal);
+    return tenant === undefined ? decode() : this.#decodeSemaphore.createLimiter(Infinity, new Set([tenant]))(decode);
   }
 
   /** Stops the workers. Conversions in progress are rejected. */

@@ -9,9 +9,9 @@ import type { McpOptions } from './tool-types.ts';
 import { createMcpServer } from './tools.ts';
 
 export async function mcpRoutes(server: FastifyInstance, options: McpOptions): Promise<void> {
-  const { store, logger } = options;
+  const { logger } = options;
   const handler = createMcpHandler(
-    ({ authInfo }) => createMcpServer(store.getScopedReadApi(authInfo?.extra?.['principal'] as ReadAccess), options),
+    ({ authInfo }) => createMcpServer(authInfo?.extra?.['principal'] as ReadAccess, options),
     {
       maxSubscriptions: 0,
       onerror: ({ message }) => logger.debug({ message }, 'received an invalid MCP request'),

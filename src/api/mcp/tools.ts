@@ -22,7 +22,6 @@ import { createStepsWithin, computeCoveringStepMs } from '../../query/scan/time-
 import type { TraceSummary } from '../../query/filter/trace-matcher.ts';
 import { TurnCollector } from '../../query/analysis/trace-turns.ts';
 import type { SearchPageEnd } from '../../service/searches.ts';
-import type { TraceReadApi } from '../../service/trace-store.ts';
 import { version } from '../../common/version.ts';
 import { asQuorateError } from '../http/error-responses.ts';
 import { noPrices } from '../prices/prices.ts';
@@ -43,6 +42,7 @@ import { formatAttributePage } from './quotation.ts';
 import type { AddTool, McpOptions, LoadedTrace } from './tool-types.ts';
 import { bindParameters } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
+import type { ReadAccess } from '../../otlp/services.ts';
 
 const defaultTraceLimit = 10;
 const maxTraces = 50;
@@ -67,8 +67,9 @@ If any condition is in braces, all of them must be.
 The default time range is last:1h.`;
 const shortQueryHelp = 'Search query, in the syntax of find_traces';
 
-/** Creates the MCP server for one request. `reads` is restricted to the services that the client may read. */
-export function createMcpServer(reads: TraceReadApi, options: McpOptions): McpServer {
+/** Creates the MCP server for one request. Its tools read only what `access` allows. */
+export function createMcpServer(access: ReadAccess, options: McpOptions): McpServer {
+  const reads = options.store.getScopedReadApi(access);
   const { clock, executor, logger, readerFactory, prices = noPrices } = options;
   const server = new McpServer({ name: 'quorate', version }, { instructions });
   const querySchema = z.string().describe(shortQueryHelp);
@@ -81,7 +82,7 @@ export function createMcpServer(reads: TraceReadApi, options: McpOptions): McpSe
       annotations: { readOnlyHint: true, openWorldHint: false },
     };
     server.registerTool(name, config, async (args) => {
-      const reader = readerFactory.open();
+      const reader = readerFactory.open(access.tenants);
       try {
         return toTextResult(await handler(args, reader));
       } catch (error) {

@@ -21,7 +21,7 @@ import type { TraceReadApi, TraceService } from '../../service/trace-store.ts';
 import { asQuorateError, toExportRejection, toRpcStatus, describeUnsupportedSignal } from '../http/error-responses.ts';
 import type { ServerOptions } from '../api-options.ts';
 import { limitConnections } from '../http/connections.ts';
-import { getIssuerField } from '../auth/audit.ts';
+import { describeClient } from '../auth/audit.ts';
 import type { Principal, RequestMetadata, Role } from '../auth/authorizer.ts';
 import { getTempoStreamingHint } from '../http/grpc-rejection.ts';
 import { lingerAndClose, sniffConnections, type DetectedProtocol } from '../http/protocol-detection.ts';
@@ -319,10 +319,10 @@ class GrpcCall {
 
   /** Serves a server-streaming method that reads spans. */
   async #serveRead(method: JaegerMethod, principal: Principal): Promise<void> {
-    const { audit, store } = this.#options;
+    const { audit, store, tenants } = this.#options;
+    tenants.countQuery(principal.tenants);
     const stream = this.#stream;
-    const identity = { client: principal.name, ...getIssuerField(principal) };
-    const call = { ...identity, address: this.#metadata.socket?.remoteAddress, request: this.#path };
+    const call = { ...describeClient(principal), address: this.#metadata.socket?.remoteAddress, request: this.#path };
     // Disconnect a stalled client, which would otherwise hold its permit of the large-lookup semaphore indefinitely.
     stream.setTimeout(fixedLimits.answerStallMs, () => stream.close(constants.NGHTTP2_CANCEL));
     try {

@@ -2,7 +2,7 @@
  * The ingest pipeline for exports over every protocol: admission control, reading the body, decoding, storing and
  * metrics. The protocols differ only in how they read the request and write the response.
  */
-import { badRequest, createBugError } from '../../common/errors.ts';
+import { badRequest, createBugError, QuorateError } from '../../common/errors.ts';
 import { type ClientLimits, limits as fixedLimits } from '../../common/limits.ts';
 import type { Signal } from '../../otlp/constants.ts';
 import { type DecodedExport, JsonError } from '../../otlp/json/json-decode.ts';
@@ -26,10 +26,12 @@ import {
   defaultReservationBytes,
 } from './request-body.ts';
 import { RequestBufferPool } from './request-buffer-pool.ts';
+import type { TenantRegistry, TenantUsage } from '../auth/tenant-registry.ts';
+import { consumeQuotas } from '../auth/token-bucket.ts';
 
 export interface IngestPipelineOptions {
   /** On a gateway, `write` resolves with the acknowledgment from a node, which has already counted the spans. */
-  readonly store: Pick<TraceService, 'admissionError'> & {
+  readonly store: Pick<TraceService, 'getAdmissionError'> & {
     readonly write: (request: Uint8Array, principal: ExportingClient) => Promise<WriteResult | Acknowledgement>;
     /** Absent or null if log records are not accepted. */
     readonly writeLogs?:
@@ -39,6 +41,7 @@ export interface IngestPipelineOptions {
   readonly json: Pick<JsonCodec, 'decode'>;
   readonly limits: ClientLimits;
   readonly metrics: ServerMetrics;
+  readonly tenants: Pick<TenantRegistry, 'admitExport'>;
   readonly warnings: Pick<ClientWarnings, 'warn'>;
 }
 
@@ -109,42 +112,36 @@ export class IngestPipeline {
    * Resolves once all valid spans are stored with the durability of the current mode. Rejects with a `QuorateError`,
    * and does so before reading the body if there is no memory for it.
    */
-  async ingest({
-    signal = 'traces',
-    protocol,
-    encoding,
-    body,
-    client,
-    principal,
-    translate,
-  }: IncomingExport): Promise<Acknowledgement> {
+  async ingest(incoming: IncomingExport): Promise<Acknowledgement> {
+    const { signal = 'traces', protocol, encoding, body, client, principal, translate } = incoming;
     const { store, limits, metrics } = this.#options;
     // Check the size first: an oversized request must get a permanent error even under overload, because a retry cannot
     // succeed.
     if ((body.declaredBytes ?? 0) > limits.requestBytesMax) throw createTooLargeError(limits.requestBytesMax);
-    const { admissionError: rejection } = store;
-    if (rejection !== null) throw rejection;
-    const declaredBytes = body.declaredBytes ?? defaultReservationBytes;
-    const reservation = this.#admission.admit(declaredBytes, principal.quota);
-    if (reservation === null) throw createAdmissionError();
+    const usage = this.#admitTenant(incoming);
+    let reservation: Reservation | null = null;
     try {
-      const { quota } = principal;
-      quota?.consume(declaredBytes);
+      const rejection = store.getAdmissionError(usage?.tenant);
+      if (rejection !== null) throw rejection;
+      const declaredBytes = body.declaredBytes ?? defaultReservationBytes;
+      reservation = this.#admission.admit(declaredBytes, principal.quota, usage?.tenant);
+      if (reservation === null) throw createAdmissionError();
+      const reconcile = consumeQuotas([principal.quota, usage?.quota ?? null], declaredBytes);
       const { bytes, receivedBytes } = await this.#readBody(body, reservation).catch((error: unknown) => {
         // Charge for the bytes decompressed before the failure. Otherwise a client could keep the node busy with
         // decompression bombs.
-        quota?.reconcile({ declaredBytes, inflatedBytes: reservation.bytes });
+        reconcile(reservation?.bytes ?? 0);
         throw error;
       });
-      quota?.reconcile({ declaredBytes, inflatedBytes: bytes.length });
+      reconcile(bytes.length);
       metrics.countReceivedBytes(protocol, { received: receivedBytes, inflated: bytes.length });
       const decoded =
         translate !== undefined
           ? await this.#translate(bytes, reservation, translate)
           : encoding === 'json'
-            ? await this.#decodeJson(bytes, reservation, signal)
+            ? await this.#decodeJson(bytes, reservation, signal, usage?.tenant)
             : { request: bytes, ...noFieldWarnings };
-      if (signal === 'logs') return await this.#storeLogs(decoded, reservation, { client, principal });
+      if (signal === 'logs') return await this.#storeLogs(decoded, reservation, incoming, usage);
       const {
         request,
         hint,
@@ -153,6 +150,7 @@ export class IngestPipeline {
       }: DecodedExport & Partial<TranslatedExport> = decoded;
       const result = await store.write(request, principal);
       metrics.countSpans(0, rejectedInTranslation.countsByReason);
+      if (usage !== null) usage.spans.rejected += rejectedInTranslation.count;
       // This is a gateway. It may still be sending the export to a slower node, so the buffer must not be reused.
       if ('rejectedSpans' in result) {
         // The node received protobuf, so it cannot report misspelled fields in the client's JSON.
@@ -173,6 +171,7 @@ export class IngestPipeline {
       const rejectedCount = result.rejected + rejectedInTranslation.count;
       const firstRejectionMessage = rejectedInTranslation.firstMessage ?? result.firstMessage;
       metrics.countSpans(acceptedCount, countsByReason);
+      countUsage(usage, 'spans', result);
       if (acceptedCount + rejectedCount === 0 && (request.length > 0 || hint !== null || ignoredKey !== null)) {
         const message = formatNoSpansMessage(decoded);
         metrics.countEmptyExport(protocol);
@@ -187,8 +186,21 @@ export class IngestPipeline {
       if (rejectedCount > (countsByReason.get('deleted') ?? 0))
         this.#warnAboutRejectedSpans(client, rejectedCount, message);
       return { mode, rejectedSpans: rejectedCount, message };
+    } catch (error) {
+      if (usage !== null && isShedError(error)) usage.shedExportCount += 1;
+      throw error;
     } finally {
-      reservation.release();
+      reservation?.release();
+    }
+  }
+
+  #admitTenant({ client, principal }: IncomingExport): TenantUsage | null {
+    try {
+      return this.#options.tenants.admitExport(principal.tenant);
+    } catch (error) {
+      // Exporters do not retry this error, and few of them log the reason.
+      this.#warn(client, 'rejected export and dropped its spans: too many tenants', { tenant: principal.tenant });
+      throw error;
     }
   }
 
@@ -196,6 +208,7 @@ export class IngestPipeline {
     decoded: DecodedExport,
     reservation: Reservation,
     { client, principal }: Pick<IncomingExport, 'client' | 'principal'>,
+    usage: TenantUsage | null,
   ): Promise<Acknowledgement> {
     const { store, metrics } = this.#options;
     const { request, hint, ignoredKey } = decoded;
@@ -210,6 +223,7 @@ export class IngestPipeline {
       };
     const { accepted, rejected, unselected, countsByReason, firstMessage, mode, warning = null } = result;
     metrics.countLogRecords(accepted, new Map([...countsByReason, ['not-selected', unselected.count]]));
+    countUsage(usage, 'records', { ...result, rejected: rejected + unselected.count });
     if (accepted + rejected + unselected.count === 0 && (request.length > 0 || isEmptyWithWarnings))
       return { mode, rejectedSpans: 0, message: formatNoRecordsMessage(decoded) };
     const message = joinMessages(firstMessage, hint, unselected.firstMessage, warning);
@@ -246,14 +260,29 @@ export class IngestPipeline {
     return { ...(await translate(bytes)), ...noFieldWarnings };
   }
 
-  async #decodeJson(json: Uint8Array, reservation: Reservation, signal: Signal): Promise<DecodedExport> {
+  async #decodeJson(
+    json: Uint8Array,
+    reservation: Reservation,
+    signal: Signal,
+    tenant?: string,
+  ): Promise<DecodedExport> {
     // The protobuf form is at most as large as the JSON, and usually half as large.
     if (!reservation.grow(Math.ceil(json.length * 1.5))) throw createAdmissionError();
     try {
-      return await this.#options.json.decode(json, this.#options.limits, signal);
+      return await this.#options.json.decode(json, this.#options.limits, signal, tenant);
     } catch (error) {
       if (error instanceof JsonError) throw badRequest(error.message, { field: error.field });
       throw error;
     }
   }
 }
+
+function countUsage(usage: TenantUsage | null, kind: 'spans' | 'records', result: WriteResult): void {
+  if (usage === null) return;
+  usage[kind].accepted += result.accepted;
+  usage[kind].rejected += result.rejected;
+  usage.storedBytes += result.storedBytes;
+}
+
+const isShedError = (error: unknown): boolean =>
+  error instanceof QuorateError && (error.limit === 'admissionBytesMax' || error.limit === 'queueWaitMsMax');

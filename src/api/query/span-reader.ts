@@ -6,7 +6,7 @@ import { limits } from '../../common/limits.ts';
 import { iterateSpans, type DecodedSpan } from '../../otlp/read-trace.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Executor } from '../../platform/executor.ts';
-import type { Semaphore } from '../../platform/semaphore.ts';
+import type { PermitOwner, Semaphore } from '../../platform/semaphore.ts';
 import type { FullTraceReader } from './full-trace-reader.ts';
 import { createLargeLookupSemaphore } from '../../service/lookup.ts';
 
@@ -37,20 +37,22 @@ export class SpanReaderFactory {
     this.#semaphore = createLargeLookupSemaphore(options.clock);
   }
 
-  /** Returns a reader for one response. */
-  open(): TraceSpanReader {
-    return new TraceSpanReader(this.#options, this.#semaphore);
+  /** Returns a reader for one response, whose permit counts against `tenants`. */
+  open(tenants?: PermitOwner): TraceSpanReader {
+    return new TraceSpanReader(this.#options, this.#semaphore, tenants);
   }
 }
 
 export class TraceSpanReader {
   readonly #options: Options;
   readonly #semaphore: Semaphore;
+  readonly #tenants: PermitOwner;
   #releasePermit: (() => void) | null = null;
   #isReleased = false;
 
-  constructor(options: Options, semaphore: Semaphore) {
+  constructor(options: Options, semaphore: Semaphore, tenants: PermitOwner) {
     this.#options = options;
+    this.#tenants = tenants;
     this.#semaphore = semaphore;
   }
 
@@ -87,7 +89,7 @@ export class TraceSpanReader {
   async acquirePermit(): Promise<void> {
     if (this.#releasePermit !== null) return;
     const { clock } = this.#options;
-    this.#releasePermit = await this.#semaphore.acquire(clock.monotonicMs() + limits.readDeadlineMs);
+    this.#releasePermit = await this.#semaphore.acquire(clock.monotonicMs() + limits.readDeadlineMs, this.#tenants);
     // The client disconnected during the wait.
     if (this.#isReleased) this.#releasePermit();
   }

@@ -47,7 +47,7 @@ export async function turnRoutes(
     // Fetch one extra trace to determine whether there is a next page.
     const search = { ...baseRequest, limit: Math.min(offset + maxTurnsPerPage + 1, limits.searchResultsMax) };
     const { traces, isTruncated, ...freshness } = await findOrderedTraces('oldest', search, reads, query.consistency);
-    const reader = readerFactory.open();
+    const reader = readerFactory.open(principal.tenants);
     // Acquire the permit now: once the response has started, a timeout could only abort the connection.
     await reader.acquirePermit();
     void reply.headers(buildFreshnessHeaders(store.id, freshness));

@@ -79,7 +79,14 @@ function createApiOptions(
       'Redactions applied before spans were stored, by type: attributes removed, attributes hashed or card numbers masked.',
       () => redactor.counts,
     );
-  const ingestPipeline = new IngestPipeline({ store, json, limits: config.limits, metrics, warnings });
+  const ingestPipeline = new IngestPipeline({
+    store,
+    json,
+    limits: config.limits,
+    metrics,
+    tenants: auth.tenants,
+    warnings,
+  });
   const write =
     config.selfTraces === null || config.selfTraces === 'self'
       ? (request: Uint8Array) => store.write(request)

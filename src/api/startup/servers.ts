@@ -32,6 +32,7 @@ export function createServerOptions(config: ServerConfig, { auth, random, ...dep
       auth.authorizer ?? (config.trustsTenantHeader === true ? tenantHeaderAuthorizer : allowAllAuthorizer),
       { mode, warnings: deps.warnings },
     ),
+    tenants: auth.tenants,
     signInRoutes: auth.signInRoutes,
     limits: config.limits,
     corsOrigins: config.corsOrigins,

@@ -12,7 +12,7 @@ import { listSkippedFiles } from '../../common/archive-faults.ts';
 import { type ErrorCode, errorCodes, toError, isErrorCode, QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { Clock } from '../../platform/clock.ts';
-import type { Semaphore } from '../../platform/semaphore.ts';
+import type { PermitOwner, Semaphore } from '../../platform/semaphore.ts';
 import { asIndex, asNodeId, type Mode, type NodeId } from '../../raft/types.ts';
 import type { Consistency, Freshness } from '../../service/consistency.ts';
 
@@ -33,6 +33,8 @@ export interface ReadTarget {
 export interface ClientContext {
   /** The client's credentials, which each cell checks. */
   readonly headers: Readonly<Record<string, string>>;
+  /** The tenants whose share of the gateway's semaphores the request uses. */
+  readonly permitOwner?: PermitOwner;
   /** Whether the response may omit unavailable cells. */
   readonly isPartialAllowed: boolean;
   /** The names of the cells that were omitted. */
@@ -239,10 +241,14 @@ export class CellFanOut {
     }
   }
 
+  get permitOwner(): PermitOwner {
+    return this.#client?.permitOwner;
+  }
+
   /** Waits for a permit to read a large response. Meanwhile, backpressure keeps the rest of `body` on the node. */
   async #acquirePermit(body: Readable): Promise<void> {
     const { clock, largeLookupSemaphore } = this.#options;
-    this.#permit ??= largeLookupSemaphore.acquire(clock.monotonicMs() + limits.readDeadlineMs);
+    this.#permit ??= largeLookupSemaphore.acquire(clock.monotonicMs() + limits.readDeadlineMs, this.permitOwner);
     try {
       await this.#permit;
     } catch (error) {

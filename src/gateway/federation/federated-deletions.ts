@@ -96,6 +96,7 @@ export function createFederatedDeletions({
     const headers = getUpstreamCredentials(client, token);
     const context = {
       headers,
+      permitOwner: client.tenants,
       isPartialAllowed: false,
       missingCells: new Set<string>(),
       hasSentHeaders: false,

@@ -65,13 +65,14 @@ export async function federatedRoutes(server: FastifyInstance, options: Federate
 }
 
 function createClientContext(
-  { query }: FastifyRequest,
+  { query, principal }: FastifyRequest,
   reply: FastifyReply,
   headers: Readonly<Record<string, string>>,
 ): ClientContext {
   const { consistency, archive } = query as { readonly consistency?: unknown; readonly archive?: unknown };
   return {
     headers,
+    permitOwner: principal.tenants,
     isPartialAllowed: consistency === 'stale',
     missingCells: new Set(),
     hasSentHeaders: false,

@@ -184,7 +184,7 @@ export class FederatedSearchService implements NodeSearches {
   ): Promise<Result & Freshness> {
     const { clock, searchSemaphore } = this.#options;
     const fanOut = new CellFanOut(this.#options, consistency);
-    const release = await searchSemaphore.acquire(clock.monotonicMs() + limits.readDeadlineMs);
+    const release = await searchSemaphore.acquire(clock.monotonicMs() + limits.readDeadlineMs, fanOut.permitOwner);
     // Raise the time budget. Each trace costs a request to every cell, so the budget that suffices on a node would
     // often yield an empty sample.
     const budgetMs = Math.max(workMs, limits.searchStreamMs);
@@ -214,7 +214,7 @@ export class FederatedSearchService implements NodeSearches {
       skippedFiles: new Map(),
     };
     const time = continuation?.time ?? request.time;
-    const release = await searchSemaphore.acquire(clock.monotonicMs() + limits.readDeadlineMs);
+    const release = await searchSemaphore.acquire(clock.monotonicMs() + limits.readDeadlineMs, fanOut.permitOwner);
     try {
       const results = search(
         { traces: request.query.traces, time, limit: request.limit, after: continuation?.position ?? null },

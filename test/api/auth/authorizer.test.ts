@@ -54,6 +54,7 @@ beforeAll(async () => {
   const audit = new AuditLog({ clock, logger });
   const deps = {
     authorizer: denyAllAuthorizer,
+    tenants: { countQuery: () => undefined },
     audit,
     metrics: new ServerMetrics(),
     limits,

@@ -54,6 +54,43 @@ test('keeps half of the budget for other clients, but lets a single large reques
   expect(admission.admit(50, greedyClient)).not.toBeNull();
 });
 
+describe('tenants', () => {
+  const budget = 1_600;
+  /** Reserves small requests until one is rejected, and returns their total. */
+  const flood = (admission: AdmissionController, tenant: string, getClient: () => object | null): number => {
+    let bytes = 0;
+    while (admission.admit(10, getClient(), tenant) !== null) bytes += 10;
+    return bytes;
+  };
+
+  test.each([
+    ['many clients', () => ({})],
+    ['clients without a name', () => null],
+  ])('a tenant with %s reserves at most as much as it leaves free', (_, getClient) => {
+    const admission = new AdmissionController(budget);
+    expect(['a', 'b', 'c'].map((tenant) => flood(admission, tenant, getClient))).toEqual([800, 400, 200]);
+    expect(admission.admit(200, getClient(), 'quiet')).not.toBeNull();
+  });
+
+  test('a client is limited within each tenant, so that it blocks neither other clients nor its other tenants', () => {
+    const admission = new AdmissionController(budget);
+    const proxy = {};
+    expect(['a', 'b'].map((tenant) => flood(admission, tenant, () => proxy))).toEqual([400, 400]);
+    expect(admission.admit(200, {}, 'a')).not.toBeNull();
+  });
+
+  test('a request that takes the whole budget leaves a bounded headroom to other tenants', () => {
+    const admission = new AdmissionController(budget);
+    const largest = admission.admit(budget, null, 'a');
+    expect(['a', 'b', 'c', 'd', 'e', 'f'].map((tenant) => flood(admission, tenant, () => null))).toEqual([
+      0, 100, 100, 100, 100, 0,
+    ]);
+    expect(largest?.grow(budget)).toBe(true);
+    largest?.release();
+    expect(admission.reservedBytes).toBe(400);
+  });
+});
+
 describe('memory for a request body', () => {
   const KiB = 1024;
   const recordReservations = async (chunks: readonly Uint8Array[], options: ReadOptions = {}): Promise<number[]> => {

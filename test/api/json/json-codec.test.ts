@@ -36,6 +36,7 @@ afterEach(async () => {
 /** A clock whose timers fire only when the test calls `fire`. */
 const fakeClock = {
   timers: new Set<() => void>(),
+  monotonicMs: () => 0,
   after(_delayMs: number, fire: () => void): () => void {
     this.timers.add(fire);
     return () => this.timers.delete(fire);
@@ -328,4 +329,14 @@ describe('a streamed HTTP response', () => {
     response.destroy();
     await eventually('the release', async () => released() === 1);
   });
+});
+
+test("a tenant's export is decoded ahead of another tenant's backlog", async () => {
+  const codec = createCodec();
+  const json = Buffer.from(tracesToJson(small).padEnd(limits.jsonInlineBytesMax));
+  const order: string[] = [];
+  const decode = async (tenant: string): Promise<unknown> =>
+    codec.decode(new Uint8Array(json), limits, 'traces', tenant).then(() => order.push(tenant));
+  await Promise.all(['busy', 'busy', 'busy', 'busy', 'busy', 'quiet'].map(decode));
+  expect(order).toEqual(['busy', 'busy', 'quiet', 'busy', 'busy', 'busy']);
 });

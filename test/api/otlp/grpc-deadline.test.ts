@@ -13,6 +13,7 @@ import { limits } from '../../../src/common/limits.ts';
 import { silentLogger as logger } from '../../../src/common/logger.ts';
 import { realClock as clock } from '../../../src/platform/real/clock.ts';
 import type { TraceReadApi } from '../../../src/service/trace-store.ts';
+import { TenantRegistry } from '../../../src/api/auth/tenant-registry.ts';
 
 const unconfirmed = new QuorateError('unavailable', 'no majority: sending it again is safe');
 const exportPath = '/opentelemetry.proto.collector.trace.v1.TraceService/Export';
@@ -28,12 +29,14 @@ const stalledReads = {
 beforeAll(async () => {
   const metrics = new ServerMetrics();
   // A store whose writes never complete.
-  const store = { admissionError: null, write: () => new Promise<never>(() => undefined) };
+  const store = { getAdmissionError: () => null, write: () => new Promise<never>(() => undefined) };
   const json = { decode: () => Promise.reject(new Error('no JSON here')) };
   const warnings = new ClientWarnings({ clock, logger });
-  ingestPipeline = new IngestPipeline({ store, json, limits, metrics, warnings });
+  const tenants = new TenantRegistry({ clock, metrics });
+  ingestPipeline = new IngestPipeline({ store, json, limits, metrics, tenants, warnings });
   grpc = createGrpcServer({
     authorizer: allowAllAuthorizer,
+    tenants,
     audit: new AuditLog({ clock, logger }),
     tls: null,
     store: { ready: true, unconfirmedWriteError: unconfirmed, getScopedReadApi: () => stalledReads },

@@ -18,12 +18,13 @@ function setUp({ admissionError = null }: { admissionError?: QuorateError | null
   const warnings: unknown[][] = [];
   const metrics = new ServerMetrics();
   const ingestPipeline = new IngestPipeline({
+    tenants: { admitExport: () => null },
     store: {
-      admissionError,
+      getAdmissionError: () => admissionError,
       write: async (request) => {
         written.push(request);
         const { spanCount, rejected } = walkTestExport(request);
-        return { accepted: spanCount, rejected: rejected.count, mode: 'cp', ...rejected };
+        return { accepted: spanCount, rejected: rejected.count, storedBytes: 0, mode: 'cp', ...rejected };
       },
     },
     json: { decode: async (text, decodeLimits) => decodeJsonExport(text, decodeLimits) },
@@ -151,8 +152,9 @@ test('logs rejected spans with their sender, because many exporters do not repor
 test('does not reuse a buffer that a gateway may still be sending after the acknowledgment', async () => {
   const forwarded: Uint8Array[] = [];
   const ingestPipeline = new IngestPipeline({
+    tenants: { admitExport: () => null },
     store: {
-      admissionError: null,
+      getAdmissionError: () => null,
       write: async (bytes) => {
         forwarded.push(bytes);
         return { mode: 'cp', rejectedSpans: 0, message: '' };

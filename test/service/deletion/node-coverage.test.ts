@@ -175,7 +175,7 @@ test('a lagging node does not acknowledge a span of a deleted trace, and rejects
   isolate(fixture, lagging);
   await deleteTrace(fixture, leader);
   cluster.network.heal();
-  await cluster.runUntil(() => lagging.runningStore.admissionError === null);
+  await cluster.runUntil(() => lagging.runningStore.getAdmissionError() === null);
   expect(lagging.runningStore.deletions.completedDeletions).toEqual([]);
   const writes = [1, 2].map((trace) => lagging.runningStore.write(createSingleSpanExport(trace)));
   expect(await cluster.scheduler.complete(Promise.allSettled(writes))).toMatchObject([

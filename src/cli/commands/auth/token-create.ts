@@ -3,6 +3,7 @@ import { createHash, randomBytes } from 'node:crypto';
 import { invalidClientNameMessage, isClientName } from '../../../config/auth-file.ts';
 import { tokenSettings } from '../../../config/command-flags.ts';
 import { defineCommand, CommandError } from '../../command.ts';
+import { parsePermissions } from '../../../config/client-roles.ts';
 
 /** Lets secret scanners recognize a leaked token. */
 const tokenPrefix = 'qrt_';
@@ -15,13 +16,18 @@ export const tokenCreate = defineCommand({
   settings: tokenSettings,
   examples: {
     '$0 token create shop --roles write > shop.token': 'Writes the token to stdout and its config entry to stderr',
+    '$0 token create shop --roles write --tenants production --writes cart,pay':
+      'Creates a token that can write two services of one tenant',
   },
-  run: ({ roles }, argv) => {
+  run: ({ roles, tenants, writes }, argv) => {
     const name = String(argv['name']);
     if (!isClientName(name))
       throw new CommandError(`invalid client name ${JSON.stringify(name)}: it ${invalidClientNameMessage}`);
+    const permissions = { roles, ...(tenants && { tenants }), ...(writes && { writes }) };
+    // Reject an entry that would make the whole file invalid.
+    parsePermissions(permissions, 'the entry');
     const token = tokenPrefix + randomBytes(tokenSizeBytes).toString('base64url');
-    const entry = { name, sha256: createHash('sha256').update(token).digest('hex'), roles };
+    const entry = { name, sha256: createHash('sha256').update(token).digest('hex'), ...permissions };
     process.stderr.write(`Add this entry to "tokens" in the --auth file:\n${JSON.stringify(entry)}\n`);
     if (process.stdout.isTTY) process.stderr.write('Token (it cannot be shown again):\n');
     process.stdout.write(`${token}\n`);

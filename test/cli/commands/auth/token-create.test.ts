@@ -33,6 +33,20 @@ test('the entry for --auth contains the hash, not the token', async () => {
   expect(stderr).toMatch(/\}\n$/);
 });
 
+test('the entry lists the tenants and the writable services', async () => {
+  const flags = ['--roles', 'write', '--tenants', 'prod,staging', '--writes', 'cart,pay'];
+  const { stderr } = await runCli(['token', 'create', 'shop', ...flags]);
+  expect(stderr).toContain('"roles":["write"],"tenants":["prod","staging"],"writes":["cart","pay"]}');
+});
+
+test.each([
+  [['--roles', 'read', '--tenants', 'a|b'], 'not a valid list of tenants'],
+  [['--roles', 'read', '--writes', 'cart'], 'requires the write role'],
+])('creates no token for the invalid flags %j', async (flags, message) => {
+  const { code, stdout, stderr } = await runCli(['token', 'create', 'shop', ...flags]);
+  expect([code, stdout, stderr]).toEqual([1, '', expect.stringContaining(message)]);
+});
+
 test('a mode switch reports the roles that it requires', async () => {
   const admin = join(directory, 'switch.token');
   writeFileSync(admin, deriveTestToken('switch'));

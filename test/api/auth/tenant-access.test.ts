@@ -1,0 +1,112 @@
+/** The tenants and services that the authorizer grants to users with several rules, and to anonymous clients. */
+import { describe, expect, test } from 'vitest';
+import type { Principal } from '../../../src/api/auth/authorizer.ts';
+import { FileAuthorizer } from '../../../src/api/auth/file-authorizer.ts';
+import type { UserResolver } from '../../../src/api/auth/users.ts';
+import { ServerMetrics } from '../../../src/api/metrics/server-metrics.ts';
+import type { QuorateError } from '../../../src/common/errors.ts';
+import { parseAuthFile } from '../../../src/config/auth-file.ts';
+import type { GrantedRole } from '../../../src/config/client-roles.ts';
+import { ManualClock } from '../../support/manual-clock.ts';
+
+const people = [
+  { group: 'prod-reader', roles: ['read'], tenants: ['prod'] },
+  { group: 'prod-cart', roles: ['read', 'write'], tenants: ['prod'], services: ['cart'], writes: ['cart'] },
+  { group: 'prod-pay', roles: ['read', 'write'], tenants: ['prod'], services: ['pay'], writes: ['pay'] },
+  { group: 'staging-owner', roles: ['read', 'write', 'admin'], tenants: ['staging'] },
+  { group: 'auditor', roles: ['read'], tenants: ['*'] },
+  { group: 'legacy', roles: ['read', 'admin'] },
+  { group: 'revoked', roles: [] },
+];
+
+/** A token lists the groups of its user, separated by `+`. */
+const userResolver: UserResolver = {
+  readSession: () => null,
+  resolveUser: async (token) => ({
+    name: 'ada',
+    issuer: 'https://issuer.example',
+    isFromFirstIssuer: true,
+    groupsClaim: 'groups',
+    groups: token.split('+'),
+    claims: {},
+    expiresAtMs: Infinity,
+  }),
+};
+
+async function authorize(anonymous: string[], groups: string, role: GrantedRole, header: string): Promise<Principal> {
+  const authorizer = new FileAuthorizer(parseAuthFile(JSON.stringify({ people, anonymous })), {
+    clock: new ManualClock(),
+    warnings: { warn: () => undefined },
+    metrics: new ServerMetrics(),
+    userResolver,
+  });
+  const headers = { 'x-scope-orgid': header, ...(groups !== '' && { authorization: `Bearer ${groups}` }) };
+  return authorizer.authorize({ headers, rawHeaders: [], socket: undefined }, role);
+}
+
+/** Returns the error code, or the selected tenants followed by the services of the role if they are restricted. */
+const describeAccess = (anonymous: string[], groups: string, role: GrantedRole, header: string): Promise<string> =>
+  authorize(anonymous, groups, role, header).then(
+    ({ tenants = [], services, writableServices }) =>
+      [[...tenants].join('|'), ...((role === 'write' ? writableServices : services) ?? [])].join(' '),
+    (error: unknown) => (error as QuorateError).code,
+  );
+
+type Case = [groups: string, role: GrantedRole, header: string, expected: string];
+
+describe('a user who matches several rules', () => {
+  test.each<Case>([
+    ['prod-reader+staging-owner', 'read', '', 'prod|staging'],
+    ['prod-reader+staging-owner', 'write', '', 'staging'],
+    ['prod-reader+staging-owner', 'write', 'prod', 'forbidden'],
+    ['prod-reader+staging-owner', 'admin', '', 'staging'],
+    ['prod-reader+staging-owner', 'admin', 'prod', 'forbidden'],
+    ['prod-reader+staging-owner', 'admin', 'staging|prod', 'forbidden'],
+    ['prod-reader+staging-owner', 'read', 'default', 'forbidden'],
+    ['auditor+staging-owner', 'read', 'prod', 'prod'],
+    ['auditor+staging-owner', 'write', 'prod', 'forbidden'],
+    ['auditor+staging-owner', 'admin', 'prod', 'forbidden'],
+    ['legacy+prod-reader', 'read', '', 'prod|default'],
+    ['legacy+prod-reader', 'admin', 'prod', 'default'],
+    ['prod-cart+staging-owner', 'read', 'prod', 'prod cart'],
+    ['prod-cart+staging-owner', 'read', 'staging', 'staging'],
+    ['prod-cart+staging-owner', 'read', '', 'bad-request'],
+    ['prod-cart+staging-owner', 'write', 'prod', 'prod cart'],
+    ['prod-cart+staging-owner', 'write', 'staging', 'staging'],
+    ['prod-cart+staging-owner', 'write', '', 'bad-request'],
+    ['prod-cart+legacy', 'read', 'prod', 'prod cart'],
+    ['prod-cart+prod-pay', 'read', '', 'prod cart pay'],
+    ['prod-cart+prod-pay', 'write', '', 'prod cart pay'],
+    ['prod-cart+prod-reader', 'read', '', 'prod'],
+    ['prod-cart+prod-reader', 'write', '', 'prod cart'],
+    ['prod-cart+auditor', 'read', 'prod', 'prod'],
+    ['staging-owner+revoked', 'read', 'staging', 'forbidden'],
+  ])('%s with the %s role and the header "%s" gets: %s', async (groups, role, header, expected) => {
+    expect(await describeAccess([], groups, role, header)).toBe(expected);
+  });
+
+  test.each([
+    ['staging-owner', true],
+    ['staging-owner+auditor', true],
+    ['staging-owner+legacy', false],
+  ])('the admin role of %s is limited to its tenants: %s', async (groups, isTenantBound) => {
+    expect(await authorize([], groups, 'admin', '')).toMatchObject({ isTenantBound });
+  });
+});
+
+describe('anonymous roles apply only in the default tenant', () => {
+  test.each<Case>([
+    ['', 'read', '', 'default'],
+    ['', 'read', 'prod', 'default'],
+    ['', 'write', 'prod', 'default'],
+    ['', 'admin', '', 'unauthenticated'],
+    ['unlisted', 'read', 'prod', 'default'],
+    ['prod-reader', 'read', '', 'prod'],
+    ['prod-reader', 'write', 'prod', 'default'],
+    ['auditor', 'write', 'prod', 'default'],
+    ['prod-cart', 'read', 'prod', 'prod cart'],
+    ['staging-owner+revoked', 'read', 'staging', 'default'],
+  ])('"%s" with the %s role and the header "%s" gets: %s', async (groups, role, header, expected) => {
+    expect(await describeAccess(['read', 'write'], groups, role, header)).toBe(expected);
+  });
+});
