@@ -34,16 +34,17 @@ import { compareWithEtcd } from './sections/etcd-comparison.ts';
 import { measureSmallExports } from './sections/small-exports.ts';
 import { measureStorage } from './sections/storage.ts';
 import { isBrowserMissing, measureUi } from './sections/ui.ts';
+import { measureTenants } from './tenants.ts';
 
 const usage = `make bench ROUNDS=5 SECONDS=10 ONLY=load,matrix, or node bench/main.ts with:
   --rounds 5        alternating rounds, Quorate, etcd, Quorate, etcd, of every row
   --seconds 10      length of each phase; of those of the load matrix half of that
   --only PARTS      of ${sections.join(',')}; the default is all
   --spans 2000000   at least so many are stored before anything is looked up or restarted; 10000000 for searches and the archive.
-                    Half of them are deleted. 1000000 for packs
+                    Half of them are deleted. 1000000 for packs, 200000 for tenants
   --parts PARTS     the parts of the packs section to run, of ${packsParts.join(',')}; the default is all
   --recording FILE  a recording for the packs section to store instead of generated spans (see bench/README.md)
-  --baseline DIR    another checkout for the packs section to compare with; the default is this one with packing off
+  --baseline DIR    another checkout for the packs and tenants sections to compare with; the default is this one with packing off
   --kills 10        leaders to kill
   --nodes 3
   --dir DIR         where the data goes (default: the temp directory); must be on the disk to be measured.
@@ -120,6 +121,11 @@ async function measure(testbed: Testbed): Promise<BenchResult> {
   const packs = isSelected('packs') ? await measurePacks(testbed, packsSettings, packsOptions) : undefined;
   if (packs !== undefined && selectedSections.length === 1)
     return { ...conditions, nodes: nodeCount, bytesPerSpan: packs.bytesPerSpan, spansPerBatch, packs };
+  const tenants = isSelected('tenants')
+    ? await measureTenants(testbed, packsSettings.baselineProgram, { ...options, spans: spans ?? 200_000 })
+    : undefined;
+  if (tenants !== undefined && selectedSections.length === 1)
+    return { ...conditions, nodes: nodeCount, bytesPerSpan: tenants.bytesPerSpan, spansPerBatch, tenants };
   const besideArchive = isSelected('beside-archive') ? await measureBesideArchive(testbed, options) : undefined;
   const traceCount = Math.min(limits.deletionTracesMax, Math.ceil(options.spans / 2));
   const deletion = isSelected('deletion') ? await measureDeletion(testbed, traceCount) : undefined;
@@ -140,6 +146,7 @@ async function measure(testbed: Testbed): Promise<BenchResult> {
     besideArchive,
     deletion,
     packs,
+    tenants,
     load: isSelected('load') ? await compareWithEtcd(testbed, quorate, options) : undefined,
     storage: isSelected('storage') ? await measureStorage(quorate, options) : undefined,
     matrix: isSelected('matrix') ? await measureMatrix(quorate, Math.ceil(seconds / 2)) : undefined,

@@ -20,6 +20,7 @@ import { renderModes } from './sections/modes.ts';
 import { peakConcurrencies } from './sections/etcd-comparison.ts';
 import { renderSmallExports } from './sections/small-exports.ts';
 import { renderUi } from './sections/ui.ts';
+import { renderTenants } from './tenants.ts';
 
 export function renderReport(result: BenchResult): string {
   const lines = [...renderConditions(result), '', ...renderBudget(result)];
@@ -38,6 +39,7 @@ export function renderReport(result: BenchResult): string {
   if (result.besideArchive !== undefined) lines.push('', ...renderBesideArchive(result.besideArchive));
   if (result.deletion !== undefined) lines.push('', ...renderDeletion(result.deletion));
   if (result.packs !== undefined) lines.push('', ...renderPacks(result.packs));
+  if (result.tenants !== undefined) lines.push('', ...renderTenants(result.tenants));
   lines.push('', ...renderAnomalies(result));
   return lines.join('\n');
 }

@@ -18,6 +18,7 @@ import type { EtcdComparisonResult } from './sections/etcd-comparison.ts';
 import type { SmallExportsResult } from './sections/small-exports.ts';
 import type { StorageResult } from './sections/storage.ts';
 import type { UiResult } from './sections/ui.ts';
+import type { TenantsResult } from './tenants.ts';
 
 /** The values of `--only`. `lock` measures TLS and authentication overhead, and `door` measures authorization. */
 export const sections = [
@@ -39,6 +40,7 @@ export const sections = [
   'beside-archive',
   'deletion',
   'packs',
+  'tenants',
 ] as const;
 export type Section = (typeof sections)[number];
 
@@ -86,4 +88,5 @@ export interface BenchResult {
   readonly besideArchive?: BesideArchiveResult | undefined;
   readonly deletion?: DeletionResult | undefined;
   readonly packs?: PacksResult | undefined;
+  readonly tenants?: TenantsResult | undefined;
 }

@@ -18,6 +18,8 @@ export interface QuorateTarget {
   /** The base URL of each node's HTTP API, and its gRPC address as `HOST:PORT`. */
   readonly nodes: readonly { readonly http: string; readonly grpc: string }[];
   readonly credentials: Credentials | null;
+  /** If not empty, exports use these tokens in turn, instead of the one in `credentials`. */
+  readonly exportTokens?: readonly string[];
 }
 
 export interface LoadSetup {

@@ -51,15 +51,18 @@ const grpcClientsPerNode = 4;
 export class QuorateSender implements Sender {
   readonly #workload: OtlpWorkload;
   readonly #authorization: Readonly<Record<string, string>>;
+  readonly #exportAuthorizations: readonly Readonly<Record<string, string>>[];
+  #exportCount = 0;
   readonly #clients: readonly HttpClient[];
   /** Indexed by node. */
   readonly #grpcClients: readonly (readonly GrpcClient[])[];
   readonly #fixedMessages = new Map<Format, Message[]>();
 
-  constructor(workload: OtlpWorkload, { nodes, credentials }: QuorateTarget) {
+  constructor(workload: OtlpWorkload, { nodes, credentials, exportTokens = [] }: QuorateTarget) {
     this.#workload = workload;
     if (credentials !== null) setDefaultCACertificates([credentials.caCertificate]);
     this.#authorization = credentials === null ? {} : { authorization: `Bearer ${credentials.token}` };
+    this.#exportAuthorizations = exportTokens.map((token) => ({ authorization: `Bearer ${token}` }));
     this.#clients = nodes.map(({ http }) => new HttpClient(http));
     this.#grpcClients = nodes.map(({ grpc }) => Array.from({ length: grpcClientsPerNode }, () => new GrpcClient(grpc)));
   }
@@ -89,6 +92,9 @@ export class QuorateSender implements Sender {
 
   async send(message: Message, format: Format, connection: number): Promise<{ status: number; body: Buffer }> {
     const node = connection % this.#clients.length;
+    this.#exportCount += 1;
+    const authorization =
+      this.#exportAuthorizations[this.#exportCount % this.#exportAuthorizations.length] ?? this.#authorization;
     if (format === 'grpc') {
       const nodeClients = this.#grpcClients[node] ?? [];
       const grpc = nodeClients[Math.floor(connection / this.#clients.length) % nodeClients.length] as GrpcClient;
@@ -98,7 +104,7 @@ export class QuorateSender implements Sender {
         message: errorMessage,
       } = await grpc.export(message.body, {
         timeoutMs: exportTimeoutMs,
-        headers: this.#authorization,
+        headers: authorization,
       });
       const status = httpStatusByGrpcCode[code];
       if (status === undefined) throw new Error(`gRPC status ${code}: ${errorMessage}`);
@@ -106,7 +112,7 @@ export class QuorateSender implements Sender {
     }
     const client = this.#clients[node] as HttpClient;
     const { body } = message;
-    const headers = { ...message.headers, ...this.#authorization };
+    const headers = { ...message.headers, ...authorization };
     return client.send({ method: 'POST', path: '/v1/traces', headers, body, timeoutMs: exportTimeoutMs });
   }
 
