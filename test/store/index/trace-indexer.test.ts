@@ -311,6 +311,20 @@ describe('log base (invariant X11)', () => {
     expect(log.messages).toEqual([]);
   });
 
+  test("a purge keeps the postings of expired entries, which locate other tenants' traces in the archive", async () => {
+    const log = new TrimmedLog(30);
+    const indexer = await log.open();
+    log.apply(indexer, 30);
+    await log.machine.wait(indexer.maybeFlush());
+    log.base = log.positionAt(20);
+    indexer.trimTo(log.base.index);
+    await log.machine.wait(indexer.maybeFlush());
+    const before = await log.machine.wait(indexer.lookup(fingerprintTrace(2)));
+    expect(before).toContain(19);
+    await log.machine.wait(indexer.purgeTraces([asIndex(19)]));
+    expect(await log.machine.wait(indexer.lookup(fingerprintTrace(2)))).toEqual(before);
+  });
+
   test('a purge skips a window that a trim drops while an earlier window is being rebuilt', async () => {
     const log = new TrimmedLog(30);
     const indexer = await log.open();
