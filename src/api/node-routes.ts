@@ -9,6 +9,7 @@ import { backupRoutes } from './admin/backup-routes.ts';
 import { EventLoopMonitor } from './metrics/loop-delay.ts';
 import { metricsRoutes } from './metrics/metrics-routes.ts';
 import type { ApiOptions, QueryDeps, StatusOptions } from './api-options.ts';
+import { tenantRoutes } from './auth/tenant-routes.ts';
 import { compressResponse } from './http/compression.ts';
 import { deletionRoutes } from './deletion/deletion-routes.ts';
 import { createNodeDeletionBackend } from './deletion/node-deletion-backend.ts';
@@ -55,6 +56,7 @@ export async function registerDataRoutes(server: FastifyInstance, options: Statu
   await registerReadRoutes(server, options);
   await server.register(eventRoutes, options);
   await server.register(tempoRoutes, { ...options, prefix: '/tempo' });
+  await server.register(tenantRoutes, options);
   await server.register(clusterRoutes, options);
   await server.register(archiveRoutes, options);
   await server.register(holdRoutes, options);

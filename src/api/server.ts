@@ -118,7 +118,10 @@ export async function createHttpServer(
       () => describeRequest(request),
       () => {
         originPolicy.checkOrigin(request);
-        return authorizer.authorize(request.raw, role);
+        if (request.routeOptions.config.declaration?.tenantScope !== 'none')
+          return authorizer.authorize(request.raw, role);
+        const { headers, rawHeaders, socket } = request.raw;
+        return authorizer.authorize({ headers, rawHeaders, socket, readsNoSpans: true }, role);
       },
     );
     if (isAudited) audit.logOnClose(request, reply);

@@ -18,3 +18,12 @@ export const invalidTenantNameMessage =
   'must be 1 to 64 letters, digits, dots, dashes or underscores, and must not start with a dot or dash';
 
 export const formatTenantHeader = (tenants: Iterable<string>): string => [...tenants].join('|');
+
+/** The response of `GET /api/v1/tenants`. */
+export interface TenantList {
+  /** The tenants that the client's entries name, without `anyTenant`. */
+  readonly tenants: readonly string[];
+  readonly canSelectAny: boolean;
+  /** The tenants that a read with the same headers covers. Empty if they cannot be read together. */
+  readonly selected: readonly string[];
+}

@@ -6,6 +6,7 @@ import type { IncomingHttpHeaders } from 'node:http';
 import type { Duplex, Readable } from 'node:stream';
 import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest, type RouteOptions } from 'fastify';
 import type { ServerOptions, StatusOptions } from '../api/api-options.ts';
+import { describeTenants } from '../api/auth/tenant-routes.ts';
 import { isUpgrade, proxyWebSocket } from '../api/http/web-sockets.ts';
 import { ServerMetrics } from '../api/metrics/server-metrics.ts';
 import { registerDataRoutes } from '../api/node-routes.ts';
@@ -14,6 +15,7 @@ import type { MemberResponse } from './member.ts';
 import { createDisconnectSignal } from './client-signal.ts';
 import { getUpstreamCredentials } from './credentials.ts';
 import type { Route } from '../api/v1/route.ts';
+import { routes as declaredRoutes } from '../api/v1/routes.ts';
 
 /** Returns the response if the gateway handles the request itself, or null to proxy it. */
 export type RouteOverrides = (request: FastifyRequest, reply: FastifyReply) => Promise<object> | null;
@@ -57,6 +59,12 @@ export async function proxyRoutes(server: FastifyInstance, options: ProxyOptions
   );
   const handler = async (request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply | void> => {
     const { raw, method, body, url, routeOptions } = request;
+    // For a client with only a certificate, a node would list the tenants of the gateway's own token.
+    if (
+      routeOptions.config.declaration === declaredRoutes.listTenants &&
+      request.principal.grantedTenants !== undefined
+    )
+      return reply.send(describeTenants(request.principal));
     const overrideResponse = options.overrides?.(request, reply) ?? null;
     if (overrideResponse !== null) return reply.send(await overrideResponse);
     const headers = { ...stripHeaders(request.headers), ...getUpstreamCredentials(request.principal, options.token) };

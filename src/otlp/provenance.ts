@@ -64,6 +64,21 @@ export const readProvenance = (resource: Resource): Provenance => ({
   writer: readWriter(resource),
 });
 
+/** The fields of `Provenance` that were recorded. The default tenant never is. */
+export interface RecordedProvenance {
+  readonly tenant?: string;
+  readonly writer?: string;
+}
+
+/** `resourceBytes` may also be a whole ResourceSpans message from a node, which starts with the resource's bytes. */
+export function readRecordedProvenance(resourceBytes: Uint8Array): RecordedProvenance {
+  const writer = findValue(resourceBytes, 0, writerTag);
+  const tenant = findValue(resourceBytes, writer?.end ?? 0, tenantTag);
+  const decode = ({ start, end }: { start: number; end: number }): string =>
+    decoder.decode(resourceBytes.subarray(start, end));
+  return { ...(tenant && { tenant: decode(tenant) }), ...(writer && { writer: decode(writer) }) };
+}
+
 /** Returns the part of a resource that belongs to the identity of its spans (rule C4). */
 export function withoutWriter(resourceBytes: Uint8Array): Uint8Array {
   const end = findWriterEnd(resourceBytes);

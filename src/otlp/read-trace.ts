@@ -2,6 +2,7 @@
  * Decodes stored traces into plain objects, for code that handles individual spans: compatibility APIs, the CLI and
  * tests.
  */
+import { readRecordedProvenance, type RecordedProvenance } from './provenance.ts';
 import { keyValue, resourceSpans, scopeSpans, span } from './schema.ts';
 import { makeMessageTag, iterateNestedMessages, readObject, type JsonObject, type JsonValue } from './read-object.ts';
 import { WireReader } from './wire.ts';
@@ -20,7 +21,7 @@ export type AttributeValue =
 /** In the order that the client sent. A key can occur twice, although OTLP forbids it. */
 export type Attributes = readonly (readonly [key: string, value: AttributeValue])[];
 
-export interface DecodedResource {
+export interface DecodedResource extends RecordedProvenance {
   /** `service.name`, or '' if the resource has none. */
   readonly serviceName: string;
   readonly attributes: Attributes;
@@ -81,7 +82,10 @@ export const decodeTrace = (traces: Uint8Array): DecodedSpan[] => [...iterateSpa
 /** Like `decodeTrace`, but decodes lazily, because a trace can have 100,000 spans. */
 export function* iterateSpans(traces: Uint8Array): Generator<DecodedSpan, void, void> {
   for (const resourceReader of iterateNestedMessages(new WireReader(traces), makeMessageTag(1))) {
-    const resource = toResource(readObject(resourceSpans, cloneReader(resourceReader), makeMessageTag(2)));
+    const resource = toResource(
+      readObject(resourceSpans, cloneReader(resourceReader), makeMessageTag(2)),
+      traces.subarray(resourceReader.offset, resourceReader.end),
+    );
     for (const scopeReader of iterateNestedMessages(resourceReader, makeMessageTag(2))) {
       const scope = toScope(readObject(scopeSpans, cloneReader(scopeReader), makeMessageTag(2)));
       for (const spanReader of iterateNestedMessages(scopeReader, makeMessageTag(2)))
@@ -99,7 +103,7 @@ export function decodeResourceAndScope({
   readonly scopeBytes: Uint8Array;
 }): Pick<DecodedSpan, 'resource' | 'scope'> {
   return {
-    resource: toResource(readObject(resourceSpans, new WireReader(resourceBytes))),
+    resource: toResource(readObject(resourceSpans, new WireReader(resourceBytes)), resourceBytes),
     scope: toScope(readObject(scopeSpans, new WireReader(scopeBytes))),
   };
 }
@@ -122,13 +126,14 @@ function cloneReader({ bytes, offset, end }: WireReader): WireReader {
   return new WireReader(bytes, offset, end);
 }
 
-function toResource(json: JsonObject): DecodedResource {
+function toResource(json: JsonObject, resourceBytes: Uint8Array): DecodedResource {
   const attributes = getAttributes(getObject(json, 'resource'));
   const serviceName = attributes.findLast(([key]) => key === 'service.name')?.[1];
   return {
     serviceName: typeof serviceName === 'string' ? serviceName : '',
     attributes,
     schemaUrl: getString(json, 'schemaUrl'),
+    ...readRecordedProvenance(resourceBytes),
   };
 }
 

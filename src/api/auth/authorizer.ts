@@ -35,6 +35,8 @@ export interface RequestMetadata {
   readonly rawHeaders: readonly string[];
   /** Undefined if a gRPC client has already disconnected. */
   readonly socket: Socket | undefined;
+  /** Set for routes whose `tenantScope` is `none`. */
+  readonly readsNoSpans?: true;
 }
 
 /** Marks a request that comes from a gateway. */

@@ -44,7 +44,14 @@ export function selectTenants(
     grantedTenants,
     isTenantBound: !hasAnyTenant && lists.length > 0 && !lists.includes(undefined),
   };
-  if (role !== 'write') return { ...selection, services: findReadableServices(grants, tenants) };
+  if (role !== 'write') {
+    const [services = null, ...others] = Array.from(tenants, (tenant) => findServices(grants, 'read', tenant));
+    if (others.every((other) => isSameSet(other, services))) return { ...selection, services };
+    if (request.readsNoSpans === true) return { ...selection, tenants: new Set(), services: new Set() };
+    throw badRequest(
+      'this client may read different services in each of the selected tenants: select one in the X-Scope-OrgID header',
+    );
+  }
   const tenant = requireOneTenant(selection);
   return { ...selection, tenant, writableServices: findServices(grants, 'write', tenant) ?? undefined };
 }
@@ -62,14 +69,6 @@ export function findServices(grants: readonly Permissions[], role: 'read' | 'wri
     .filter(({ roles, tenants = defaultTenants }) => roles.has(role) && (tenants.has(tenant) || tenants.has(anyTenant)))
     .map(({ services, writableServices = null }) => (role === 'read' ? services : writableServices));
   return sets.length === 0 || sets.includes(null) ? null : unionOf(sets.filter((set) => set !== null));
-}
-
-function findReadableServices(grants: readonly Permissions[], tenants: ReadonlySet<string>): ServiceSet {
-  const [first = null, ...others] = Array.from(tenants, (tenant) => findServices(grants, 'read', tenant));
-  if (others.every((services) => isSameSet(services, first))) return first;
-  throw badRequest(
-    'this client may read different services in each of the selected tenants: select one in the X-Scope-OrgID header',
-  );
 }
 
 /** Returns null if the header is absent or empty. */

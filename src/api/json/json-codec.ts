@@ -9,7 +9,7 @@ import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
 import type { Signal } from '../../otlp/constants.ts';
 import { type DecodedExport, decodeJsonExport } from '../../otlp/json/json-decode.ts';
-import { streamTracesJson, concatChunks } from '../../otlp/json/json-encode.ts';
+import { type JsonEncodeOptions, streamTracesJson, concatChunks } from '../../otlp/json/json-encode.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Executor } from '../../platform/executor.ts';
 import type { DecodeLimits } from './json-messages.ts';
@@ -49,9 +49,10 @@ export class JsonCodec {
    * Encodes TracesData as OTLP JSON. Returns a string, or for a large input, UTF-8 chunks that are produced on demand.
    * Ending the iteration early cancels the work. `traces` must not be used afterward.
    */
-  async encode(traces: Uint8Array): Promise<string | AsyncIterable<Uint8Array>> {
-    if (traces.length < limits.jsonInlineBytesMax) return this.#executor.run(concatChunks(streamTracesJson(traces)));
-    return this.#encoder.getOrStart().encode(traces);
+  async encode(traces: Uint8Array, options: JsonEncodeOptions = {}): Promise<string | AsyncIterable<Uint8Array>> {
+    if (traces.length < limits.jsonInlineBytesMax)
+      return this.#executor.run(concatChunks(streamTracesJson(traces, options)));
+    return this.#encoder.getOrStart().encode(traces, options);
   }
 
   /**

@@ -1,6 +1,7 @@
 /** Messages between the main thread and a JSON worker. Every request with a `requestId` gets exactly one response. */
 import type { Signal } from '../../otlp/constants.ts';
 import type { DecodedExport } from '../../otlp/json/json-decode.ts';
+import type { JsonEncodeOptions } from '../../otlp/json/json-encode.ts';
 
 /** Limits on the content of a JSON export. */
 export interface DecodeLimits {
@@ -13,7 +14,13 @@ export interface WorkerData {
 
 export type JsonWorkerRequest =
   /** Starts encoding a stream, and requests its first chunk. */
-  | { readonly kind: 'encode'; readonly requestId: number; readonly streamId: number; readonly traces: Uint8Array }
+  | {
+      readonly kind: 'encode';
+      readonly requestId: number;
+      readonly streamId: number;
+      readonly traces: Uint8Array;
+      readonly options: JsonEncodeOptions;
+    }
   | { readonly kind: 'more'; readonly requestId: number; readonly streamId: number }
   /** Discards the rest of a stream. */
   | { readonly kind: 'cancel'; readonly streamId: number }

@@ -16,6 +16,7 @@ import {
   type JsonWorkerRequest,
   type WorkerData,
 } from './json-messages.ts';
+import type { JsonEncodeOptions } from '../../otlp/json/json-encode.ts';
 
 export interface JsonThreadOptions {
   readonly nice?: number;
@@ -61,12 +62,12 @@ export class JsonThread {
    * Encodes TracesData as JSON, in chunks of UTF-8. The worker prepares the next chunk while the caller consumes the
    * current one. `traces` is transferred, and must not be used afterward.
    */
-  async *encode(traces: Uint8Array): AsyncGenerator<Uint8Array, void, void> {
+  async *encode(traces: Uint8Array, options: JsonEncodeOptions = {}): AsyncGenerator<Uint8Array, void, void> {
     this.#lastStreamId += 1;
     const streamId = this.#lastStreamId;
     const bytes = toTransferable(traces);
     let nextChunk = this.#requestChunk(
-      (requestId) => ({ kind: 'encode', requestId, streamId, traces: bytes }),
+      (requestId) => ({ kind: 'encode', requestId, streamId, traces: bytes, options }),
       [bytes.buffer],
     );
     this.#activeStreamCount += 1;

@@ -60,8 +60,8 @@ function handleRequest(message: Exclude<JsonWorkerRequest, { kind: 'cancel' }>):
     return;
   }
   if (message.kind === 'encode') {
-    const { streamId, traces } = message;
-    streams.set(streamId, { pieces: streamTracesJson(traces), traces });
+    const { streamId, traces, options } = message;
+    streams.set(streamId, { pieces: streamTracesJson(traces, options), traces });
   }
   const chunk = encodeNextChunk(message.streamId);
   post({ kind: 'chunk', requestId, chunk }, [chunk.bytes.buffer as ArrayBuffer]);

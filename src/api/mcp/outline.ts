@@ -111,7 +111,13 @@ export function formatOutline(spans: readonly DecodedSpan[], rootId = ''): strin
     lines.push(indent + formatRow(row, traceStartNs, selfTimesNs.get(row.span) ?? 0n, rootId));
     if (detailedSpans.has(row.span)) {
       const attributeLines = isPlaceholder(row.span) ? [] : formatAttributes(row.span.attributes, maxAttributesInTree);
-      lines.push(...[...attributeLines, ...formatRecords(row.span)].map((line) => indent + line));
+      lines.push(
+        ...[
+          ...formatProvenance(row.span).map((line) => `  ${line}`),
+          ...attributeLines,
+          ...formatRecords(row.span),
+        ].map((line) => indent + line),
+      );
     }
     stack.push(row);
   }
@@ -245,6 +251,7 @@ export function formatSpanDetails(span: DecodedSpan): string {
       ? `${formatPlaceholder(span)} [${span.spanId}]`
       : `${formatOperation(span)} [${span.spanId}], kind ${kindNames[span.kind] ?? span.kind}, ${formatDuration(computeDurationNs(span))}`,
     ...(hasFailed(span) ? [`FAILED: ${toSingleLine(describeFailure(span))}`] : []),
+    ...formatProvenance(span),
     ...(isPlaceholder(span) ? [] : formatSection('Attributes', formatAttributes(attributes))),
     ...events
       .slice(0, maxEvents)
@@ -259,6 +266,13 @@ export function formatSpanDetails(span: DecodedSpan): string {
     ...formatSection(`Resource`, formatAttributes(resource.attributes)),
     ...(scope.name === '' ? [] : [`Instrumented by ${toSingleLine(`${scope.name} ${scope.version}`.trim())}`]),
   ].join('\n');
+}
+
+/** Returns a line such as `Written by "shop" in tenant "prod"`, or none if the node recorded neither. */
+function formatProvenance({ resource: { tenant, writer } }: DecodedSpan): string[] {
+  const author = writer === undefined ? '' : ` by ${quoteName(writer)}`;
+  const location = tenant === undefined ? '' : ` in tenant ${quoteName(tenant)}`;
+  return author + location === '' ? [] : [`Written${author}${location}`];
 }
 
 const formatSection = (title: string, lines: readonly string[]): string[] =>

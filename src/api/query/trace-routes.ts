@@ -96,7 +96,7 @@ export async function traceRoutes(
           ? `trace ${traceId} not found: the ID may be wrong, or the trace may have expired or been deleted`
           : `trace ${traceId} not found on this node: check the ID or try another node; the trace may also have expired`,
       );
-    const body = isJson ? await json.encode(trace) : trace;
+    const body = isJson ? await json.encode(trace, { includesProvenance: true }) : trace;
     void reply.type(isJson ? 'application/json' : protobufContentType);
     return typeof body === 'string' || body instanceof Uint8Array ? reply.send(body) : sendStream(reply, body);
   });
@@ -107,7 +107,7 @@ export async function traceRoutes(
     const logs = await executor.run(restoreLogs(trace ?? new Uint8Array(0)));
     if (prefersProtobuf(lookup.request.headers.accept)) return reply.type(protobufContentType).send(logs);
     void reply.type('application/json');
-    return sendStream(reply, json.toChunks(streamLogsJson(logs)));
+    return sendStream(reply, json.toChunks(streamLogsJson(logs, { includesProvenance: true })));
   });
 }
 

@@ -357,6 +357,14 @@ export const adminRoutes = {
     query: { consistency: ignoredField },
     response: { description: 'The deletion.', json: 'deletion' },
   },
+  listTenants: {
+    ...statusDefaults,
+    path: '/api/v1/tenants',
+    summary: 'List the tenants that the client may read',
+    tenantScope: 'none',
+    query: { cell, consistency: ignoredField },
+    response: { description: 'The tenants of the client.', json: 'tenantList' },
+  },
   getDeletionPermission: {
     ...statusDefaults,
     path: '/api/v1/deletions/allowed',

@@ -1,8 +1,16 @@
 /** Builds the OpenAPI 3.1 document of /api/v1 from the route declarations. */
 import { z } from 'zod';
 import { type ErrorCode, errorCodes } from '../../common/errors.ts';
+import { maxTenants } from '../../common/tenants.ts';
 import { version } from '../../common/version.ts';
-import type { RouteFields, RequestBody, Route, RouteResponse, SchemaName } from './route.ts';
+import {
+  getTenantScope,
+  type RouteFields,
+  type RequestBody,
+  type Route,
+  type RouteResponse,
+  type SchemaName,
+} from './route.ts';
 import { routes } from './routes.ts';
 import * as schemas from './schemas/index.ts';
 
@@ -40,7 +48,11 @@ const tags = [
     paths: /\/cluster\/(archive|holds|checkpoint|proofs)/,
     description: 'The archive, legal holds and proofs.',
   },
-  { name: 'Cluster', paths: /\/(cluster|log|openapi)/, description: 'Status, membership, backups and metadata.' },
+  {
+    name: 'Cluster',
+    paths: /\/(cluster|log|openapi|tenants)/,
+    description: 'Status, membership, backups and metadata.',
+  },
   { name: 'Deletions', paths: /\/deletions/, description: 'Permanent deletion of traces.' },
   { name: 'Agents', paths: /\/(turns|usage|prices)/, description: 'Conversations, token usage and cost of AI agents.' },
   { name: 'Events', paths: /\/(events|tail)/, description: 'Streams of new spans.' },
@@ -61,6 +73,20 @@ const securitySchemes = {
   },
 };
 
+const clusterScopeNote = ' It covers all tenants, so clients that are restricted to specific tenants are rejected.';
+const ignoredTenantNote = 'Ignored on a cluster without tenants, and for clients whose entry has no `tenants`.';
+const tenantHeaderParameter = { name: 'X-Scope-OrgID', in: 'header', required: false, schema: { type: 'string' } };
+const tenantParameters = {
+  Tenant: {
+    ...tenantHeaderParameter,
+    description: `The tenant to act on. Required if the client has several. ${ignoredTenantNote}`,
+  },
+  Tenants: {
+    ...tenantHeaderParameter,
+    description: `The tenants to read, up to ${maxTenants}, separated by \`|\`. The default is all tenants of the client, or \`default\` for a client with \`*\`. ${ignoredTenantNote}`,
+  },
+};
+
 export function buildOpenApiDocument(): object {
   const paths: Record<string, Record<string, object>> = {};
   for (const [operationId, route] of Object.entries<Route>(routes)) {
@@ -78,7 +104,12 @@ export function buildOpenApiDocument(): object {
     servers: [{ url: '/', description: 'The node or gateway that serves this document, on port 4318 by default.' }],
     tags: tags.map(({ name, description }) => ({ name, description })),
     paths,
-    components: { schemas: buildResponseSchemas(), responses: buildErrorResponses(), securitySchemes },
+    components: {
+      schemas: buildResponseSchemas(),
+      parameters: tenantParameters,
+      responses: buildErrorResponses(),
+      securitySchemes,
+    },
   };
 }
 
@@ -88,14 +119,23 @@ function buildOperation(operationId: string, route: Route): object {
   return {
     operationId,
     summary,
-    description: `With \`--auth\`, this requires the role \`${role}\`${scope}.`,
+    description: `With \`--auth\`, this requires the role \`${role}\`${scope}.${getTenantScope(route) === 'cluster' ? clusterScopeNote : ''}`,
     tags: [tags.find(({ paths }) => paths.test(path))?.name],
     // The empty requirement stands for a server without `--auth`, or one that grants the role to anonymous clients.
     security: [...Object.keys(securitySchemes).map((scheme) => ({ [scheme]: [role] })), {}],
-    parameters: [...buildParameters(params, 'path'), ...buildParameters(query, 'query')],
+    parameters: [
+      ...buildParameters(params, 'path'),
+      ...buildParameters(query, 'query'),
+      ...buildTenantParameters(route),
+    ],
     ...(body !== undefined && { requestBody: buildRequestBody(body) }),
     responses: { 200: buildResponse(response), ...errorReferences },
   };
+}
+
+function buildTenantParameters(route: Route): object[] {
+  const scope = getTenantScope(route);
+  return scope === 'cluster' ? [] : [{ $ref: `#/components/parameters/${scope === 'one' ? 'Tenant' : 'Tenants'}` }];
 }
 
 const isRequired = (schema: z.ZodType): boolean => !schema.safeParse(undefined).success;

@@ -67,9 +67,10 @@ export interface Route {
    * What the route acts on. The default is `selected` for the `read` role, and `cluster` for the `admin` role.
    * - `selected`: the tenants that the request selects, or no spans at all.
    * - `one`: a single tenant.
+   * - `none`: no spans, so the route also serves clients that must select a tenant before they can read.
    * - `cluster`: all tenants, so clients that are limited to some tenants are rejected.
    */
-  readonly tenantScope?: 'selected' | 'one' | 'cluster';
+  readonly tenantScope?: 'selected' | 'one' | 'none' | 'cluster';
   /**
    * How a gateway with several cells serves the route:
    * - `merge`: it combines the data of all cells.
@@ -137,11 +138,12 @@ export function createRouter(server: FastifyInstance, clock: ApiOptions['clock']
   };
 }
 
+export const getTenantScope = ({ role, tenantScope }: Route): NonNullable<Route['tenantScope']> =>
+  tenantScope ?? (role === 'admin' ? 'cluster' : 'selected');
+
 /** Throws `forbidden` or `bad-request` if the client's tenants or services do not suit the route. */
-export function checkRouteAccess(
-  principal: Principal,
-  { role, requiresAllServices: reason, tenantScope = role === 'admin' ? 'cluster' : 'selected' }: Route,
-): void {
+export function checkRouteAccess(principal: Principal, route: Route): void {
+  const [reason, tenantScope] = [route.requiresAllServices, getTenantScope(route)];
   const { name, services, isTenantBound } = principal;
   if (tenantScope === 'one') requireOneTenant(principal);
   if (tenantScope === 'cluster' && isTenantBound === true)

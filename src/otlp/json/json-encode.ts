@@ -3,9 +3,18 @@
  * 64-bit integers, NaN and the infinities are written as strings.
  */
 import { logRecord } from '../logs/log-schema.ts';
+import { readRecordedProvenance } from '../provenance.ts';
 import { type MessageSchema, resourceSpans, scopeSpans, span } from '../schema.ts';
 import { makeMessageTag, iterateNestedMessages, readObject, type JsonObject } from '../read-object.ts';
 import { WireReader } from '../wire.ts';
+
+export interface JsonEncodeOptions {
+  /**
+   * Adds `quorateTenant` and `quorateWriter` to the resources that have them. OTLP receivers must ignore unknown
+   * fields, but the clients of the Jaeger and Tempo APIs may reject them.
+   */
+  readonly includesProvenance?: boolean;
+}
 
 /** Converts a TracesData message to OTLP JSON. Throws WireError if it is malformed. */
 export function tracesToJson(traces: Uint8Array): string {
@@ -19,15 +28,15 @@ const childTag = makeMessageTag(2);
  * Like `tracesToJson`, but yields one chunk per span. A trace may have 100,000 spans, so the caller must be able to
  * pause, and should not have to hold the whole output in memory.
  */
-export function* streamTracesJson(traces: Uint8Array): Generator<string, void, void> {
-  const encoder = new TracesJsonEncoder();
+export function* streamTracesJson(traces: Uint8Array, options: JsonEncodeOptions = {}): Generator<string, void, void> {
+  const encoder = new TracesJsonEncoder(tracesLayout, options);
   yield* encoder.encode(traces);
   yield encoder.finish();
 }
 
 /** Like `streamTracesJson`, for a LogsData message. */
-export function* streamLogsJson(logs: Uint8Array): Generator<string, void, void> {
-  const encoder = new TracesJsonEncoder(logsLayout);
+export function* streamLogsJson(logs: Uint8Array, options: JsonEncodeOptions = {}): Generator<string, void, void> {
+  const encoder = new TracesJsonEncoder(logsLayout, options);
   yield* encoder.encode(logs);
   yield encoder.finish();
 }
@@ -44,8 +53,10 @@ const logsLayout: SignalLayout = { lists: ['resourceLogs', 'scopeLogs', 'logReco
 export class TracesJsonEncoder {
   readonly #builder = new JsonBuilder();
   readonly #layout: SignalLayout;
+  readonly #includesProvenance: boolean;
 
-  constructor(layout = tracesLayout) {
+  constructor(layout = tracesLayout, { includesProvenance = false }: JsonEncodeOptions = {}) {
+    this.#includesProvenance = includesProvenance;
     this.#layout = layout;
     this.#builder.open({}, layout.lists[0]);
   }
@@ -53,7 +64,11 @@ export class TracesJsonEncoder {
   *encode(traces: Uint8Array): Generator<string, void, void> {
     const [builder, { lists, item }] = [this.#builder, this.#layout];
     for (const resourceReader of iterateNestedMessages(new WireReader(traces), resourceSpansTag)) {
-      builder.open(readObject(resourceSpans, cloneReader(resourceReader), childTag), lists[1]);
+      const resource = readObject(resourceSpans, cloneReader(resourceReader), childTag);
+      builder.open(
+        this.#includesProvenance ? { ...readProvenanceFields(resourceReader), ...resource } : resource,
+        lists[1],
+      );
       for (const scopeReader of iterateNestedMessages(resourceReader, childTag)) {
         builder.open(readObject(scopeSpans, cloneReader(scopeReader), childTag), lists[2]);
         for (const spanReader of iterateNestedMessages(scopeReader, childTag)) {
@@ -71,6 +86,14 @@ export class TracesJsonEncoder {
     this.#builder.close();
     return this.#builder.flush();
   }
+}
+
+function readProvenanceFields({ bytes, offset, end }: WireReader): JsonObject {
+  const { tenant, writer } = readRecordedProvenance(bytes.subarray(offset, end));
+  return {
+    ...(tenant !== undefined && { quorateTenant: tenant }),
+    ...(writer !== undefined && { quorateWriter: writer }),
+  };
 }
 
 /** Concatenates chunks, yielding after each one. */

@@ -115,6 +115,7 @@ test('every route and gRPC method declares the expected role', () => {
     'GET /api/v1/map': 'read',
     'GET /api/v1/changes': 'read',
     'GET /api/v1/openapi.json': 'read',
+    'GET /api/v1/tenants': 'read',
     'GET /api/v1/cluster': 'read',
     'GET /api/v1/cluster/digest': 'read',
     'GET /api/v1/cluster/history': 'read',

@@ -106,8 +106,8 @@ const priceRoutes = ['GET /api/v1/prices'];
 /** Reports the size of the archive files, and no span data. */
 const archiveSizeRoutes = ['GET /api/v1/traces/archived'];
 
-/** Reports whether the client may delete traces. */
-const permissionRoutes = ['GET /api/v1/deletions/allowed'];
+/** These routes report the client's permissions. */
+const permissionRoutes = ['GET /api/v1/deletions/allowed', 'GET /api/v1/tenants'];
 
 /** MCP clients use POST. The last test covers these routes. */
 const mcpRoutes = ['GET,POST,DELETE /mcp', 'GET,POST,DELETE /tempo/api/mcp'];

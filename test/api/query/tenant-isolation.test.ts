@@ -82,7 +82,7 @@ const clusterRoutes = declaredRoutes.filter(
 );
 
 /** These routes describe the nodes or the client, and return no span data. */
-const statusRoutes = ['cluster', 'cluster/history', 'openapi.json', 'prices', 'deletions/allowed'].map(
+const statusRoutes = ['cluster', 'cluster/history', 'openapi.json', 'prices', 'deletions/allowed', 'tenants'].map(
   (path) => `GET /api/v1/${path}`,
 );
 const separatelyTestedRoutes = [

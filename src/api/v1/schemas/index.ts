@@ -9,4 +9,5 @@ export * from './deletions.ts';
 export * from './errors.ts';
 export * from './otlp.ts';
 export * from './statistics.ts';
+export * from './tenants.ts';
 export * from './traces.ts';

@@ -18,7 +18,7 @@ const scalars: Readonly<Record<ScalarType, z.ZodType>> = {
 };
 
 /** Every field is optional, because protobuf omits default values. */
-function convertMessage({ name, fields }: MessageSchema): z.ZodType {
+function convertMessage({ name, fields }: MessageSchema, extraFields: z.ZodRawShape = {}): z.ZodType {
   const shape = fields.map((field): [string, z.ZodType] => {
     const value =
       field.type !== 'message'
@@ -28,15 +28,31 @@ function convertMessage({ name, fields }: MessageSchema): z.ZodType {
           : convertMessage(field.message as MessageSchema);
     return [field.name, (field.repeated ? z.array(value) : value).optional()];
   });
-  return z.strictObject(Object.fromEntries(shape)).describe(`The message \`${name}\` of the OTLP specification.`);
+  return z
+    .strictObject({ ...Object.fromEntries(shape), ...extraFields })
+    .describe(`The message \`${name}\` of the OTLP specification.`);
 }
 
 export const otlpAnyValue: z.ZodType = z.lazy(() => convertMessage(anyValue));
 
+const provenanceFields = object({
+  quorateTenant: [string.optional(), 'The tenant, unless it is `default`. Not part of OTLP; ignored in exports.'],
+  quorateWriter: [
+    string.optional(),
+    'The authenticated client that sent the data, if one was recorded. Not part of OTLP; ignored in exports.',
+  ],
+}).shape;
+
 export const traceData = object({
-  resourceSpans: [z.array(convertMessage(resourceSpans)).optional(), 'The spans, grouped by resource and scope.'],
+  resourceSpans: [
+    z.array(convertMessage(resourceSpans, provenanceFields)).optional(),
+    'The spans, grouped by resource and scope.',
+  ],
 });
 
 export const logsData = object({
-  resourceLogs: [z.array(convertMessage(resourceLogs)).optional(), 'The log records, grouped by resource and scope.'],
+  resourceLogs: [
+    z.array(convertMessage(resourceLogs, provenanceFields)).optional(),
+    'The log records, grouped by resource and scope.',
+  ],
 });

@@ -9,12 +9,14 @@ import { archiveAccept } from './archive-accept.ts';
 import { formatArchiveStatus, fetchArchiveStatus } from './archive-status.ts';
 import { defineCommand, CommandError } from '../../command.ts';
 import { fetchJson } from '../../client/fetch-json.ts';
+import { warnIfTenantIsSelected } from '../../client/tenant-selection.ts';
 
 const archiveWrite = defineCommand({
   command: 'write',
   describe: 'Export new spans from a running cluster to an archive',
   settings: archiveWriteSettings,
   run: async ({ url, to: location }) => {
+    warnIfTenantIsSelected('archive');
     // Loaded on demand, because every command imports this file.
     const { addNewSpans } = await import('./archive-new-spans.ts');
     await addNewSpans(url, location);

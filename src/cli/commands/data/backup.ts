@@ -17,6 +17,7 @@ import { markBackupDirty, purgeBackup, purgeDiscontinuedBackup, readBackupDeleti
 import { defineCommand, CommandError } from '../../command.ts';
 import { fetchChunks, ApiRequestError } from '../../client/fetch-json.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
+import { warnIfTenantIsSelected } from '../../client/tenant-selection.ts';
 
 const syncIntervalBytes = 8 * MiB;
 
@@ -84,6 +85,7 @@ export const backupCommand = defineCommand({
   subcommands: [backupVerify],
   settings: backupSettings,
   run: async ({ url, to: directory }) => {
+    warnIfTenantIsSelected('backup');
     const bar = new ProgressBar();
     let [addedFileCount, bytes, endTimeMs, mode] = [0, 0, 0, ''];
     const onProgress = (done: number, total: number): void => bar.show('files', done, total);

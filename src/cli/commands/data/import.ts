@@ -11,6 +11,7 @@ import { ApiRequestError } from '../../client/fetch-json.ts';
 import { maxOutageMs, type InputFile, ImportRun } from '../../import/import-run.ts';
 import { SourceReader } from '../../import/source-reader.ts';
 import { readHeadersFile, SourceClient } from '../../import/source-client.ts';
+import { assertTenantIsSelected } from '../../client/tenant-selection.ts';
 
 export const importTraces = defineCommand({
   command: 'import [file..]',
@@ -31,6 +32,7 @@ export const importTraces = defineCommand({
       throw new CommandError('files and --from cannot be combined: run the command once for each');
     const files = [...new Map(paths.flatMap(listInputFiles).map((file) => [resolve(file.path), file])).values()];
     const headers = readHeadersFile(fromHeaders);
+    await assertTenantIsSelected(url);
     const importRun = new ImportRun(url, await fetchClusterId(url));
     for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.once(signal, () => importRun.stop());
     try {

@@ -4,7 +4,7 @@ import { pluralize } from '../../../common/format.ts';
 import type { MemberStatus } from '../../../replication/membership/status.ts';
 import { fetchClusterStatus, fetchMemberStatus, WrongNodeError } from '../../client/cluster-api.ts';
 import { CommandError } from '../../command.ts';
-import { fetchJson } from '../../client/fetch-json.ts';
+import { ApiRequestError, fetchJson } from '../../client/fetch-json.ts';
 import { formatTable } from '../../output/table.ts';
 
 interface NodeDigest {
@@ -107,7 +107,8 @@ async function fetchDigest(
     } catch (error) {
       if (!(error instanceof CommandError)) throw error;
       if (error instanceof WrongNodeError) return { digest: null, fault: error.message };
-      if (performance.now() > deadlineMs || error.message.startsWith('failed to connect'))
+      const isForbidden = error instanceof ApiRequestError && error.details.code === 'forbidden';
+      if (isForbidden || performance.now() > deadlineMs || error.message.startsWith('failed to connect'))
         return { digest: null, fault: `${id} could not be compared: ${error.message}` };
     }
     await delay(retryDelayMs);

@@ -61,7 +61,9 @@ export async function showTrace(url: string, { traceId, consistency, format }: S
       : incompleteReason && incompleteMessages[incompleteReason];
   if (incompleteReason === 'archive') process.exitCode = 1;
   if (format !== 'tree') {
-    const chunks = format === 'json' ? streamTracesJson(trace) : streamLogsJson(runSync(restoreLogs(trace)));
+    const options = { includesProvenance: true };
+    const chunks =
+      format === 'json' ? streamTracesJson(trace, options) : streamLogsJson(runSync(restoreLogs(trace)), options);
     if (await printAll(chunks)) await printAll(['\n']);
     // Written to stderr, because programs parse stdout.
     if (message !== null) process.stderr.write(`${message}\n`);

@@ -1,13 +1,16 @@
 /**
  * Renders a trace as text: a tree of spans, each with its service, its duration and a bar on a shared timeline. Every
  * span is shown exactly once, even if its parent is missing or the parent links form a cycle. Log records are listed
- * below their span. A placeholder for a missing span has no duration, and is not counted.
+ * below their span. A placeholder for a missing span has no duration, and is not counted. Tenants and writers are listed
+ * above the tree. If they differ between spans, each span starts with the number of its entry, where no name can appear.
  */
 import { formatDuration, pluralize } from '../../../common/format.ts';
+import { defaultTenant } from '../../../common/tenants.ts';
 import { nsPerMs } from '../../../common/units.ts';
 import { statusCode } from '../../../otlp/constants.ts';
 import { describeRecord, listRecordEvents } from '../../../otlp/logs/describe-records.ts';
 import { isPlaceholder } from '../../../otlp/logs/record-joiner.ts';
+import type { RecordedProvenance } from '../../../otlp/provenance.ts';
 import { type Attributes, type DecodedSpan, iterateSpans } from '../../../otlp/read-trace.ts';
 import { isExceptionEvent } from '../../../otlp/span-outcome.ts';
 import { walkTree } from '../../../otlp/span-tree.ts';
@@ -37,6 +40,7 @@ function toTreeSpan(span: DecodedSpan) {
   const message = status.message || getStringAttribute(exception?.attributes ?? [], 'exception.message');
   return {
     service: getStringAttribute(resource.attributes, 'service.name') ?? 'unknown service',
+    provenance: formatProvenance(resource),
     traceId,
     spanId,
     // Some SDKs set the parent ID of a root span to all zeros, or to its own ID.
@@ -51,6 +55,21 @@ function toTreeSpan(span: DecodedSpan) {
     isPlaceholder: isPlaceholder(span),
     recordLines: formatRecords(span),
   };
+}
+
+/** For example, `tenant prod, writer shop`. */
+const formatProvenance = ({ tenant = defaultTenant, writer }: RecordedProvenance): string =>
+  sanitizeForTerminal(`tenant ${tenant}, ${writer === undefined ? 'no writer' : `writer ${writer}`}`);
+
+/** Returns the lines that list the spans' tenants and writers, and the prefix that refers to each entry. */
+function buildProvenanceLegend(spans: readonly TreeSpan[]) {
+  const entries = [...new Set(spans.map(({ provenance }) => provenance))].toSorted();
+  const markerColumns = entries.length > 1 ? `[${entries.length}] `.length : 0;
+  const markers = new Map(
+    entries.map((entry, index) => [entry, markerColumns === 0 ? '' : `[${index + 1}]`.padEnd(markerColumns)]),
+  );
+  const isRecorded = entries.some((entry) => entry !== formatProvenance({}));
+  return { legend: isRecorded ? Array.from(markers, ([entry, marker]) => marker + entry) : [], markers, markerColumns };
 }
 
 /** Returns lines such as `· WARN retry: the bank is slow`. */
@@ -70,13 +89,15 @@ function getStringAttribute(attributes: Attributes, name: string): string | unde
 }
 
 /** `trace` is TracesData bytes. */
-export function renderTrace(trace: Uint8Array, { width, color }: TreeOptions): string {
+export function renderTrace(trace: Uint8Array, { width: terminalWidth, color }: TreeOptions): string {
   const treeSpans = Array.from(iterateSpans(trace), toTreeSpan);
   const spans = treeSpans.filter((span) => !span.isPlaceholder);
   const timedSpans = spans.length === 0 ? treeSpans : spans;
   const [firstSpan] = timedSpans;
   if (firstSpan === undefined) return 'The trace is empty.';
   const colorize = createColorizer(color);
+  const { legend, markers, markerColumns } = buildProvenanceLegend(treeSpans);
+  const width = terminalWidth - markerColumns;
   const startNs = timedSpans.reduce((min, span) => (span.startNs < min ? span.startNs : min), firstSpan.startNs);
   // An open span has no end time, so the timeline ends at the latest start or end of any span.
   const endNs = timedSpans.reduce((max, { startNs: from, endNs: to }) => maxBigInt(max, from, to), startNs);
@@ -92,7 +113,7 @@ export function renderTrace(trace: Uint8Array, { width, color }: TreeOptions): s
   const labelColumns = Math.min(labelWidth, maxLabelColumns);
   const barColumns = width - labelColumns - durationColumns - 4;
 
-  const lines = rows.flatMap(({ span, branch, continuation, label }) => {
+  const renderRow = ({ span, branch, continuation, label }: (typeof rows)[number]): string[] => {
     const serviceColor = colorsByService.get(span.service) ?? 'cyan';
     const text = truncateToWidth(label, labelColumns);
     const nameOffset = branch.length + sanitizeForTerminal(span.service).length;
@@ -116,7 +137,12 @@ export function renderTrace(trace: Uint8Array, { width, color }: TreeOptions): s
       colorize('red', truncateToWidth(`${continuation}✗ ${sanitizeForTerminal(span.errorMessage) || 'error'}`, width)),
       ...recordLines,
     ];
-  });
+  };
+  const lines = rows.flatMap((row) =>
+    renderRow(row).map(
+      (line, index) => (index === 0 ? (markers.get(row.span.provenance) ?? '') : ' '.repeat(markerColumns)) + line,
+    ),
+  );
   const errorCount = spans.filter(({ isError }) => isError).length;
   const summary = [
     pluralize(spans.length, 'span'),
@@ -125,7 +151,7 @@ export function renderTrace(trace: Uint8Array, { width, color }: TreeOptions): s
     formatDuration(endNs - startNs),
     `from ${formatTime(startNs)}`,
   ];
-  return [`${colorize('bold', 'trace')} ${firstSpan.traceId}`, summary.join(', '), '', ...lines].join('\n');
+  return [`${colorize('bold', 'trace')} ${firstSpan.traceId}`, summary.join(', '), ...legend, '', ...lines].join('\n');
 }
 
 const maxBigInt = (...values: bigint[]): bigint => values.reduce((max, value) => (value > max ? value : max));

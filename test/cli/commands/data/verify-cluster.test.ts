@@ -18,9 +18,11 @@ const createMember = (http: string | null, index: number) => ({
 const nonMember = { id: 'n9', http: null, voter: false, learner: false };
 
 const digest = { index: 9, begins: 0, logHash: 'aa', indexDigest: 'bb', references: 5 };
+const forbidden = { error: { code: 'forbidden', message: 'team is restricted to specific tenants' } };
 type DigestResponse =
   | (typeof digest & { readonly rowsDigest?: string | null })
   | { readonly status: number }
+  | typeof forbidden
   | null
   | 'address of n1';
 
@@ -50,7 +52,7 @@ async function startMockCluster(
         : isRejected
           ? { error: { code: 'not-ready', message: 'not yet' } }
           : scripted;
-      response.writeHead(isRejected ? 503 : 200, { 'content-type': 'application/json' });
+      response.writeHead(isRejected ? 503 : body === forbidden ? 403 : 200, { 'content-type': 'application/json' });
       response.end(JSON.stringify(body));
     });
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
@@ -134,4 +136,12 @@ it('does not count a node as equal if another node responds at its address', asy
 it('waits for a trim to reach all nodes', async () => {
   const trimmed = { ...digest, begins: 4, indexDigest: 'cc', references: 3 };
   expect(await compareDigests([[digest, digest, trimmed], trimmed, [digest, trimmed]])).toEqual([null, null, null]);
+});
+
+it('reports a forbidden request without retrying it', async () => {
+  const verdict = await compareCluster(await startMockCluster([[forbidden, digest]]));
+  expect(verdict).toMatchObject({
+    sound: false,
+    nodes: [{ fault: expect.stringContaining('specific tenants') as string }],
+  });
 });

@@ -1,0 +1,22 @@
+/** `GET /api/v1/tenants`: the tenants that the client may select. It never names a tenant that the client may not read. */
+import type { FastifyInstance } from 'fastify';
+import { anyTenant, defaultTenant, type TenantList } from '../../common/tenants.ts';
+import type { ApiOptions } from '../api-options.ts';
+import { createRouter } from '../v1/route.ts';
+import { routes } from '../v1/routes.ts';
+import type { Principal } from './authorizer.ts';
+
+const defaultTenants: ReadonlySet<string> = new Set([defaultTenant]);
+
+export const describeTenants = ({
+  grantedTenants = defaultTenants,
+  tenants = defaultTenants,
+}: Principal): TenantList => ({
+  tenants: [...grantedTenants].filter((tenant) => tenant !== anyTenant).sort(),
+  canSelectAny: grantedTenants.has(anyTenant),
+  selected: [...tenants].sort(),
+});
+
+export async function tenantRoutes(server: FastifyInstance, { clock }: Pick<ApiOptions, 'clock'>): Promise<void> {
+  createRouter(server, clock)(routes.listTenants, async ({ principal }) => describeTenants(principal));
+}

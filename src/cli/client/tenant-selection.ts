@@ -1,0 +1,35 @@
+/** Reports when `--tenant` would have no effect, in commands where that could go unnoticed and do harm. */
+import { defaultTenant, formatTenantHeader, type TenantList } from '../../common/tenants.ts';
+import { CommandError } from '../command.ts';
+import { getSelectedTenants } from './credentials.ts';
+import { ApiRequestError, fetchJson } from './fetch-json.ts';
+
+/**
+ * Throws CommandError if the server ignores `--tenant`, because the command would then change the default tenant. The
+ * check needs the `read` role, and passes without it.
+ */
+export async function assertTenantIsSelected(url: string): Promise<void> {
+  const tenants = getSelectedTenants();
+  if (tenants === null || tenants.every((tenant) => tenant === defaultTenant)) return;
+  const selected = await fetchJson(url, '/api/v1/tenants').then(
+    (response) => (response as TenantList).selected,
+    (error: unknown) => {
+      if (!(error instanceof ApiRequestError)) throw error;
+      const { code } = error.details;
+      if (code === 'forbidden' || code === 'unauthenticated') return tenants;
+      // Nodes older than 0.10.0 have no tenants.
+      if (code === 'no-such-path') return [defaultTenant];
+      throw error;
+    },
+  );
+  if (selected.some((tenant) => !tenants.includes(tenant)))
+    throw new CommandError(
+      `the server at ${url} ignores --tenant ${formatTenantHeader(tenants)} for this client, and would use the tenant "${defaultTenant}": add "tenants" to the client's entry in the --auth file, or omit --tenant`,
+    );
+}
+
+/** `output` names what the command writes, such as `backup`. */
+export function warnIfTenantIsSelected(output: string): void {
+  if (getSelectedTenants() !== null)
+    process.stderr.write(`Warning: --tenant has no effect: the ${output} contains the spans of all tenants.\n`);
+}

@@ -1,0 +1,103 @@
+/** `--tenant`, and the behavior of commands with a token that is restricted to tenants. */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { TestNode } from '../../api/test-node.ts';
+import { deepTest } from '../../support/depth.ts';
+import { createTestDirectory } from '../../support/fixtures.ts';
+import { deriveTraceId, sendSpans, toNs } from '../../support/json-spans.ts';
+import { createTokenEntry, deriveTestToken, writeAuthFile } from '../../support/secrets.ts';
+import { asClient } from '../../support/tenants.ts';
+import { runCli } from '../run-quorate.ts';
+
+const directory = createTestDirectory('cli-tenants', afterAll);
+const traceId = deriveTraceId('order');
+const roles = ['read', 'write', 'admin'];
+let node: TestNode;
+
+const runAs = (client: string, args: readonly string[], environment: Record<string, string> = {}) =>
+  runCli([...args, '--url', node.url, '--token-file', join(directory, client)], environment);
+
+beforeAll(async () => {
+  const tokens = [
+    createTokenEntry('legacy', roles),
+    createTokenEntry('team', roles, { tenants: ['prod', 'staging'] }),
+    createTokenEntry('ops', roles, { tenants: ['*'] }),
+  ];
+  for (const name of ['legacy', 'team', 'ops']) writeFileSync(join(directory, name), deriveTestToken(name));
+  node = await TestNode.start({ auth: writeAuthFile(join(directory, 'auth.json'), { tokens }) });
+  const startNs = toNs(Date.now());
+  for (const [client, tenant] of [
+    ['legacy', 'default'],
+    ['team', 'prod'],
+    ['ops', 'staging'],
+  ] as const) {
+    const span = { trace: 'order', id: `in-${tenant}`, startNs, endNs: startNs + 1_000n };
+    await sendSpans(node.url, [span], asClient(client, tenant));
+  }
+});
+afterAll(() => node.stop());
+
+test('`trace get --tenant` shows only that tenant, and names the writer', async () => {
+  const { stdout } = await runAs('team', ['trace', 'get', traceId, '--tenant', 'prod']);
+  expect(stdout).toMatch(/^tenant prod, writer team\n\nshop +in-prod /m);
+  expect(stdout).not.toContain('staging');
+});
+
+deepTest('`trace get` marks each span if tenants or writers differ', async () => {
+  const { stdout } = await runAs('ops', ['trace', 'get', traceId], { QUORATE_TENANT: 'prod|staging' });
+  expect(stdout).toContain('[1] tenant prod, writer team\n[2] tenant staging, writer ops\n');
+  expect(stdout).toMatch(/^\[1\] shop +in-prod /m);
+  expect(stdout).toMatch(/^\[2\] shop +in-staging /m);
+});
+
+deepTest('the JSON of `trace get` can be imported into another tenant without a warning', async () => {
+  const { stdout } = await runAs('team', ['trace', 'get', traceId, '--tenant', 'prod', '--json']);
+  expect(JSON.parse(stdout)).toMatchObject({ resourceSpans: [{ quorateTenant: 'prod', quorateWriter: 'team' }] });
+  const file = join(directory, 'trace.json');
+  writeFileSync(file, stdout);
+  const imported = await runAs('ops', ['import', file, '--tenant', 'copy'], { XDG_STATE_HOME: directory });
+  expect(imported.code).toBe(0);
+  expect(imported.stdout + imported.stderr).not.toMatch(/warning|ignored|quorate[TW]/i);
+  expect((await runAs('ops', ['trace', 'get', traceId, '--tenant', 'copy'])).stdout).toContain(
+    'tenant copy, writer ops',
+  );
+});
+
+deepTest('an invalid or foreign tenant is rejected', async () => {
+  for (const [tenant, message] of [
+    ['a b', 'is not a valid tenant'],
+    ['prod|', 'is not a valid tenant'],
+    ['other', '(403)'],
+  ] as const)
+    expect(await runAs('team', ['services', '--tenant', tenant])).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining(message) as string,
+    });
+});
+
+deepTest('commands that change data fail if the server would ignore --tenant', async () => {
+  const file = join(directory, 'empty.json');
+  writeFileSync(file, '{}');
+  for (const args of [
+    ['trace', 'delete', traceId, '--confirm', '1'],
+    ['trace', 'hold', traceId, '--ticket', 'case 12'],
+    ['trace', 'release', traceId],
+    ['import', file],
+  ]) {
+    const { code, stderr } = await runAs('legacy', [...args, '--tenant', 'prod']);
+    expect([code, stderr], args.join(' ')).toEqual([1, expect.stringContaining('ignores --tenant prod')]);
+  }
+  expect((await runAs('legacy', ['trace', 'get', traceId])).stdout).toContain('in-default');
+});
+
+deepTest('a token that is restricted to tenants can show the status, but cannot back up', async () => {
+  expect((await runAs('team', ['cluster', 'status'])).code).toBe(0);
+  const { code, stderr } = await runAs('team', ['backup', '--to', join(directory, 'denied')]);
+  expect([code, stderr]).toEqual([1, expect.stringContaining('restricted to specific tenants')]);
+});
+
+deepTest('`backup --tenant` warns that the backup contains all tenants', async () => {
+  const { code, stderr } = await runAs('ops', ['backup', '--to', join(directory, 'backup'), '--tenant', 'prod']);
+  expect([code, stderr]).toEqual([0, expect.stringContaining('all tenants')]);
+});
