@@ -4,19 +4,19 @@
  */
 import { effect, signal } from '@preact/signals';
 import { genAiKeys } from '../src/otlp/agents/genai-keys.ts';
-import { getJson } from './api.ts';
+import { getJson, getTenant } from './api.ts';
 import { proxyPath } from './proxy-path.ts';
 import { tokenVersion } from './token.ts';
 
 export const hasAgents = signal(false);
 
-const storageKey = `quorate-agents${proxyPath}`;
+const getStorageKey = (): string => `quorate-agents${proxyPath}${getTenant() === null ? '' : `?${getTenant()}`}`;
 const tokenAttributes: ReadonlySet<string> = new Set([...genAiKeys.read, ...genAiKeys.written]);
 
 /** Checks at startup and after every change of the auth token, until agents are detected. */
 export function detectAgents(): void {
   try {
-    hasAgents.value = localStorage.getItem(storageKey) !== null;
+    hasAgents.value = localStorage.getItem(getStorageKey()) !== null;
   } catch {
     // Without local storage, the check runs on every page load.
   }
@@ -30,7 +30,7 @@ async function checkForAgents(): Promise<void> {
     const { attributes } = await getJson<{ attributes: readonly { name: string }[] }>('/api/v1/attributes');
     if (!attributes.some((attribute) => tokenAttributes.has(attribute.name))) return;
     hasAgents.value = true;
-    localStorage.setItem(storageKey, '');
+    localStorage.setItem(getStorageKey(), '');
   } catch {
     // Ignore the error: the views send their own requests and report failures.
   }

@@ -1,6 +1,7 @@
 /** HTTP client for the node that served this page. It uses only the public API (docs/http.md). */
 
 import { type ServerSentEvent, readServerSentEvents } from '../src/common/server-sent-events.ts';
+import { tenantHeader } from '../src/common/tenants.ts';
 import { proxyPath } from './proxy-path.ts';
 
 /** An error response from the node, or a failure to reach it. */
@@ -44,6 +45,15 @@ export function setAuthToken(newToken: string | null): void {
 /** Returns the current token. Web workers share no state with the page, so the page must pass the token to them. */
 export const getAuthToken = (): string | null => token;
 
+let tenant: string | null = null;
+
+/** Sets the X-Scope-OrgID header of all requests. Call it once, before the first request (see tenant.ts). */
+export function setTenant(newTenant: string | null): void {
+  tenant = newTenant;
+}
+/** Returns the selected tenant, or several that are separated by `|`. Null leaves the choice to the node. */
+export const getTenant = (): string | null => tenant;
+
 /**
  * Registers the listener for error responses. Errors are dropped if the token has changed since the request was sent.
  */
@@ -73,7 +83,10 @@ export async function sendRequest(path: string, options: RequestOptions = {}): P
   let response: Response;
   try {
     const authorization = requestToken === null ? {} : { authorization: `Bearer ${requestToken}` };
-    response = await fetch(proxyPath + path, { ...options, headers: { ...authorization, ...options.headers } });
+    // `fetch` rejects some characters in a header. Escaped, they reach the node, which reports the invalid name.
+    const selection = tenant === null ? {} : { [tenantHeader]: tenant.split('|').map(encodeURIComponent).join('|') };
+    const headers = { ...authorization, ...selection, ...options.headers };
+    response = await fetch(proxyPath + path, { ...options, headers });
   } catch (error) {
     if (options.signal?.aborted === true) throw error;
     throw new ApiError('no-answer', 'This node is not responding. Check that it is running.');

@@ -12,12 +12,14 @@ import { startColorAssignment } from './color-assignment.ts';
 import { loadSession } from './session.ts';
 import { persistSettings } from './settings.ts';
 import { Shell } from './shell/shell.tsx';
+import { startTenantSelection } from './tenant.ts';
 import { restoreToken } from './token.ts';
 
 persistSettings();
 restoreToken();
 watchTheme();
 startRouter();
+startTenantSelection();
 installShortcuts(commonShortcuts, viewShortcuts, traceShortcuts);
 startClusterPolling();
 void loadSession();

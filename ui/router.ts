@@ -46,10 +46,14 @@ export function withParameters({ path, parameters }: UiLocation, changes: Parame
   return { path, parameters: Object.fromEntries(entries) };
 }
 
-/** Navigates to `url` and adds a history entry. The `consistency` parameter is carried over. */
+/** Adds the page's tenant to a location within the UI. Only `switchTenant` in tenant.ts leaves the tenant. */
+export const withCurrentTenant = (target: UiLocation): UiLocation =>
+  withParameters(target, { tenant: currentLocation.peek().parameters['tenant'] ?? null });
+
+/** Navigates to `url` and adds a history entry. The `tenant` and `consistency` parameters are carried over. */
 export function navigate(url: string): void {
   const { consistency } = currentLocation.peek().parameters;
-  const nextLocation = parseLocation(url);
+  const nextLocation = withCurrentTenant(parseLocation(url));
   const target = consistency === undefined ? nextLocation : withParameters(nextLocation, { consistency });
   history.pushState(null, '', proxyPath + formatUrl(target));
   currentLocation.value = target;
@@ -77,7 +81,7 @@ export function startRouter(): void {
     currentLocation.value = parseLocation(location.pathname.slice(proxyPath.length) + location.search);
   };
   syncLocation();
-  installProxyLinkHook();
+  installLinkHook();
   addEventListener('popstate', syncLocation);
   document.addEventListener('click', (event) => {
     const link = event.target instanceof Element ? event.target.closest('a') : null;
@@ -90,13 +94,15 @@ export function startRouter(): void {
   });
 }
 
-/** Prefixes rendered links with the proxy path, so that they also work when copied or opened in a new tab. */
-function installProxyLinkHook(): void {
+/** Adds the proxy path and the tenant to rendered links, so that they also work when copied or opened in a new tab. */
+function installLinkHook(): void {
   const previousHook = options.vnode?.bind(options);
   options.vnode = (vnode) => {
     const props = vnode.props as { href?: unknown };
-    if (vnode.type === 'a' && typeof props.href === 'string' && props.href.startsWith('/'))
-      props.href = proxyPath + props.href;
+    if (vnode.type === 'a' && typeof props.href === 'string' && props.href.startsWith('/')) {
+      const needsTenant = props.href.startsWith('/ui/') && 'tenant' in currentLocation.peek().parameters;
+      props.href = proxyPath + (needsTenant ? formatUrl(withCurrentTenant(parseLocation(props.href))) : props.href);
+    }
     previousHook?.(vnode);
   };
 }

@@ -12,7 +12,7 @@ export default defineConfig(({ command }) => ({
   ...compileOptions,
   // Relative, because a proxy may serve the UI under a path prefix.
   base: command === 'build' ? './' : '/ui/',
-  plugins: [createSavedPagePlugin(compileOptions)],
+  plugins: [createSavedPagePlugin({ build: compileOptions.build })],
   build: {
     ...compileOptions.build,
     // The content security policy (src/api/ui/security-policy.ts) forbids `data:` fonts and styles.

@@ -11,7 +11,13 @@ const pageImportSuffix = '?page';
 /** Functions in src/otlp/schema.ts. Declaring them pure lets the bundler drop the messages that the viewer never reads. */
 const schemaBuilders = ['defineMessage', 'scalarField', 'messageField', 'repeatedMessageField'];
 
-export function createSavedPagePlugin(options: Pick<InlineConfig, 'oxc' | 'build'>): Plugin {
+/** The classic JSX transform passes children as arguments, which takes fewer bytes than the automatic one. */
+const classicJsxOptions = {
+  jsx: { runtime: 'classic', pragma: 'jsxElement', pragmaFrag: 'JsxFragment' },
+  jsxInject: "import { createElement as jsxElement, Fragment as JsxFragment } from 'preact'",
+} as const;
+
+export function createSavedPagePlugin(options: Pick<InlineConfig, 'build'>): Plugin {
   return {
     name: 'saved-page',
     enforce: 'pre',
@@ -28,10 +34,11 @@ interface BundleOutput {
   readonly source?: string;
 }
 
-async function buildPage(entryPath: string, options: Pick<InlineConfig, 'oxc' | 'build'>): Promise<string> {
+async function buildPage(entryPath: string, options: Pick<InlineConfig, 'build'>): Promise<string> {
   const buildResult = await build({
     ...options,
     configFile: false,
+    oxc: classicJsxOptions,
     // A saved file has no URL from which to derive a proxy path.
     define: { 'import.meta.url': '""' },
     logLevel: 'warn',

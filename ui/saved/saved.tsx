@@ -7,7 +7,7 @@ import '../shell/common.css';
 import '../search-box/search-box.css';
 import { render } from 'preact';
 import { useRef } from 'preact/hooks';
-import { replaceParameters, parseLocation, currentLocation } from '../router.ts';
+import { replaceParameters, parseLocation, currentLocation, formatUrl, withParameters } from '../router.ts';
 import { watchTheme } from '../colors.ts';
 import { formatTime } from '../format.ts';
 import { triggerAction, commonShortcuts, installShortcuts, traceShortcuts, useShortcuts } from '../shortcuts.ts';
@@ -96,13 +96,13 @@ function ignoreHistoryErrors(): void {
   };
 }
 
-/** Opens links to other traces on the node that this trace was saved from. */
-function redirectLinksToNode(nodeUrl: string): void {
+/** Opens links to other traces on the node and in the tenant that this trace was saved from. */
+function redirectLinksToNode({ from: nodeUrl, parameters: { tenant = null } }: SavedTrace): void {
   document.addEventListener('click', (event) => {
     const path = event.target instanceof Element ? event.target.closest('a')?.getAttribute('href') : null;
     if (path?.startsWith('/ui/') !== true) return;
     event.preventDefault();
-    open(nodeUrl + path, '_blank', 'noopener');
+    open(nodeUrl + formatUrl(withParameters(parseLocation(path), { tenant })), '_blank', 'noopener');
   });
 }
 
@@ -112,7 +112,7 @@ async function startViewer(): Promise<void> {
   watchTheme();
   installShortcuts(commonShortcuts, traceShortcuts);
   ignoreHistoryErrors();
-  redirectLinksToNode(savedTrace.from);
+  redirectLinksToNode(savedTrace);
   const initialLocation = parseLocation(location.href);
   currentLocation.value =
     Object.keys(initialLocation.parameters).length > 0

@@ -1,4 +1,5 @@
 /** Autocompletion for the query language. */
+import type { TenantList } from '../../src/common/tenants.ts';
 import { genAiKeys } from '../../src/otlp/agents/genai-keys.ts';
 import { getCachedJson } from './request-cache.ts';
 import { formatQueryKey, formatQueryValue } from './query-syntax.ts';
@@ -46,6 +47,8 @@ export const suggestionsByKind: Readonly<Record<string, Suggestion | null>> = {
   model: { text: 'model:', description: 'Model name' },
   agent: { text: 'agent:', description: 'Agent name' },
   conversation: { text: 'conversation:', description: 'Conversation ID' },
+  tenant: { text: 'quorate.tenant:', description: 'Tenant' },
+  writer: { text: 'quorate.writer:', description: 'Client that sent the span' },
   'trace-id': null,
   attribute: null,
 };
@@ -136,7 +139,7 @@ async function suggestConditions(query: string, word: PartialWord): Promise<Sugg
     const serviceConditions = (await fetchServices()).map((name) => `service:${formatQueryValue(name)}`);
     const typedWord = word.text.toLowerCase();
     suggestions = [
-      ...fieldSuggestions.filter(({ text }) => text.startsWith(typedWord)),
+      ...fieldSuggestions.filter(({ text }) => text.startsWith(typedWord) || text.startsWith(`quorate.${typedWord}`)),
       ...(typedWord === ''
         ? []
         : rankMatches(serviceConditions, typedWord).filter((text) => text.slice(8).includes(typedWord))
@@ -158,6 +161,8 @@ async function suggestConditions(query: string, word: PartialWord): Promise<Sugg
     ];
   } else if (field === 'service') suggestions = suggestValues(await fetchServices(), 'Service');
   else if (field === 'kind') suggestions = suggestValues(spanKinds, '');
+  else if (field === 'quorate.tenant' && operator === ':')
+    suggestions = suggestValues((await getCachedJson<TenantList>('/api/v1/tenants')).selected, 'Tenant');
   else if (field === 'to' && operator === ':') suggestions = suggestValues(await fetchAddresses(service), 'Address');
   else if (field === 'version' && operator === ':')
     suggestions = suggestValues(await fetchVersions(service), 'Version');

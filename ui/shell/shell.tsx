@@ -18,6 +18,7 @@ import { AuthBanner } from './auth-banner.tsx';
 import { EmptyState } from '../shared/layout.tsx';
 import { Menu, MenuItem } from '../shared/menu.tsx';
 import { summarizeStatus } from './status-summary.ts';
+import { findUnavailableTenant, TenantSwitcher, UnavailableTenant } from './tenant-switcher.tsx';
 
 const getNavRoutes = (): UiRoute[] =>
   uiRoutes.filter(({ navLabel, isVisible }) => navLabel !== undefined && isVisible?.value !== false);
@@ -44,6 +45,7 @@ export function Shell() {
     { isFallback: true },
   );
   const View = match?.route.view;
+  const unavailableTenant = findUnavailableTenant();
   return (
     <>
       <a class="skip" href="#view">
@@ -66,6 +68,7 @@ export function Shell() {
           ))}
         </nav>
         <SearchBox />
+        <TenantSwitcher />
         <ClusterStatusPill />
         <UserMenu />
         <button
@@ -93,7 +96,9 @@ export function Shell() {
       <StaleReadBanner />
       <AuthBanner />
       <main id="view" tabIndex={-1}>
-        {View === undefined ? (
+        {unavailableTenant !== null ? (
+          <UnavailableTenant tenant={unavailableTenant} />
+        ) : View === undefined ? (
           <EmptyState title="Page not found">
             <p>There is no page at {path}.</p>
             <a class="button" href="/ui/">

@@ -136,7 +136,7 @@ function GroupDetails({
 
 function SingleSpanDetails({ span, state, loaded, spanFeatures }: DetailsPanelProps & { readonly span: number }) {
   const { trace, path } = loaded;
-  const { Links, Logs, LatencyRank } = spanFeatures ?? {};
+  const { Links, LogLink, Logs, LatencyRank, ProvenanceLink } = spanFeatures ?? {};
   const [details, setDetails] = useState<SpanDetails | null>(null);
   const [filterText, setFilterText] = useState('');
   useEffect(() => {
@@ -146,7 +146,7 @@ function SingleSpanDetails({ span, state, loaded, spanFeatures }: DetailsPanelPr
     });
     return () => void (isCurrent = false);
   }, [span, loaded]);
-  const { zone, logs: logUrlTemplate } = settings.value;
+  const { zone } = settings.value;
   const startNs = trace.startNs[span] ?? 0;
   const durationNs = trace.durationNs[span] ?? 0;
   const parent = trace.parent[span] ?? noIndex;
@@ -154,14 +154,13 @@ function SingleSpanDetails({ span, state, loaded, spanFeatures }: DetailsPanelPr
   const criticalNs = path.selfNs[span] ?? 0;
   const reportedStartNs = getReportedStartNs(trace, span);
   const startMs = Number(reportedStartNs / nsPerMs);
-  const logsUrl =
-    spanFeatures?.buildLogLink(logUrlTemplate, {
-      traceId: state.traceId,
-      spanId: getSpanId(trace, span),
-      service: getServiceName(trace, span),
-      startMs,
-      endMs: startMs + Math.ceil(durationNs / 1e6),
-    }) ?? null;
+  const logFields = {
+    traceId: state.traceId,
+    spanId: getSpanId(trace, span),
+    service: getServiceName(trace, span),
+    startMs,
+    endMs: startMs + Math.ceil(durationNs / 1e6),
+  };
   const startsBeforeParent = trace.isPlaceholder[parent] === 0 && startNs < (trace.startNs[parent] ?? 0);
   const identity = {
     service: getServiceName(trace, span),
@@ -189,6 +188,14 @@ function SingleSpanDetails({ span, state, loaded, spanFeatures }: DetailsPanelPr
         isShownWhenEmpty={pattern === null}
       />
     ));
+  const renderProvenance = (label: string, field: keyof SpanDetails['provenance']) => {
+    const name = details?.provenance[field];
+    return name === undefined ? null : (
+      <DetailRow name={label}>
+        <bdi>{name}</bdi> {ProvenanceLink === undefined ? null : <ProvenanceLink field={field} name={name} />}
+      </DetailRow>
+    );
+  };
   return (
     <>
       {trace.isError[span] === 1 ? (
@@ -240,13 +247,9 @@ function SingleSpanDetails({ span, state, loaded, spanFeatures }: DetailsPanelPr
             ) : null}
           </DetailRow>
         ) : null}
-        {logsUrl === null ? null : (
-          <DetailRow name="Logs">
-            <a class="plain" href={logsUrl} target="_blank" rel="noreferrer noopener">
-              Open logs
-            </a>
-          </DetailRow>
-        )}
+        {renderProvenance('Tenant', 'tenant')}
+        {renderProvenance('Writer', 'writer')}
+        {LogLink === undefined ? null : <LogLink {...logFields} />}
         {trace.isOrphan[span] === 1 ? <DetailRow name="Parent">Missing</DetailRow> : null}
         {details === null || Links === undefined ? null : (
           <Links
@@ -256,7 +259,7 @@ function SingleSpanDetails({ span, state, loaded, spanFeatures }: DetailsPanelPr
           />
         )}
       </dl>
-      {logsUrl === null || Logs === undefined ? null : <Logs url={logsUrl} />}
+      {Logs === undefined ? null : <Logs {...logFields} />}
       {details === null ? null : (
         <>
           <input

@@ -1,8 +1,8 @@
 /** Optional features of the trace page, most of which need a server. Saved traces omit them to stay small. */
 import type { ComponentType } from 'preact';
+import type { RecordedProvenance } from '../../src/otlp/provenance.ts';
 import type { SpanLinksProps } from './links/span-links.tsx';
 import type { buildLogLink } from './log-link.ts';
-import type { SpanLogsProps } from './logs/span-logs.tsx';
 import type { MinimapViewProps } from './minimap-view.tsx';
 import type { VisualizationProps } from './waterfall-view.tsx';
 import type { createAttributeLinks } from './values/attribute-links.ts';
@@ -15,10 +15,15 @@ export interface LiveFeatures {
   readonly buildStoryLink: (conversation: string) => string;
 }
 
+type LogFields = Parameters<typeof buildLogLink>[1];
+
 /** Features of the details panel. */
 export interface LiveSpanFeatures {
-  readonly Logs: ComponentType<SpanLogsProps>;
-  readonly buildLogLink: typeof buildLogLink;
+  /** The link to the span's logs, and the lines that it returns. Both need the log URL template in the settings. */
+  readonly LogLink: ComponentType<LogFields>;
+  readonly Logs: ComponentType<LogFields>;
+  /** Links to the traces of a tenant or a writer. */
+  readonly ProvenanceLink: ComponentType<{ readonly field: keyof RecordedProvenance; readonly name: string }>;
   readonly createAttributeLinks: typeof createAttributeLinks;
   /** Producers and consumers of a message in other traces. */
   readonly Links: ComponentType<SpanLinksProps>;

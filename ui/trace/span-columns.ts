@@ -41,6 +41,8 @@ export const isConsumer = (kind: number): boolean => spanKindNames[kind] === 'co
 export interface SpanEnvelope {
   readonly page: Uint8Array;
   readonly service: number;
+  /** The offset of the ResourceSpans message, which starts with the tenant and writer. */
+  readonly start: number;
   readonly resource: readonly [start: number, end: number];
   readonly scope: readonly [start: number, end: number];
 }
@@ -130,7 +132,7 @@ export class SpanColumnTable {
     for (const tag of [field2Tag, legacyScopeSpansTag])
       for (const [scopeStart, scopeEnd] of scanFields(new WireReader(page, start, end), tag)) {
         const scope = findLastField(new WireReader(page, scopeStart, scopeEnd), field1Tag);
-        const envelope = this.envelopes.push({ page, service, resource, scope }) - 1;
+        const envelope = this.envelopes.push({ page, service, start, resource, scope }) - 1;
         for (const [spanStart, spanEnd] of scanFields(new WireReader(page, scopeStart, scopeEnd), field2Tag)) {
           this.#addSpan(envelope, page, spanStart, spanEnd);
           if (this.count % 1_000 === 0) yield;

@@ -1,4 +1,5 @@
 /** Decodes all fields of a span into strings for the details panel. */
+import { readRecordedProvenance, type RecordedProvenance } from '../../src/otlp/provenance.ts';
 import { isExceptionEvent } from '../../src/otlp/span-outcome.ts';
 import {
   instrumentationScope as scopeSchema,
@@ -31,6 +32,7 @@ export interface SpanLink {
 }
 
 export interface SpanDetails {
+  readonly provenance: RecordedProvenance;
   readonly attributes: readonly DisplayAttribute[];
   readonly resource: readonly DisplayAttribute[];
   readonly scope: string;
@@ -43,13 +45,14 @@ export interface SpanDetails {
 }
 
 export function decodeSpanDetails(columns: SpanColumnTable, span: number): SpanDetails {
-  const { page, resource, scope } = columns.envelopes[columns.arrays.envelope[span] as number] as SpanEnvelope;
+  const { page, start, resource, scope } = columns.envelopes[columns.arrays.envelope[span] as number] as SpanEnvelope;
   const spanMessage = readMessage(
     spanSchema,
     new WireReader(page, columns.arrays.start[span], columns.arrays.end[span]),
   );
   const scopeMessage = readMessage(scopeSchema, new WireReader(page, ...scope));
   return {
+    provenance: readRecordedProvenance(page.subarray(start)),
     attributes: decodeAttributes(spanMessage),
     resource: decodeAttributes(readMessage(resourceSchema, new WireReader(page, ...resource))),
     scope: `${getString(scopeMessage, 'name')} ${getString(scopeMessage, 'version')}`.trim(),

@@ -1,5 +1,5 @@
 /** Client for the web worker that loads a trace. */
-import { ApiError, reportApiError, getAuthToken } from '../api.ts';
+import { ApiError, reportApiError, getAuthToken, getTenant } from '../api.ts';
 import { toTrustedScriptUrl } from '../trusted-script.ts';
 import type { AgentRun } from './agents/agent-run.ts';
 import type { SpanDetails } from './span-details.ts';
@@ -33,7 +33,7 @@ export class TraceReader implements SpanDataSource {
       }
     });
     this.#worker.addEventListener('error', (event) => onError(new ApiError('unknown', event.message)));
-    this.#worker.postMessage({ kind: 'open', path: apiPath, token } satisfies WorkerRequest);
+    this.#worker.postMessage({ kind: 'open', path: apiPath, token, tenant: getTenant() } satisfies WorkerRequest);
   }
 
   async getDetails(span: number): Promise<SpanDetails> {

@@ -20,7 +20,7 @@ export interface TraceSource {
 }
 
 export type WorkerRequest =
-  | { readonly kind: 'open'; readonly path: string; readonly token: string | null }
+  | { readonly kind: 'open'; readonly path: string; readonly token: string | null; readonly tenant: string | null }
   | { readonly kind: 'details'; readonly requestId: number; readonly span: number }
   | { readonly kind: 'find'; readonly requestId: number; readonly text: string }
   | { readonly kind: 'agents'; readonly requestId: number; readonly maxBytes: number }

@@ -7,7 +7,7 @@
  */
 import { joinRecords } from '../../src/otlp/logs/record-joiner.ts';
 import { mayHaveRecords, storedRecordsHeader } from '../../src/otlp/logs/stored-record.ts';
-import { sendRequest, setAuthToken } from '../api.ts';
+import { sendRequest, setAuthToken, setTenant } from '../api.ts';
 import { buildAgentRun } from './agents/build-run.ts';
 import { decodeSpanDetails } from './span-details.ts';
 import { findSpans } from './find-spans.ts';
@@ -29,6 +29,7 @@ let pages: Uint8Array<ArrayBuffer>[] = [];
 workerGlobal.addEventListener('message', ({ data }) => {
   if (data.kind === 'open') {
     setAuthToken(data.token);
+    setTenant(data.tenant);
     void loadTrace(data.path);
   } else if (data.kind === 'details')
     workerGlobal.postMessage(

@@ -3,7 +3,7 @@ import './deletion.css';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { DeletionResult } from '../../../src/common/api-types.ts';
 import { navigate } from '../../router.ts';
-import { sendRequest } from '../../api.ts';
+import { sendRequest, getTenant } from '../../api.ts';
 import { pluralize } from '../../format.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
 import { showToast } from '../../shell/clipboard.ts';
@@ -52,7 +52,8 @@ export function DeleteDialog({ traceId, spanCount, close }: DeleteDialogProps) {
             : spanCount === 1
               ? 'the only span'
               : `all ${pluralize(spanCount, 'span')}`}{' '}
-          of this trace from every node and from the archive. It cannot be undone.
+          of this trace{getTenant() === null ? '' : ` in the tenant ${getTenant()}`} from every node and from the
+          archive. It cannot be undone.
         </p>
         <code class="quiet">{traceId}</code>
         <label>

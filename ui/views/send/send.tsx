@@ -2,12 +2,14 @@
 import './send.css';
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
+import { isTenantName } from '../../../src/common/tenants.ts';
 import { navigate } from '../../router.ts';
-import { sendRequest, getAuthToken } from '../../api.ts';
+import { sendRequest, getAuthToken, getTenant } from '../../api.ts';
 import { CopyButton } from '../../shared/copy-button.tsx';
 import { ErrorMessage } from '../../shared/error-message.tsx';
 import { Card, PageHeader } from '../../shared/layout.tsx';
 import { getNodeUrl } from '../../proxy-path.ts';
+import { tenantList } from '../../tenant.ts';
 
 export const SendView = () => <SetupInstructions isFirstRun={false} />;
 export const FirstRun = () => <SetupInstructions isFirstRun />;
@@ -15,7 +17,11 @@ export const FirstRun = () => <SetupInstructions isFirstRun />;
 function SetupInstructions({ isFirstRun }: { readonly isFirstRun: boolean }) {
   const [error, setError] = useState<unknown>(null);
   const hasToken = getAuthToken() !== null;
-  const receiver = { url: getNodeUrl(), hasToken };
+  // An export goes to a single tenant, so the user must fill one in if the page shows several.
+  const tenants = getTenant()?.split('|') ?? tenantList.value?.selected ?? [];
+  // The name comes from the URL and ends up in a shell command, so it must be valid.
+  const tenant = tenants.length > 1 ? 'TENANT' : isTenantName(getTenant()) ? getTenant() : null;
+  const receiver = { url: getNodeUrl(), hasToken, tenant };
   const send = (): void => void sendSampleTrace().then((traceId) => navigate(`/ui/trace/${traceId}`), setError);
   return (
     <div class="page send">
@@ -36,6 +42,7 @@ function SetupInstructions({ isFirstRun }: { readonly isFirstRun: boolean }) {
       <SetupCard title="From an application" snippet={buildSdkSnippet(receiver)} snippetLabel="environment variables">
         Set these environment variables, and start an application that is instrumented with OpenTelemetry.
         {hasToken ? ' Replace TOKEN with a token that may send spans.' : null}
+        {tenants.length > 1 ? ' Replace TENANT with the name of a tenant.' : null}
       </SetupCard>
       <SetupCard
         title="From a Collector"
@@ -107,21 +114,33 @@ interface Receiver {
   readonly url: string;
   /** Whether the node requires a token. */
   readonly hasToken: boolean;
+  /** The value of X-Scope-OrgID, or null if the header is not needed. */
+  readonly tenant: string | null;
 }
 
-const buildSdkSnippet = ({ url, hasToken }: Receiver): string =>
-  [
+function buildSdkSnippet({ url, hasToken, tenant }: Receiver): string {
+  const headers = [
+    ...(hasToken ? ['authorization=Bearer%20TOKEN'] : []),
+    ...(tenant === null ? [] : [`x-scope-orgid=${tenant}`]),
+  ];
+  return [
     'export OTEL_SERVICE_NAME=my-service',
     `export OTEL_EXPORTER_OTLP_ENDPOINT=${url}`,
     'export OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf',
-    ...(hasToken ? ['export OTEL_EXPORTER_OTLP_HEADERS=authorization=Bearer%20TOKEN'] : []),
+    ...(headers.length === 0 ? [] : [`export OTEL_EXPORTER_OTLP_HEADERS=${headers.join(',')}`]),
     'export OTEL_METRICS_EXPORTER=none',
   ].join('\n');
+}
 
-const buildCollectorSnippet = ({ url, hasToken }: Receiver): string =>
-  [
+function buildCollectorSnippet({ url, hasToken, tenant }: Receiver): string {
+  const headers = [
+    ...(hasToken ? ['authorization: "Bearer ${env:QUORATE_TOKEN}"'] : []),
+    ...(tenant === null ? [] : [`X-Scope-OrgID: "${tenant}"`]),
+  ];
+  return [
     'exporters:',
     '  otlp_http/quorate:    # otlphttp/quorate before version 0.144',
     `    traces_endpoint: ${url}/v1/traces`,
-    ...(hasToken ? ['    headers: { authorization: "Bearer ${env:QUORATE_TOKEN}" }'] : []),
+    ...(headers.length === 0 ? [] : [`    headers: { ${headers.join(', ')} }`]),
   ].join('\n');
+}

@@ -3,7 +3,14 @@ import './traces.css';
 import type { TraceOverview, RankedTrace } from '../../../src/common/api-types.ts';
 import { signal } from '@preact/signals';
 import { useEffect, useMemo, useRef } from 'preact/hooks';
-import { replaceParameters, navigate, pushParameters, currentLocation, formatUrl } from '../../router.ts';
+import {
+  replaceParameters,
+  navigate,
+  pushParameters,
+  currentLocation,
+  formatUrl,
+  withCurrentTenant,
+} from '../../router.ts';
 import { ApiError, streamJsonLines } from '../../api.ts';
 import { focusSearchBox, useSearchBox } from '../../search-box/search-box.tsx';
 import { pluralize, formatDuration, toNs } from '../../format.ts';
@@ -168,7 +175,9 @@ export function TracesView() {
               to: toNs(search.requestedAtMs),
             };
       const columnParameters = criteria.columns === '' ? {} : { columns: criteria.columns };
-      const link = formatUrl({ path: '/ui/', parameters: { ...parameters, ...timeParameters, ...columnParameters } });
+      const link = formatUrl(
+        withCurrentTenant({ path: '/ui/', parameters: { ...parameters, ...timeParameters, ...columnParameters } }),
+      );
       void copyToClipboard(getNodeUrl() + link, `link to these ${isSpanList ? 'spans' : 'traces'}`);
     },
   });

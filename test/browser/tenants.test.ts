@@ -1,0 +1,172 @@
+/** Tests the tenant switcher, and the tenant and writer in the span details. */
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import type { Page } from 'playwright-core';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { tenantHeader } from '../../src/common/tenants.ts';
+import { TestNode } from '../api/test-node.ts';
+import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
+import { createTestDirectory } from '../support/fixtures.ts';
+import { deriveTraceId, sendSpans, toNs } from '../support/json-spans.ts';
+import { createTokenEntry, deriveTestToken, writeAuthFile } from '../support/secrets.ts';
+import { asClient } from '../support/tenants.ts';
+import { tearDown } from './fixtures.ts';
+
+const directory = createTestDirectory('ui-tenants', afterAll);
+const traceId = deriveTraceId('order');
+let node: TestNode;
+let browser: TestBrowser;
+
+beforeAll(async () => {
+  const tokens = [
+    createTokenEntry('collector', ['write'], { tenants: ['*'] }),
+    createTokenEntry('legacy', ['read']),
+    createTokenEntry('single', ['read'], { tenants: ['prod'] }),
+    createTokenEntry('team', ['read', 'admin'], { tenants: ['prod', 'staging'] }),
+    createTokenEntry('ops', ['read'], { tenants: ['*'] }),
+  ];
+  browser = await TestBrowser.start();
+  node = await TestNode.start({ auth: writeAuthFile(join(directory, 'auth.json'), { tokens }) });
+  const startNs = toNs(Date.now() - 60_000);
+  for (const tenant of ['default', 'prod', 'staging']) {
+    const values = { 'quorate.writer': 'forged' };
+    const span = { trace: 'order', id: `order in ${tenant}`, service: `${tenant}-shop`, values, startNs };
+    await sendSpans(node.url, [{ ...span, endNs: startNs + 5_000_000n }], asClient('collector', tenant));
+  }
+});
+afterAll(() => tearDown(browser, node));
+
+async function openAs(client: string, path: string): Promise<Page> {
+  const page = await browser.open(node.url + path);
+  await page.getByLabel('Token').fill(deriveTestToken(client));
+  const tenantsResponse = page.waitForResponse((response) => response.url().endsWith('/tenants') && response.ok());
+  await page.keyboard.press('Enter');
+  await tenantsResponse;
+  return page;
+}
+const getSwitcher = (page: Page) => page.getByRole('group', { name: 'Tenant', exact: true });
+const getTraceRow = (page: Page, tenant: string) =>
+  page.getByRole('listitem').filter({ hasText: `order in ${tenant}` });
+
+test.each([
+  ['legacy', 'default'],
+  ['single', 'prod'],
+])('hides the switcher from the user %s, who has one tenant', async (client, tenant) => {
+  const page = await openAs(client, '/ui/');
+  await getTraceRow(page, tenant).waitFor();
+  expect(await getSwitcher(page).count()).toBe(0);
+  await page.close();
+});
+
+test('applies the selected tenant to every request and link, and keeps nothing of the previous one', async () => {
+  const page = await openAs('team', '/ui/?tenant=staging');
+  await getTraceRow(page, 'staging').waitFor();
+  const searchBox = page.getByRole('combobox').first();
+  await searchBox.fill('service:');
+  await page.getByRole('option', { name: /staging-shop/ }).waitFor();
+  await searchBox.fill('');
+  await getSwitcher(page).getByText('Tenant: staging').click();
+  expect(await findAccessibilityViolations(page)).toEqual([]);
+  await getSwitcher(page).getByRole('button', { name: 'prod' }).click();
+  await page.waitForURL('**/ui/?tenant=prod');
+
+  const requests: [path: string, tenant: string | undefined][] = [];
+  page.on('request', (request) => requests.push([new URL(request.url()).pathname, request.headers()[tenantHeader]]));
+  await getTraceRow(page, 'prod').waitFor();
+  await searchBox.fill('service:');
+  await page.getByRole('option', { name: /prod-shop/ }).waitFor();
+  expect(await page.getByText(/staging-shop|in staging/).count()).toBe(0);
+  await searchBox.fill('quorate.tenant:');
+  await page.getByRole('option', { name: /quorate.tenant:prod/ }).waitFor();
+  await searchBox.fill('');
+  const links = await page
+    .locator('a[href^="/ui/"]')
+    .evaluateAll((all) => all.map((link) => link.getAttribute('href')));
+  expect(links.filter((link) => link?.includes('tenant=prod') !== true)).toEqual([]);
+
+  const tailRequest = page.waitForRequest('**/api/v1/tail*');
+  await page.getByRole('navigation').locator('a[href^="/ui/tail"]').click();
+  await tailRequest;
+  await page.goBack();
+  await getTraceRow(page, 'prod').getByRole('link').first().click();
+  await page.getByRole('treeitem', { name: /order in prod/ }).waitFor();
+  expect(await page.getByRole('treeitem').count()).toBe(1);
+  expect(page.url()).toContain('tenant=prod');
+
+  await page.route('**/api/v1/deletions', (route) => route.abort());
+  await page.getByText('Actions', { exact: true }).click();
+  await page.getByRole('button', { name: 'Delete trace…' }).click();
+  const dialog = page.getByRole('dialog', { name: 'Delete trace' });
+  await dialog.getByText('in the tenant prod').waitFor();
+  await dialog.locator('input').last().fill('1');
+  const deletionRequest = page.waitForRequest('**/api/v1/deletions');
+  await dialog.getByRole('button', { name: 'Delete trace' }).click();
+  await deletionRequest;
+
+  const apiRequests = requests.filter(([path]) => path.includes('/api/') && path !== '/api/v1/tenants');
+  expect(apiRequests.filter(([, tenant]) => tenant !== 'prod')).toEqual([]);
+  await page.close();
+});
+
+test('shows all tenants of a user who has selected none', async () => {
+  const page = await openAs('team', '/ui/?q=quorate.writer:collector');
+  await getSwitcher(page).locator('summary', { hasText: 'All tenants' }).waitFor();
+  await page.goto(`${node.url}/ui/trace/${traceId}`);
+  for (const tenant of ['prod', 'staging']) await page.getByRole('treeitem', { name: `order in ${tenant}` }).waitFor();
+  await page.close();
+});
+
+test('lets a user with all tenants type a name', async () => {
+  const page = await openAs('ops', '/ui/');
+  await getSwitcher(page).getByText('Tenant: default').click();
+  await page.getByLabel('Tenant name').fill('not valid');
+  await page.getByText('A name must be').waitFor();
+  await page.getByLabel('Tenant name').fill('staging');
+  await page.keyboard.press('Enter');
+  await getTraceRow(page, 'staging').waitFor();
+  await page.setViewportSize({ width: 360, height: 740 });
+  expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(360);
+  await page.close();
+});
+
+test.each([
+  ['legacy', 'prod', 'default'],
+  ['single', 'staging', 'prod'],
+  ['ops', '生产', 'default'],
+])('explains that %s cannot follow a link to the tenant %s', async (client, tenant, ownTenant) => {
+  const page = await openAs(client, `/ui/?tenant=${tenant}`);
+  await page.getByText('No access to this tenant').waitFor();
+  await page.getByRole('button', { name: 'Continue without this tenant' }).click();
+  await getTraceRow(page, ownTenant).waitFor();
+  await page.close();
+});
+
+test('shows the tenant and writer apart from attributes, also in a saved trace', async () => {
+  const page = await openAs('team', `/ui/trace/${traceId}?tenant=prod`);
+  const expectProvenance = async (viewer: Page): Promise<void> => {
+    const getValue = (name: string) => viewer.locator(`.details > dl dt:text-is("${name}") + dd bdi`).textContent();
+    expect([await getValue('Tenant'), await getValue('Writer')]).toEqual(['prod', 'collector']);
+  };
+  await page.getByRole('treeitem').first().click();
+  await expectProvenance(page);
+  expect(await findAccessibilityViolations(page)).toEqual([]);
+
+  await page.getByText('Actions', { exact: true }).click();
+  const [download] = await Promise.all([
+    page.waitForEvent('download'),
+    page.getByRole('button', { name: 'Download as HTML' }).click(),
+  ]);
+  const file = join(directory, 'saved.html');
+  await download.saveAs(file);
+  const saved = await browser.open(pathToFileURL(file).href);
+  await expectProvenance(saved);
+  await saved.close();
+
+  await page.getByRole('link', { name: 'Search traces of this writer' }).click();
+  await getTraceRow(page, 'prod').waitFor();
+  expect(Object.fromEntries(new URL(page.url()).searchParams)).toEqual({
+    q: 'quorate.writer:collector',
+    tenant: 'prod',
+  });
+  await page.close();
+});
