@@ -119,6 +119,7 @@ async function startOnPlatform(
     return status?.role === 'leader' ? status.term : null;
   };
   const consumers = config.serviceGraph ? [new ServiceGraph({ ...platform, metrics, getLeaderTerm })] : [];
+  const hasTenants = (): boolean => apiResources.auth.authorizer?.hasTenants ?? config.trustsTenantHeader;
   const store = await TraceStore.open({
     consumers,
     platform,
@@ -133,7 +134,7 @@ async function startOnPlatform(
     retention: config.retention,
     packAfterMs: config.packAfterMs,
     freeSpaceMin: config.freeSpaceMin,
-    archive: config.archive && createArchiveOptions(config.archive, config.data),
+    archive: config.archive && { ...createArchiveOptions(config.archive, config.data), hasTenants },
     archiveReader: config.archive && createArchiveReader(config.archive, config.data),
     redactor,
     logs: config.logs,

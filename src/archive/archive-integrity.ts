@@ -14,7 +14,7 @@ import type { ArchiveReader, StoredContents } from './archive-reader.ts';
 import type { IntegrityStatus } from './archive-status.ts';
 import type { ArchiveWorker } from './archive-worker.ts';
 import { FileAcceptor } from './file-acceptor.ts';
-import { type ArchiveEvent, type FileFault, maskHeldTraceId } from '../common/archive-faults.ts';
+import { type ArchiveEvent, type FileFault, maskHeldTraceId, maskHeldCopyNames } from '../common/archive-faults.ts';
 import { toFilterKey, toParquetKey } from './file-name.ts';
 
 export interface IntegrityOptions {
@@ -88,7 +88,7 @@ export class ArchiveIntegrity {
     return {
       faultyFiles: faults.length,
       faults: faults.slice(0, maxListedFaults).map(maskHeldTraceId),
-      versionsWarning: this.#versionsWarning,
+      versionsWarning: this.#versionsWarning && maskHeldCopyNames(this.#versionsWarning),
     };
   }
 

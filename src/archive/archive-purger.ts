@@ -25,6 +25,9 @@ import type { FileAcceptor } from './file-acceptor.ts';
 import { ArchiveFileError, type FileFault, listSkippedFiles } from '../common/archive-faults.ts';
 import { getPurgeWatermark, listLiveFiles, type UnpurgedFile, listUnpurgedFiles } from './live-files.ts';
 import { findAdoptedFiles } from './ownership.ts';
+import { selectTraceHolds } from '../store/log/hold-list.ts';
+import { defaultTenant } from '../common/tenants.ts';
+import { isForeignHeldCopy, parseHeldTrace } from './file-name.ts';
 
 /**
  * A `clean` entry, which replaces the files in `names` with `files`. `to` is the index up to which the log is archived.
@@ -136,7 +139,11 @@ export class ArchivePurger {
         afterIndex: emptyLog.index,
         lastIndex: purgedThrough,
       });
-      const heldTraceIds = node.context.archiveJournal.holds.map(({ traceId }) => traceId);
+      const { holds } = node.context.archiveJournal;
+      const copiedTrace = parseHeldTrace(file.name);
+      const heldTraceIds = (copiedTrace === null ? holds : selectTraceHolds(holds, copiedTrace)).map(
+        ({ traceId }) => traceId,
+      );
       const files = await worker.purge({
         file,
         deletedTraces,
@@ -273,10 +280,13 @@ export class ArchivePurger {
     const deletedTraces =
       reader === null ? [] : collectDeletedIds(deletions, { afterIndex: lowestWatermark, lastIndex: deletionIndex });
     // The index has no tenants. A file that has only another tenant's trace with the same ID is read, but not replaced.
-    const traceIds = Buffer.concat(deletedTraces.map((group) => group.traceIds));
-    for (let offset = 0; offset < traceIds.length && affectedNames.size < files.length; offset += traceIdBytes)
-      for (const { name } of await this.#findFilesWithTrace(traceIds.subarray(offset, offset + traceIdBytes), files))
-        affectedNames.add(name);
+    for (const { tenant = defaultTenant, traceIds } of deletedTraces) {
+      const tenants = new Set([tenant]);
+      for (let offset = 0; offset < traceIds.length && affectedNames.size < files.length; offset += traceIdBytes)
+        for (const { name } of await this.#findFilesWithTrace(traceIds.subarray(offset, offset + traceIdBytes), files))
+          // A fault in another tenant's held copy must neither block the deletion nor reveal the hold.
+          if (!isForeignHeldCopy(name, tenants)) affectedNames.add(name);
+    }
     for (const { name } of files) this.#mayHaveDeletedTraces.set(name, affectedNames.has(name));
   }
 

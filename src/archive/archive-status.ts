@@ -33,7 +33,7 @@ export interface ArchiveStatus extends ArchiverProgress, Partial<IntegrityStatus
   /** This node's --archive location, or null if the flag is not set. */
   readonly place: string | null;
   /** This node's --archive-every and --archive-keep, or null without --archive. */
-  readonly settings: ArchiveSettings | null;
+  readonly settings: Omit<ArchiveSettings, 'hasTenants'> | null;
   /** Whether retention is held back until spans are archived. */
   readonly holdsBack: boolean;
   readonly files: number;

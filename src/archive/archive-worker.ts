@@ -9,6 +9,7 @@ import type { TenantTraceIds } from '../store/log/tombstone-record.ts';
 import type { ArchiveListener } from '../common/archive-faults.ts';
 import type { FileNameRange } from './file-name.ts';
 import type { SweepTask } from './sweep.ts';
+import type { HeldTrace } from '../store/log/hold-list.ts';
 
 /** A request to write the files for one range of the log. */
 export interface WriteTask {
@@ -84,7 +85,7 @@ export interface ArchiveWorker {
   /**
    * Copies each of these traces from `file` into a separate file, skipping traces that it does not contain. Idempotent.
    */
-  copyTraces(file: ArchivedFile, traceIds: readonly string[]): Promise<readonly ArchivedFile[]>;
+  copyTraces(file: ArchivedFile, traces: readonly HeldTrace[]): Promise<readonly ArchivedFile[]>;
   /**
    * Deletes expired files, and any copies of held traces made from them that the log does not list. `listedCopies`
    * names the copies that the log does list, and is null if no trace was ever held. Missing files are ignored. Old

@@ -1,11 +1,13 @@
 /**
  * The cluster's archive, as recorded in each node's log. A node with --archive also runs the archiver (archiver.ts).
  */
+import { maskHeldCopyNames } from '../common/archive-faults.ts';
 import { toError, QuorateError } from '../common/errors.ts';
 import type { LogGroup } from '../replication/log-group.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
 import { limits } from '../common/limits.ts';
 import { Sleeper, withTimeout } from '../platform/timers.ts';
+import { minFormatLevelForTenants } from '../raft/format-level.ts';
 import { type ArchiveState, emptyLog, type LogIndex } from '../raft/types.ts';
 import type { ArchivedFile, ArchiveSettings, Hold } from '../store/log/archive-record.ts';
 import type { JournalEntry } from '../store/log/archive-journal.ts';
@@ -129,7 +131,9 @@ export class Archive {
     const archive = group === null ? null : getArchiveState(group.metadata.current, context.log.clusterId);
     if (group === null || (archive === null && this.#location === null)) return null;
     const { files } = this;
-    const progress = this.#getProgress(group, archive);
+    const { failure, ...counters } = this.#getProgress(group, archive);
+    // Every reader can see the status, and a failure can name the copy of a held trace.
+    const progress = { ...counters, failure: failure && maskHeldCopyNames(failure) };
     const { entries } = context.archiveJournal;
     const ownership = getOwnership(entries);
     const isAwaitingTakeOver = ownership === 'inherited' && this.#archiver !== null;
@@ -197,6 +201,13 @@ export class Archive {
 
   async #submitChange(change: ArchiveChange): Promise<void> {
     const group = this.#node.requireGroup();
+    const { formatLevel } = group.replica.status;
+    // Check before forwarding, because an older leader would ignore the tenant and change the default tenant's holds.
+    if ('tenant' in change && formatLevel < minFormatLevelForTenants)
+      throw new QuorateError(
+        'unavailable',
+        `tenants require format level ${minFormatLevelForTenants}, but the cluster is at level ${formatLevel}: retry after all nodes have been upgraded`,
+      );
     await group.requestRouter.requestChange<ArchiveChangeResult>(
       {
         executeLocally: () => proposeArchiveChange(this.#node, this.#archiver, change),

@@ -32,14 +32,14 @@ import {
   toNodeId,
 } from '../raft/types.ts';
 import { isRecovered, isSameLineage } from '../raft/cluster-epoch.ts';
-import { minFormatLevelForProofs, minFormatLevelForTakeOver } from '../raft/format-level.ts';
+import { minFormatLevelForTenants, minFormatLevelForProofs, minFormatLevelForTakeOver } from '../raft/format-level.ts';
 import { BlockReader } from '../store/blocks/block-reader.ts';
 import { removeTraces } from '../store/blocks/trace-removal.ts';
 import { getClusterEpoch } from '../store/epoch.ts';
 import type { TombstoneSet } from '../store/tombstone-set.ts';
 import type { ArchivedFile, ArchiveRecord, ArchiveSettings, Hold } from '../store/log/archive-record.ts';
 import { NotInLogError } from '../store/log/block-log.ts';
-import type { HoldChange } from '../store/log/hold-list.ts';
+import { type HoldChange, listHeldTraces } from '../store/log/hold-list.ts';
 import { findArchiveSettings } from '../store/log/archive-journal.ts';
 import { getArchiveState } from '../store/log/log-metadata.ts';
 import { type ArchiverProgress, idleProgress } from './archive-status.ts';
@@ -61,6 +61,8 @@ export interface ArchiveOptions extends Pick<PurgerOptions, 'fileAcceptor'> {
   /** The value of --archive, for messages and status. */
   readonly location: string;
   readonly settings: ArchiveSettings;
+  /** Whether this node is configured with tenants. The result can change when the `--auth` file is reloaded. */
+  readonly hasTenants?: () => boolean;
   /** Without `worker.control`, the location has no owner, and cannot be taken over. */
   readonly worker: ArchiveWorker & { readonly control?: LocationControl };
   /** Finds the files that may contain a trace. If absent, a purge reads every file. */
@@ -332,7 +334,10 @@ export class Archiver {
     this.#purger = null;
     this.#publisher = null;
     const isStopped = (): boolean => this.#isStopped;
-    await new TakeOverAttempt({ node: this.#node, control: worker.control, settings, isStopped }).run(request);
+    const withTenantFlag = this.#withTenantFlag.bind(this);
+    await new TakeOverAttempt({ node: this.#node, control: worker.control, settings, withTenantFlag, isStopped }).run(
+      request,
+    );
   }
 
   async #publishState(group: LogGroup): Promise<void> {
@@ -422,9 +427,18 @@ export class Archiver {
       ...step,
       ...links,
       epoch: this.#epoch,
-      settings: hasProofs ? { ...settings, proofs } : settings,
+      settings: this.#withTenantFlag(hasProofs ? { ...settings, proofs } : settings),
     };
     return replica.controlProposer.proposeArchive(record, archive?.newest.index ?? emptyLog.index) === 'appended';
+  }
+
+  /** Sets `hasTenants` if this node has tenants. It stays set, because the archive may still have their data. */
+  #withTenantFlag(settings: ArchiveSettings): ArchiveSettings {
+    const { formatLevel } = this.#node.requireGroup().replica.status;
+    const hasTenants =
+      this.#node.context.archiveJournal.entries.at(-1)?.settings.hasTenants === true ||
+      (formatLevel >= minFormatLevelForTenants && this.#options.hasTenants?.() === true);
+    return hasTenants ? { ...settings, hasTenants } : settings;
   }
 
   /** Feeds the entries applied since the last poll to the range splitter. */
@@ -494,14 +508,14 @@ export class Archiver {
     files: readonly ArchivedFile[],
     holds: readonly Hold[],
   ): Promise<{ readonly names: readonly string[]; readonly held: readonly ArchivedFile[] }> {
-    const traceIds = [...new Set(holds.map(({ traceId }) => traceId))];
+    const traces = listHeldTraces(holds);
     const names: string[] = [];
     const heldCopies: ArchivedFile[] = [];
     for (const file of files) {
       if (heldCopies.length >= maxHeldCopiesPerEntry || this.#isStopped) break;
       try {
-        if (traceIds.length > 0 && parseHeldTraceId(file.name) === null)
-          heldCopies.push(...(await this.#options.worker.copyTraces(file, traceIds)));
+        if (traces.length > 0 && parseHeldTraceId(file.name) === null)
+          heldCopies.push(...(await this.#options.worker.copyTraces(file, traces)));
         names.push(file.name);
       } catch (error) {
         const { message } = toError(error);

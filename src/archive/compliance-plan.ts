@@ -8,8 +8,8 @@ import { hasTrace, toTraceSet } from '../store/tombstone-set.ts';
 import type { Hold } from '../store/log/archive-record.ts';
 import { decodeDeletions } from '../store/log/deletion-list.ts';
 import { getDeletionTenant, type TombstoneRecord } from '../store/log/tombstone-record.ts';
-import { findMissingHolds } from '../store/log/hold-list.ts';
-import { parseHeldTraceId } from './file-name.ts';
+import { findMissingHolds, formatHeldTraceKey } from '../store/log/hold-list.ts';
+import { parseHeldTrace } from './file-name.ts';
 import type { LogVersion, PublishedState } from './location-control.ts';
 
 export type InheritedDeletion = Pick<TombstoneRecord, 'tenant' | 'traceIds' | 'spans' | 'ticket' | 'by' | 'atMs'>;
@@ -88,11 +88,11 @@ export function planCompliance(input: ComplianceInput): CompliancePlan {
       : [],
   );
   const previousHolds = [...input.abandonedHolds, ...newerHolds];
-  const heldIds = new Set([...holds, ...previousHolds].map(({ traceId }) => traceId));
+  const heldKeys = new Set([...holds, ...previousHolds].map(formatHeldTraceKey));
   const impliedHolds = input.newFileNames
-    .flatMap((name) => parseHeldTraceId(name) ?? [])
-    .filter((traceId) => !heldIds.has(traceId))
-    .map((traceId) => ({ traceId, ticket: unknownHoldTicket, sinceMs: Math.round(nowMs), by: 'take-over' }));
+    .flatMap((name) => parseHeldTrace(name) ?? [])
+    .filter((trace) => !heldKeys.has(formatHeldTraceKey(trace)))
+    .map((trace) => ({ ...trace, ticket: unknownHoldTicket, sinceMs: Math.round(nowMs), by: 'take-over' }));
   const addedHolds = findMissingHolds(holds, [...previousHolds, ...impliedHolds]).filter(
     (hold) => !hasTrace(deletedTraces, hold) && !hasTrace(tombstones, hold),
   );

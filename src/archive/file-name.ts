@@ -14,7 +14,9 @@
  * If the previous cluster ignores the fence, a take-over inserts `adopted-` after the last slash, because that cluster
  * finds files only by name.
  */
+import { defaultTenant } from '../common/tenants.ts';
 import { asIndex, type LogIndex } from '../raft/types.ts';
+import { getHoldTenant, type HeldTrace, toHeldTrace } from '../store/log/hold-list.ts';
 
 /** What the rows of an archive file are: spans or log records. */
 export type FileContentKind = 'spans' | 'records';
@@ -79,27 +81,49 @@ export const parseRevision = (name: string): number => parseFileRange(name)?.cle
 
 /** Returns the part of the name that all revisions of a file share, with or without the `adopted-` prefix. */
 export const toStem = (name: string): string =>
-  name.replace('/adopted-', '/').replace(/-c\d{12,16}(?=(?:-[\da-f]{32})?$)/, '');
+  name.replace('/adopted-', '/').replace(/-c\d{12,16}(?=(?:-[\da-f]{32}(?:-t[\da-f]+)?)?$)/, '');
 
 export const hasAdoptedPrefix = (name: string): boolean => name.includes('/adopted-');
 
 /** Returns a name that Quorate 0.6.0 and older neither recognize nor sweep. */
 export const toAdoptedName = (name: string): string => name.replace(/\/(?:adopted-)?([^/]+)$/, '/adopted-$1');
 
-/** Returns the name for a copy of a held trace from the file `name`. It ends with the trace ID. */
-export const toHeldCopyName = (name: string, traceId: string): string =>
-  `${name.replace(/^[^/]+/, 'keep=hold')}-${traceId}`;
+/**
+ * Returns the name for a copy of a held trace from the file `name`. It ends with the trace ID and, except for the
+ * default tenant, `-t` and the tenant. The tenant is in hex, because names that differ only in case would collide on
+ * some file systems.
+ */
+export function toHeldCopyName(name: string, traceId: string, tenant = defaultTenant): string {
+  const tenantSuffix = tenant === defaultTenant ? '' : `-t${Buffer.from(tenant).toString('hex')}`;
+  return `${name.replace(/^[^/]+/, 'keep=hold')}-${traceId}${tenantSuffix}`;
+}
+
+const heldTracePattern = /-([\da-f]{32})(?:-t([\da-f]+))?$/;
 
 /** Returns null unless the name is that of a held trace's copy. */
-export const parseHeldTraceId = (name: string): string | null =>
-  /^keep=hold\/.*-([\da-f]{32})$/.exec(name)?.[1] ?? null;
+export function parseHeldTrace(name: string): HeldTrace | null {
+  const [, traceId, tenantHex] = (name.startsWith('keep=hold/') ? heldTracePattern.exec(name) : null) ?? [];
+  if (traceId === undefined) return null;
+  return toHeldTrace(traceId, tenantHex === undefined ? defaultTenant : Buffer.from(tenantHex, 'hex').toString());
+}
+
+export const parseHeldTraceId = (name: string): string | null => parseHeldTrace(name)?.traceId ?? null;
+
+/** Removes the trace ID and tenant from the name of a held trace's copy. */
+export const withoutHeldTrace = (name: string): string => name.replace(heldTracePattern, '');
+
+/** Whether the file is the copy of a held trace that belongs to none of `tenants`. Null stands for all tenants. */
+export function isForeignHeldCopy(name: string, tenants: ReadonlySet<string> | null): boolean {
+  const trace = parseHeldTrace(name);
+  return trace !== null && tenants !== null && !tenants.has(getHoldTenant(trace));
+}
 
 export type FileNameRange = Pick<FileNameParts, 'epoch' | 'first' | 'last'>;
 
 /** Returns null if the name is not a valid archive file name. */
 export function parseFileRange(name: string): (FileNameRange & Pick<FileNameParts, 'cleanTo'>) | null {
-  const pattern = /\/(?:adopted-)?(?:logs-)?([\da-f]{8})-(\d{12,16})-(\d{12,16})(?:-c(\d{12,16}))?(?:-[\da-f]{32})?$/;
-  const [, epoch = '', ...digitGroups] = pattern.exec(name) ?? [];
+  const pattern = /\/(?:adopted-)?(?:logs-)?([\da-f]{8})-(\d{12,16})-(\d{12,16})(?:-c(\d{12,16}))?$/;
+  const [, epoch = '', ...digitGroups] = pattern.exec(withoutHeldTrace(name)) ?? [];
   const [first, last, purgedThrough] = digitGroups.map((digits) => asIndex(Number(digits ?? 0)));
   return first === undefined || last === undefined || purgedThrough === undefined
     ? null

@@ -7,7 +7,7 @@ import { limits } from '../common/limits.ts';
 import { computeFingerprint } from '../store/blocks/fingerprint.ts';
 import type { TraceIndexer } from '../store/index/trace-indexer.ts';
 import type { Hold } from '../store/log/archive-record.ts';
-import { createHoldsUpdate } from '../store/log/hold-list.ts';
+import { createHoldsUpdate, formatTenantSuffix, selectTraceHolds, toHeldTrace } from '../store/log/hold-list.ts';
 import type { ArchiveJournal } from '../store/log/archive-journal.ts';
 import type { ArchiveChange, ArchiveChangeResult } from '../replication/transport/transport.ts';
 
@@ -29,7 +29,8 @@ export function planHoldChange(
   nowMs: number,
 ): ReturnType<typeof createHoldsUpdate> | Rejection | null {
   const { traceId, ticket } = change;
-  const traceHolds = holds.filter((hold) => hold.traceId === traceId);
+  const trace = toHeldTrace(traceId, change.tenant);
+  const traceHolds = selectTraceHolds(holds, trace);
   const matchingHolds = traceHolds.filter((hold) => ticket === null || hold.ticket === ticket);
   if (change.what === 'release') {
     const [match, secondMatch] = matchingHolds;
@@ -44,7 +45,7 @@ export function planHoldChange(
         'conflict',
         `trace ${traceId} is held for ${formatTickets(matchingHolds)}: specify which ticket to release`,
       );
-    return createHoldsUpdate(holdsEntries, { added: [], ended: [{ traceId, ticket: match.ticket }] });
+    return createHoldsUpdate(holdsEntries, { added: [], ended: [{ ...trace, ticket: match.ticket }] });
   }
   if (matchingHolds.length > 0) return null;
   // The trace may have been in a file that has expired since the caller looked it up.
@@ -56,14 +57,17 @@ export function planHoldChange(
       `the limit of ${limits.holdsMax} legal holds has been reached: release some first`,
     );
   return createHoldsUpdate(holdsEntries, {
-    added: [{ traceId, ticket: change.ticket, sinceMs: nowMs, by: change.by }],
+    added: [{ ...trace, ticket: change.ticket, sinceMs: nowMs, by: change.by }],
     ended: [],
   });
 }
 
 const lookupConcurrency = 64;
 
-/** Returns the holds whose traces have spans in the log range [first, last]. */
+/**
+ * Returns the holds whose traces may have spans in the log range [first, last]. The trace index does not distinguish
+ * tenants, so those spans may belong to another tenant's trace with the same ID.
+ */
 export async function findHoldsInRange(
   traceIndex: Pick<TraceIndexer, 'lookup'>,
   holds: readonly Hold[],
@@ -89,7 +93,7 @@ export const formatHoldConflict = (action: 'skip' | 'stop', affectedHolds: reado
 const maxListedTickets = 5;
 
 function formatTickets(holds: readonly Hold[]): string {
-  const tickets = [...new Set(holds.map(({ ticket }) => JSON.stringify(ticket)))];
+  const tickets = [...new Set(holds.map((hold) => `${JSON.stringify(hold.ticket)}${formatTenantSuffix(hold)}`))];
   const overflowNote = tickets.length > maxListedTickets ? [`${tickets.length - maxListedTickets} more`] : [];
   return new Intl.ListFormat('en-GB').format([...tickets.slice(0, maxListedTickets), ...overflowNote]);
 }

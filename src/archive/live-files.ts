@@ -6,7 +6,8 @@ import { dayMs } from '../common/units.ts';
 import { asIndex, type LogIndex } from '../raft/types.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';
 import type { ArchiveJournal, JournalEntry } from '../store/log/archive-journal.ts';
-import { type FileNameRange, parseHeldTraceId } from './file-name.ts';
+import { formatHeldTraceKey } from '../store/log/hold-list.ts';
+import { type FileNameRange, parseHeldTrace, parseHeldTraceId } from './file-name.ts';
 
 export function getAddedFiles(entry: JournalEntry): readonly ArchivedFile[] {
   if (entry.what === 'expire') return entry.held;
@@ -99,10 +100,10 @@ export function listExpiredFiles(
   { entries, holds }: Pick<ArchiveJournal, 'entries' | 'holds'>,
   timeMs: number,
 ): readonly ArchivedFile[] {
-  const heldIds = new Set(holds.map(({ traceId }) => traceId));
+  const heldKeys = new Set(holds.map(formatHeldTraceKey));
   return listLiveFiles(entries).filter((file) => {
-    const traceId = parseHeldTraceId(file.name);
-    return traceId === null ? computeExpiryMs(file) <= timeMs : !heldIds.has(traceId);
+    const trace = parseHeldTrace(file.name);
+    return trace === null ? computeExpiryMs(file) <= timeMs : !heldKeys.has(formatHeldTraceKey(trace));
   });
 }
 

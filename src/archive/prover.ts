@@ -2,7 +2,6 @@
  * Creates inclusion proofs for archived traces, and the checkpoints against which an auditor verifies them
  * (docs/proofs.md).
  */
-import { fullSha256 } from '../platform/digest.ts';
 import { QuorateError } from '../common/errors.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
 import { asIndex } from '../raft/types.ts';
@@ -12,6 +11,7 @@ import { findArchiveSettings } from '../store/log/archive-journal.ts';
 import { getArchiveState } from '../store/log/log-metadata.ts';
 import { initialChainHash, extendChainHash, formatCheckpoint } from './proofs/checkpoint.ts';
 import { buildProof, type ProofResult, type ProofReader } from './proofs/build-proof.ts';
+import { computeEntryDigest } from './proofs/entry-digest.ts';
 import { hasTree } from './proofs/provable-files.ts';
 
 const noProof: ProofResult = {
@@ -45,7 +45,7 @@ export class Prover {
     const { archiveJournal, log, platform } = this.#node.context;
     const payloads = await archiveJournal.readPayloads();
     const hash = payloads.reduce<Buffer>(
-      (previous, payload) => extendChainHash(previous, fullSha256(payload)),
+      (previous, payload) => extendChainHash(previous, computeEntryDigest(payload)),
       initialChainHash,
     );
     return formatCheckpoint({
@@ -57,11 +57,11 @@ export class Prover {
   }
 
   /** The caller must ensure that the trace has not been deleted. */
-  async prove(traceId: Uint8Array): Promise<ProofResult & { readonly provableFromMs: number | null }> {
+  async prove(traceId: Uint8Array, tenant: string): Promise<ProofResult & { readonly provableFromMs: number | null }> {
     const files = await this.#loadFiles();
     const payloads = await this.#node.context.archiveJournal.readPayloads();
     const result =
-      this.#reader === null ? noProof : await buildProof(traceId, { files, payloads, reader: this.#reader });
+      this.#reader === null ? noProof : await buildProof(traceId, { files, payloads, reader: this.#reader }, tenant);
     return { ...result, provableFromMs: this.#provableFromMs };
   }
 

@@ -22,6 +22,7 @@ import {
   toParquetKey,
   toStem,
   parseHeldTraceId,
+  withoutHeldTrace,
 } from './file-name.ts';
 import { FilterReader } from './filter-file.ts';
 
@@ -97,7 +98,7 @@ async function isOrphan(store: SweepStore, name: string, task: SweepTask): Promi
   if (traceId === null) return true;
   // A copy of a held trace is listed by the entry that expires its source file, so it must stay while a possible source
   // contains the trace. Its name matches the files of every retention rule for that range.
-  const suffix = name.slice(name.indexOf('/'), -traceId.length - 1);
+  const suffix = withoutHeldTrace(name).slice(name.indexOf('/'));
   for (const source of liveNames)
     if (source.endsWith(suffix) && (await mayHaveTrace(store, source, traceId))) return false;
   return true;
@@ -123,7 +124,7 @@ async function isAdoptedOrphan(
       parseRevision(name) < Math.max(latestEntryIndex, parseRevision(liveName))
     );
   }
-  const suffix = stem.slice(stem.indexOf('/'), -traceId.length - 1);
+  const suffix = withoutHeldTrace(stem).slice(stem.indexOf('/'));
   const sources = [...liveNameByStem].filter(([otherStem]) => otherStem.endsWith(suffix));
   for (const [, source] of sources) if (source !== null && (await mayHaveTrace(store, source, traceId))) return false;
   return sources.length > 0 || liveNameByStem.has(stem);

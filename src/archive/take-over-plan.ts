@@ -3,7 +3,11 @@ import { QuorateError } from '../common/errors.ts';
 import { traceIdBytes } from '../otlp/constants.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
 import { isSameLineage } from '../raft/cluster-epoch.ts';
-import { minFormatLevelForTakeOver, firstReleaseByFormatLevel } from '../raft/format-level.ts';
+import {
+  minFormatLevelForTakeOver,
+  minFormatLevelForTenants,
+  firstReleaseByFormatLevel,
+} from '../raft/format-level.ts';
 import { getClusterEpoch } from '../store/epoch.ts';
 import { decodeArchiveRecord, type Hold, type SkippedFile } from '../store/log/archive-record.ts';
 import { getArchiveState } from '../store/log/log-metadata.ts';
@@ -12,6 +16,7 @@ import { type CompliancePlan, planCompliance } from './compliance-plan.ts';
 import { parseRevision } from './file-name.ts';
 import { getAddedFiles, listLiveFiles } from './live-files.ts';
 import type { LocationSurvey } from './location-control.ts';
+import { formatTenantSuffix } from '../store/log/hold-list.ts';
 
 export interface TakeOverPlan extends AdoptionPlan, CompliancePlan {
   /** Problems that the take-over cannot resolve, other than skipped files. */
@@ -64,8 +69,8 @@ export async function planTakeOver(
   });
   const warnings = [
     ...compliancePlan.conflicts.map(
-      ({ traceId, ticket }) =>
-        `the previous cluster deleted trace ${traceId}, but this cluster holds it for ${JSON.stringify(ticket)}, so it is not deleted here`,
+      (hold) =>
+        `the previous cluster deleted trace ${hold.traceId}${formatTenantSuffix(hold)}, but this cluster holds it for ${JSON.stringify(hold.ticket)}, so it is not deleted here`,
     ),
     ...survey.unreadableStateFiles.map(
       ({ name, reason }) => `${name} is corrupt (${reason}), so the holds, deletions or checksums in it are lost`,
@@ -146,8 +151,10 @@ function findRejectionReason(
   acceptLoss: boolean,
 ): string | null {
   const { archiveJournal, log } = node.context;
-  if (node.requireGroup().replica.status.formatLevel < minFormatLevelForTakeOver)
-    return `a take-over requires Quorate ${firstReleaseByFormatLevel[minFormatLevelForTakeOver]} or newer on every member: upgrade them first`;
+  const hasTenants = plan.addedHolds.some(({ tenant }) => tenant !== undefined);
+  const requiredLevel = hasTenants ? minFormatLevelForTenants : minFormatLevelForTakeOver;
+  if (node.requireGroup().replica.status.formatLevel < requiredLevel)
+    return `a take-over requires Quorate ${firstReleaseByFormatLevel[requiredLevel]} or newer on every member: upgrade them first`;
   if (owner?.writer === 'command')
     return 'this location was written by `quorate archive write` and cannot be taken over: choose another location for --archive';
   if (owner !== null && !isSameLineage(owner.cluster, log.clusterId ?? ''))

@@ -40,6 +40,8 @@ export interface TakeOverDeps {
   readonly node: RaftNode;
   readonly control: LocationControl;
   readonly settings: ArchiveSettings;
+  /** Sets `hasTenants` in the settings of a new entry, because the inherited journal may predate the tenants. */
+  readonly withTenantFlag: (settings: ArchiveSettings) => ArchiveSettings;
   readonly isStopped: () => boolean;
 }
 
@@ -222,7 +224,7 @@ export class TakeOverAttempt {
     const { archiveJournal } = this.#deps.node.context;
     return this.#appendEntry(async () => {
       const archive = await this.#readJournal();
-      const settings = archiveJournal.entries.at(-1)?.settings ?? this.#deps.settings;
+      const settings = this.#deps.withTenantFlag(archiveJournal.entries.at(-1)?.settings ?? this.#deps.settings);
       const { isSnapshot = false, ...step } = buildStep(archive);
       const links = isSnapshot ? { previous: archiveJournal.links.previous } : archiveJournal.links;
       const record = { ...links, epoch: this.#epoch, settings, to: archive.to, ...step };

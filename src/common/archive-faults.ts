@@ -48,8 +48,8 @@ export const deduplicateFaults = (faults: Iterable<FileFault>): readonly FileFau
 ];
 
 /**
- * Masks the trace ID in the name of a file that holds a trace under legal hold. Only clients that may list holds are
- * allowed to see that ID.
+ * Masks the trace ID and tenant wherever the text names the copy of a trace under legal hold. Only clients that may
+ * list that tenant's holds are allowed to see them.
  */
 export const maskHeldTraceId = (fault: FileFault): FileFault => ({
   ...fault,
@@ -58,7 +58,7 @@ export const maskHeldTraceId = (fault: FileFault): FileFault => ({
 });
 
 /** Like `maskHeldTraceId`, for any text that names files. */
-export const maskHeldCopyNames = (text: string): string => text.replaceAll(/-[\da-f]{32}\./g, '-*.');
+export const maskHeldCopyNames = (text: string): string => text.replaceAll(/-[\da-f]{32}(?:-t[\da-f]+)?\./g, '-*.');
 
 /** An operation failed solely because of the given files. The HTTP error body lists them in `skippedFiles`. */
 export class ArchiveFileError extends QuorateError {

@@ -15,7 +15,7 @@ import {
   type TraceLocation,
   UnindexedFilesError,
 } from '../archive/archive-reader.ts';
-import { getContentKind, toParquetKey } from '../archive/file-name.ts';
+import { getContentKind, isForeignHeldCopy, toParquetKey } from '../archive/file-name.ts';
 import { ArchiveFileError, type FileFault, listSkippedFiles, deduplicateFaults } from '../common/archive-faults.ts';
 import { toError, QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
@@ -88,8 +88,9 @@ export async function addArchivedSpans<Page extends TraceLookupPage>(
       (block) => !files.some(({ first, last }) => first <= block && block <= last),
     );
     const candidateFiles = selectCandidateFiles(files, page, lookup);
+    // Skip the held copies of other tenants: a fault in one would reveal that they hold a trace with this ID.
     const isSelected = ({ name }: ArchivedFile): boolean =>
-      [getContentKind(name), 'both'].includes(visibility.contents);
+      [getContentKind(name), 'both'].includes(visibility.contents) && !isForeignHeldCopy(name, visibility.tenants);
     uncheckedFiles = candidateFiles.filter(isSelected);
     // Pass the files of both kinds, because the trace index may discard the files that a call omits.
     const allLocations = await withArchiveTimeout(

@@ -4,7 +4,7 @@ import { ArchiveFileError } from '../../src/common/archive-faults.ts';
 import { UnindexedFilesError } from '../../src/archive/archive-reader.ts';
 import type { PurgeTask } from '../../src/archive/archive-worker.ts';
 import { ArchivePurger, type PurgerOptions, type PurgeStep } from '../../src/archive/archive-purger.ts';
-import { toPurgedName } from '../../src/archive/file-name.ts';
+import { toHeldCopyName, toPurgedName } from '../../src/archive/file-name.ts';
 import { computePurgeProgress, listUnpurgedFiles } from '../../src/archive/live-files.ts';
 import type { SweepTask } from '../../src/archive/sweep.ts';
 import type { LogGroup } from '../../src/replication/log-group.ts';
@@ -102,4 +102,19 @@ test('faulty files keep a deletion unfinished and are reported, while all other 
   expect(await runStep()).toBeNull();
   expect(purger.failure).toMatch(/file-0 is corrupt.*and 5 more/);
   expect(worker.sweeps).toMatchObject([{ completesDeletion: false }]);
+});
+
+test.each([
+  { tenant: 'default', isBlocked: true },
+  { tenant: 'prod', isBlocked: false },
+])('a faulty held copy of $tenant blocks a deletion only in that tenant', async ({ tenant, isBlocked }) => {
+  const copy = { name: toHeldCopyName('keep=1d/file', '0'.repeat(32), tenant), cleanTo: 0 } as ArchivedFile;
+  const entries = [{ what: 'expire', index: 9, names: [], held: [copy] }] as unknown as JournalEntry[];
+  const worker = new RewritingWorker();
+  worker.corrupt.add(copy.name);
+  const reader = { locateTrace: async () => [{ file: copy, groups: [0] }] };
+  const { purger, runStep } = createPurger(entries, { worker, reader });
+
+  expect((await runStep())?.cleanTo).toBe(isBlocked ? undefined : deletionIndex);
+  expect(purger.failure !== null).toBe(isBlocked);
 });

@@ -1,10 +1,11 @@
 /** A held trace stays in the archive until it is released, regardless of the retention rules. */
 import { expect, test } from 'vitest';
-import { parseHeldTraceId } from '../../src/archive/file-name.ts';
+import { parseHeldTrace, parseHeldTraceId } from '../../src/archive/file-name.ts';
 import { toError } from '../../src/common/errors.ts';
+import { minFormatLevelForTenants } from '../../src/raft/format-level.ts';
 import { asIndex } from '../../src/raft/types.ts';
 import type { Hold } from '../../src/store/log/archive-record.ts';
-import { maxHoldChanges } from '../../src/store/log/hold-list.ts';
+import { maxHoldChanges, toHeldTrace } from '../../src/store/log/hold-list.ts';
 import { parseEntryKey, journalKey } from '../../src/store/log/log-keys.ts';
 import { makeTraceId } from '../store/export-fixtures.ts';
 import { type ClusterNode, StoreCluster, type StoreClusterOptions } from '../service/store-cluster.ts';
@@ -38,11 +39,11 @@ class HoldCluster extends StoreCluster {
   }
 
   /** Resolves with the error message if the hold is rejected, or with null on success. */
-  async hold(trace: number, ticket: string, via = this.follower): Promise<string | null> {
+  async hold(trace: number, ticket: string, via = this.follower, tenant?: string): Promise<string | null> {
     const { archive } = via.runningStore;
     const change = {
       what: 'hold',
-      traceId: toHexTraceId(trace),
+      ...toHeldTrace(toHexTraceId(trace), tenant),
       ticket,
       by: 'ada',
       seen: archive.latestEntryIndex,
@@ -50,8 +51,13 @@ class HoldCluster extends StoreCluster {
     return this.scheduler.complete(archive.requestChange(change).then(() => null, getMessage));
   }
 
-  async release(trace: number, ticket: string | null = null, via = this.follower): Promise<string | null> {
-    const change = { what: 'release', traceId: toHexTraceId(trace), ticket } as const;
+  async release(
+    trace: number,
+    ticket: string | null = null,
+    via = this.follower,
+    tenant?: string,
+  ): Promise<string | null> {
+    const change = { what: 'release', ...toHeldTrace(toHexTraceId(trace), tenant), ticket } as const;
     return this.scheduler.complete(via.runningStore.archive.requestChange(change).then(() => null, getMessage));
   }
 
@@ -128,6 +134,70 @@ test('a trace can be held under several tickets, which are released independentl
   expect(await cluster.release(1)).toBeNull();
   expect(archive.holds).toEqual([]);
   expect(await cluster.release(1)).toContain('is not under legal hold');
+});
+
+test('each tenant has its own copy of a held trace, which expires when that tenant releases it', async () => {
+  const cluster = new HoldCluster(new MemoryWorker());
+  await cluster.startAll();
+  await cluster.write(cluster.nodes[0], [1]);
+  await cluster.runFor(2 * everyMs + 2_000);
+  for (const tenant of ['default', 'prod', 'staging'])
+    expect(await cluster.hold(1, 'a', cluster.follower, tenant)).toBeNull();
+  await cluster.advanceDays(3, 10);
+  const listTenants = (): unknown[] => cluster.findFilesWithTrace(1).map((name) => parseHeldTrace(name)?.tenant);
+  expect(listTenants()).toEqual([undefined, 'prod', 'staging']);
+
+  expect(await cluster.release(1, null, cluster.follower, 'prod')).toBeNull();
+  await cluster.runFor(5_000);
+  expect(listTenants()).toEqual([undefined, 'staging']);
+  expect(await cluster.release(1)).toBeNull();
+  await cluster.runFor(5_000);
+  expect(listTenants()).toEqual(['staging']);
+});
+
+test('rejects the holds of tenants until every node supports them', async () => {
+  const cluster = new HoldCluster(new MemoryWorker());
+  cluster.nodes[2].formats = { oldest: 1, newest: minFormatLevelForTenants - 1 };
+  await cluster.startAll();
+  expect(await cluster.hold(1, 'a')).toBeNull();
+  expect(await cluster.hold(1, 'b', cluster.follower, 'prod')).toContain('tenants require format level');
+  expect(await cluster.release(1, 'a', cluster.follower, 'prod')).toContain('tenants require format level');
+  expect(listTickets(cluster.follower.runningStore.archive.holds)).toEqual(['a']);
+});
+
+test('marks journal entries once the cluster has had tenants', async () => {
+  let hasTenants = false;
+  const worker = new MemoryWorker();
+  const archive = { location: 'memory', settings: { everyMs, keep: [] }, worker, hasTenants: () => hasTenants };
+  const cluster = new HoldCluster(worker, { archive });
+  await cluster.startAll();
+  const isMarked: boolean[] = [];
+  for (const [trace, isConfigured] of [false, true, false].entries()) {
+    hasTenants = isConfigured;
+    await cluster.write(cluster.nodes[0], [1 + trace]);
+    await cluster.runFor(2 * everyMs + 2_000);
+    const { disk, runningStore } = cluster.follower;
+    const key = journalKey(runningStore.archive.latestEntryIndex);
+    const [, value = new Uint8Array(0)] = disk.entries('log').find(([other]) => Buffer.compare(other, key) === 0) ?? [];
+    isMarked.push(Buffer.from(value).includes('"hasTenants":true'));
+  }
+  expect(isMarked).toEqual([false, true, true]);
+});
+
+test('the status does not name the held trace whose copy cannot be deleted', async () => {
+  const worker = new MemoryWorker();
+  const cluster = new HoldCluster(worker);
+  await cluster.startAll();
+  await cluster.write(cluster.nodes[0], [1]);
+  await cluster.runFor(2 * everyMs + 2_000);
+  expect(await cluster.hold(1, 'a', cluster.follower, 'prod')).toBeNull();
+  await cluster.advanceDays(3, 10);
+  worker.remove = ([file]) => Promise.reject(new Error(`failed to delete archive file ${file?.name}.parquet`));
+  expect(await cluster.release(1, 'a', cluster.follower, 'prod')).toBeNull();
+  await cluster.runFor(5_000);
+  const { status } = (cluster.leader as ClusterNode).runningStore.archive;
+  expect(status?.failure).toMatch(/keep=hold.*\d-\*\.parquet/);
+  expect(JSON.stringify(status)).not.toContain(toHexTraceId(1));
 });
 
 test('rejects a hold without an archive, and suggests --archive', async () => {

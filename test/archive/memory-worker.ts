@@ -10,6 +10,7 @@ import { toTraceSet } from '../../src/store/tombstone-set.ts';
 import type { ArchivedFile } from '../../src/store/log/archive-record.ts';
 import { simCodec } from '../sim/platform/codec.ts';
 import { createMemoryStore } from './memory-store.ts';
+import type { HeldTrace } from '../../src/store/log/hold-list.ts';
 
 export function hasTrace(payload: Uint8Array, traceId: string): boolean {
   const traceFingerprint = computeFingerprint(Buffer.from(traceId, 'hex'));
@@ -91,15 +92,15 @@ export class MemoryWorker implements ArchiveWorker {
     return sweepOrphans(this.#store, task);
   }
 
-  copyTraces(file: ArchivedFile, traceIds: readonly string[]): Promise<readonly ArchivedFile[]> {
+  copyTraces(file: ArchivedFile, traces: readonly HeldTrace[]): Promise<readonly ArchivedFile[]> {
     if (this.failureMessage !== null) return Promise.reject(new Error(this.failureMessage));
     const entries = this.files.get(file.name) ?? [];
     return Promise.resolve(
-      traceIds.flatMap((traceId) => {
+      traces.flatMap(({ traceId, tenant }) => {
         const matchingEntries = entries.filter(({ payload }) => hasTrace(payload, traceId));
         const last = matchingEntries.at(-1);
         if (last === undefined) return [];
-        const name = toHeldCopyName(file.name, traceId);
+        const name = toHeldCopyName(file.name, traceId, tenant);
         this.files.set(name, matchingEntries);
         return [{ ...file, name, sha256: last.hash, spans: matchingEntries.length }];
       }),

@@ -14,6 +14,7 @@ import { encodeSpanFields, traceIdA, traceIdB } from '../otlp/bytes.ts';
 import { SimulatedMachine } from '../store/simulated-machine.ts';
 import { decodeTrace } from '../../src/otlp/read-trace.ts';
 import { bytesField, fixed64Field, messageField } from '../support/protobuf-writer.ts';
+import { toHeldCopyName } from '../../src/archive/file-name.ts';
 import { Visibility } from '../../src/query/visibility.ts';
 
 /** Encodes one span of trace A. Its name is padded to `size`. */
@@ -51,6 +52,7 @@ interface TestLookup {
   readonly expiredIndexes?: readonly number[];
   readonly traceId?: Uint8Array;
   readonly services?: ServiceSet;
+  readonly visibility?: Visibility;
   readonly after?: PageCursor | null;
   /** The first entry that the index covers. */
   readonly firstIndexedEntry?: number;
@@ -66,6 +68,7 @@ function lookUp({
   expiredIndexes = [],
   traceId = traceIdA,
   services = null,
+  visibility = Visibility.forServices(services),
   after = null,
   base = 25,
   firstIndexedEntry = base + 1,
@@ -93,7 +96,7 @@ function lookUp({
   };
   return addArchivedSpans(
     page,
-    { traceId, visibility: Visibility.forServices(services), after, firstIndexedEntry: asIndex(firstIndexedEntry) },
+    { traceId, visibility, after, firstIndexedEntry: asIndex(firstIndexedEntry) },
     { archive, clock, largeLookupSemaphore, executor },
   );
 }
@@ -255,6 +258,17 @@ test('masks the ID of a held trace in file names for a restricted client', async
     message: expect.not.stringContaining('aaaa') as string,
     details: { skippedFiles: masked },
   });
+});
+
+test('reports a faulty copy of a held trace only to its tenant', async () => {
+  const name = toHeldCopyName('keep=1d/date=2026-12-17/687f40c2-1-2', Buffer.from(traceIdA).toString('hex'), 'prod');
+  const file = { ...archive.archivedFiles[0], name } as ArchivedFile;
+  const cause = new ArchiveFileError([{ name: `spans/${name}.parquet`, problem: 'missing', reason: '' }]);
+  archive.locateTrace = () => Promise.reject(new UnindexedFilesError(cause, [], [file]));
+  const lookUpAs = (tenant: string): Promise<TraceLookupPage> =>
+    lookUp({ trace: null, visibility: Visibility.forClient({ services: null, tenants: new Set([tenant]) }) });
+  await expect(lookUpAs('prod')).rejects.toBeInstanceOf(ArchiveFileError);
+  expect(await lookUpAs('staging')).toMatchObject({ trace: null });
 });
 
 test('does not report a file that is rewritten during a lookup as corrupt', async () => {

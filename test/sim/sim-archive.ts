@@ -28,6 +28,7 @@ import { simCodec } from './platform/codec.ts';
 import type { SimProcess } from './platform/process.ts';
 import type { SimRandom } from './platform/random.ts';
 import type { SimScheduler } from './platform/scheduler.ts';
+import type { HeldTrace } from '../../src/store/log/hold-list.ts';
 
 export interface SimArchiveOptions {
   readonly scheduler: SimScheduler;
@@ -177,10 +178,10 @@ export class SimArchive {
         },
         sweep: (task) => sweepOrphans(bucket, task),
         hasFiles: (archivedFiles) => Promise.resolve(archivedFiles.every(({ name }) => this.#files.has(name))),
-        copyTraces: async (file, traceIds) => {
+        copyTraces: async (file, traces) => {
           await sleep(random.between(10, 400));
           if (random.chance(0.2)) throw new Error('a copy was refused');
-          return this.#copy(file, traceIds);
+          return this.#copy(file, traces);
         },
         remove: (archivedFiles) => {
           for (const { name } of archivedFiles)
@@ -235,11 +236,11 @@ export class SimArchive {
     this.#isPurgedCache = null;
   }
 
-  #copy(file: ArchivedFile, traceIds: readonly string[]): readonly ArchivedFile[] {
-    return traceIds.flatMap((traceId) => {
+  #copy(file: ArchivedFile, traces: readonly HeldTrace[]): readonly ArchivedFile[] {
+    return traces.flatMap(({ traceId, tenant }) => {
       const blocks = this.#findBlocksWithTrace(file.name, traceId);
       if (blocks === '') return [];
-      const name = toHeldCopyName(file.name, traceId);
+      const name = toHeldCopyName(file.name, traceId, tenant);
       this.#copies.set(name, blocks);
       return [{ ...file, name }];
     });

@@ -1,8 +1,13 @@
-/** `/api/v1/cluster/holds`: legal holds, which keep traces in the archive. Any node accepts these requests. */
+/**
+ * `/api/v1/cluster/holds`: legal holds, which keep traces in the archive. Any node accepts these requests.
+ * Each request applies to one tenant, and neither changes nor reveals the holds of another.
+ */
 import type { FastifyInstance } from 'fastify';
 import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
+import { getHoldTenant, selectTenantHolds, selectTraceHolds, toHeldTrace } from '../../store/log/hold-list.ts';
 import type { StatusOptions } from '../api-options.ts';
+import type { Principal } from '../auth/authorizer.ts';
 import { requireOneTenant } from '../auth/tenant-access.ts';
 import { createRouter } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
@@ -15,23 +20,24 @@ export async function holdRoutes(
 ): Promise<void> {
   const serve = createRouter(server, clock);
 
-  const isStored = async (traceId: string): Promise<boolean> => {
+  const isStored = async (traceId: string, { tenants }: Principal): Promise<boolean> => {
     const { trace, release } = await store
-      .getScopedReadApi({ services: null })
+      .getScopedReadApi({ services: null, tenants })
       .read(Buffer.from(traceId, 'hex'), null, { contents: 'both' });
     release();
     return trace !== null;
   };
 
-  serve(routes.listHolds, async ({ query }) => {
+  serve(routes.listHolds, async ({ principal, query }) => {
     if (query.consistency === 'linearizable') await cluster.linearize();
     await archive.loadFiles();
-    return { holds: archive.holds };
+    return { holds: selectTenantHolds(archive.holds, requireOneTenant(principal)) };
   });
 
   serve(routes.placeHold, async ({ body: { traceId, ticket }, principal, query }) => {
+    const trace = toHeldTrace(traceId, requireOneTenant(principal));
     const seenEntryIndex = archive.latestEntryIndex;
-    const isMissing = !query.allowMissing && !(await isStored(traceId));
+    const isMissing = !query.allowMissing && !(await isStored(traceId, principal));
     // If there is no archive, let the leader report that instead of the missing trace.
     const { holdsBack: blocksRetention = false, place: archiveLocation = null } = archive.status ?? {};
     if (isMissing && (blocksRetention || archiveLocation !== null))
@@ -41,21 +47,22 @@ export async function holdRoutes(
       );
     const actor = principal.name.slice(0, limits.ticketCharactersMax);
     await archive
-      .requestChange({ what: 'hold', traceId, ticket, by: actor, seen: seenEntryIndex })
+      .requestChange({ what: 'hold', ...trace, ticket, by: actor, seen: seenEntryIndex })
       .catch((error: unknown) => {
         if (!isMissing || !(error instanceof QuorateError) || error.code !== 'conflict') throw error;
         throw new QuorateError('conflict', error.message, { details: { isStored: false } });
       });
     // Check for a deletion only after placing the hold, because a deletion can commit between the lookup and the hold.
-    if (cluster.isDeleted(Buffer.from(traceId, 'hex'), requireOneTenant(principal))) {
-      await archive.requestChange({ what: 'release', traceId, ticket });
+    if (cluster.isDeleted(Buffer.from(traceId, 'hex'), getHoldTenant(trace))) {
+      await archive.requestChange({ what: 'release', ...trace, ticket });
       throw new QuorateError('conflict', `cannot place a legal hold on trace ${traceId}: it has been deleted`);
     }
-    return { holds: archive.holds.filter((hold) => hold.traceId === traceId) };
+    return { holds: selectTraceHolds(archive.holds, trace) };
   });
 
-  serve(routes.releaseHold, async ({ query: { ticket }, params: { traceId } }) => {
-    await archive.requestChange({ what: 'release', traceId, ticket });
-    return { holds: archive.holds.filter((hold) => hold.traceId === traceId) };
+  serve(routes.releaseHold, async ({ query: { ticket }, params: { traceId }, principal }) => {
+    const trace = toHeldTrace(traceId, requireOneTenant(principal));
+    await archive.requestChange({ what: 'release', ...trace, ticket });
+    return { holds: selectTraceHolds(archive.holds, trace) };
   });
 }

@@ -6,6 +6,7 @@ import type { FastifyInstance } from 'fastify';
 import { collectIdentities } from '../../archive/proofs/proof-coverage.ts';
 import { QuorateError } from '../../common/errors.ts';
 import type { StatusOptions } from '../api-options.ts';
+import { requireOneTenant } from '../auth/tenant-access.ts';
 import { createRouter } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
 
@@ -17,12 +18,15 @@ export async function proofRoutes(
 
   serve(routes.getCheckpoint, async () => ({ checkpoint: await archive.prover.createCheckpoint() }));
 
-  serve(routes.proveTrace, async ({ params, request }) => {
+  serve(routes.proveTrace, async ({ params, principal, request }) => {
     const traceId = Buffer.from(params.traceId, 'hex');
-    const { proof, hasSpansWithoutTree, provableFromMs, skippedFiles, ...proven } = await archive.prover.prove(traceId);
+    const { proof, hasSpansWithoutTree, provableFromMs, skippedFiles, ...proven } = await archive.prover.prove(
+      traceId,
+      requireOneTenant(principal),
+    );
     // Read the trace after building the proof, because the trace may have been deleted in the meantime.
     const { trace, release } = await store
-      .getScopedReadApi({ services: null })
+      .getScopedReadApi({ services: null, tenants: principal.tenants })
       .read(traceId, null, { contents: 'both' });
     release();
     if (trace === null)

@@ -90,6 +90,10 @@ export class FileAuthorizer implements Authorizer {
     );
   }
 
+  get hasTenants(): boolean {
+    return this.#clients.hasTenants;
+  }
+
   /** Applies a new version of the file. */
   load(file: AuthFile): void {
     this.#clients = buildClientTable(file, this.#options.clock, this.#clients.quotas);

@@ -210,7 +210,7 @@ export const adminRoutes = {
     audit: notAudited,
     query: { consistency, cell },
     skipsParameterCheck: true,
-    response: { description: 'All holds.', json: 'holdList' },
+    response: { description: 'All holds of the tenant.', json: 'holdList' },
   },
   placeHold: {
     ...adminWriteDefaults,
@@ -251,6 +251,8 @@ export const adminRoutes = {
     ...adminReadDefaults,
     path: '/api/v1/cluster/checkpoint',
     summary: 'Get a checkpoint of the archive for an auditor',
+    // A checkpoint is only a hash and a count of entries, and no tenant can verify a proof without one.
+    tenantScope: 'selected',
     gateway: 'fan-out',
     audit: notAudited,
     skipsParameterCheck: true,

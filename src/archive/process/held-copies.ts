@@ -1,13 +1,17 @@
-/** Copies held traces out of an expiring archive file, each into a separate file. */
+/** Copies held traces out of an expiring archive file, each into a separate file that has only its tenant's spans. */
 import { dirname } from 'node:path';
+import { defaultTenant } from '../../common/tenants.ts';
 import { noSpanLimits } from '../../otlp/span-limits.ts';
 import { walkExportSync } from '../../otlp/walk.ts';
 import type { Codec } from '../../platform/codec.ts';
 import { BlockBuilder } from '../../store/blocks/block-builder.ts';
 import { type Fingerprint, computeFingerprint } from '../../store/blocks/fingerprint.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
-import { getContentKind, toFilterKey, toHeldCopyName, toParquetKey, parseHeldTraceId } from '../file-name.ts';
+import type { HeldTrace } from '../../store/log/hold-list.ts';
+import type { TraceLocation } from '../archive-reader.ts';
+import { getContentKind, toFilterKey, toHeldCopyName, toParquetKey, parseHeldTrace } from '../file-name.ts';
 import { FilterReader } from '../filter-file.ts';
+import { selectTenantSpans } from '../tenant-spans.ts';
 import { FileReader } from './file-reader.ts';
 import { writeParquetFile } from './parquet/file-writer.ts';
 import { storeFile } from './range-writer.ts';
@@ -19,29 +23,33 @@ export async function copyHeldTraces(
   verifyingReader: VerifyingReader,
   codec: Codec,
   file: ArchivedFile,
-  traceIds: readonly string[],
+  traces: readonly HeldTrace[],
 ): Promise<readonly ArchivedFile[]> {
   const { store } = verifyingReader;
   const reader = createReader(verifyingReader);
   const kind = getContentKind(file.name);
   const groupsByTrace = new Map<Fingerprint, number[]>(
-    traceIds.map((traceId) => [computeFingerprint(Buffer.from(traceId, 'hex')), []]),
+    traces.map(({ traceId }) => [computeFingerprint(Buffer.from(traceId, 'hex')), []]),
   );
   for (const [fingerprint, group] of await listTraces(reader, file)) groupsByTrace.get(fingerprint)?.push(group);
   const copies: ArchivedFile[] = [];
-  for (const traceId of traceIds) {
+  for (const { traceId, tenant = defaultTenant } of traces) {
     const id = Buffer.from(traceId, 'hex');
     const traceGroups = groupsByTrace.get(computeFingerprint(id)) ?? [];
     if (traceGroups.length === 0) continue;
     const path = await store.createTempPath();
-    const blocks = readTraceBlocks(reader, codec, { file, id, groups: traceGroups });
+    const blocks = readTraceBlocks(reader, codec, { file, id, tenant, groups: traceGroups });
     const writtenFile = await writeParquetFile(path, readSpanBatches(blocks, { codec, includesTrace: null, kind }), {
       kind,
       proofs: file.tree !== undefined,
     });
     if (writtenFile === null) continue;
     copies.push(
-      await storeFile(store, { ...file, name: toHeldCopyName(file.name, traceId) }, { path, written: writtenFile }),
+      await storeFile(
+        store,
+        { ...file, name: toHeldCopyName(file.name, traceId, tenant) },
+        { path, written: writtenFile },
+      ),
     );
   }
   return copies;
@@ -65,14 +73,24 @@ export async function removeOrphanedCopies(
     if (name.startsWith(prefix) && !listedCopies.has(name)) orphanNames.push(name);
   }
   if (orphanNames.length === 0) return [];
-  // Delete only copies of this file's traces. A file with another retention rule can have the same range, and its
-  // copies may be about to be recorded in the log.
-  const fileTraces = new Set<Fingerprint>();
-  for (const [fingerprint] of await listTraces(createReader(verifyingReader), file).catch(() => []))
-    fileTraces.add(fingerprint);
-  const keys = orphanNames
-    .filter((name) => fileTraces.has(computeFingerprint(Buffer.from(parseHeldTraceId(name) ?? '', 'hex'))))
-    .flatMap((name) => [toParquetKey(name), toFilterKey(name)]);
+  // Delete only copies of this file's traces. A file with another retention rule can have the same range, and even the
+  // same trace ID in another tenant. Its copies may be about to be recorded in the log.
+  const reader = createReader(verifyingReader);
+  const fileTraces = await listTraces(reader, file).catch(() => []);
+  const groupsByTrace = Map.groupBy(fileTraces, ([fingerprint]) => fingerprint);
+  const isFromFile = async ({ traceId, tenant = defaultTenant }: HeldTrace): Promise<boolean> => {
+    const id = Buffer.from(traceId, 'hex');
+    for (const [, group] of groupsByTrace.get(computeFingerprint(id)) ?? [])
+      if (selectTenantSpans(await reader.readTrace(id, [{ file, groups: [group] }]), tenant).length > 0) return true;
+    return false;
+  };
+  const keys: string[] = [];
+  for (const name of orphanNames) {
+    const trace = parseHeldTrace(name);
+    // If the file is unreadable, a later sweep deletes the copy.
+    if (trace !== null && (await isFromFile(trace).catch(() => false)))
+      keys.push(toParquetKey(name), toFilterKey(name));
+  }
   for (const key of keys) await store.remove(key);
   return keys;
 }
@@ -90,10 +108,10 @@ const listTraces = async (
 async function* readTraceBlocks(
   reader: FileReader,
   codec: Codec,
-  { file, id, groups }: { readonly file: ArchivedFile; readonly id: Uint8Array; readonly groups: readonly number[] },
+  { file, id, tenant, groups }: TraceLocation & { readonly id: Uint8Array; readonly tenant: string },
 ): AsyncGenerator<Uint8Array, void, undefined> {
   for (const group of groups)
-    for (const message of await reader.readTrace(id, [{ file, groups: [group] }])) {
+    for (const message of selectTenantSpans(await reader.readTrace(id, [{ file, groups: [group] }]), tenant)) {
       const walkedExport = walkExportSync(message, noSpanLimits);
       for (let nextSpanIndex = 0; nextSpanIndex < walkedExport.spanCount;) {
         const builder = new BlockBuilder({ codec, bootId: '0'.repeat(32) });

@@ -13,7 +13,15 @@ import { toTraceSet } from '../../store/tombstone-set.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import type { AcceptedContents, PurgeTask } from '../archive-worker.ts';
 import { listSkippedFiles } from '../../common/archive-faults.ts';
-import { getContentKind, toPurgedName, toParquetKey, parseHeldTraceId } from '../file-name.ts';
+import {
+  getContentKind,
+  toPurgedName,
+  toParquetKey,
+  parseHeldTrace,
+  parseHeldTraceId,
+  toHeldCopyName,
+  withoutHeldTrace,
+} from '../file-name.ts';
 import { FilterReader } from '../filter-file.ts';
 import { readMerkleLeaves } from './merkle-leaves.ts';
 import { writeParquetFile, type WrittenFile } from './parquet/file-writer.ts';
@@ -71,12 +79,11 @@ async function downloadSource(
   }
 }
 
-/** Increases the revision. In the name of a held copy, the trace ID stays at the end. */
+/** Increases the revision. In the name of a held copy, the trace ID and tenant stay at the end. */
 function buildNextName({ file: { name }, cleanTo: purgedThrough }: PurgeTask): string {
-  const traceId = parseHeldTraceId(name);
-  return traceId === null
-    ? toPurgedName(name, purgedThrough)
-    : `${toPurgedName(name.slice(0, -traceId.length - 1), purgedThrough)}-${traceId}`;
+  const trace = parseHeldTrace(name);
+  const nextName = toPurgedName(withoutHeldTrace(name), purgedThrough);
+  return trace === null ? nextName : toHeldCopyName(nextName, trace.traceId, trace.tenant);
 }
 
 /**

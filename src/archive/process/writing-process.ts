@@ -18,12 +18,13 @@ import {
 import type { SweepTask } from '../sweep.ts';
 import type { BlockEntry } from './range-writer.ts';
 import { WorkerClient } from './worker-rpc.ts';
+import type { HeldTrace } from '../../store/log/hold-list.ts';
 
 type WriterCall =
   | { readonly kind: 'write'; readonly task: Omit<WriteTask, 'readBlocks' | 'readAdjacentBlocks'> }
   | { readonly kind: 'clean'; readonly task: PurgeTask }
   | { readonly kind: 'sweep'; readonly task: SweepTask; readonly files: readonly ArchivedFile[] }
-  | { readonly kind: 'copy'; readonly file: ArchivedFile; readonly traceIds: readonly string[] }
+  | { readonly kind: 'copy'; readonly file: ArchivedFile; readonly traces: readonly HeldTrace[] }
   | { readonly kind: 'remove'; readonly files: readonly ArchivedFile[]; readonly copies: readonly string[] | null }
   | { readonly kind: 'remove-ranges'; readonly ranges: readonly FileNameRange[] }
   /** Returns the subset of the files that are intact in the object store. */
@@ -104,8 +105,8 @@ class WritingProcess implements ArchiveWorker {
     await this.#request({ kind: 'sweep', task, files });
   }
 
-  copyTraces(file: ArchivedFile, traceIds: readonly string[]): Promise<readonly ArchivedFile[]> {
-    return this.#request({ kind: 'copy', file, traceIds });
+  copyTraces(file: ArchivedFile, traces: readonly HeldTrace[]): Promise<readonly ArchivedFile[]> {
+    return this.#request({ kind: 'copy', file, traces });
   }
 
   async remove(files: readonly ArchivedFile[], listedCopies: readonly string[] | null): Promise<void> {

@@ -114,7 +114,7 @@ async function handleRequest(request: WriterRequest, context: Context): Promise<
     case 'remove-ranges':
       return removeRanges(store, request.ranges);
     case 'copy':
-      return copyHeldTraces(createVerifyingReader(store), realCodec, request.file, request.traceIds);
+      return copyHeldTraces(createVerifyingReader(store), realCodec, request.file, request.traces);
     case 'find':
       return findIntactFiles(store, request.files);
     default: {

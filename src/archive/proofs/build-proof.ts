@@ -1,14 +1,17 @@
 /** Builds the inclusion proof of a trace from the archive files and the `archive` entries that list them. */
-import { fullSha256 } from '../../platform/digest.ts';
 import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
+import { defaultTenant } from '../../common/tenants.ts';
 import { noSpanLimits } from '../../otlp/span-limits.ts';
 import { walkExportSync } from '../../otlp/walk.ts';
 import { type ArchivedFile, decodeArchiveRecord } from '../../store/log/archive-record.ts';
 import type { FileFault } from '../../common/archive-faults.ts';
-import { type ArchiveReader, UnindexedFilesError } from '../archive-reader.ts';
-import { toParquetKey } from '../file-name.ts';
+import { type ArchiveReader, type TraceLocation, UnindexedFilesError } from '../archive-reader.ts';
+import { isForeignHeldCopy, toParquetKey } from '../file-name.ts';
+import { parseObjectKey } from '../sweep.ts';
+import { selectTenantSpans } from '../tenant-spans.ts';
 import { initialChainHash, extendChainHash } from './checkpoint.ts';
+import { computeEntryDigest, proveSummary } from './entry-digest.ts';
 import { merkleHashSizeBytes, buildInclusionPath } from './merkle-tree.ts';
 import { collectIdentities, type TraceIdentities } from './proof-coverage.ts';
 import { hashScope, hashSpan, computeTraceLeaf } from './trace-leaves.ts';
@@ -17,7 +20,7 @@ import { type FileWithTree, hasTree, listProvableFiles } from './provable-files.
 
 export type ProofReader = Pick<ArchiveReader, 'locateTrace' | 'readTrace' | 'readLeaves'>;
 type ProofPart = TraceProof['parts'][number];
-type LocatedPart = Omit<ProofPart, 'entry' | 'file'> & { readonly source: FileWithTree };
+type LocatedPart = Omit<ProofPart, 'entry' | 'file' | 'summary'> & { readonly source: FileWithTree };
 
 export interface ProofSources {
   readonly files: readonly ArchivedFile[];
@@ -36,20 +39,19 @@ export interface ProofResult extends TraceIdentities {
   readonly skippedFiles: readonly FileFault[];
 }
 
-export async function buildProof(traceId: Uint8Array, { files, payloads, reader }: ProofSources): Promise<ProofResult> {
+/** The result covers the trace of one tenant, regardless of whether others have the same trace ID. */
+export async function buildProof(
+  traceId: Uint8Array,
+  { files, payloads, reader }: ProofSources,
+  tenant = defaultTenant,
+): Promise<ProofResult> {
   const locatedParts: LocatedPart[] = [];
   const provenMessages: Uint8Array[] = [];
   let [totalBytes, hasSpansWithoutTree] = [0, false];
-  const { locations, faults: skippedFiles } = await reader.locateTrace(traceId, files).then(
-    (allLocations) => ({ locations: allLocations, faults: [] }),
-    (error: unknown) => {
-      if (error instanceof UnindexedFilesError && error.faults.length > 0) return error;
-      throw error;
-    },
-  );
+  const { locations, faults: skippedFiles } = await locateTenantTrace(traceId, tenant, { files, reader });
   for (const { file, groups } of locations) {
-    const messages = await reader.readTrace(traceId, [{ file, groups }]);
-    // A false positive: another trace has the same fingerprint.
+    const messages = selectTenantSpans(await reader.readTrace(traceId, [{ file, groups }]), tenant);
+    // Another trace has the same fingerprint, or another tenant has the same trace ID.
     if (messages.length === 0) continue;
     if (!hasTree(file)) {
       hasSpansWithoutTree = true;
@@ -70,6 +72,27 @@ export async function buildProof(traceId: Uint8Array, { files, payloads, reader 
     ...collectIdentities(provenMessages),
     hasSpansWithoutTree,
     skippedFiles,
+  };
+}
+
+/** Omits the held copies of other tenants, whose faults would reveal their holds. */
+async function locateTenantTrace(
+  traceId: Uint8Array,
+  tenant: string,
+  { files, reader }: Pick<ProofSources, 'files' | 'reader'>,
+): Promise<{ readonly locations: readonly TraceLocation[]; readonly faults: readonly FileFault[] }> {
+  // Pass all files, because the trace index may discard those that a call omits.
+  const { locations, faults } = await reader.locateTrace(traceId, files).then(
+    (allLocations) => ({ locations: allLocations, faults: [] }),
+    (error: unknown) => {
+      if (error instanceof UnindexedFilesError && error.faults.length > 0) return error;
+      throw error;
+    },
+  );
+  const tenants = new Set([tenant]);
+  return {
+    locations: locations.filter(({ file }) => !isForeignHeldCopy(file.name, tenants)),
+    faults: faults.filter(({ name }) => !isForeignHeldCopy(parseObjectKey(name) ?? name, tenants)),
   };
 }
 
@@ -126,20 +149,22 @@ function buildChain(
     const findFileIndex = (record: (typeof records)[number]): number =>
       listProvableFiles(record).findIndex(({ tree }) => tree.root === source.tree.root);
     const entryPosition = records.findIndex((record) => findFileIndex(record) >= 0);
-    return { ...part, entry: entryPosition, file: findFileIndex(records[entryPosition] as (typeof records)[number]) };
+    const fileIndex = findFileIndex(records[entryPosition] as (typeof records)[number]);
+    const summary = proveSummary(payloads[entryPosition] as Uint8Array, fileIndex);
+    return { ...part, entry: entryPosition, file: fileIndex, ...(summary && { summary }) };
   });
   const firstEntryPosition = Math.min(...parts.map(({ entry: entryPosition }) => entryPosition));
-  const referencedEntries = new Set(parts.map(({ entry: entryPosition }) => entryPosition));
-  const payloadHashes = payloads.map((payload) => fullSha256(payload));
+  const disclosedEntries = new Set(parts.flatMap(({ entry, summary }) => (summary === undefined ? [entry] : [])));
+  const entryDigests = payloads.map((payload, index) => computeEntryDigest(payload, records[index]));
   return {
     before: {
       entries: firstEntryPosition,
-      hash: payloadHashes.slice(0, firstEntryPosition).reduce(extendChainHash, initialChainHash),
+      hash: entryDigests.slice(0, firstEntryPosition).reduce(extendChainHash, initialChainHash),
     },
     chain: payloads.flatMap((payload, index) =>
       index < firstEntryPosition
         ? []
-        : [referencedEntries.has(index) ? Buffer.from(payload).toString() : (payloadHashes[index] as Buffer)],
+        : [disclosedEntries.has(index) ? Buffer.from(payload).toString() : (entryDigests[index] as Buffer)],
     ),
     parts: parts.map((part) => ({ ...part, entry: part.entry - firstEntryPosition })),
   };

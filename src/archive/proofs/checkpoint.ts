@@ -18,8 +18,8 @@ export interface Checkpoint {
 }
 
 export const initialChainHash = Buffer.alloc(merkleHashSizeBytes);
-export const extendChainHash = (previousHash: Uint8Array, payloadHash: Uint8Array): Buffer =>
-  fullSha256(previousHash, payloadHash);
+export const extendChainHash = (previousHash: Uint8Array, entryDigest: Uint8Array): Buffer =>
+  fullSha256(previousHash, entryDigest);
 
 const linePrefix = 'quorate-checkpoint';
 const computeChecksum = (text: string): string => fullSha256(Buffer.from(text)).toString('hex').slice(0, 16);

@@ -3,6 +3,7 @@ import { readFieldValues } from '../../otlp/encoded-fields.ts';
 import { restoreLogRecord } from '../../otlp/logs/restore-logs.ts';
 import { splitByScope } from '../../otlp/logs/scoped-spans.ts';
 import { isRecordScope } from '../../otlp/logs/stored-record.ts';
+import { withoutWriter } from '../../otlp/provenance.ts';
 import { spanIdTag } from '../../otlp/span-tags.ts';
 import { hashScope, hashSpan } from './trace-leaves.ts';
 
@@ -17,7 +18,8 @@ export interface TraceIdentities {
 export function collectIdentities(messages: readonly Uint8Array[]): TraceIdentities {
   const [spanIds, recordHashes] = [new Set<string>(), new Set<string>()];
   for (const { scope, spans } of messages.flatMap((message) => [...splitByScope(message)])) {
-    const scopeDigest = hashScope(scope);
+    // The writer is not part of a record's identity, and a lookup returns only one of the copies.
+    const scopeDigest = hashScope({ ...scope, resourceBytes: withoutWriter(scope.resourceBytes) });
     for (const span of spans)
       if (isRecordScope(scope)) recordHashes.add(hashSpan(scopeDigest, restoreLogRecord(span)).toString('hex'));
       else spanIds.add(Buffer.from(readFieldValues(span, spanIdTag).at(-1) ?? []).toString('hex'));

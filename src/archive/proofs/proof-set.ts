@@ -3,6 +3,7 @@
  * cells.
  */
 import { isRecordScope } from '../../otlp/logs/stored-record.ts';
+import { type Provenance, readProvenance, withoutWriter } from '../../otlp/provenance.ts';
 import type { NumberedCheckpoint } from './checkpoint.ts';
 import { hashScope, hashSpan } from './trace-leaves.ts';
 import { decodeProof, type ProvenPart, type TraceProof, verifyProof } from './trace-proof.ts';
@@ -21,19 +22,27 @@ export function verifyProofs(
   const parts = proofs.map((proof) => verifyProof(proof, checkpoints));
   const epochs = parts.flatMap((proofParts) => [...new Set(proofParts.map(({ epoch }) => epoch))]);
   if (new Set(epochs).size < epochs.length) throw new Error('it contains two proofs from the same cluster');
+  if (new Set(listProvenance(parts.flat()).map(({ tenant }) => tenant)).size > 1)
+    throw new Error('it contains traces of different tenants');
   return parts.flat();
 }
 
+/** Returns the tenant and writer of each scope. Skips scopes without spans, because no hash covers them. */
+export const listProvenance = (parts: readonly Pick<ProvenPart, 'scopes'>[]): Provenance[] =>
+  parts.flatMap(({ scopes }) =>
+    scopes.filter(({ spans }) => spans.length > 0).map(({ resource }) => readProvenance({ resourceBytes: resource })),
+  );
+
 /**
  * A retried export can store a span in several files or cells. Each part must include the span to match its hash, but
- * it is counted only once. Log records are not counted.
+ * it is counted only once, even if the copies have different writers. Log records are not counted.
  */
 export const countDistinctSpans = (parts: readonly Pick<ProvenPart, 'scopes'>[]): number =>
   new Set(
     parts.flatMap(({ scopes }) =>
       scopes.flatMap(({ resource, scope, spans }) => {
         if (isRecordScope({ scopeBytes: scope })) return [];
-        const scopeDigest = hashScope({ resourceBytes: resource, scopeBytes: scope });
+        const scopeDigest = hashScope({ resourceBytes: withoutWriter(resource), scopeBytes: scope });
         return spans.map((span) => hashSpan(scopeDigest, span).toString('hex'));
       }),
     ),

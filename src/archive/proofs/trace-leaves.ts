@@ -1,12 +1,13 @@
 /**
- * Computes the Merkle tree leaves of an archive file: one per trace, sorted by hash. A leaf depends only on the trace's
- * distinct spans in the file, with their resources and scopes, and not on the file's layout. It therefore stays valid
- * when the file is rewritten.
+ * Computes the Merkle tree leaves of an archive file: one per trace and tenant, sorted by hash. A leaf depends only on
+ * the trace's distinct spans in the file, with their resources and scopes, and not on the file's layout. It therefore
+ * stays valid when the file is rewritten. A resource's bytes include its tenant and writer (src/otlp/provenance.ts).
  *
  * Log records are hashed in their stored form. The hashed scope includes the record marker, so a proof cannot present a
  * record as a span, or a span as a record.
  */
 import { traceIdBytes } from '../../otlp/constants.ts';
+import { readTenant } from '../../otlp/provenance.ts';
 import { fullSha256 } from '../../platform/digest.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { merkleHashSizeBytes, hashLeaf } from './merkle-tree.ts';
@@ -36,33 +37,50 @@ interface LeafRow {
   readonly scope: number;
 }
 
+const tenantNumberBytes = 4;
+/** The part of a span's record that determines its leaf: the trace ID, and a number that stands for the tenant. */
+const leafKeyBytes = traceIdBytes + tenantNumberBytes;
+
 export class LeafBuilder {
-  readonly #spanRecords = new RecordSorter(traceIdBytes + merkleHashSizeBytes);
+  readonly #spanRecords = new RecordSorter(leafKeyBytes + merkleHashSizeBytes);
+  readonly #tenantNumbers = new Map<string, Buffer>();
 
   /** Each row's span is raw[start, end), and its `scope` is an index into `scopes`. */
   addGroup({ rows, scopes }: { readonly rows: readonly LeafRow[]; readonly scopes: readonly BlockScope[] }): void {
     const scopeDigests = scopes.map(hashScope);
+    const tenantNumbers = scopes.map((scope) => this.#getTenantNumber(readTenant(scope)));
     for (const { raw, start, end, traceIdOffset, scope } of rows)
       this.#spanRecords.add(
         raw.subarray(traceIdOffset, traceIdOffset + traceIdBytes),
+        tenantNumbers[scope] as Buffer,
         hashSpan(scopeDigests[scope] as Buffer, raw.subarray(start, end)),
       );
   }
 
+  #getTenantNumber(tenant: string): Buffer {
+    let number = this.#tenantNumbers.get(tenant);
+    if (number === undefined) {
+      number = Buffer.alloc(tenantNumberBytes);
+      number.writeUInt32BE(this.#tenantNumbers.size);
+      this.#tenantNumbers.set(tenant, number);
+    }
+    return number;
+  }
+
   finish(): Buffer {
     const leaves = new RecordSorter(merkleHashSizeBytes);
-    let traceId: Uint8Array | null = null;
+    let key: Uint8Array | null = null;
     let spanHashes: Uint8Array[] = [];
     for (const record of this.#spanRecords.iterateSorted()) {
-      const recordTraceId = record.subarray(0, traceIdBytes);
-      if (traceId !== null && Buffer.compare(recordTraceId, traceId) !== 0) {
-        leaves.add(computeTraceLeaf(traceId, spanHashes));
+      const recordKey = record.subarray(0, leafKeyBytes);
+      if (key !== null && Buffer.compare(recordKey, key) !== 0) {
+        leaves.add(computeTraceLeaf(key.subarray(0, traceIdBytes), spanHashes));
         spanHashes = [];
       }
-      traceId = recordTraceId;
-      spanHashes.push(record.subarray(traceIdBytes));
+      key = recordKey;
+      spanHashes.push(record.subarray(leafKeyBytes));
     }
-    if (traceId !== null) leaves.add(computeTraceLeaf(traceId, spanHashes));
+    if (key !== null) leaves.add(computeTraceLeaf(key.subarray(0, traceIdBytes), spanHashes));
     return Buffer.concat([...leaves.iterateSorted()]);
   }
 }

@@ -6,15 +6,17 @@
  *   tree
  * - the chain of `archive` entries, from the first one that lists such a root to the latest. Entries that are not
  *   needed appear only as hashes.
+ *
+ * In version 2, which only clusters with tenants produce, a file's summary can replace its entry (entry-digest.ts).
  */
 import { traceIdBytes } from '../../otlp/constants.ts';
 import { fullSha256 } from '../../platform/digest.ts';
 import { decodeArchiveRecord } from '../../store/log/archive-record.ts';
 import { validateFields } from '../../store/record.ts';
-import { list, type Read, type Reader, shape, ShapeError, string, wholeNumber } from '../../store/shape.ts';
+import { list, optional, type Read, type Reader, shape, ShapeError, string, wholeNumber } from '../../store/shape.ts';
 import { extendChainHash, type NumberedCheckpoint } from './checkpoint.ts';
+import { type FileSummary, isSummaryInEntry, summarizeFiles } from './entry-digest.ts';
 import { merkleHashSizeBytes, computeRootFromPath } from './merkle-tree.ts';
-import { listProvableFiles } from './provable-files.ts';
 import { hashScope, hashSpan, computeTraceLeaf } from './trace-leaves.ts';
 
 const createBytesReader =
@@ -39,6 +41,18 @@ const proofShape = shape({
       /** `entry` is an index into `chain`, and `file` an index into that entry's files with a tree. */
       entry: wholeNumber,
       file: wholeNumber,
+      /** Present if `chain` has only the digest of that entry. */
+      summary: optional(
+        shape({
+          epoch: string,
+          root: string,
+          leaves: wholeNumber,
+          firstMs: wholeNumber,
+          lastMs: wholeNumber,
+          files: wholeNumber,
+          path: list(hash),
+        }),
+      ),
       leaf: wholeNumber,
       path: list(hash),
       scopes: list(shape({ resource: readBase64, scope: readBase64, spans: list(readBase64) })),
@@ -47,7 +61,10 @@ const proofShape = shape({
 });
 export type TraceProof = Read<typeof proofShape>;
 
-const headerPrefix = 'quorate-proof 1';
+const formatHeader = ({ parts }: TraceProof, body: string): string =>
+  `quorate-proof ${parts.some(({ summary }) => summary !== undefined) ? 2 : 1} ${computeChecksum(body)}`;
+const computeChecksum = (body: string): string => fullSha256(Buffer.from(body)).toString('hex');
+const encodePath = (path: readonly Buffer[]): string[] => path.map((sibling) => sibling.toString('hex'));
 
 export function encodeProof(proof: TraceProof): string {
   const encodeScope = ({ resource, scope, spans }: TraceProof['parts'][number]['scopes'][number]) => ({
@@ -61,21 +78,24 @@ export function encodeProof(proof: TraceProof): string {
     chain: proof.chain.map((link) => (typeof link === 'string' ? link : link.toString('hex'))),
     parts: proof.parts.map((part) => ({
       ...part,
-      path: part.path.map((sibling) => sibling.toString('hex')),
+      ...(part.summary && { summary: { ...part.summary, path: encodePath(part.summary.path) } }),
+      path: encodePath(part.path),
       scopes: part.scopes.map(encodeScope),
     })),
   });
-  return `${headerPrefix} ${fullSha256(Buffer.from(body)).toString('hex')}\n${body}\n`;
+  return `${formatHeader(proof, body)}\n${body}\n`;
 }
 
 /** Throws if the file is not an intact proof. */
 export function decodeProof(contents: string): TraceProof {
   const headerEnd = contents.indexOf('\n');
   const body = contents.slice(headerEnd + 1).trimEnd();
-  if (!contents.startsWith(headerPrefix)) throw new Error('it is not a trace proof');
-  if (contents.slice(0, headerEnd).trimEnd() !== `${headerPrefix} ${fullSha256(Buffer.from(body)).toString('hex')}`)
-    throw new Error('it has been modified or truncated');
-  return validateFields(proofShape, JSON.parse(body), 'proof');
+  if (!/^quorate-proof [12]/.test(contents)) throw new Error('it is not a trace proof');
+  const header = contents.slice(0, headerEnd).trimEnd();
+  // Verify the checksum first, because a truncated body is not valid JSON.
+  const proof = header.endsWith(computeChecksum(body)) ? validateFields(proofShape, JSON.parse(body), 'proof') : null;
+  if (proof === null || header !== formatHeader(proof, body)) throw new Error('it has been modified or truncated');
+  return proof;
 }
 
 /** The proven spans from one archive file, and the first checkpoint that covers the file, or null if none does. */
@@ -106,11 +126,9 @@ export function verifyProof(
     );
   if (parts.length === 0) throw new Error('it contains no spans');
   const seenRoots = new Set<string>();
-  return parts.map(({ entry, file: fileIndex, leaf: leafIndex, path, scopes }) => {
-    const payload = chain[entry];
-    if (typeof payload !== 'string') throw new Error('it does not identify the archive file that contains the trace');
-    const record = decodeArchiveRecord(Buffer.from(payload));
-    const provenFile = listProvableFiles(record)[fileIndex];
+  return parts.map((part) => {
+    const { entry, leaf: leafIndex, path, scopes } = part;
+    const provenFile = findProvenFile(chain, part);
     const spanHashes = scopes.flatMap(({ resource, scope, spans: scopeSpans }) => {
       const scopeDigest = hashScope({ resourceBytes: resource, scopeBytes: scope });
       return scopeSpans.map((span) => hashSpan(scopeDigest, span));
@@ -119,22 +137,22 @@ export function verifyProof(
       provenFile &&
       computeRootFromPath(computeTraceLeaf(traceId, spanHashes), {
         leafIndex,
-        count: provenFile.tree.leaves,
+        count: provenFile.leaves,
         path,
       });
-    if (!provenFile || !root || Buffer.from(root).toString('hex') !== provenFile.tree.root)
+    if (!provenFile || !root || Buffer.from(root).toString('hex') !== provenFile.root)
       throw new Error('the trace does not match the archived trace');
     // A leaf covers only distinct spans, so a duplicated span or part would otherwise verify as an additional one.
     if (
       new Set(spanHashes.map((span) => span.toString('hex'))).size < spanHashes.length ||
-      seenRoots.has(provenFile.tree.root)
+      seenRoots.has(provenFile.root)
     )
       throw new Error('it lists a span more than once');
-    seenRoots.add(provenFile.tree.root);
+    seenRoots.add(provenFile.root);
     const getChainHash = (entryCount: number): string | undefined =>
       chainHashes[entryCount - chainPrefix.entries]?.toString('hex');
     for (const { epoch, entries, hash: expectedHash, line } of checkpoints)
-      if (epoch === record.epoch && (getChainHash(entries) ?? expectedHash) !== expectedHash)
+      if (epoch === provenFile.epoch && (getChainHash(entries) ?? expectedHash) !== expectedHash)
         throw new Error(
           `the archive history does not match the checkpoint on line ${line}: either the archive was altered, or the cluster was restored to an earlier state`,
         );
@@ -146,7 +164,7 @@ export function verifyProof(
     const [checkpoint = null] = coveringCheckpoints.toSorted((a, b) => a.entries - b.entries || a.timeMs - b.timeMs);
     const checkpointEpochs = [...new Set(coveringCheckpoints.map(({ epoch }) => epoch))];
     return {
-      epoch: record.epoch,
+      epoch: provenFile.epoch,
       checkpointEpochs,
       scopes,
       checkpoint,
@@ -154,4 +172,16 @@ export function verifyProof(
       lastMs: provenFile.lastMs,
     };
   });
+}
+
+/** Returns the file that a part refers to, or undefined if the entry in the chain does not list it. */
+function findProvenFile(
+  chain: TraceProof['chain'],
+  { entry, file: fileIndex, summary }: TraceProof['parts'][number],
+): FileSummary | undefined {
+  const link = chain[entry];
+  if (typeof link === 'string') return summarizeFiles(decodeArchiveRecord(Buffer.from(link)))[fileIndex];
+  if (link === undefined || summary === undefined)
+    throw new Error('it does not identify the archive file that contains the trace');
+  return isSummaryInEntry(summary, fileIndex, link) ? summary : undefined;
 }

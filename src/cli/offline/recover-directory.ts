@@ -144,7 +144,7 @@ function deriveNewClusterMetadata({ facts }: BaseRecord, { deletions }: CarriedS
 /** Returns the format level that the carried entries require. */
 function getCarriedFormatLevel({ archive, deletions }: CarriedState): number {
   const hasTenants = [...(deletions ?? []), ...(archive?.holds ?? [])].some(({ tenant }) => tenant !== undefined);
-  if (hasTenants) return minFormatLevelForTenants;
+  if (hasTenants || archive?.settings.hasTenants === true) return minFormatLevelForTenants;
   if (archive !== null) return minFormatLevelForTakeOver;
   return deletions === null ? 1 : minFormatLevelForDeletion;
 }

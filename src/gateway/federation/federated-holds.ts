@@ -5,6 +5,7 @@
 import type { Hold } from '../../api/admin/hold-routes.ts';
 import { listSkippedFiles } from '../../common/archive-faults.ts';
 import { QuorateError } from '../../common/errors.ts';
+import { formatHoldKey } from '../../store/log/hold-list.ts';
 import {
   type AdminCellClient,
   type CellAdmin,
@@ -130,10 +131,10 @@ function selectHold(holds: readonly FederatedHold[], traceId: string, ticket: st
   throw new QuorateError('conflict', `trace ${traceId} is held for ${tickets}: specify one of these tickets`);
 }
 
-/** Returns one entry for each trace and ticket, with the time and author of its earliest copy, oldest first. */
+/** Returns one entry for each tenant, trace and ticket, with the time and author of its earliest copy, oldest first. */
 export function mergeHolds(lists: readonly CellResult<HoldList>[]): FederatedHold[] {
   const copies = lists.flatMap(({ cell, value }) => value.holds.map((hold) => ({ hold, cell: cell.name })));
-  return [...Map.groupBy(copies, ({ hold }) => `${hold.traceId} ${hold.ticket}`).values()]
+  return [...Map.groupBy(copies, ({ hold }) => formatHoldKey(hold)).values()]
     .map((group) => ({
       ...group.map(({ hold }) => hold).reduce((a, b) => (b.sinceMs < a.sinceMs ? b : a)),
       cells: group.map(({ cell }) => cell),

@@ -133,8 +133,9 @@ export type ArchiveChange = Read<typeof archiveChange>;
 const archiveChange = variants('what', {
   skip: { expected: logIndex },
   stop: { expected: logIndex },
-  hold: { traceId: shortString, ticket: longString, by: longString, seen: logIndex },
-  release: { traceId: shortString, ticket: nullable(longString) },
+  /** `tenant` is absent for the default tenant. Any other tenant requires format level 9. */
+  hold: { traceId: shortString, tenant: optional(shortString), ticket: longString, by: longString, seen: logIndex },
+  release: { traceId: shortString, tenant: optional(shortString), ticket: nullable(longString) },
   /** See the `take-over` record in src/store/log/archive-record.ts. */
   'take-over': { from: nullable(shortString), inPlace: boolean, by: longString },
 });

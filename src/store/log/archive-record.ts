@@ -102,12 +102,18 @@ export interface ArchiveSettings {
   readonly keep: readonly KeepRule[];
   /** Whether files get a Merkle tree. Defaults to false. */
   readonly proofs?: boolean;
+  /**
+   * Present once the cluster has had tenants (format level 9). Proofs then do not disclose this entry's payload
+   * (src/archive/proofs/entry-digest.ts).
+   */
+  readonly hasTenants?: boolean;
 }
 
 const settings = shape({
   everyMs: wholeNumber,
   keep: list(shape({ service: string, days: wholeNumber } satisfies ReadersOf<KeepRule>)),
   proofs: optional(boolean),
+  hasTenants: optional(boolean),
 } satisfies ReadersOf<ArchiveSettings>);
 
 /**

@@ -7,7 +7,9 @@ import type { LogIndex } from '../../raft/types.ts';
 import type { ArchiveRecord, Hold } from './archive-record.ts';
 
 export type HoldsEntry = ArchiveRecord & { readonly what: 'holds'; readonly index: LogIndex };
-type HoldKey = Pick<Hold, 'traceId' | 'tenant' | 'ticket'>;
+/** A trace of one tenant. Traces of other tenants with the same ID are unrelated to it. */
+export type HeldTrace = Pick<Hold, 'traceId' | 'tenant'>;
+type HoldKey = HeldTrace & Pick<Hold, 'ticket'>;
 export type HoldChange = Pick<HoldsEntry, 'added' | 'ended'>;
 
 /** A snapshot is written after this many deltas, and whenever there are at most this many holds. */
@@ -18,7 +20,25 @@ export const getHoldTenant = ({ tenant = defaultTenant }: Pick<Hold, 'tenant'>):
 export const selectTenantHolds = <Item extends Pick<Hold, 'tenant'>>(holds: readonly Item[], tenant: string): Item[] =>
   holds.filter((hold) => getHoldTenant(hold) === tenant);
 
-const formatHoldKey = (hold: HoldKey): string => `${getHoldTenant(hold)} ${hold.traceId} ${hold.ticket}`;
+/** Omits the default tenant, so that a cluster without tenants writes nothing that older nodes would not understand. */
+export const toHeldTrace = (traceId: string, tenant = defaultTenant): HeldTrace =>
+  tenant === defaultTenant ? { traceId } : { traceId, tenant };
+
+export const formatHeldTraceKey = (trace: HeldTrace): string => `${getHoldTenant(trace)} ${trace.traceId}`;
+
+export const formatHoldKey = (hold: HoldKey): string => `${formatHeldTraceKey(hold)} ${hold.ticket}`;
+
+/** Qualifies a trace or ticket in a message. Empty for the default tenant. */
+export const formatTenantSuffix = ({ tenant }: Pick<Hold, 'tenant'>): string =>
+  tenant === undefined ? '' : ` in tenant ${tenant}`;
+
+export const selectTraceHolds = (holds: readonly Hold[], trace: HeldTrace): Hold[] =>
+  holds.filter((hold) => hold.traceId === trace.traceId && getHoldTenant(hold) === getHoldTenant(trace));
+
+/** Returns the distinct traces of these holds. */
+export const listHeldTraces = (holds: readonly Hold[]): HeldTrace[] => [
+  ...new Map(holds.map((hold) => [formatHeldTraceKey(hold), toHeldTrace(hold.traceId, hold.tenant)])).values(),
+];
 
 /** Returns the active holds after these changes. The first change must be a snapshot. */
 export function replayHolds(changes: readonly HoldChange[]): readonly Hold[] {

@@ -39,7 +39,7 @@ test('copies each held trace into a separate file, with identical spans', async 
   ];
 
   const unknownTraceId = 'f'.repeat(32);
-  const copies = await copyHeldTraces(verified, realCodec, file, [first.traceId, unknownTraceId, second.traceId]);
+  const copies = await copyHeldTraces(verified, realCodec, file, [first, { traceId: unknownTraceId }, second]);
   expect(copies.map(({ name, spans }) => [parseHeldTraceId(name), spans])).toEqual([
     [first.traceId, 43],
     [second.traceId, 2],
@@ -57,7 +57,7 @@ test('copies each held trace into a separate file, with identical spans', async 
     );
   }
   // Copying is idempotent, because a new leader repeats it after a crash.
-  expect(await copyHeldTraces(verified, realCodec, file, [first.traceId, second.traceId])).toEqual(copies);
+  expect(await copyHeldTraces(verified, realCodec, file, [first, second])).toEqual(copies);
 
   // One copy was never recorded in the log. A sibling file of the same range has a copy that is about to be recorded.
   const siblingRange = {
@@ -66,7 +66,7 @@ test('copies each held trace into a separate file, with identical spans', async 
     entries: () => toAsyncIterable([createEntry(last.body, 3)]),
   };
   const [sibling] = (await writeRangeFiles(store, realCodec, siblingRange)) as [ArchivedFile];
-  const [siblingCopy] = await copyHeldTraces(verified, realCodec, sibling, [last.traceId]);
+  const [siblingCopy] = await copyHeldTraces(verified, realCodec, sibling, [last]);
   const listNames = (): string[] => globSync('*/keep=hold/**/*.*', { cwd: directory }).toSorted();
   const before = listNames();
   const [recorded, orphan] = copies.map(({ name }) => name) as [string, string];
@@ -78,5 +78,5 @@ test('copies each held trace into a separate file, with identical spans', async 
   expect(before).toContain(toParquetKey(orphan));
 
   rmSync(join(directory, toParquetKey(file.name)));
-  await expect(copyHeldTraces(verified, realCodec, file, [first.traceId])).rejects.toThrow('is missing');
+  await expect(copyHeldTraces(verified, realCodec, file, [first])).rejects.toThrow('is missing');
 });

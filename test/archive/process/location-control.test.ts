@@ -63,7 +63,11 @@ describe('a fenced cluster changes nothing', () => {
       worker.purge({ file, deletedTraces: [{ traceIds: Buffer.from(traceIds[0], 'hex') }], cleanTo: asIndex(20) }),
     sweep: () =>
       worker.sweep({ epoch, archivedThrough: asIndex(99), latestEntryIndex: asIndex(99), liveNames: new Set() }),
-    copyTraces: () => worker.copyTraces(file, traceIds),
+    copyTraces: () =>
+      worker.copyTraces(
+        file,
+        traceIds.map((traceId) => ({ traceId })),
+      ),
     remove: () => worker.remove([file], null),
     removeRanges: () => worker.removeRanges([{ epoch, first: file.first, last: file.last }]),
     rename: () => control.rename({ from: file.name, to: toAdoptedName(file.name) }),

@@ -119,7 +119,7 @@ test('the sweep deletes a late copy of a held trace, unless a recorded file cont
       ...{ readBlocks: () => toAsyncIterable([[createEntry(trace)]]), readAdjacentBlocks: () => toAsyncIterable([]) },
     });
     if (file === undefined) throw new Error('the block has spans');
-    await worker.copyTraces(file, [toTraceId(trace).toString('hex')]);
+    await worker.copyTraces(file, [{ traceId: toTraceId(trace).toString('hex') }]);
     return file;
   };
   // Two files of the same range. The log records only the second, and may be about to record its held copy.

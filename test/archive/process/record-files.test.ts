@@ -146,7 +146,7 @@ test('a purge removes the records of a deleted trace, and the sweep removes the 
 test('a held trace keeps its records after their file has expired', async () => {
   const { verifyingReader, files, readRows, readTrace } = await archive(mixedBlock, [{ service: '*', days: 1 }]);
   const copies: ArchivedFile[] = [];
-  for (const file of files) copies.push(...(await copyHeldTraces(verifyingReader, realCodec, file, [kept.traceId])));
+  for (const file of files) copies.push(...(await copyHeldTraces(verifyingReader, realCodec, file, [kept])));
   await removeFiles(
     verifyingReader,
     files,

@@ -103,6 +103,7 @@ export const fileInspection = schemaFor<FileInspection & { readonly replacedBy?:
 
 export const hold = object({
   traceId: [hexId, 'The held trace.'],
+  tenant: [string.optional(), 'The tenant of the trace. Absent for the tenant `default`.'],
   ticket: [string, 'The reason for the hold, such as a case number.'],
   sinceMs: [number, 'When the hold was placed, in milliseconds since the Unix epoch.'],
   by: [string, 'The client that placed it.'],

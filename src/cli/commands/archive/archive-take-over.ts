@@ -11,6 +11,7 @@ import { fetchArchiveStatus } from './archive-status.ts';
 import { defineCommand, CommandError } from '../../command.ts';
 import { fetchJson, ApiRequestError } from '../../client/fetch-json.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
+import { formatTenantSuffix } from '../../../store/log/hold-list.ts';
 
 const takeOverPath = '/api/v1/cluster/archive/take-over';
 const pollIntervalMs = 250;
@@ -69,7 +70,7 @@ async function waitUntilOwned(url: string): Promise<ArchiveStatus> {
 const formatSection = (title: string, items: readonly string[]): readonly string[] =>
   items.length === 0 ? [] : [`${title} (${items.length}):`, ...items.map((item) => `  ${item}`)];
 
-const formatHold = ({ traceId, ticket }: Hold): string => `${traceId} ${JSON.stringify(ticket)}`;
+const formatHold = (hold: Hold): string => `${hold.traceId} ${JSON.stringify(hold.ticket)}${formatTenantSuffix(hold)}`;
 
 const formatProblems = (skippedFiles: readonly SkippedFile[], warnings: readonly string[]): readonly string[] => [
   ...formatSection(

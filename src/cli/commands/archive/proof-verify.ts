@@ -5,10 +5,11 @@
 import { readFile } from 'node:fs/promises';
 import { type NumberedCheckpoint, parseCheckpoints } from '../../../archive/proofs/checkpoint.ts';
 import { collectIdentities } from '../../../archive/proofs/proof-coverage.ts';
-import { countDistinctSpans, decodeProofs, verifyProofs } from '../../../archive/proofs/proof-set.ts';
+import { countDistinctSpans, decodeProofs, listProvenance, verifyProofs } from '../../../archive/proofs/proof-set.ts';
 import type { ProvenPart } from '../../../archive/proofs/trace-proof.ts';
 import { proofSettings } from '../../../config/command-flags.ts';
 import { toError } from '../../../common/errors.ts';
+import { defaultTenant } from '../../../common/tenants.ts';
 import { nsPerMs } from '../../../common/units.ts';
 import { formatAttributeValue } from '../../../otlp/format-value.ts';
 import { decodeTrace } from '../../../otlp/read-trace.ts';
@@ -63,7 +64,7 @@ export const proofVerify = defineCommand({
     const [spans, records] = [merge(selectSpanScopes(provenScopes)), merge(selectRecordScopes(provenScopes))];
     const width = process.stdout.columns ?? defaultWidth;
     const sections = [
-      lines.join('\n'),
+      [...lines, ...describeProvenance(provenParts)].join('\n'),
       ...(spans.length === 0 ? [] : [renderTrace(spans, { width, color: shouldUseColor(process.stdout) })]),
       ...(records.length === 0 ? [] : [renderRecords(records, width)]),
       describeGuarantee(provenParts, checkpoints),
@@ -88,6 +89,18 @@ const encodeScopes = (scopes: Scopes): Uint8Array[] =>
     encodeResourceSpans({ resourceBytes: resource, scopeBytes: scope }, spans),
   );
 const countRecords = (scopes: Scopes): number => collectIdentities(encodeScopes(scopes)).recordHashes.size;
+
+/** Returns no lines if the node recorded neither a tenant nor a writer. */
+function describeProvenance(parts: readonly ProvenPart[]): string[] {
+  const provenance = listProvenance(parts);
+  const { tenant = defaultTenant } = provenance[0] ?? {};
+  if (tenant === defaultTenant && provenance.every(({ writer }) => writer === null)) return [];
+  const writers = new Set(provenance.map(({ writer }) => (writer === null ? 'not recorded' : JSON.stringify(writer))));
+  return [
+    `Tenant: ${tenant}`,
+    `${writers.size === 1 ? 'Writer' : 'Writers'}: ${[...writers].toSorted().join(', ')}`,
+  ].map((line) => sanitizeForTerminal(line));
+}
 
 /** Lists stored log records in order of time, one per line. */
 function renderRecords(records: Uint8Array, width: number): string {

@@ -1,6 +1,8 @@
 /** `quorate trace hold`, `release` and `holds`: manage legal holds, which keep traces from expiring in the archive. */
 import { formatTraceNotFound } from '../../client/fetch-trace.ts';
 import type { Hold } from '../../../store/log/archive-record.ts';
+import { formatTenantSuffix } from '../../../store/log/hold-list.ts';
+import { defaultTenant } from '../../../common/tenants.ts';
 import { holdSettings, holdsSettings, releaseSettings } from '../../../config/command-flags.ts';
 import { invalidTraceIdMessage, extractTraceId } from '../../../otlp/trace-id.ts';
 import { defineCommand, CommandError } from '../../command.ts';
@@ -29,7 +31,7 @@ export const traceHold = defineCommand({
     await assertTenantIsSelected(url);
     const notFoundMessage = formatTraceNotFound(traceId);
     const holds = await requestHolds(url, holdsPath, { body: { traceId, ticket }, notFoundMessage });
-    process.stdout.write(`Trace ${traceId} is held for ${formatTickets(holds)}.\n`);
+    process.stdout.write(`Trace ${traceId}${describeTenant(holds)} is held for ${formatTickets(holds)}.\n`);
   },
 });
 
@@ -49,7 +51,7 @@ export const traceRelease = defineCommand({
     process.stdout.write(
       remainingHolds.length === 0
         ? `Released trace ${traceId}.\n`
-        : `Released the hold. Trace ${traceId} is still held for ${formatTickets(remainingHolds)}.\n`,
+        : `Released the hold. Trace ${traceId}${describeTenant(remainingHolds)} is still held for ${formatTickets(remainingHolds)}.\n`,
     );
   },
 });
@@ -75,14 +77,17 @@ async function printHolds(holds: HoldsResponse['holds'], json: boolean): Promise
     return;
   }
   const hasCells = holds.some(({ cells }) => cells !== undefined);
-  const rows = holds.map(({ traceId, sinceMs, by, ticket, cells = [] }) => [
+  const hasTenant = holds.some(({ tenant }) => tenant !== undefined);
+  const rows = holds.map(({ traceId, tenant = defaultTenant, sinceMs, by, ticket, cells = [] }) => [
     traceId,
+    ...(hasTenant ? [sanitizeForTerminal(tenant)] : []),
     formatShortTime(sinceMs),
     sanitizeForTerminal(by),
     sanitizeForTerminal(ticket),
     ...(hasCells ? [sanitizeForTerminal(cells.join(', '))] : []),
   ]);
-  await printAll([`${formatTable(['TRACE', 'SINCE', 'BY', 'TICKET', ...(hasCells ? ['CELLS'] : [])], rows)}\n`]);
+  const header = ['TRACE', ...(hasTenant ? ['TENANT'] : []), 'SINCE', 'BY', 'TICKET', ...(hasCells ? ['CELLS'] : [])];
+  await printAll([`${formatTable(header, rows)}\n`]);
 }
 
 function parseTraceIdArgument(argv: Readonly<Record<string, unknown>>): string {
@@ -94,6 +99,10 @@ function parseTraceIdArgument(argv: Readonly<Record<string, unknown>>): string {
 
 const requestHolds = async (url: string, requestPath: string, options: FetchOptions): Promise<HoldsResponse['holds']> =>
   ((await fetchJson(url, requestPath, options)) as HoldsResponse).holds;
+
+/** The holds in a response all belong to one tenant. */
+const describeTenant = ([hold = {}]: readonly Pick<Hold, 'tenant'>[]): string =>
+  sanitizeForTerminal(formatTenantSuffix(hold));
 
 const formatTickets = (holds: readonly Hold[]): string =>
   new Intl.ListFormat('en-GB').format(holds.map(({ ticket }) => JSON.stringify(sanitizeForTerminal(ticket))));

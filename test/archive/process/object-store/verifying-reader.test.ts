@@ -108,7 +108,7 @@ const deleteFirst = (files: VerifyingReader): Promise<readonly ArchivedFile[]> =
 const lookUp = (files: VerifyingReader): Promise<readonly Uint8Array[]> =>
   createReader(files).readTrace(getTraceId(first), [{ file, groups: [0] }]);
 const copyHeld = (files: VerifyingReader): Promise<readonly ArchivedFile[]> =>
-  copyHeldTraces(files, realCodec, file, [first.traceId]);
+  copyHeldTraces(files, realCodec, file, [first]);
 const search = (files: VerifyingReader): ReturnType<FileReader['findCandidates']> =>
   createReader(files).findCandidates({
     files: [file, otherFile],
@@ -142,7 +142,7 @@ describe.each(corruptions)('a Parquet file that $name', ({ problem, apply }) => 
   });
 
   test('may expire if its filter shows that it has no held trace', async () => {
-    expect(await copyHeldTraces(open(), realCodec, file, [third.traceId])).toEqual([]);
+    expect(await copyHeldTraces(open(), realCodec, file, [third])).toEqual([]);
   });
 });
 
