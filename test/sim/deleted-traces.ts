@@ -2,33 +2,44 @@
  * Tracks which traces the committed log has deleted, and finds their spans in raw bytes, independently of the purge
  * code.
  */
+import { defaultTenant } from '../../src/common/tenants.ts';
 import { traceIdBytes } from '../../src/otlp/constants.ts';
 import type { Entry, LogIndex } from '../../src/raft/types.ts';
 import { decodeTombstoneRecord } from '../../src/store/log/tombstone-record.ts';
+import { parseTraceKey, toTraceKey } from '../support/trace-keys.ts';
+import { readSpanTenant } from './tenants.ts';
 
 /**
  * An encoded span starts with the tag and length of its trace ID, and simulated frames are not compressed. Lists of
  * trace IDs lack this prefix.
  */
 const traceIdPrefix = Buffer.of(0x0a, traceIdBytes);
-const traceIdCache = new WeakMap<Uint8Array, readonly string[]>();
+/** The span ID follows the trace ID, after its own tag and length. */
+const spanIdOffset = traceIdBytes + 2;
+const traceCache = new WeakMap<Uint8Array, readonly string[]>();
 
 /**
- * Returns the IDs of the traces that have spans in `payload`. False positives are possible, but match no real trace.
+ * Returns the keys of the traces that have spans in `payload`. False positives are possible, but match no real trace.
  */
-export function scanTraceIds(payload: Uint8Array): readonly string[] {
-  const cached = traceIdCache.get(payload);
+export function scanTraces(payload: Uint8Array): readonly string[] {
+  const cached = traceCache.get(payload);
   if (cached !== undefined) return cached;
   const bytes = Buffer.from(payload.buffer, payload.byteOffset, payload.length);
-  const ids = new Set<string>();
+  const keys = new Set<string>();
   for (let offset = bytes.indexOf(traceIdPrefix); offset >= 0; offset = bytes.indexOf(traceIdPrefix, offset + 1)) {
     const start = offset + traceIdPrefix.length;
-    ids.add(bytes.toString('hex', start, start + traceIdBytes));
+    const traceId = bytes.toString('hex', start, start + traceIdBytes);
+    keys.add(toTraceKey({ traceId, tenant: readSpanTenant(bytes, start + spanIdOffset) }));
   }
-  const traces = [...ids];
-  traceIdCache.set(payload, traces);
+  const traces = [...keys];
+  traceCache.set(payload, traces);
   return traces;
 }
+
+/** Like `scanTraces`, without the tenants. */
+export const scanTraceIds = (payload: Uint8Array): readonly string[] => [
+  ...new Set(scanTraces(payload).map((key) => parseTraceKey(key).traceId)),
+];
 
 export class DeletedTraces {
   /** The first entry that deleted each trace. Simulated deletions are small enough to fit in one entry. */
@@ -41,19 +52,20 @@ export class DeletedTraces {
   /** Called when an entry is applied for the first time on any node. */
   onCommitted({ kind, index, payload }: Entry): void {
     if (kind !== 'erase') return;
-    const traceIds = Buffer.from(decodeTombstoneRecord(payload).traceIds);
+    const record = decodeTombstoneRecord(payload);
+    const [tenant, traceIds] = [record.tenant ?? defaultTenant, Buffer.from(record.traceIds)];
     for (let offset = 0; offset < traceIds.length; offset += traceIdBytes) {
-      const id = traceIds.toString('hex', offset, offset + traceIdBytes);
-      if (!this.#deletedBy.has(id)) this.#deletedBy.set(id, index);
+      const key = toTraceKey({ tenant, traceId: traceIds.toString('hex', offset, offset + traceIdBytes) });
+      if (!this.#deletedBy.has(key)) this.#deletedBy.set(key, index);
     }
   }
 
   /** Describes a trace in `payloads` that was deleted by an entry up to `upTo`. Returns null if there is none. */
   findDeleted(payloads: readonly Uint8Array[], upTo = Infinity): string | null {
     for (const payload of payloads)
-      for (const id of scanTraceIds(payload)) {
-        const index = this.#deletedBy.get(id);
-        if (index !== undefined && index <= upTo) return `trace ${id}, which entry ${index} deleted`;
+      for (const key of scanTraces(payload)) {
+        const index = this.#deletedBy.get(key);
+        if (index !== undefined && index <= upTo) return `trace ${key}, which entry ${index} deleted`;
       }
     return null;
   }

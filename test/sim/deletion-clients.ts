@@ -1,16 +1,19 @@
 /**
  * Simulated clients that delete traces, resend them, and check that they stay hidden (invariant Y1). They use separate
- * traces, so the traces of other clients only ever grow.
+ * traces, so the traces of other clients only ever grow, even those with the same ID in another tenant (invariant Y4).
  */
 import { toError, QuorateError } from '../../src/common/errors.ts';
+import { traceIdBytes } from '../../src/otlp/constants.ts';
 import type { LogIndex } from '../../src/raft/types.ts';
-import { createSmallExport } from '../support/otlp-workload.ts';
+import type { NodeReadApi } from '../../src/service/trace-store.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
+import { parseTraceKey } from '../support/trace-keys.ts';
 import type { ClientOptions, ClientTarget } from './client.ts';
 import { sendExport } from './export-request.ts';
-import { scanTraceIds } from './deleted-traces.ts';
+import { scanTraces } from './deleted-traces.ts';
 import type { RecordGenerator } from './log-records.ts';
 import type { SimRandom } from './platform/random.ts';
+import type { SimTenants } from './tenants.ts';
 
 /** A node's durable identity and commit index. */
 export interface DurableNodeState {
@@ -20,6 +23,7 @@ export interface DurableNodeState {
 
 export interface DeletionClientsOptions extends ClientOptions {
   readonly random: SimRandom;
+  readonly tenants: SimTenants;
   /** Null if the clients send no log records. */
   readonly records: RecordGenerator | null;
   /** Waits for a response until the client's timeout. Resolves to null on a timeout or a rejection. */
@@ -29,7 +33,8 @@ export interface DeletionClientsOptions extends ClientOptions {
 }
 
 interface TrackedTrace {
-  readonly id: string;
+  /** See `toTraceKey`. */
+  readonly key: string;
   /** For each span and log record that was sent, the attribute that identifies it. */
   readonly attributes: { readonly key: 'span' | 'record'; readonly id: string }[];
   /**
@@ -46,7 +51,7 @@ interface TrackedTrace {
 }
 
 /** Fraction of seeds that delete traces. */
-const deletingShare = 0.25;
+const deletingShare = { withoutTenants: 0.25, withTenants: 0.5 };
 /** Fraction of traces that are long-lived. */
 const longLivedShare = 0.6;
 const allTime = { fromNs: 0n, toNs: (1n << 64n) - 1n };
@@ -60,7 +65,9 @@ export class DeletionClients {
 
   constructor(options: DeletionClientsOptions) {
     this.#options = options;
-    this.#isEnabled = options.random.chance(deletingShare);
+    this.#isEnabled = options.random.chance(
+      deletingShare[options.tenants.isEnabled ? 'withTenants' : 'withoutTenants'],
+    );
     this.#spanRandom = new SeededRandom(options.random.below(2 ** 31));
   }
 
@@ -91,34 +98,34 @@ export class DeletionClients {
     return this.#traces.filter(({ deletedBy }) => deletedBy !== null);
   }
 
-  /** Returns up to two long-lived traces that have spans in these blocks and are not deleted yet. */
+  /** Returns the keys of up to two long-lived traces that have spans in these blocks and are not deleted yet. */
   findLongLivedTraces(payloads: readonly Uint8Array[]): readonly string[] {
-    const presentIds = new Set(this.#isEnabled ? payloads.flatMap(scanTraceIds) : []);
+    const presentKeys = new Set(this.#isEnabled ? payloads.flatMap(scanTraces) : []);
     const longLived = this.#traces.filter(
-      ({ id, isLongLived, deletedBy }) => isLongLived && deletedBy === null && presentIds.has(id),
+      ({ key, isLongLived, deletedBy }) => isLongLived && deletedBy === null && presentKeys.has(key),
     );
-    return longLived.slice(0, 2).map(({ id }) => id);
+    return longLived.slice(0, 2).map(({ key }) => key);
   }
 
   /** Deletes these traces through `node`, if it is running. */
-  deleteNow(node: string, traceIds: readonly string[]): void {
+  deleteNow(node: string, keys: readonly string[]): void {
     const target = this.#options.getTargets().find(({ id }) => id === node);
-    if (target !== undefined) this.#delete(target, this.#findTraces(traceIds));
+    if (target !== undefined) this.#delete(target, this.#findTraces(keys));
   }
 
   /** Sends more spans of these traces through `node`, if it is running. */
-  resend(node: string, traceIds: readonly string[]): void {
+  resend(node: string, keys: readonly string[]): void {
     const { getTargets, reportViolation } = this.#options;
     const target = getTargets().find(({ id }) => id === node);
     if (target === undefined) return;
-    for (const trace of this.#findTraces(traceIds))
+    for (const trace of this.#findTraces(keys))
       this.#write('a queue', target, trace).catch((error: unknown) =>
         reportViolation(`L6: a client was answered with ${toError(error).stack}`),
       );
   }
 
-  #findTraces(traceIds: readonly string[]): readonly TrackedTrace[] {
-    return this.#traces.filter(({ id }) => traceIds.includes(id));
+  #findTraces(keys: readonly string[]): readonly TrackedTrace[] {
+    return this.#traces.filter(({ key }) => keys.includes(key));
   }
 
   /** Picks an existing trace, which may be deleted. Returns undefined if a new trace should be started. */
@@ -129,28 +136,26 @@ export class DeletionClients {
 
   /** Sends more spans or log records of an existing trace, or starts a new one. */
   async #write(client: string, target: ClientTarget, existing: TrackedTrace | undefined): Promise<void> {
-    const { random, records, awaitResponse, recordOperation, reportViolation, scheduler } = this.#options;
-    const { traceId, spanIds, body } = createSmallExport(this.#spanRandom, {
-      spans: 1 + random.below(3),
-      hasIdAttribute: true,
-      ...(existing === undefined ? {} : { traceId: existing.id }),
-    });
+    const { random, records, tenants, awaitResponse, recordOperation, reportViolation, scheduler } = this.#options;
+    const key = existing?.key ?? tenants.createTrace(this.#spanRandom.bytes(traceIdBytes).toString('hex'));
+    const request = tenants.createExport(this.#spanRandom, key, 1 + random.below(3));
+    const { spanIds } = request;
     const trace = existing ?? {
-      id: traceId,
+      key,
       attributes: [],
       isLongLived: random.chance(longLivedShare),
       deletedBy: null,
       hiddenOn: new Set(),
     };
     if (existing === undefined) this.#traces.push(trace);
-    const logs = records !== null && random.below(2) === 0 ? records.createExport(trace.id, spanIds) : null;
+    const logs = records !== null && random.below(2) === 0 ? records.createExport(trace.key, spanIds) : null;
     for (const id of logs?.spanIds ?? spanIds) trace.attributes.push({ key: logs === null ? 'span' : 'record', id });
     const isDeleted = trace.deletedBy !== null;
     const startMs = scheduler.nowMs;
-    const result = await awaitResponse(target, sendExport(target.store, logs ?? { body }));
+    const result = await awaitResponse(target, sendExport(target.store, logs ?? request, tenants.getWriter(client)));
     if (logs !== null && isDeleted && result?.mode === 'cp' && result.accepted > 0)
       reportViolation(
-        `Y1: ${target.id} accepted log records of trace ${trace.id}, which entry ${trace.deletedBy} deleted`,
+        `Y1: ${target.id} accepted log records of trace ${trace.key}, which entry ${trace.deletedBy} deleted`,
       );
     recordOperation({
       client,
@@ -166,11 +171,16 @@ export class DeletionClients {
     this.#delete(target, this.#options.random.shuffle(candidates).slice(0, 3));
   }
 
-  #delete({ store, process, id }: ClientTarget, traces: readonly TrackedTrace[]): void {
+  /** A deletion applies to one tenant. */
+  #delete(target: ClientTarget, traces: readonly TrackedTrace[]): void {
+    for (const [tenant, group] of Map.groupBy(traces, ({ key }) => parseTraceKey(key).tenant))
+      this.#deleteInTenant(target, tenant, group);
+  }
+
+  #deleteInTenant({ store, process, id }: ClientTarget, tenant: string, traces: readonly TrackedTrace[]): void {
     const { reportViolation } = this.#options;
-    if (traces.length === 0) return;
-    const traceIds = Buffer.from(traces.map((trace) => trace.id).join(''), 'hex');
-    store.deletions.deleteTraces({ traceIds, spans: traces.length, ticket: null, by: id }).then(
+    const traceIds = Buffer.from(traces.map(({ key }) => parseTraceKey(key).traceId).join(''), 'hex');
+    store.deletions.deleteTraces({ tenant, traceIds, spans: traces.length, ticket: null, by: id }).then(
       (deletion) => {
         const index = store.deletions.completedDeletions.find((record) => record.deletion === deletion)?.index;
         if (!process.alive) return;
@@ -210,11 +220,13 @@ export class DeletionClients {
     const isStale = (isHidden || isFinalCheck) && (apObserver !== null || random.below(2) === 0);
     const consistency = isStale ? 'stale' : 'linearizable';
     const isSearch = random.below(3) === 0;
+    const { tenant, traceId } = parseTraceKey(trace.key);
+    const reader = this.#options.tenants.getReadApi(target.store, tenant);
     const result = isSearch
-      ? await this.#search(target, random.pick(trace.attributes), consistency)
+      ? await this.#search(target, reader, random.pick(trace.attributes), consistency)
       : await awaitResponse(
           target,
-          target.store.read(Buffer.from(trace.id, 'hex'), consistency, { contents: 'both' }).then((page) => {
+          reader.read(Buffer.from(traceId, 'hex'), consistency, { contents: 'both' }).then((page) => {
             page.release();
             return { isVisible: page.trace !== null };
           }),
@@ -230,28 +242,34 @@ export class DeletionClients {
     this.counts.lookups += 1;
     if (result.isVisible)
       reportViolation(
-        `Y1: a ${consistency} ${isSearch ? 'search' : 'lookup'} on ${target.id} shows trace ${trace.id}, which entry ${trace.deletedBy} deleted`,
+        `Y1: a ${consistency} ${isSearch ? 'search' : 'lookup'} on ${target.id} shows trace ${trace.key}, which entry ${trace.deletedBy} deleted`,
       );
     return true;
   }
 
   #search(
     target: ClientTarget,
+    reader: NodeReadApi,
     { key, id }: TrackedTrace['attributes'][number],
     consistency: 'stale' | 'linearizable',
   ): Promise<{ readonly isVisible: boolean } | null> {
     const test = { kind: 'equals', text: id, isString: true } as const;
     const traces = { kind: 'some', spans: { kind: 'attribute', key, test } } as const;
     const request = { query: { traces, lastMs: null }, time: allTime, limit: 2, after: null, timeBudgetMs: 400 };
-    const page = target.store.searches.readPage(request, consistency);
+    const page = reader.searches.readPage(request, consistency);
     return this.#options.awaitResponse(
       target,
       page.then((response) => ({ isVisible: response.traces.length > 0 })),
     );
   }
 
-  get deletedIds(): readonly Buffer[] {
-    return this.#deleted.map(({ id }) => Buffer.from(id, 'hex'));
+  /** Returns the IDs of the spans and log records that these clients have sent to the trace. */
+  listSentIds(key: string): readonly string[] {
+    return this.#findTraces([key]).flatMap(({ attributes }) => attributes.map(({ id }) => id));
+  }
+
+  get deletedKeys(): readonly string[] {
+    return this.#deleted.map(({ key }) => key);
   }
 
   /** The final check: queries the node for every deleted trace. Resolves to null if the node rejects a read. */

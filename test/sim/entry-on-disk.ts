@@ -2,6 +2,7 @@
 import {
   minFormatLevelForLogRecords,
   minFormatLevelForRollups,
+  minFormatLevelForTenants,
   getRequiredFormatLevel,
 } from '../../src/raft/format-level.ts';
 import type { Configuration, Entry, EntryKind, LogIndex } from '../../src/raft/types.ts';
@@ -10,6 +11,7 @@ import { decodeConfiguration } from '../../src/store/log/configuration-record.ts
 import { decodeEntry, hashPayload } from '../../src/store/log/entry.ts';
 import { containsRecords } from './log-records.ts';
 import { simCodec } from './platform/codec.ts';
+import { containsProvenance } from './tenants.ts';
 
 export interface EntryOnDisk {
   readonly index: LogIndex;
@@ -33,6 +35,7 @@ export interface EntryOnDisk {
 
 /** Blocks list their exports since the format level that introduced rollups, so the list identifies that level. */
 function getFormatLevel(entry: Pick<Entry, 'kind' | 'payload'>): number {
+  if (entry.kind === 'block' && containsProvenance(entry.payload)) return minFormatLevelForTenants;
   if (entry.kind === 'block' && containsRecords(entry.payload)) return minFormatLevelForLogRecords;
   const listsExports = entry.kind === 'block' && new BlockReader(entry.payload, simCodec).exportList.length > 0;
   return listsExports ? minFormatLevelForRollups : getRequiredFormatLevel(entry);

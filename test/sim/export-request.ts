@@ -1,8 +1,10 @@
 /** An export of spans or log records that a simulated client sends. */
 import type { WriteResult } from '../../src/service/ingest.ts';
 import type { TraceStore } from '../../src/service/trace-store.ts';
+import { parseTraceKey } from '../support/trace-keys.ts';
 
 export interface ExportRequest {
+  /** The key of the trace (see `toTraceKey`). */
   readonly trace: string;
   readonly body: Uint8Array;
   /** The IDs of the spans or, in an export of logs, of the records. */
@@ -20,9 +22,11 @@ export const toSetName = (trace: string, contents: Contents): string =>
 /** Simulated nodes always accept logs. */
 export function sendExport(
   store: TraceStore,
-  { body, contents = 'spans' }: Pick<ExportRequest, 'body' | 'contents'>,
+  { trace, body, contents = 'spans' }: ExportRequest,
+  writer: string | undefined,
 ): Promise<WriteResult> {
-  if (contents === 'spans') return store.write(body);
+  const source = { tenant: parseTraceKey(trace).tenant, writer };
+  if (contents === 'spans') return store.write(body, source);
   if (store.writeLogs === null) throw new Error('the node does not accept log records');
-  return store.writeLogs(body);
+  return store.writeLogs(body, source);
 }

@@ -21,11 +21,16 @@ const seeds = readPlantSeeds();
 const controls = new Map<string, Promise<SeedOutcome>>();
 
 /** Runs the seed without the bug. Many bugs share a seed, so each result is cached. */
-function runControl(seed: number, { modes, records, faultMs }: PlantedBug): Promise<SeedOutcome> {
-  const key = `${seed} ${modes} ${records} ${faultMs}`;
+function runControl(seed: number, { modes, records, tenants, faultMs }: PlantedBug): Promise<SeedOutcome> {
+  const key = `${seed} ${modes} ${records} ${tenants} ${faultMs}`;
   const outcome =
     controls.get(key) ??
-    runSeed(seed, { records: records === true, ...(modes && { modes }), ...(faultMs !== undefined && { faultMs }) });
+    runSeed(seed, {
+      records: records === true,
+      tenants: tenants === true,
+      ...(modes && { modes }),
+      ...(faultMs !== undefined && { faultMs }),
+    });
   controls.set(key, outcome);
   return outcome;
 }

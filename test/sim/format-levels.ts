@@ -2,7 +2,12 @@
  * Checks the invariants of a rolling upgrade to a binary that reads a newer format level (rule B4; invariants U1, U3
  * and U4). It observes only which binary each machine runs, what is on its disk, and which messages reach it.
  */
-import { type FormatRange, minFormatLevelForLogRecords, supportedFormatLevels } from '../../src/raft/format-level.ts';
+import {
+  type FormatRange,
+  minFormatLevelForLogRecords,
+  minFormatLevelForTenants,
+  supportedFormatLevels,
+} from '../../src/raft/format-level.ts';
 import { getMessageFormatLevel } from '../../src/replication/transport/message-level.ts';
 import type { PeerMessage } from '../../src/replication/transport/transport.ts';
 import type { EntryOnDisk } from './entry-on-disk.ts';
@@ -15,12 +20,18 @@ const oldestSimulatedLevel = 2;
 
 /**
  * Draws the binary from which a cluster is upgraded. About half of the clusters come from the previous level, and the
- * others skip releases. Level 8 adds only log records, so a run without them has nothing to upgrade at level 7.
+ * others skip releases. Level 8 adds only log records, and level 9 only tenants, so a run without the feature has
+ * nothing to upgrade at the level below.
  */
-export function drawOldFormats(random: SimRandom, hasRecords: boolean): FormatRange {
+export function drawOldFormats(
+  random: SimRandom,
+  { hasRecords, hasTenants }: { readonly hasRecords: boolean; readonly hasTenants: boolean },
+): FormatRange {
   const { oldest, newest } = supportedFormatLevels;
   const levels = Array.from({ length: newest - oldestSimulatedLevel }, (_, index) => newest - 1 - index).filter(
-    (level) => hasRecords || level + 1 !== minFormatLevelForLogRecords,
+    (level) =>
+      (hasRecords || level + 1 !== minFormatLevelForLogRecords) &&
+      (hasTenants || level + 1 !== minFormatLevelForTenants),
   );
   return { oldest, newest: random.pick(random.chance(0.4) ? levels.slice(0, 1) : levels) };
 }

@@ -1,4 +1,6 @@
 /** Simulated clients that place and release holds on traces while archive files expire (invariant V2). */
+import { defaultTenant } from '../../src/common/tenants.ts';
+import { parseTraceKey } from '../support/trace-keys.ts';
 import type { ClientOptions, ClientTarget } from './client.ts';
 import type { SimRandom } from './platform/random.ts';
 
@@ -6,6 +8,7 @@ export interface HoldClientsOptions extends ClientOptions {
   readonly random: SimRandom;
   /** Whether this seed uses holds. */
   readonly isEnabled: boolean;
+  /** See `toTraceKey`. */
   readonly traces: readonly string[];
   readonly awaitResponse: (target: ClientTarget, response: Promise<void>) => Promise<void | null>;
 }
@@ -34,10 +37,11 @@ export class HoldClients {
       return;
     }
     const ticket = `case ${random.below(3)}`;
-    const traceId = random.pick(traces);
+    const { traceId, tenant } = parseTraceKey(random.pick(traces));
+    const trace = { traceId, ...(tenant !== defaultTenant && { tenant }) };
     await awaitResponse(
       target,
-      archive.requestChange({ what: 'hold', traceId, ticket, by: 'a client', seen: archive.latestEntryIndex }),
+      archive.requestChange({ what: 'hold', ...trace, ticket, by: 'a client', seen: archive.latestEntryIndex }),
     );
   }
 }

@@ -75,6 +75,7 @@ export const invariants = {
   R11: 'A span that exceeds a limit is rejected entirely, and the response names the limit. The other spans of the request are stored. Nothing is truncated.',
   R12: 'An acknowledged span is in a committed block, and therefore on a majority of the disks.',
   R13: 'Log records have the same guarantees as spans, in both modes. A lookup of records returns each of them once, and a lookup of spans returns none. Records never count as spans.',
+  R14: 'A span or log record is visible only in the tenant to which it was sent, even if another tenant uses the same trace ID. Its recorded writer is a client that sent it.',
 
   // Search
   Q1: 'A search finds exactly the traces that a scan of all spans would find. A summary never rules out a span that is in its block. Only blocks that are not summarized yet can hide spans, and only spans that start more than a minute after they were stored.',
@@ -139,6 +140,7 @@ export const invariants = {
   Y1: 'Once the deletion of a trace is acknowledged, no linearizable read returns the trace, nor does any read on a node that was connected. This holds even if clients resend the trace.',
   Y2: 'Once a node reports that it has purged a deletion, none of its files has a span of the deleted traces. This includes the unpacked contents of packs that are unlisted, or deleted but not compacted.',
   Y3: 'A trim references the latest `erase` entry that it removes, or a later one, so a node that starts from the base finds all deletions.',
+  Y4: "A deletion applies to one tenant. Another tenant's trace with the same ID stays readable, and its new spans are accepted.",
 
   // Liveness
   L1: 'When the faults end for a majority, its nodes become ready and converge, accept writes, and serve every read within a bounded time, regardless of the other nodes. When the faults end for all nodes, all nodes do so.',

@@ -4,6 +4,7 @@
  */
 import { bytesField, fixed64Field, messageField } from '../support/protobuf-writer.ts';
 import { encodeAttribute } from '../support/shop-model.ts';
+import { parseTraceKey } from '../support/trace-keys.ts';
 import type { ExportRequest } from './export-request.ts';
 import { countedServices } from './counted-spans.ts';
 import { epochMs } from './platform/clock.ts';
@@ -47,6 +48,7 @@ export class RecordGenerator {
   /** Creates an export of records that belong to some of the given spans. Some are too large for a single block. */
   createExport(trace: string, spanIds: readonly string[]): ExportRequest {
     const random = this.#random;
+    const traceId = Buffer.from(parseTraceKey(trace).traceId, 'hex');
     const recordIds: string[] = [];
     const records = Array.from({ length: random.below(24) === 0 ? 40 : 1 + random.below(3) }, () => {
       const name = namePrefix + String(this.#spanIds.size).padStart(idBytes - namePrefix.length, '0');
@@ -56,7 +58,7 @@ export class RecordGenerator {
       return messageField(2, [
         ...[fixed64Field(1, random.pick(recordTimesNs)), messageField(5, [bytesField(1, 'a message')])],
         encodeAttribute(6, 'record', recordId),
-        ...[bytesField(9, Buffer.from(trace, 'hex')), bytesField(10, Buffer.from(spanId, 'hex')), bytesField(12, name)],
+        ...[bytesField(9, traceId), bytesField(10, Buffer.from(spanId, 'hex')), bytesField(12, name)],
       ]);
     });
     const resource = messageField(1, [encodeAttribute(1, 'service.name', random.pick(countedServices))]);

@@ -29,6 +29,7 @@ const { values } = parseArgs({
     nodes: { type: 'string' },
     modes: { type: 'boolean', default: false },
     records: { type: 'string' },
+    tenants: { type: 'string' },
     'fault-ms': { type: 'string' },
     only: { type: 'string' },
     timeline: { type: 'string' },
@@ -51,15 +52,21 @@ function getPositiveInteger(name: keyof typeof values): number | undefined {
   return value;
 }
 
+function getBoolean(name: 'records' | 'tenants'): boolean | undefined {
+  const text = values[name];
+  if (![undefined, '0', '1'].includes(text)) throw new Error(`--${name} must be 0 or 1, got "${text}"`);
+  return text === undefined ? undefined : text === '1';
+}
+
 const nodes = getPositiveInteger('nodes');
 const faultMs = getPositiveInteger('fault-ms');
-if (![undefined, '0', '1'].includes(values.records))
-  throw new Error(`--records must be 0 or 1, got "${values.records}"`);
+const [records, tenants] = [getBoolean('records'), getBoolean('tenants')];
 /** Options that are fixed rather than drawn from the seed. */
 const fixedOptions = {
   ...(nodes === undefined ? {} : { nodes }),
   ...(values.modes ? { modes: true as const } : {}),
-  ...(values.records === undefined ? {} : { records: values.records === '1' }),
+  ...(records === undefined ? {} : { records }),
+  ...(tenants === undefined ? {} : { tenants }),
   ...(faultMs === undefined ? {} : { faultMs }),
 };
 const shrinkLimits = { maxRuns: 300, maxWallMs: 120_000 };

@@ -20,6 +20,8 @@ export interface PlantedBug extends Plant {
   readonly modes?: true;
   /** Set if the bug shows only in runs with log records. The other bugs run without them. */
   readonly records?: true;
+  /** Set if the bug shows only in runs with tenants. The other bugs run without them. */
+  readonly tenants?: true;
   /** Duration of the fault phase; a minute by default. Later faults can mask the bug's effect. */
   readonly faultMs?: number;
 }
@@ -1164,5 +1166,35 @@ export const plantedBugs: readonly PlantedBug[] = [
     replace: "permissions.select(contents === 'spans' ? 'both' : contents);",
     caughtBy: ['R13'],
     records: true,
+  },
+  {
+    id: 'scope-ignores-tenant',
+    name: 'a lookup returns the spans that other tenants sent with the same trace ID',
+    from: 'invariant R14',
+    file: 'src/query/visibility.ts',
+    find: 'this.allowsTenant(readTenant(scope)) &&',
+    replace: '',
+    caughtBy: ['R14'],
+    tenants: true,
+  },
+  {
+    id: 'purge-ignores-tenant',
+    name: 'a deletion removes the traces with the same ID in other tenants',
+    from: 'invariant Y4',
+    file: 'src/store/tombstone-set.ts',
+    find: 'return this.#idsByTenant.get(tenant)?.has(traceId, offset) ?? false;',
+    replace: 'return this.#defaultIds.has(traceId, offset) || this.#otherIds.has(traceId, offset);',
+    caughtBy: ['R7', 'Q3', 'Q4'],
+    tenants: true,
+  },
+  {
+    id: 'ingest-ignores-tenant',
+    name: 'an export is checked against the deletions of other tenants',
+    from: 'invariant Y4',
+    file: 'src/store/tombstone-set.ts',
+    find: 'const ids = this.#idsByTenant.get(tenant);',
+    replace: 'const ids = tenant === defaultTenant ? this.#defaultIds : this.#otherIds;',
+    caughtBy: ['Y4'],
+    tenants: true,
   },
 ];

@@ -1,15 +1,17 @@
 /**
  * Simulated clients that check searches (invariants Q3 and Q4): a search for an acknowledged span or log record finds
- * its trace, and pages fetched from different nodes contain every trace once. Expired spans may be missing.
+ * its trace, and pages fetched from different nodes contain every trace once. Expired spans may be missing. No search
+ * finds a trace of another tenant (invariant R14).
  */
 import type { SpanCondition, TraceCondition } from '../../src/query/language/query.ts';
-import type { TraceSummary } from '../../src/query/filter/trace-matcher.ts';
 import type { Consistency } from '../../src/service/consistency.ts';
 import type { SearchService, SearchPageRequest } from '../../src/service/searches.ts';
+import { parseTraceKey, toTraceKey } from '../support/trace-keys.ts';
 import type { ClientOptions, ClientTarget } from './client.ts';
 import { type Contents, toSetName } from './export-request.ts';
 import type { RecordGenerator } from './log-records.ts';
 import type { SimRandom } from './platform/random.ts';
+import type { SimTenants } from './tenants.ts';
 
 export interface SearchClientsOptions extends ClientOptions {
   readonly random: SimRandom;
@@ -20,14 +22,21 @@ export interface SearchClientsOptions extends ClientOptions {
   /** The same for log records. */
   readonly sentRecords: ReadonlyMap<string, readonly string[]>;
   readonly records: RecordGenerator | null;
+  readonly tenants: SimTenants;
   /** Returns those of the given spans that have expired by now. */
   readonly filterExpired: (spanIds: readonly string[]) => readonly string[];
 }
 
 type SearchPage = Awaited<ReturnType<SearchService['readPage']>>;
 
+interface FoundTrace {
+  /** See `toTraceKey`. */
+  readonly key: string;
+  readonly spans: number;
+}
+
 interface SearchResult {
-  readonly traces: readonly TraceSummary[];
+  readonly traces: readonly FoundTrace[];
   readonly pages: number;
   /** Number of spans of each trace that had been sent when the first page arrived. */
   readonly sentBefore: ReadonlyMap<string, number>;
@@ -72,10 +81,12 @@ export class SearchClients {
 
   /** Runs either a search for one span or a listing of all traces, on a random node. */
   async runRandomSearch(client: string): Promise<void> {
-    const { random, getTargets } = this.#options;
+    const { random, getTargets, tenants } = this.#options;
     const target = this.#pick(getTargets());
     if (target === undefined) return;
-    await (random.below(4) === 0 ? this.listAll(client, target, getTargets) : this.#findSpan(client, target));
+    await (random.below(4) === 0
+      ? this.listAll(client, tenants.pickTenant(), target, getTargets)
+      : this.#findSpan(client, target));
   }
 
   #pick(targets: readonly ClientTarget[]): ClientTarget | undefined {
@@ -84,7 +95,7 @@ export class SearchClients {
 
   /** Searches for a span by an attribute that only this span, or only one of its log records, has. */
   async #findSpan(client: string, target: ClientTarget): Promise<void> {
-    const { random, apObserver, records, filterExpired, reportViolation } = this.#options;
+    const { random, apObserver, records, tenants, filterExpired, reportViolation } = this.#options;
     const contents = records !== null && random.below(2) === 0 ? 'records' : 'spans';
     const [sent, key] = contents === 'spans' ? [this.#options.sent, 'span'] : [this.#options.sentRecords, 'record'];
     // Prefer a trace that is still growing.
@@ -104,16 +115,14 @@ export class SearchClients {
       kind: 'some',
       spans: ownerIds.length === 0 ? hasId(key, spanId) : { kind: 'and', operands },
     };
-    const result = await this.#search(client, target, condition, {
-      requestedConsistency,
-      getOtherTargets: () => [],
-      limit: 2,
-    });
+    const { tenant } = parseTraceKey(trace);
+    const options = { requestedConsistency, getOtherTargets: () => [], limit: 2 } as const;
+    const result = await this.#search(client, target, condition, { ...options, tenant });
     if (result === null) return;
     const [match, ...extraMatches] = result.traces;
     const description = `a search for ${key} ${spanId} of trace ${trace} on ${target.id}`;
-    if (extraMatches.length > 0 || (match !== undefined && match.traceId !== trace))
-      return reportViolation(`Q1: ${description} finds ${result.traces.map(({ traceId }) => traceId).join(', ')}`);
+    if (extraMatches.length > 0 || (match !== undefined && match.key !== trace))
+      return reportViolation(`Q1: ${description} finds ${result.traces.map((found) => found.key).join(', ')}`);
     const { consistency, undrainedMembers, epoch } = result;
     const isFound = match !== undefined || filterExpired([spanId, ...ownerIds]).length > 0;
     if (consistency === 'linearizable') {
@@ -122,50 +131,68 @@ export class SearchClients {
       if (match !== undefined) this.recordCommitted(trace, [spanId], contents);
     }
     // A block can leave the local log between two pages, and is then above the index that the pages cover (rule S3).
-    if (start === undefined || (consistency === 'stale' && result.pages > 1)) return;
-    // Apply the AP read checks to this span only.
-    const visibleIds = new Set((sent.get(trace) ?? []).filter((id) => id !== spanId || isFound));
-    apObserver?.checkRead({
-      trace: toSetName(trace, contents),
-      node: target.id,
-      start,
-      consistency,
-      spanIds: visibleIds,
-      undrainedMembers,
-      epoch,
-    });
+    if (start !== undefined && (consistency !== 'stale' || result.pages === 1)) {
+      // Apply the AP read checks to this span only.
+      const visibleIds = new Set((sent.get(trace) ?? []).filter((id) => id !== spanId || isFound));
+      apObserver?.checkRead({
+        trace: toSetName(trace, contents),
+        node: target.id,
+        start,
+        consistency,
+        spanIds: visibleIds,
+        undrainedMembers,
+        epoch,
+      });
+    }
+    const otherTenant = tenants.pickTenant();
+    if (otherTenant === tenant) return;
+    const leaked = await this.#search(client, target, condition, { ...options, tenant: otherTenant });
+    if (leaked !== null && leaked.traces.length > 0)
+      reportViolation(`R14: ${description} finds it in the tenant ${otherTenant}`);
   }
 
   /**
-   * Lists all traces, with the first page from `first` and later pages from random nodes. Resolves to null if a node
+   * Lists all traces of a tenant, with the first page from `first` and later pages from random nodes. Resolves to null if a node
    * rejects a page.
    */
   async listAll(
     client: string,
+    tenant: string,
     first: ClientTarget,
     getOtherTargets: () => readonly ClientTarget[],
   ): Promise<true | null> {
-    const { random, filterExpired, reportViolation, sent, apObserver } = this.#options;
+    const { random, filterExpired, reportViolation, sent, apObserver, tenants } = this.#options;
     // In the final check, the cluster may be in AP mode, but every local log has been replicated.
     const requestedConsistency = client === 'at last' && apObserver !== null ? null : 'linearizable';
-    const committedBefore = new Map([...this.#committed.spans].map(([trace, spanIds]) => [trace, [...spanIds]]));
+    const committedBefore = new Map(
+      [...this.#committed.spans]
+        .filter(([trace]) => parseTraceKey(trace).tenant === tenant)
+        .map(([trace, spanIds]) => [trace, [...spanIds]]),
+    );
     const limit = 1 + random.below(8);
-    const result = await this.#search(client, first, anyTrace, { requestedConsistency, getOtherTargets, limit });
+    const result = await this.#search(client, first, anyTrace, {
+      tenant,
+      requestedConsistency,
+      getOtherTargets,
+      limit,
+    });
     if (result === null) return null;
     const description = `a search for all traces, in ${result.pages} pages,`;
-    const matchesByTrace = Map.groupBy(result.traces, ({ traceId }) => traceId);
+    const matchesByTrace = Map.groupBy(result.traces, ({ key }) => key);
     for (const [trace, { length }] of matchesByTrace) {
+      if (tenants.isForeign(trace))
+        reportViolation(`R14: ${description} finds trace ${trace}, which is another tenant's`);
       // If a trace's newest spans expire between two pages, the rest of the trace can be returned again.
       const spanIds = sent.get(trace);
       if (length > 1 && spanIds !== undefined && filterExpired(spanIds).length === 0)
         reportViolation(`Q3: ${description} finds trace ${trace} twice`);
     }
     if (result.consistency === 'linearizable')
-      for (const { traceId, spans } of result.traces) {
-        const maxSpans = result.sentBefore.get(traceId) ?? 0;
-        if (sent.has(traceId) && spans > maxSpans)
+      for (const { key, spans } of result.traces) {
+        const maxSpans = result.sentBefore.get(key) ?? 0;
+        if (sent.has(key) && spans > maxSpans)
           reportViolation(
-            `Q3: ${description} finds ${spans} spans of trace ${traceId}, but ${maxSpans} were sent before the first page came`,
+            `Q3: ${description} finds ${spans} spans of trace ${key}, but ${maxSpans} were sent before the first page came`,
           );
       }
     for (const [trace, spanIds] of committedBefore) {
@@ -186,14 +213,16 @@ export class SearchClients {
     first: ClientTarget,
     traces: TraceCondition,
     options: {
+      readonly tenant: string;
       readonly requestedConsistency: Consistency | null;
       readonly getOtherTargets: () => readonly ClientTarget[];
       readonly limit: number;
     },
   ): Promise<SearchResult | null> {
-    const { random, scheduler, recordOperation, awaitResponse, reportViolation, sent } = this.#options;
+    const { random, scheduler, recordOperation, awaitResponse, reportViolation, sent, tenants } = this.#options;
+    const { tenant } = options;
     const startMs = scheduler.nowMs;
-    const summaries: TraceSummary[] = [];
+    const foundTraces: FoundTrace[] = [];
     const undrainedMembers = new Set<string>();
     let sentBefore: SearchResult['sentBefore'] = new Map();
     let consistency: Consistency = 'linearizable';
@@ -210,7 +239,7 @@ export class SearchClients {
       };
       const page: SearchPage | null = await awaitResponse(
         target,
-        target.store.searches.readPage(request, options.requestedConsistency),
+        tenants.getReadApi(target.store, tenant).searches.readPage(request, options.requestedConsistency),
       );
       if (page === null || page.end.next === null)
         recordOperation({
@@ -222,7 +251,7 @@ export class SearchClients {
         });
       if (page === null) return null;
       if (pages === 1) sentBefore = new Map([...sent].map(([trace, { length }]) => [trace, length]));
-      summaries.push(...page.traces);
+      for (const { traceId, spans } of page.traces) foundTraces.push({ key: toTraceKey({ tenant, traceId }), spans });
       if (page.consistency === 'stale') consistency = 'stale';
       for (const node of page.undrainedMembers) undrainedMembers.add(node);
       after = page.end.next;
@@ -230,7 +259,7 @@ export class SearchClients {
         this.counts.searches += 1;
         if (pages > 1) this.counts.pagedSearches += 1;
         const { epoch } = target.store.cluster.mode;
-        return { traces: summaries, pages, sentBefore, consistency, undrainedMembers, epoch };
+        return { traces: foundTraces, pages, sentBefore, consistency, undrainedMembers, epoch };
       }
       // Let other clients write between pages.
       await new Promise<void>((resolve) => void scheduler.after(random.pick([0, 30]), resolve));

@@ -63,7 +63,7 @@ export async function shrink(
 }
 
 /** Returns the command that reproduces the run. */
-export function formatCommand({ seed, nodes, modes, records, faultMs, only }: SimulationOptions): string {
+export function formatCommand({ seed, nodes, modes, records, tenants, faultMs, only }: SimulationOptions): string {
   return [
     `make sim SEED=${seed}`,
     ...(nodes === undefined ? [] : [`NODES=${nodes}`]),
@@ -71,5 +71,6 @@ export function formatCommand({ seed, nodes, modes, records, faultMs, only }: Si
     ...(faultMs === undefined ? [] : [`FAULT_MS=${faultMs}`]),
     ...(only === undefined ? [] : [`ONLY=${only.join(',') || 'none'}`]),
     ...(records === undefined ? [] : [`RECORDS=${Number(records)}`]),
+    ...(tenants === undefined ? [] : [`TENANTS=${Number(tenants)}`]),
   ].join(' ');
 }

@@ -17,6 +17,7 @@ import { FaultAtlas } from './fault-atlas.ts';
 import type { ApObserver, ClientTarget } from './client.ts';
 import { toSetName } from './export-request.ts';
 import { CountedSpans } from './counted-spans.ts';
+import { scanTraces } from './deleted-traces.ts';
 import type { PackChange } from './disk-view.ts';
 import { checkReceivedFormat, checkWrittenFormat, drawOldFormats, newFormats } from './format-levels.ts';
 import type { InvariantName } from './invariants.ts';
@@ -50,6 +51,8 @@ export interface SimulationOptions {
   readonly modes?: true;
   /** Whether the clients also send log records. By default, drawn from the seed. */
   readonly records?: boolean;
+  /** Whether the clients use several tenants, which share trace IDs. By default, drawn from the seed. */
+  readonly tenants?: boolean;
   /** Duration of the fault phase, in virtual milliseconds. */
   readonly faultMs?: number;
   /** Injects only the faults with these IDs, as shown in the verbose output. */
@@ -114,6 +117,8 @@ export const coverageMarks = [
   'archived file',
   'deleted trace',
   'log record',
+  'trace ID in several tenants',
+  'trace ID deleted in another tenant',
   'copy of a held trace',
   'pack',
   'skipped range',
@@ -183,6 +188,8 @@ const largeBlocksShare = 0.1;
 const packsShare = 0.8;
 /** Fraction of seeds in which the clients also send log records. */
 const recordsShare = 0.5;
+/** Fraction of seeds in which the clients use several tenants. */
+const tenantsShare = 0.5;
 /** Allows for a partial pack to become due, for a blocked entry to be retried, and for the scrub. */
 const packingTimeoutMs = 2 * maxPackAfterMs + scrubTimeoutMs;
 const formatUpgradeTimeoutMs = 10_000;
@@ -249,12 +256,13 @@ class Simulation {
     this.#hasLargeBlocks = this.#random.fork('blocks').chance(largeBlocksShare);
     this.#hasPacks = this.#random.fork('packs').chance(packsShare);
     this.#hasRecords = options.records ?? this.#random.fork('records').chance(recordsShare);
+    const hasTenants = options.tenants ?? this.#random.fork('tenants').chance(tenantsShare);
     this.#isUpgrading = options.modes !== true && this.#random.fork('upgrade').chance(upgradeShare);
     const modeRandom = this.#random.fork('mode');
     const changesMode = options.modes === true || (!this.#isUpgrading && modeRandom.chance(modesShare));
     this.#initialMode = changesMode ? modeRandom.pick(modes) : 'cp';
     for (const id of ids) this.#nodes.push(this.#createNode(id, members.includes(id) ? members : [], links));
-    const oldFormat = drawOldFormats(this.#random.fork('release'), this.#hasRecords);
+    const oldFormat = drawOldFormats(this.#random.fork('release'), { hasRecords: this.#hasRecords, hasTenants });
     if (this.#isUpgrading) for (const node of this.#nodes.slice(0, size)) node.formats = oldFormat;
     this.#configurations = new ConfigurationTracker(members);
     this.#atlas = new FaultAtlas(this.#nodes, this.#configurations);
@@ -323,6 +331,8 @@ class Simulation {
       countedSpans: this.#countedSpans,
       hasHolds: this.#archive.hasHolds,
       hasRecords: this.#hasRecords,
+      hasTenants,
+      isUpgraded: this.#isUpgrading,
       hasLargeBlocks: this.#hasLargeBlocks,
       getDurableState: (id) => {
         const node = this.#getNode(asNodeId(id));
@@ -340,9 +350,9 @@ class Simulation {
   #startDeletion(payloads: readonly Uint8Array[], process: SimProcess): boolean {
     const { deletions, isRunning } = this.#workload;
     const node = this.#nodes.find(({ boot }) => boot?.process === process);
-    const traceIds = deletions.findLongLivedTraces(payloads).slice(0, 1);
-    if (!isRunning || node === undefined || traceIds.length === 0) return false;
-    deletions.deleteNow(node.id, traceIds);
+    const traces = deletions.findLongLivedTraces(payloads).slice(0, 1);
+    if (!isRunning || node === undefined || traces.length === 0) return false;
+    deletions.deleteNow(node.id, traces);
     return true;
   }
 
@@ -552,6 +562,8 @@ class Simulation {
       ['archived file', this.#archive.fileCount > 0],
       ['deleted trace', this.#workload.deletions.counts.lookups > 0],
       ['log record', this.#workload.counts.recordsRead > 0],
+      ['trace ID in several tenants', this.#workload.counts.sharedIdReads > 0],
+      ['trace ID deleted in another tenant', this.#workload.counts.deletedIdReads > 0],
       ['copy of a held trace', this.#archive.heldCopyCount > 0],
       ['crash while packing', this.#nemesis.counts.has('crash while packing')],
     ];
@@ -601,10 +613,11 @@ class Simulation {
       );
     const readers = toTargets(isWholeCluster ? nodes : [this.#random.pick(nodes)]);
     for (const target of readers) {
-      const { searches, counters, changes, deletions } = this.#workload;
+      const { searches, counters, changes, deletions, tenants } = this.#workload;
       // A node that is being replaced can leave the cluster now, and then rejects every page.
       const others = (): readonly ClientTarget[] => toTargets(nodes).filter((other) => this.#isMember(other));
-      await this.#retryFinalCheck(target, 'search', () => searches.listAll('at last', target, others));
+      for (const tenant of tenants.names)
+        await this.#retryFinalCheck(target, 'search', () => searches.listAll('at last', tenant, target, others));
       await this.#retryFinalCheck(target, 'count spans', () => counters.countAll(target));
       await this.#retryFinalCheck(target, 'list its events', () => changes.checkEvents(target));
       await this.#retryFinalCheck(target, 'look for deleted traces', () => deletions.checkAllHidden(target));
@@ -626,8 +639,8 @@ class Simulation {
    * old data.
    */
   async #checkPurged(nodes: readonly SimNode[]): Promise<void> {
-    const ids = this.#workload.deletions.deletedIds;
-    if (ids.length === 0) return;
+    const { deletedKeys } = this.#workload.deletions;
+    if (deletedKeys.length === 0) return;
     const isPurged = ({ store }: SimNode): boolean => {
       const latestDeletion = store?.deletions.completedDeletions.at(-1);
       const statuses = latestDeletion && store?.deletions.getNodeStatuses(latestDeletion.deletion);
@@ -646,14 +659,11 @@ class Simulation {
       for (const [name, { contents }] of disk.keyValues)
         for (const key of contents.all()) {
           if (name === 'log' && this.#purgeChecker.hasPurged(id, parseEntryKey(fromByteKey(key)))) continue;
-          const value = Buffer.from(contents.get(key) ?? []);
-          // An encoded span starts with the tag and length of its trace ID. The list of deleted traces lacks this
-          // prefix.
-          const leakedId = ids.find((traceId) => value.includes(Buffer.concat([Buffer.of(0x0a, 16), traceId])));
-          if (leakedId !== undefined)
-            throw createViolation(
-              `Y2: the store ${name} of ${id} has spans of trace ${leakedId.toString('hex')}, which was deleted`,
-            );
+          const leaked = scanTraces(contents.get(key) ?? new Uint8Array(0)).find((trace) =>
+            deletedKeys.includes(trace),
+          );
+          if (leaked !== undefined)
+            throw createViolation(`Y2: the store ${name} of ${id} has spans of trace ${leaked}, which was deleted`);
         }
     }
   }

@@ -4,6 +4,8 @@
  * for the linearizability check. An operation that times out has an unknown outcome.
  */
 import { toError, QuorateError } from '../../src/common/errors.ts';
+import { defaultTenant } from '../../src/common/tenants.ts';
+import { type Provenance, readProvenance } from '../../src/otlp/provenance.ts';
 import { mergeTraceSync } from '../../src/otlp/trace-merge.ts';
 import { walkExportSync } from '../../src/otlp/walk.ts';
 import { limits } from '../../src/common/limits.ts';
@@ -14,6 +16,7 @@ import type { TraceReadResult } from '../../src/service/trace-store.ts';
 import type { HistoryRecorder } from '../support/history.ts';
 import { createSmallExport } from '../support/otlp-workload.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
+import { parseTraceKey } from '../support/trace-keys.ts';
 import type { ClientOptions, ClientTarget } from './client.ts';
 import { type Contents, type ExportRequest, sendExport, toSetName } from './export-request.ts';
 import type { SimRandom } from './platform/random.ts';
@@ -24,6 +27,7 @@ import { HoldClients } from './hold-clients.ts';
 import { ChangeClients } from './change-clients.ts';
 import { readRecordId, RecordGenerator } from './log-records.ts';
 import { SearchClients } from './search-clients.ts';
+import { readSpanTenant, SimTenants } from './tenants.ts';
 
 export interface WorkloadOptions extends ClientOptions, Pick<DeletionClientsOptions, 'getDurableState'> {
   readonly random: SimRandom;
@@ -35,13 +39,16 @@ export interface WorkloadOptions extends ClientOptions, Pick<DeletionClientsOpti
   readonly countedSpans: CountedSpans;
   readonly hasHolds: boolean;
   readonly hasRecords: boolean;
+  readonly hasTenants: boolean;
+  /** Whether the cluster starts at an older format level. */
+  readonly isUpgraded: boolean;
   /** See `SimNodeOptions`. */
   readonly hasLargeBlocks: boolean;
 }
 
 /** A whole trace, assembled from its pages. */
 interface AssembledTrace {
-  readonly trace: Uint8Array;
+  readonly items: readonly ReturnedItem[];
   readonly pages: number;
   /** The highest log base of any page. */
   readonly base: LogIndex;
@@ -63,7 +70,7 @@ const maxBurstGapMs = 12_000;
 export class SimWorkload {
   readonly #options: WorkloadOptions;
   readonly #spanRandom: SeededRandom;
-  /** All trace IDs, oldest first. The last few are still growing. */
+  /** The keys of all traces (see `toTraceKey`), oldest first. The last few are still growing. */
   readonly #traces: string[] = [];
   /** The IDs of the spans that were sent, by trace. */
   readonly #spanIds = new Map<string, string[]>();
@@ -71,9 +78,12 @@ export class SimWorkload {
   readonly #recordIds = new Map<string, string[]>();
   /** Null if the clients send no log records. */
   readonly #records: RecordGenerator | null;
-  readonly #growing: { id: string; exports: number }[] = [];
+  /** The clients that have sent each span or log record, by its ID. Empty if the seed has no tenants. */
+  readonly #writers = new Map<string, Set<string>>();
+  readonly #growing: { key: string; exports: number }[] = [];
   /** Exports with an unknown outcome, which clients will resend. */
   readonly #pendingRetries: ExportRequest[] = [];
+  readonly tenants: SimTenants;
   readonly searches: SearchClients;
   readonly counters: CountClients;
   readonly changes: ChangeClients;
@@ -92,12 +102,16 @@ export class SimWorkload {
     splitExports: 0,
     refusedForSpace: 0,
     recordsRead: 0,
+    /** Lookups that returned spans of a trace whose ID is also in use, or was deleted, in another tenant. */
+    sharedIdReads: 0,
+    deletedIdReads: 0,
   };
 
   constructor(options: WorkloadOptions) {
     this.#options = options;
     this.#spanRandom = new SeededRandom(options.random.below(2 ** 31));
     this.#records = options.hasRecords ? new RecordGenerator(options.random.fork('records')) : null;
+    this.tenants = new SimTenants(options.hasTenants ? options.random.fork('tenants') : null);
     this.searches = new SearchClients({
       ...options,
       random: options.random.fork('searches'),
@@ -105,6 +119,7 @@ export class SimWorkload {
       sent: this.#spanIds,
       sentRecords: this.#recordIds,
       records: this.#records,
+      tenants: this.tenants,
     });
     this.counters = new CountClients({
       ...options,
@@ -121,6 +136,7 @@ export class SimWorkload {
       ...options,
       random: options.random.fork('hidden'),
       records: this.#records,
+      tenants: this.tenants,
       awaitResponse: (target, response) => this.#withTimeout(response.catch(ignoreRejection), null, target),
     });
     this.#holds = new HoldClients({
@@ -138,10 +154,10 @@ export class SimWorkload {
     return this.#traces;
   }
 
-  #createTrace(): { id: string; exports: number } {
-    const { traceId: id } = createSmallExport(this.#spanRandom, { spans: 1 });
-    this.#traces.push(id);
-    return { id, exports: 0 };
+  #createTrace(): { key: string; exports: number } {
+    const key = this.tenants.createTrace(createSmallExport(this.#spanRandom, { spans: 1 }).traceId);
+    this.#traces.push(key);
+    return { key, exports: 0 };
   }
 
   /** Starts clients that run until `stop`. */
@@ -251,13 +267,12 @@ export class SimWorkload {
     if (growing.exports > exportsPerTrace) this.#growing[index] = this.#createTrace();
     const isLarge = random.below(24) === 0;
     const spans = isLarge ? 30 + random.below(60) : 1 + random.below(3);
-    const { body, spanIds } = createSmallExport(this.#spanRandom, { spans, traceId: growing.id, hasIdAttribute: true });
-    return { trace: growing.id, body, spanIds };
+    return this.tenants.createExport(this.#spanRandom, growing.key, spans);
   }
 
   /** Sends one export to one node. Returns true if it was acknowledged. */
   async write(client: string, target: ClientTarget, request: ExportRequest): Promise<boolean> {
-    const { history, scheduler, onAcknowledged, recordOperation } = this.#options;
+    const { history, scheduler, onAcknowledged, recordOperation, reportViolation } = this.#options;
     const startMs = scheduler.nowMs;
     const { contents = 'spans' } = request;
     const setName = toSetName(request.trace, contents);
@@ -265,9 +280,16 @@ export class SimWorkload {
     this.#getSentIds(contents).set(request.trace, sent);
     sent.push(...request.spanIds.filter((spanId) => !sent.includes(spanId)));
     const pendingAdds = request.spanIds.map((span) => history.add(`${client} through ${target.id}`, setName, span));
+    const writer = this.tenants.getWriter(client);
+    if (writer !== undefined)
+      for (const id of request.spanIds) this.#writers.set(id, new Set(this.#writers.get(id)).add(writer));
     const outcome = await this.#withTimeout(
-      sendExport(target.store, request).then(
-        ({ mode }) => (mode === 'ap' ? ('alone' as const) : ('ok' as const)),
+      sendExport(target.store, request, writer).then(
+        ({ mode, accepted }) => {
+          if (accepted < request.spanIds.length)
+            reportViolation(`Y4: ${target.id} rejected ${contents} of trace ${request.trace}, which was never deleted`);
+          return mode === 'ap' ? ('alone' as const) : ('ok' as const);
+        },
         (error: unknown) => {
           if (!(error instanceof QuorateError)) throw error;
           if (error.code === 'no-space') this.counts.refusedForSpace += 1;
@@ -303,7 +325,7 @@ export class SimWorkload {
     const trace =
       random.below(6) === 0
         ? this.#traces[random.below(this.#traces.length)]
-        : this.#growing[random.below(this.#growing.length)]?.id;
+        : this.#growing[random.below(this.#growing.length)]?.key;
     const contents = this.#records !== null && random.below(3) === 0 ? 'records' : 'spans';
     if (trace !== undefined) await this.read(client, target, trace, contents);
   }
@@ -326,7 +348,7 @@ export class SimWorkload {
     const requestedConsistency = apObserver === null || random.below(4) === 0 ? 'linearizable' : null;
     const response = await this.#readPages(
       target,
-      Buffer.from(trace, 'hex'),
+      trace,
       client === 'at last' && apObserver ? null : requestedConsistency,
       contents,
     );
@@ -340,6 +362,7 @@ export class SimWorkload {
     });
     if (response === null) return null;
     if (response.pages > 1) this.counts.pagedReads += 1;
+    if (this.tenants.isEnabled) this.#checkProvenance(trace, response, target);
     const visibleIds = this.#includeExpired(trace, contents, response, target);
     const { consistency, undrainedMembers } = response;
     if (consistency === 'linearizable') {
@@ -353,6 +376,23 @@ export class SimWorkload {
     return spanIds;
   }
 
+  /** Checks that everything in a response was sent to the tenant of the trace, and by the recorded writer. */
+  #checkProvenance(trace: string, { items }: AssembledTrace, target: ClientTarget): void {
+    const { tenant } = parseTraceKey(trace);
+    for (const { id, sentTenant, provenance } of items) {
+      const isKnownWriter = this.#writers.get(id)?.has(provenance.writer ?? '') === true;
+      // Below the format level for tenants, no writer is recorded.
+      const mayLackWriter = this.#options.isUpgraded && tenant === defaultTenant && provenance.writer === null;
+      if (sentTenant !== tenant || provenance.tenant !== tenant || !(isKnownWriter || mayLackWriter))
+        this.#options.reportViolation(
+          `R14: a lookup of ${trace} on ${target.id} returns ${id}, which was sent to the tenant ${sentTenant}, as ${JSON.stringify(provenance)}`,
+        );
+    }
+    const sameIdTraces = items.length > 0 ? this.tenants.listSameId(trace) : [];
+    if (sameIdTraces.length > 0) this.counts.sharedIdReads += 1;
+    if (this.deletions.deletedKeys.some((key) => sameIdTraces.includes(key))) this.counts.deletedIdReads += 1;
+  }
+
   /**
    * Returns what the read would have returned without expiry: it adds the spans committed at or below the read's base
    * (rule D3).
@@ -360,19 +400,20 @@ export class SimWorkload {
   #includeExpired(
     trace: string,
     contents: Contents,
-    { trace: bytes, base, expired }: AssembledTrace,
+    { items, base, expired }: AssembledTrace,
     target: ClientTarget,
   ): string[] {
     const { filterExpired, reportViolation } = this.#options;
-    const { [contents]: visibleIds, ...others } = readIds(bytes);
-    if (Object.values(others).flat().length > 0 || new Set(visibleIds).size < visibleIds.length)
+    const visibleIds = items.filter((item) => item.contents === contents).map(({ id }) => id);
+    if (new Set(visibleIds).size < items.length)
       reportViolation(`R13: a lookup of the ${contents} of ${trace} on ${target.id} has duplicates or other contents`);
     if (contents === 'records') this.counts.recordsRead += visibleIds.length;
-    const listExpired = (listed: Contents): readonly string[] =>
-      base === 0 ? [] : filterExpired(this.#getSentIds(listed).get(trace) ?? [], base);
-    const expiredIds = listExpired(contents);
+    const expiredIds = base === 0 ? [] : filterExpired(this.#getSentIds(contents).get(trace) ?? [], base);
     if (expired) this.counts.expiredReads += 1;
-    if (expired && listExpired('spans').length + listExpired('records').length === 0)
+    // The index lists blocks by trace ID alone, so the flag also covers other tenants (docs/security.md).
+    const listSentIds = (key: string): readonly string[] =>
+      [this.#spanIds.get(key), this.#recordIds.get(key), this.deletions.listSentIds(key)].flatMap((ids) => ids ?? []);
+    if (expired && filterExpired([trace, ...this.tenants.listSameId(trace)].flatMap(listSentIds), base).length === 0)
       reportViolation(`R6: ${target.id} says that part of ${trace} has expired, but none of it has`);
     return [...visibleIds, ...expiredIds.filter((spanId) => !visibleIds.includes(spanId))];
   }
@@ -383,10 +424,12 @@ export class SimWorkload {
    */
   async #readPages(
     target: ClientTarget,
-    traceId: Uint8Array,
+    trace: string,
     requestedConsistency: Consistency | null,
     contents: Contents,
   ): Promise<AssembledTrace | null> {
+    const { tenant, traceId: hexId } = parseTraceKey(trace);
+    const [reader, traceId] = [this.tenants.getReadApi(target.store, tenant), Buffer.from(hexId, 'hex')];
     const pages: Uint8Array[] = [];
     const undrainedMembers = new Set<string>();
     let consistency: Consistency = 'linearizable';
@@ -395,7 +438,7 @@ export class SimWorkload {
     let expired = false;
     do {
       const page: TraceReadResult | null = await this.#withTimeout(
-        target.store.read(traceId, requestedConsistency, { after, contents }).catch(ignoreRejection),
+        reader.read(traceId, requestedConsistency, { after, contents }).catch(ignoreRejection),
         null,
         target,
       );
@@ -408,7 +451,8 @@ export class SimWorkload {
       if (page.consistency === 'stale') consistency = 'stale';
       for (const node of page.undrainedMembers) undrainedMembers.add(node);
     } while (after !== null);
-    return { trace: mergeTraceSync(pages, traceId), pages: pages.length, base, expired, consistency, undrainedMembers };
+    const items = listItems(mergeTraceSync(pages, traceId));
+    return { items, pages: pages.length, base, expired, consistency, undrainedMembers };
   }
 
   #pick(): ClientTarget | undefined {
@@ -446,15 +490,27 @@ function ignoreRejection(error: unknown): null {
   throw error;
 }
 
+/** A span or log record in a response. */
+interface ReturnedItem {
+  readonly id: string;
+  readonly contents: Contents;
+  readonly sentTenant: string;
+  /** As the node reports it. */
+  readonly provenance: Provenance;
+}
+
 /** TracesData and ExportTraceServiceRequest have the same wire format. */
-function readIds(trace: Uint8Array): Record<Contents, string[]> {
-  const { spanCount, spans } = walkExportSync(trace, limits);
+function listItems(trace: Uint8Array): ReturnedItem[] {
+  const { spanCount, spans, scopes } = walkExportSync(trace, limits);
   const bytes = Buffer.from(trace.buffer, trace.byteOffset, trace.length);
-  const ids: Record<Contents, string[]> = { spans: [], records: [] };
-  for (const offset of spans.spanIdOffset.subarray(0, spanCount)) {
+  const provenances = scopes.map(readProvenance);
+  return Array.from(spans.spanIdOffset.subarray(0, spanCount), (offset, index) => {
     const recordId = readRecordId(bytes, offset);
-    if (recordId === null) ids.spans.push(bytes.toString('hex', offset, offset + 8));
-    else ids.records.push(recordId);
-  }
-  return ids;
+    return {
+      id: recordId ?? bytes.toString('hex', offset, offset + 8),
+      contents: recordId === null ? 'spans' : 'records',
+      sentTenant: readSpanTenant(bytes, offset),
+      provenance: provenances[spans.scope[index] as number] as Provenance,
+    };
+  });
 }

@@ -341,10 +341,11 @@ export function createSmallExport(
     traceId,
     noiseBytes = 0,
     hasIdAttribute = false,
-  }: { spans: number; traceId?: string; noiseBytes?: number; hasIdAttribute?: boolean },
+    createSpanId = () => random.bytes(spanIdBytes),
+  }: { spans: number; traceId?: string; noiseBytes?: number; hasIdAttribute?: boolean; createSpanId?: () => Buffer },
 ): SmallExport {
   const trace = traceId === undefined ? random.bytes(traceIdBytes) : Buffer.from(traceId, 'hex');
-  const spanIds = Array.from({ length: spans }, () => random.bytes(spanIdBytes));
+  const spanIds = Array.from({ length: spans }, () => createSpanId());
   const startNs = 1_750_000_000_000_000_000n + BigInt(random.below(1_000_000_000));
   const encoded = spanIds.map((id, n) =>
     messageField(2, [

@@ -31,14 +31,14 @@ export function deleteWithLaggingFollower(ctx: FaultContext, deletions: Deletion
   // Stay below the tail that is verified at startup: damage there may truncate the log.
   const maxIndex = Math.min(ctx.getCommitIndex() - 20, node.view.findIndexBeforeTail(3 * verifiedTailBytes));
   const oldEntries = listEntries(node, maxIndex).slice(-40);
-  const traceIds = deletions.findLongLivedTraces(oldEntries.map(({ payload }) => payload));
-  if (traceIds.length === 0) return;
+  const traces = deletions.findLongLivedTraces(oldEntries.map(({ payload }) => payload));
+  if (traces.length === 0) return;
   ctx.record('a deletion that does not reach', lagging);
   ctx.suppressFaults(lagMs);
   ctx.links.cut(leader.id, lagging.id);
   ctx.schedule(lagMs, () => ctx.links.heal());
-  ctx.schedule(lagMs - ctx.random.between(0, 500), () => deletions.resend(lagging.id, traceIds));
-  deletions.deleteNow(leader.id, traceIds);
+  ctx.schedule(lagMs - ctx.random.between(0, 500), () => deletions.resend(lagging.id, traces));
+  deletions.deleteNow(leader.id, traces);
   const damageRewrittenEntries = (): boolean => {
     const rewritten = oldEntries.filter(({ index, payload }) => {
       const current = node.view.entry(index);

@@ -94,7 +94,7 @@ function delayNewPacks(ctx: FaultContext, deletions: DeletionClients): void {
     ctx.record('compaction of the pack store stalls', node);
     node.disk.keyValue(packStoreName).nextCompactionDelayMs = ctx.random.between(1_000, 3_000);
     const payloads = listNewPacks(node).flatMap(({ entries }) => entries?.map(({ payload }) => payload) ?? []);
-    const traceIds = deletions.findLongLivedTraces(payloads).slice(0, 1);
-    if (traceIds.length > 0) ctx.schedule(0, () => deletions.deleteNow(node.id, traceIds));
+    const traces = deletions.findLongLivedTraces(payloads).slice(0, 1);
+    if (traces.length > 0) ctx.schedule(0, () => deletions.deleteNow(node.id, traces));
   });
 }
