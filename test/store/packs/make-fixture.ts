@@ -20,6 +20,7 @@ log.term = log.entries.at(-1)?.term ?? 1;
 for (const kind of Object.keys(entryKinds) as EntryKind[]) if (kind !== 'block') log.append(kind, Buffer.from(kind));
 const workload = new OtlpWorkload({ seed: 7, batches: 1, spansPerBatch: 512, startMs: logStartMs });
 log.appendBlock([workload.body(0)]);
+log.appendBlock([workload.body(2)], { provenance: { tenant: 'prod', writer: 'shop' } });
 log.appendBlock([workload.body(1)]).purge(allTraces);
 
 const entries = log.entries.slice(1);

@@ -1,6 +1,7 @@
 /** Builds logs of real blocks, and packs, unpacks and alters them. */
 import { constants, zstdCompressSync } from 'node:zlib';
 import { limits } from '../../../src/common/limits.ts';
+import { type Provenance, withProvenance } from '../../../src/otlp/provenance.ts';
 import { walkExportSync } from '../../../src/otlp/walk.ts';
 import type { Codec } from '../../../src/platform/codec.ts';
 import { runSync } from '../../../src/platform/executor.ts';
@@ -29,6 +30,7 @@ export const otherCodec: Codec = {
 };
 
 export interface BlockOptions {
+  readonly provenance?: Provenance;
   readonly format?: SummaryFormat;
   /** A block that exceeds this size has several frames and a summary. */
   readonly frameBytes?: number;
@@ -59,7 +61,9 @@ export class LogBuilder {
     const builder = new BlockBuilder({ codec: this.#codec, bootId, frameRawBytesTarget: frameBytes });
     for (const request of requests) {
       const walked = walkExportSync(request, limits);
-      if (builder.add(request, walked) < walked.spanCount) throw new Error('the exports do not fit into one block');
+      const scopes = options.provenance ? withProvenance(walked.scopes, options.provenance) : walked.scopes;
+      if (builder.add(request, { ...walked, scopes }) < walked.spanCount)
+        throw new Error('the exports do not fit into one block');
     }
     this.#counter += 1;
     return builder.seal(this.#counter, this.timeMs - 3, format).payload;
