@@ -5,8 +5,10 @@
  */
 import { expect, onTestFinished, test } from 'vitest';
 import { currentProgramPath } from '../../cluster/local-process.ts';
-import { supportedFormatLevels } from '../../src/raft/format-level.ts';
+import { tenantHeader } from '../../src/common/tenants.ts';
+import { minFormatLevelForTenants, supportedFormatLevels } from '../../src/raft/format-level.ts';
 import { TestCluster } from '../support/cluster.ts';
+import { deriveTraceId, postSpans, toNs } from '../support/json-spans.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { type Release, unpackRelease } from '../support/release.ts';
 import { TrafficGenerator } from '../support/traffic.ts';
@@ -23,6 +25,14 @@ test.each<Release>(['0.2.0', 'a611b5d', '0.3.1', '0.4.0', '0.5.0', '0.6.0', '0.7
     traffic.start();
     await traffic.waitForAcks(100);
 
+    // Only one run enables tenants, so that the others cover the upgrade of a cluster without them.
+    const hasTenants = release === '0.9.0';
+    const inProd = { [tenantHeader]: 'prod' };
+    const exportToProd = (id: string): Promise<Response> => {
+      const startNs = toNs(Date.now());
+      return postSpans(cluster.node(id).http, [{ trace: 'prod', id: 'work', startNs, endNs: startNs + 1n }], inProd);
+    };
+
     /** Stops a node gracefully, and starts another version on its data. */
     const restartAs = async (id: string, program: string): Promise<void> => {
       const node = cluster.node(id);
@@ -30,6 +40,9 @@ test.each<Release>(['0.2.0', 'a611b5d', '0.3.1', '0.4.0', '0.5.0', '0.6.0', '0.7
       const others = cluster.clientsExcept(id).map(({ id: other }) => other);
       await traffic.waitForAcks(20, others);
       node.program = program;
+      const { QUORATE_TENANT_HEADER: _, ...environment } = node.environment;
+      const trustsHeader = hasTenants && program === currentProgramPath;
+      node.environment = { ...environment, ...(trustsHeader && { QUORATE_TENANT_HEADER: 'true' }) };
       await node.start();
       await traffic.waitForAcks(20, [id]);
     };
@@ -52,6 +65,11 @@ test.each<Release>(['0.2.0', 'a611b5d', '0.3.1', '0.4.0', '0.5.0', '0.6.0', '0.7
     const switchToAp = (id: string): Promise<{ status: number }> =>
       cluster.client(id).sendAdminRequest('POST', '/api/v1/cluster/mode', { mode: 'ap' });
     if (release === '0.2.0') expect((await switchToAp(second)).status).toBe(409);
+    if (hasTenants) {
+      const response = await exportToProd(second);
+      expect(response.status).toBe(503);
+      expect(await response.text()).toContain(`format level ${minFormatLevelForTenants}`);
+    }
     for (const id of [second, first]) await restartAs(id, oldProgram);
     await traffic.waitForAcks(100);
     for (const id of await listLeaderLast()) await restartAs(id, currentProgramPath);
@@ -61,6 +79,12 @@ test.each<Release>(['0.2.0', 'a611b5d', '0.3.1', '0.4.0', '0.5.0', '0.6.0', '0.7
         (state) => (state as { formatLevel?: number } | undefined)?.formatLevel === supportedFormatLevels.newest,
       );
     });
+    if (hasTenants) {
+      await eventually('an export to a tenant', async () => (await exportToProd(second)).status === 200);
+      const url = `${cluster.node(first).http}/api/v1/traces/${deriveTraceId('prod')}`;
+      await eventually("the tenant's trace", async () => (await fetch(url, { headers: inProd })).status === 200);
+      await eventually('404 in the default tenant', async () => (await fetch(url)).status === 404);
+    }
 
     const n4 = await cluster.startJoiningNode('n4');
     await eventually('n4 is added', async () => {
