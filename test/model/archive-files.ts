@@ -3,7 +3,9 @@ import { globSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { zstdDecompressSync } from 'node:zlib';
 import { parquetMetadata, parquetReadObjects } from 'hyparquet';
+import { defaultTenant } from '../../src/common/tenants.ts';
 import type { SeededRandom } from '../support/seeded-random.ts';
+import { toTraceKey } from '../support/trace-keys.ts';
 import { toItemId } from './workload.ts';
 
 export interface ArchiveFile {
@@ -13,14 +15,17 @@ export interface ArchiveFile {
   readonly epoch: string;
   /** The index of the last entry of that cluster's log that the file covers. */
   readonly lastIndex: number;
-  /** The spans or records in the file (see `toItemId`). */
-  readonly itemIds: readonly string[];
+  /** The writer of each span or record in the file, by `toItemId`. */
+  readonly writers: ReadonlyMap<string, string | null>;
 }
 
 const compressors = { ZSTD: (input: Uint8Array): Uint8Array => zstdDecompressSync(input) };
 
-const readColumn = (bytes: Buffer, column: string): Promise<Record<string, unknown>[]> =>
-  parquetReadObjects({ file: new Uint8Array(bytes).buffer, compressors, columns: [column] });
+const toText = (value: unknown): string =>
+  value instanceof Uint8Array ? Buffer.from(value).toString() : String(value);
+
+const readColumns = (bytes: Buffer, ...columns: string[]): Promise<Record<string, unknown>[]> =>
+  parquetReadObjects({ file: new Uint8Array(bytes).buffer, compressors, columns });
 
 export class ArchiveDirectory {
   readonly path: string;
@@ -62,17 +67,18 @@ export class ArchiveDirectory {
     const path = join(this.path, name);
     const bytes = readIfExists(path);
     if (bytes === null) return null;
-    const rows = await readColumn(bytes, 'SpanId');
+    const rows = await readColumns(bytes, 'TraceId', 'SpanId', 'Tenant', 'Writer');
     const [, epoch = '', lastIndex] = /\/(?:logs-)?([\da-f]{8})-\d+-(\d+)/.exec(name) ?? [];
     const file = {
       path,
       filterPath: join(this.path, name.replace(/^(?:spans|logs)(.*)\.parquet$/, 'filters$1.filter')),
       epoch,
       lastIndex: Number(lastIndex),
-      itemIds: rows.map(({ SpanId: id }) =>
-        toItemId({
-          spanId: id instanceof Uint8Array ? Buffer.from(id).toString() : String(id),
-          isRecord: name.startsWith('logs/'),
+      writers: new Map(
+        rows.map(({ TraceId: traceId, SpanId: spanId, Tenant: tenant = defaultTenant, Writer: writer }) => {
+          const trace = toTraceKey({ tenant: toText(tenant), traceId: toText(traceId) });
+          const itemId = toItemId({ trace, spanId: toText(spanId), isRecord: name.startsWith('logs/') });
+          return [itemId, toText(writer ?? '') || null];
         }),
       ),
     };
@@ -91,7 +97,7 @@ export function flipBit(bytes: Buffer, bit: number): Buffer {
 /** Returns a bit that changes an attribute value but leaves the Parquet file well-formed, or null if none was found. */
 export async function findSilentFlip(bytes: Buffer, random: SeededRandom): Promise<number | null> {
   const readAttributes = async (file: Buffer): Promise<string> =>
-    JSON.stringify(await readColumn(file, 'SpanAttributes'));
+    JSON.stringify(await readColumns(file, 'SpanAttributes'));
   const original = await readAttributes(bytes);
   const values = parquetMetadata(new Uint8Array(bytes).buffer).row_groups[0]?.columns.find(
     ({ meta_data: column }) => column?.path_in_schema.join() === 'SpanAttributes,entries,value',

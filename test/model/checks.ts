@@ -5,11 +5,14 @@
  */
 import { existsSync } from 'node:fs';
 import { basename } from 'node:path';
+import { defaultTenant, formatTenantHeader } from '../../src/common/tenants.ts';
 import { findStoredKeywords } from '../support/stored-bytes.ts';
+import { toTraceKey } from '../support/trace-keys.ts';
+import { hasTenants } from './configurations.ts';
 import { check, type Context, formatResponse, waitUntil } from './context.ts';
 import { type Cell, isRunning } from './deployment.ts';
 import type { ModelSpan } from './model.ts';
-import { formatTrace, isRedacted, listSecrets, recordKey, toItemId } from './workload.ts';
+import { formatTrace, getTenant, isRedacted, listSecrets, recordKey, toItemId } from './workload.ts';
 
 interface OtlpSpan {
   readonly spanId: string;
@@ -18,9 +21,37 @@ interface OtlpSpan {
   readonly attributes?: readonly { readonly key: string; readonly value: { readonly stringValue?: string } }[];
 }
 
+interface OtlpResource {
+  readonly quorateTenant?: string;
+  readonly quorateWriter?: string;
+  readonly scopeSpans?: readonly { readonly spans: readonly OtlpSpan[] }[];
+  readonly scopeLogs?: readonly { readonly logRecords: readonly OtlpSpan[] }[];
+}
+
 interface OtlpTrace {
-  readonly resourceLogs?: readonly { readonly scopeLogs: readonly { readonly logRecords: readonly OtlpSpan[] }[] }[];
-  readonly resourceSpans?: readonly { readonly scopeSpans: readonly { readonly spans: readonly OtlpSpan[] }[] }[];
+  readonly resourceLogs?: readonly OtlpResource[];
+  readonly resourceSpans?: readonly OtlpResource[];
+}
+
+type ServedSpan = OtlpSpan & { readonly tenant: string; readonly writer: string | null };
+
+const listServed = (resources: readonly OtlpResource[]): ServedSpan[] =>
+  resources.flatMap(
+    ({ quorateTenant: tenant = defaultTenant, quorateWriter: writer = null, scopeSpans = [], scopeLogs = [] }) =>
+      [...scopeSpans.flatMap(({ spans }) => spans), ...scopeLogs.flatMap(({ logRecords }) => logRecords)].map(
+        (span) => ({
+          ...span,
+          tenant,
+          writer,
+        }),
+      ),
+  );
+
+/** What a lookup may see. */
+interface Reader {
+  readonly tenants: readonly string[];
+  /** If set, the client is restricted to this service. */
+  readonly service?: 'payment';
 }
 
 interface ClusterStatus {
@@ -31,8 +62,8 @@ interface ClusterStatus {
   readonly archive: { readonly archivedTo: number; readonly holdsBack: boolean } | null;
 }
 
-const formatSpan = ({ traceId, spanId, service, storedHour, isRecord }: ModelSpan): string =>
-  `${isRecord ? 'record of ' : ''}span ${spanId} of ${formatTrace(traceId)} (${service}, stored in hour ${storedHour})`;
+const formatSpan = ({ trace, spanId, service, storedHour, isRecord }: ModelSpan): string =>
+  `${isRecord ? 'record of ' : ''}span ${spanId} of ${formatTrace(trace)} (${service}, stored in hour ${storedHour})`;
 
 function checkAttributes({ configuration }: Context, span: ModelSpan, { attributes = [], body }: OtlpSpan): void {
   if (span.isRecord && !configuration.redactsPrompts)
@@ -49,48 +80,55 @@ function checkAttributes({ configuration }: Context, span: ModelSpan, { attribut
   }
 }
 
-/** If `service` is not null, reads as a client that is restricted to that service. */
 async function compareTrace(
   context: Context,
   traceId: string,
-  service: 'payment' | null,
+  { tenants, service }: Reader,
   readsRecords: boolean,
 ): Promise<string | null> {
   const { configuration, corruption, deployment, model } = context;
-  const client = service === null ? 'admin' : 'payment-admin';
-  const response = await deployment.request(`/api/v1/traces/${traceId}${readsRecords ? '/logs' : ''}`, { client });
-  const lookup = `the lookup of ${readsRecords ? 'the records of ' : ''}${formatTrace(traceId)} at ${deployment.url}`;
+  const [client, tenant] = [service === undefined ? 'admin' : 'payment-admin', formatTenantHeader(tenants)] as const;
+  const response = await deployment.request(`/api/v1/traces/${traceId}${readsRecords ? '/logs' : ''}`, {
+    client,
+    tenant,
+  });
+  const lookup = `the lookup of ${readsRecords ? 'the records of ' : ''}${formatTrace(traceId)} in ${tenant} at ${deployment.url}`;
   const isAffected = corruption?.affects(traceId) === true;
   if (response.status !== 200 && response.status !== 404) {
     // For a restricted client, the trace ID is masked in the file name of a held copy.
-    const masked = service === null ? /\.\w+$/ : /(?:[\da-f]{32})?\.\w+$/;
+    const masked = service === undefined && !hasTenants(configuration) ? /\.\w+$/ : /(?:[\da-f]{32})?\.\w+$/;
     const mentionsCorruptFile = isAffected && response.text.includes(basename(corruption.path).replace(masked, ''));
     if (mentionsCorruptFile) context.cover('lookup names a corrupt file');
     return mentionsCorruptFile ? null : `${lookup} fails with ${formatResponse(response)}`;
   }
 
   const { resourceSpans = [], resourceLogs = [] } = JSON.parse(response.text) as OtlpTrace;
-  const served = readsRecords
-    ? resourceLogs.flatMap(({ scopeLogs }) => scopeLogs.flatMap(({ logRecords }) => logRecords))
-    : resourceSpans.flatMap(({ scopeSpans }) => scopeSpans.flatMap(({ spans }) => spans));
+  const served = listServed(readsRecords ? resourceLogs : resourceSpans);
   const spans = model.spans.filter(
     (span) =>
-      span.traceId === traceId &&
+      span.trace.startsWith(traceId) &&
+      tenants.includes(getTenant(span)) &&
       span.service === (service ?? span.service) &&
       (span.isRecord === true) === readsRecords,
   );
-  for (const { spanId } of served)
+  const isCopyOf = (copy: ServedSpan, span: ModelSpan): boolean =>
+    copy.spanId === span.spanId && copy.tenant === getTenant(span);
+  for (const copy of served)
     check(
-      spans.some((span) => span.spanId === spanId),
-      `${lookup} returns span ${spanId}, which was never sent or is not visible to ${client}`,
+      spans.some((span) => isCopyOf(copy, span)),
+      `${lookup} returns span ${copy.spanId} of the tenant ${copy.tenant}, which was never sent or is not visible to ${client}`,
     );
   const isPartial = response.headers['quorate-partial']?.includes('archive') === true;
   let pending: string | null = null;
   for (const span of spans) {
-    const [copy, duplicate] = served.filter(({ spanId }) => spanId === span.spanId);
+    const [copy, duplicate] = served.filter((item) => isCopyOf(item, span));
     check(duplicate === undefined, `${lookup} returns ${formatSpan(span)} twice`);
     if (copy !== undefined) {
       check(span.state !== 'deleted', `${lookup} returns the deleted ${formatSpan(span)}`);
+      check(
+        copy.writer === span.writer,
+        `${lookup} names ${copy.writer} instead of ${span.writer} as the writer of ${formatSpan(span)}`,
+      );
       checkAttributes(context, span, copy);
       if (span.state === 'expired' && !isAffected) pending = `${lookup} returns the expired ${formatSpan(span)}`;
     } else if (span.state === 'stored' && !(isPartial && isAffected && !span.isInLog)) {
@@ -102,33 +140,46 @@ async function compareTrace(
   return pending;
 }
 
-/** Compares a search for all traces and one for all traces with log records, with or without the archive. */
-export const compareSearch = async (context: Context, includesArchive: boolean): Promise<string | null> =>
-  (await compareSearchFor(context, includesArchive, false)) ?? compareSearchFor(context, includesArchive, true);
+/** Compares each tenant's search for all traces and for all traces with log records, with or without the archive. */
+export async function compareSearch(context: Context, includesArchive: boolean): Promise<string | null> {
+  for (const tenant of context.configuration.tenants)
+    for (const findsRecords of [false, true]) {
+      const pending = await compareSearchFor(context, tenant, includesArchive, findsRecords);
+      if (pending !== null) return pending;
+    }
+  return null;
+}
 
 async function compareSearchFor(
   context: Context,
+  tenant: string,
   includesArchive: boolean,
   findsRecords: boolean,
 ): Promise<string | null> {
   const { configuration, deployment, model } = context;
-  const isSought = ({ isRecord }: ModelSpan): boolean => (isRecord === true) === findsRecords;
-  const returnedIds = new Set<string>();
-  const search = `a search ${findsRecords ? 'for records ' : ''}${includesArchive ? 'of the archive' : 'of the log'} at ${deployment.url}`;
+  const isSought = (span: ModelSpan): boolean =>
+    getTenant(span) === tenant && (span.isRecord === true) === findsRecords;
+  const returned = new Set<string>();
+  const search = `a search ${findsRecords ? 'for records ' : ''}${includesArchive ? 'of the archive' : 'of the log'} in ${tenant} at ${deployment.url}`;
   for (let after: string | null = ''; after !== null;) {
     const query = `limit=1000${includesArchive ? '&archive=true' : ''}${after && `&after=${encodeURIComponent(after)}`}`;
-    const response = await deployment.request(`/api/v1/traces?${query}${findsRecords ? `&q=${recordKey}%3D*` : ''}`);
+    const response = await deployment.request(`/api/v1/traces?${query}${findsRecords ? `&q=${recordKey}%3D*` : ''}`, {
+      tenant,
+    });
     if (response.status !== 200) return `${search} fails with ${formatResponse(response)}`;
     const page = JSON.parse(response.text) as { traces: { traceId: string }[]; next: string | null };
-    for (const { traceId } of page.traces) returnedIds.add(traceId);
+    for (const { traceId } of page.traces) returned.add(toTraceKey({ tenant, traceId }));
     after = page.next;
   }
-  for (const traceId of returnedIds)
-    check(!model.deleted.has(traceId), `${search} returns the deleted trace ${formatTrace(traceId)}`);
-  const isAffected = (traceId: string): boolean => context.corruption?.affects(traceId) === true;
+  const sent = model.listTraces(isSought);
+  for (const trace of returned) {
+    check(sent.includes(trace), `${search} returns ${formatTrace(trace)}, although nothing that matches was sent`);
+    check(!model.deleted.has(trace), `${search} returns the deleted trace ${formatTrace(trace)}`);
+  }
+  const isAffected = (trace: string): boolean => context.corruption?.affects(trace) === true;
   const missing = model
     .listTraces((span) => isSought(span) && span.state === 'stored' && (includesArchive || span.isInLog))
-    .find((traceId) => !returnedIds.has(traceId) && !(includesArchive && isAffected(traceId)));
+    .find((trace) => !returned.has(trace) && !(includesArchive && isAffected(trace)));
   if (missing !== undefined) {
     const pending = `${search} does not return ${formatTrace(missing)}`;
     check(configuration.mode === 'ap', pending);
@@ -137,15 +188,23 @@ async function compareSearchFor(
   const allowed = model.listTraces(
     (span) => isSought(span) && span.state !== 'expired' && (includesArchive || model.isWithinRetention(span)),
   );
-  const extra = [...returnedIds].find((traceId) => !allowed.includes(traceId) && !isAffected(traceId));
+  const extra = [...returned].find((trace) => !allowed.includes(trace) && !isAffected(trace));
   return extra === undefined ? null : `${search} returns the expired trace ${formatTrace(extra)}`;
 }
 
-/** Returns the IDs of the held traces in the cell, or null if the request fails. */
-export async function listHolds({ deployment }: Context, cell: Cell): Promise<Set<string> | null> {
-  const { status, text } = await deployment.request('/api/v1/cluster/holds', { url: deployment.getCellUrl(cell) });
-  if (status !== 200) return null;
-  return new Set((JSON.parse(text) as { holds: { traceId: string }[] }).holds.map(({ traceId }) => traceId));
+/** Returns the held traces of all tenants in the cell, or null if a request fails. */
+export async function listHolds({ configuration, deployment }: Context, cell: Cell): Promise<Set<string> | null> {
+  const traces = new Set<string>();
+  for (const tenant of configuration.tenants) {
+    const { status, text } = await deployment.request('/api/v1/cluster/holds', {
+      url: deployment.getCellUrl(cell),
+      tenant,
+    });
+    if (status !== 200) return null;
+    for (const { traceId } of (JSON.parse(text) as { holds: { traceId: string }[] }).holds)
+      traces.add(toTraceKey({ tenant, traceId }));
+  }
+  return traces;
 }
 
 /** A hold must be in force in every cell, because later spans of the trace can reach any of them. */
@@ -165,10 +224,15 @@ async function compareHolds(context: Context): Promise<string | null> {
 export async function compareReads(context: Context): Promise<string | null> {
   const { configuration, model } = context;
   const results: (string | null)[] = [];
-  for (const service of configuration.hasAuth ? [null, 'payment' as const] : [null])
-    for (const traceId of model.listTraces())
+  const { tenants } = configuration;
+  // A tenant also looks up the IDs that only other tenants use.
+  const readers: Reader[] = tenants.map((tenant) => ({ tenants: [tenant] }));
+  if (hasTenants(configuration)) readers.push({ tenants: tenants.slice(0, 2) });
+  if (configuration.hasAuth) readers.push({ tenants, service: 'payment' });
+  for (const reader of readers)
+    for (const traceId of model.listTraceIds())
       for (const readsRecords of [false, true])
-        results.push(await compareTrace(context, traceId, service, readsRecords));
+        results.push(await compareTrace(context, traceId, reader, readsRecords));
   results.push(await compareSearch(context, false), await compareHolds(context));
   return results.find((pending) => pending !== null) ?? null;
 }
@@ -200,20 +264,25 @@ export async function compareArchiveFiles(context: Context): Promise<string | nu
   const { configuration, corruption, deployment, model } = context;
   if (!configuration.hasArchive) return null;
   const [written, recorded] = [new Set<string>(), new Set<string>()];
+  const sentWriters = new Map(model.spans.map((span) => [toItemId(span), span.writer]));
   for (const cell of deployment.cells) {
     const archivedTo = (await readStatus(context, deployment.getCellUrl(cell)))?.archive?.archivedTo ?? 0;
-    for (const { itemIds, epoch, lastIndex } of await cell.archive.list())
-      for (const itemId of itemIds) {
+    for (const { path, writers, epoch, lastIndex } of await cell.archive.list())
+      for (const [itemId, writer] of writers) {
+        check(
+          writer === sentWriters.get(itemId),
+          `${path} has ${itemId} with the writer ${writer}, which did not send it`,
+        );
         written.add(itemId);
         if (lastIndex <= archivedTo || cell.archive.inheritedEpochs.has(epoch)) recorded.add(itemId);
       }
   }
   for (const span of model.spans) {
-    const { archive, state, traceId } = span;
+    const { archive, state, trace } = span;
     // The log can outlive the archive, and a hold can be placed after the file has expired.
     const isDue = state === 'stored' && archive !== null && model.hour < archive.keptUntilHour;
     if (isDue && !recorded.has(toItemId(span))) return `${formatSpan(span)} is not in the archive`;
-    const mustBeGone = (state === 'deleted' || state === 'expired') && corruption?.affects(traceId) !== true;
+    const mustBeGone = (state === 'deleted' || state === 'expired') && corruption?.affects(trace) !== true;
     if (mustBeGone && written.has(toItemId(span))) return `the ${state} ${formatSpan(span)} is in the archive`;
   }
   return null;

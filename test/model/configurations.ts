@@ -1,6 +1,9 @@
 /** The configurations of the model-based test. A sequence draws one option from each dimension. */
+import { defaultTenant } from '../../src/common/tenants.ts';
 import type { SeededRandom } from '../support/seeded-random.ts';
 import { pickWeighted } from './weighted.ts';
+
+type KeepDays = Readonly<Record<string, number>>;
 
 export interface Configuration {
   /** The number of nodes in each cell. Several cells run behind a gateway. */
@@ -11,11 +14,15 @@ export interface Configuration {
   /** `--retention`. */
   readonly retentionHours: number;
   /** `--archive-keep`, by service. */
-  readonly keepDays: Readonly<Record<string, number>>;
+  readonly keepDays: KeepDays;
+  /** The `--archive-keep` rules of individual tenants, which take precedence over `keepDays`. */
+  readonly keepDaysByTenant: Readonly<Record<string, KeepDays>>;
   /** `--redact-hash user.id` and `--redact password`. */
   readonly redactsAttributes: boolean;
   readonly redactsPrompts: boolean;
   readonly hasAuth: boolean;
+  /** The tenants in use. If there are several, the `--auth` file assigns them, or else nodes have `--tenant-header`. */
+  readonly tenants: readonly string[];
   /** `--pack-after`. With `1s`, preload.ts also makes packs tiny. */
   readonly packAfter: '1s' | '5m' | 'off';
 }
@@ -34,13 +41,16 @@ const defaults: Configuration = {
   hasProofs: false,
   retentionHours: Infinity,
   keepDays: {},
+  keepDaysByTenant: {},
   redactsAttributes: false,
   redactsPrompts: false,
   hasAuth: false,
+  tenants: [defaultTenant],
   packAfter: '5m',
 };
 
 const hasArchive = (configuration: Configuration): boolean => configuration.hasArchive;
+export const hasTenants = ({ tenants }: Configuration): boolean => tenants.length > 1;
 
 /**
  * The clock advances in whole hours, so the age of a span is never close to a retention period (see `clockStepsHours`).
@@ -85,6 +95,19 @@ export const dimensions: Readonly<Record<string, Readonly<Record<string, Option>
     default: { weight: 1, overrides: {} },
     off: { weight: 1, overrides: { packAfter: 'off' } },
   },
+  tenants: {
+    none: { weight: 3, overrides: {} },
+    two: { weight: 1, overrides: { tenants: ['prod', 'staging'] } },
+    three: { weight: 2, overrides: { tenants: [defaultTenant, 'prod', 'staging'] } },
+  },
+  'tenant-keep': {
+    none: { weight: 1, overrides: {} },
+    staging: {
+      weight: 1,
+      overrides: { keepDaysByTenant: { staging: { cart: 400, '*': 10 } } },
+      requires: (configuration) => hasArchive(configuration) && hasTenants(configuration),
+    },
+  },
 };
 
 /** Returns a configuration, and its options as `dimension=option`. */
@@ -110,8 +133,13 @@ export interface NodePaths {
 
 /** Returns the environment variables that give a node this configuration. */
 export function toEnvironment(configuration: Configuration, paths: NodePaths): Record<string, string> {
-  const { mode, retentionHours, keepDays } = configuration;
-  const keep = Object.entries(keepDays).map(([service, days]) => `${service}=${days}d`);
+  const { mode, retentionHours, keepDays, keepDaysByTenant } = configuration;
+  const formatRules = (rules: KeepDays, suffix = ''): string[] =>
+    Object.entries(rules).map(([service, days]) => `${service}=${days}d${suffix}`);
+  const keep = [
+    ...formatRules(keepDays),
+    ...Object.entries(keepDaysByTenant).flatMap(([tenant, rules]) => formatRules(rules, `@${tenant}`)),
+  ];
   return {
     QUORATE_MODE: mode,
     QUORATE_PACK_AFTER: configuration.packAfter,
@@ -126,5 +154,6 @@ export function toEnvironment(configuration: Configuration, paths: NodePaths): R
     }),
     ...(configuration.redactsPrompts && { QUORATE_REDACT_PROMPTS: 'true' }),
     ...(configuration.hasAuth && { QUORATE_AUTH: paths.auth }),
+    ...(!configuration.hasAuth && hasTenants(configuration) && { QUORATE_TENANT_HEADER: 'true' }),
   };
 }

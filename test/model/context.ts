@@ -2,8 +2,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { SeededRandom } from '../support/seeded-random.ts';
 import { hangTimeoutMs } from '../support/timeouts.ts';
-import type { Configuration } from './configurations.ts';
-import type { CommandResult, Deployment, HttpResponse } from './deployment.ts';
+import { type Configuration, hasTenants } from './configurations.ts';
+import type { Client, CommandResult, Deployment, HttpResponse } from './deployment.ts';
 import type { Model, Snapshot } from './model.ts';
 
 /** An archive file in which a bit is flipped. */
@@ -11,7 +11,7 @@ export interface Corruption {
   readonly path: string;
   readonly original: Buffer;
   /** Whether the archived spans of the trace may be unreadable until the file is repaired. */
-  readonly affects: (traceId: string) => boolean;
+  readonly affects: (trace: string) => boolean;
 }
 
 export interface Backup {
@@ -39,6 +39,16 @@ export class Violation extends Error {}
 
 export function check(condition: boolean, message: string): asserts condition {
   if (!condition) throw new Violation(message);
+}
+
+/** Draws who acts in a tenant: a client that may select any tenant, or the tenant's owner if there is one. */
+export function drawCaller(
+  { configuration, random }: Context,
+  tenant: string,
+  client: 'admin' | 'writer' = 'admin',
+): { readonly client: Client; readonly tenant: string } {
+  const isOwner = configuration.hasAuth && hasTenants(configuration) && random.below(2) === 0;
+  return { client: isOwner ? `owner-${tenant}` : client, tenant };
 }
 
 export const formatResponse = ({ status, text }: HttpResponse): string => `${status} ${text.slice(0, 600)}`;

@@ -7,11 +7,12 @@ import { LocalGateway } from '../../cluster/local-gateway.ts';
 import { LocalNode } from '../../cluster/local-node.ts';
 import { allocatePort, allocateNodePorts } from '../../cluster/local-ports.ts';
 import type { LocalProcess } from '../../cluster/local-process.ts';
+import { anyTenant, tenantHeader } from '../../src/common/tenants.ts';
 import { type BufferedResponse, HttpClient } from '../support/http.ts';
 import { testHashKey, deriveTestToken, createTokenEntry, writeAuthFile } from '../support/secrets.ts';
 import { hangTimeoutMs } from '../support/timeouts.ts';
 import { ArchiveDirectory } from './archive-files.ts';
-import { type Configuration, toEnvironment } from './configurations.ts';
+import { type Configuration, hasTenants, toEnvironment } from './configurations.ts';
 
 export interface Programs {
   readonly quorate: string;
@@ -24,14 +25,27 @@ export interface Cell {
   nodes: readonly LocalNode[];
 }
 
+/** These clients may select any tenant. */
 const clients = {
-  admin: createTokenEntry('admin', ['admin', 'read', 'metrics']),
-  writer: createTokenEntry('writer', ['write']),
-  gateway: createTokenEntry('gateway', ['write', 'read']),
-  reader: createTokenEntry('reader', ['read']),
-  'payment-admin': createTokenEntry('payment-admin', ['admin', 'read'], { services: ['payment'] }),
+  admin: { roles: ['admin', 'read', 'metrics'] },
+  writer: { roles: ['write'] },
+  gateway: { roles: ['write', 'read'] },
+  reader: { roles: ['read'] },
+  'payment-admin': { roles: ['admin', 'read'], services: ['payment'] },
 };
-export type Client = keyof typeof clients | 'anonymous';
+/** `owner-NAME` has all roles, but only in the tenant NAME. It exists only in configurations with tenants. */
+export type Client = keyof typeof clients | `owner-${string}` | 'anonymous';
+
+function createTokenEntries(configuration: Configuration): object[] {
+  const tenants = hasTenants(configuration) ? configuration.tenants : [];
+  const grant = tenants.length > 0 && { tenants: [anyTenant] };
+  return [
+    ...Object.entries(clients).map(([name, { roles, ...fields }]) =>
+      createTokenEntry(name, roles, { ...fields, ...grant }),
+    ),
+    ...tenants.map((tenant) => createTokenEntry(`owner-${tenant}`, ['admin', 'read', 'write'], { tenants: [tenant] })),
+  ];
+}
 
 export interface HttpRequest {
   /** The default is `Deployment.url`. */
@@ -41,6 +55,8 @@ export interface HttpRequest {
   readonly body?: object;
   readonly accept?: string;
   readonly client?: Client;
+  /** The value of X-Scope-OrgID. It is not sent in a configuration without tenants, or by the tenant's owner. */
+  readonly tenant?: string;
 }
 
 /** The status is 0 if the connection failed. */
@@ -119,7 +135,7 @@ export class Deployment {
   async start(): Promise<void> {
     const path = (name: string): string => join(this.directory, name);
     writeFileSync(path('hash.key'), testHashKey);
-    writeAuthFile(path('auth.json'), { tokens: Object.values(clients) });
+    writeAuthFile(path('auth.json'), { tokens: createTokenEntries(this.#configuration) });
     for (const client of ['admin', 'gateway']) writeFileSync(path(`${client}.token`), deriveTestToken(client));
     for (const [index, size] of this.#configuration.cells.entries()) {
       const name = String.fromCodePoint(97 + index);
@@ -149,10 +165,11 @@ export class Deployment {
     const cells = this.cells.map(({ name, nodes }) => ({ name, state: 'write', urls: nodes.map(({ http }) => http) }));
     writeFileSync(path('cells.json'), JSON.stringify({ cells }));
     const auth = ['--auth', path('auth.json'), '--token-file', path('gateway.token')];
+    const noAuth = hasTenants(this.#configuration) ? ['--tenant-header'] : [];
     this.#gateway = new LocalGateway({
       ...this.#createListeners('gateway'),
       id: 'gateway',
-      backendFlags: ['--cells', path('cells.json'), ...(this.#configuration.hasAuth ? auth : [])],
+      backendFlags: ['--cells', path('cells.json'), ...(this.#configuration.hasAuth ? auth : noAuth)],
       http: `${host}:${await allocatePort()}`,
       grpc: `${host}:${await allocatePort()}`,
     });
@@ -210,7 +227,10 @@ export class Deployment {
 
   async request(path: string, request: HttpRequest = {}): Promise<HttpResponse> {
     const { url = this.url, body, method = body === undefined ? 'GET' : 'POST', accept, client = 'admin' } = request;
+    const { tenant } = request;
+    const selectsTenant = hasTenants(this.#configuration) && tenant !== undefined && client !== `owner-${tenant}`;
     const headers = {
+      ...(selectsTenant && { [tenantHeader]: tenant }),
       ...(body !== undefined && { 'content-type': 'application/json' }),
       ...(accept !== undefined && { accept }),
       ...(this.#configuration.hasAuth &&
@@ -223,8 +243,16 @@ export class Deployment {
       .send({ method, path, headers, ...content, timeoutMs: hangTimeoutMs })
       .catch((error: unknown) => ({ status: 0, headers: {}, body: Buffer.from(String(error)) }));
     const text = response.body.toString();
-    if (method !== 'GET') this.log(`${method} ${url}${path}: ${response.status} ${text}`);
+    if (method !== 'GET')
+      this.log(
+        `${method} ${url}${path} as ${client}${selectsTenant ? ` in ${tenant}` : ''}: ${response.status} ${text}`,
+      );
     return { ...response, text };
+  }
+
+  /** Like `run`, for a command that applies to one tenant. */
+  runInTenant(tenant: string, ...args: readonly string[]): Promise<CommandResult> {
+    return this.run(...args, ...(hasTenants(this.#configuration) ? ['--tenant', tenant] : []));
   }
 
   /** Runs `quorate` as the administrator. */

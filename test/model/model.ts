@@ -1,8 +1,10 @@
 /**
  * The reference model: what a deployment must contain, according to the manual. It has no notion of nodes, cells or
  * files, because every configuration gives the same guarantees. Log records follow the same rules as spans, so
- * they are listed among them. Time is counted in whole hours.
+ * they are listed among them. Traces are identified by tenant and ID, so every rule applies to each tenant
+ * separately. Time is counted in whole hours.
  */
+import { parseTraceKey } from '../support/trace-keys.ts';
 import type { Configuration } from './configurations.ts';
 import type { Span } from './workload.ts';
 
@@ -16,6 +18,8 @@ type SpanState = 'stored' | 'unknown' | 'expired' | 'deleted';
 
 export interface ModelSpan extends Span {
   state: SpanState;
+  /** Null if the client was not authenticated. */
+  readonly writer: string | null;
   readonly storedHour: number;
   /** Whether a search without the archive must find the span. */
   isInLog: boolean;
@@ -42,34 +46,45 @@ export class Model {
     this.#configuration = configuration;
   }
 
-  /** Returns the IDs of the traces that have a span that satisfies the predicate. */
+  /** Returns the keys of the traces that have a span that satisfies the predicate. */
   listTraces(predicate: (span: ModelSpan) => boolean = () => true): string[] {
-    return [...new Set(this.spans.filter(predicate).map(({ traceId }) => traceId))];
+    return [...new Set(this.spans.filter(predicate).map(({ trace }) => trace))];
+  }
+
+  /** Returns the distinct IDs of all traces. */
+  listTraceIds(): string[] {
+    return [...new Set(this.spans.map(({ trace }) => parseTraceKey(trace).traceId))];
+  }
+
+  /** Returns the traces of other tenants that have the same ID. */
+  listSameId(trace: string): string[] {
+    const { traceId } = parseTraceKey(trace);
+    return this.listTraces((span) => span.trace !== trace && span.trace.startsWith(traceId));
   }
 
   isWithinRetention({ storedHour }: ModelSpan): boolean {
     return this.hour - storedHour < this.#configuration.retentionHours;
   }
 
-  export(spans: readonly Span[]): void {
+  export(spans: readonly Span[], writer: string | null): void {
     for (const span of spans) {
-      const state = this.deleted.has(span.traceId) ? 'deleted' : 'stored';
-      this.spans.push({ ...span, state, storedHour: this.hour, isInLog: true, archive: null });
+      const state = this.deleted.has(span.trace) ? 'deleted' : 'stored';
+      this.spans.push({ ...span, state, writer, storedHour: this.hour, isInLog: true, archive: null });
     }
   }
 
   /** A deletion removes whole traces, including spans that arrive later. */
-  delete(traceIds: readonly string[]): void {
-    for (const traceId of traceIds) this.deleted.add(traceId);
-    for (const span of this.spans) if (this.deleted.has(span.traceId)) span.state = 'deleted';
+  delete(traces: readonly string[]): void {
+    for (const trace of traces) this.deleted.add(trace);
+    for (const span of this.spans) if (this.deleted.has(span.trace)) span.state = 'deleted';
   }
 
-  hold(traceId: string): void {
-    this.holds.add(traceId);
+  hold(trace: string): void {
+    this.holds.add(trace);
   }
 
-  release(traceId: string): void {
-    this.holds.delete(traceId);
+  release(trace: string): void {
+    this.holds.delete(trace);
     this.#expire();
   }
 
@@ -94,7 +109,7 @@ export class Model {
       if (span.archive === null && !backup.spans.has(span)) span.state = 'unknown';
       // A restore can bring back a hold that was released after the backup, and the spans of an archive file that is
       // newer than the backup.
-      const isHeldAgain = holds.has(span.traceId) && !this.holds.has(span.traceId);
+      const isHeldAgain = holds.has(span.trace) && !this.holds.has(span.trace);
       const isInNewerFile = span.archive !== null && span.storedHour >= backup.hour;
       if (span.state === 'expired' && (isHeldAgain || isInNewerFile)) span.state = 'unknown';
       // If the archive has no published record of an inherited file, its age counts from the end of the day in its
@@ -108,17 +123,18 @@ export class Model {
 
   /** The spans of a trace that arrive in the same hour are kept for the longest period of any of their services. */
   #computeExpiry(span: ModelSpan, isIncluded: (other: ModelSpan) => boolean): number {
-    const { keepDays } = this.#configuration;
+    const { keepDays, keepDaysByTenant } = this.#configuration;
+    const tenantDays = keepDaysByTenant[parseTraceKey(span.trace).tenant] ?? {};
     const days = this.spans
-      .filter((other) => other.traceId === span.traceId && other.storedHour === span.storedHour && isIncluded(other))
-      .map(({ service }) => keepDays[service] ?? keepDays['*'] ?? Infinity);
+      .filter((other) => other.trace === span.trace && other.storedHour === span.storedHour && isIncluded(other))
+      .map(({ service }) => tenantDays[service] ?? tenantDays['*'] ?? keepDays[service] ?? keepDays['*'] ?? Infinity);
     return span.storedHour + 24 * Math.max(0, ...days);
   }
 
   #expire(): void {
     for (const span of this.spans) {
       span.isInLog &&= this.isWithinRetention(span);
-      if (span.state === 'deleted' || this.holds.has(span.traceId) || span.isInLog) continue;
+      if (span.state === 'deleted' || this.holds.has(span.trace) || span.isInLog) continue;
       if (this.hour >= (span.archive?.goneFromHour ?? 0) && !this.isWithinRetention(span)) span.state = 'expired';
       else if (span.state === 'stored' && this.hour >= (span.archive?.keptUntilHour ?? 0)) span.state = 'unknown';
     }

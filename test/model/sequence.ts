@@ -44,20 +44,21 @@ const stepsPerSequence = 16;
  * redacted data.
  */
 async function finish(context: Context): Promise<void> {
-  const { deployment } = context;
+  const { configuration, deployment } = context;
   await restartNode(context);
   await repairFile(context);
   await checkPacking(context);
   await skipTime(context, 3);
   await waitForArchivingAndExpiry(context);
-  await waitUntil(context, async () => {
-    const response = await deployment.request('/api/v1/deletions');
-    if (response.status !== 200) return `listing the deletions fails with ${formatResponse(response)}`;
-    const unfinished = (JSON.parse(response.text) as { deletions: Deletion[] }).deletions.find(
-      ({ nodes, archive }) => nodes.some(({ state }) => state !== 'clean') || archive?.sinceMs === null,
-    );
-    return unfinished === undefined ? null : `a deletion is unfinished: ${JSON.stringify(unfinished)}`;
-  });
+  for (const tenant of configuration.tenants)
+    await waitUntil(context, async () => {
+      const response = await deployment.request('/api/v1/deletions', { tenant });
+      if (response.status !== 200) return `listing the deletions fails with ${formatResponse(response)}`;
+      const unfinished = (JSON.parse(response.text) as { deletions: Deletion[] }).deletions.find(
+        ({ nodes, archive }) => nodes.some(({ state }) => state !== 'clean') || archive?.sinceMs === null,
+      );
+      return unfinished === undefined ? null : `a deletion is unfinished: ${JSON.stringify(unfinished)}`;
+    });
   await deployment.stop();
   for (const { archive, nodes } of deployment.cells)
     for (const directory of [archive.path, ...nodes.map(({ data }) => data)]) await checkDirectory(context, directory);

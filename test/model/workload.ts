@@ -1,12 +1,15 @@
 /** The spans and log records that the model-based test exports, and the conditions by which it deletes them. */
 import type { SeededRandom } from '../support/seeded-random.ts';
+import { parseTraceKey } from '../support/trace-keys.ts';
 import type { Configuration } from './configurations.ts';
 
 /** A span or a log record. The same guarantees apply to both. */
 export interface Span {
   /** A record has the ID and the service of its span, which may never be sent. A span has at most one record. */
   readonly isRecord?: true;
-  readonly traceId: string;
+  /** The tenant and the trace ID (see `toTraceKey`). */
+  readonly trace: string;
+  /** Another tenant can have a span with the same trace and span IDs. */
   readonly spanId: string;
   readonly service: string;
   readonly attributes: Readonly<Record<string, string>>;
@@ -14,9 +17,11 @@ export interface Span {
   readonly marker: string;
 }
 
-/** Distinguishes a record from its span. */
-export const toItemId = ({ spanId, isRecord }: { readonly spanId: string; readonly isRecord?: boolean }): string =>
-  isRecord === true ? `record of ${spanId}` : spanId;
+export const getTenant = ({ trace }: Pick<Span, 'trace'>): string => parseTraceKey(trace).tenant;
+
+/** Distinguishes a record from its span, and from the items with the same span ID in other tenants. */
+export const toItemId = (item: Pick<Span, 'trace' | 'spanId'> & { readonly isRecord?: boolean }): string =>
+  `${item.isRecord === true ? 'record of ' : ''}${item.spanId} in ${getTenant(item)}`;
 
 /** Every record has this attribute, and no span does. No redaction rule removes it. */
 export const recordKey = 'error.type';
@@ -34,12 +39,12 @@ const drawWord = (random: SeededRandom): string =>
 /** A trace ID starts with a sequence number, by which reports refer to the trace. */
 export const drawTraceId = (random: SeededRandom, number: number): string =>
   String(number).padStart(3, '0') + drawHex(random, 15).slice(1);
-export const formatTrace = (traceId: string): string => `t${Number(traceId.slice(0, 3))}`;
+export const formatTrace = (trace: string): string => `t${Number(trace.slice(0, 3))}${trace.slice(32)}`;
 
-export function drawSpan(random: SeededRandom, traceId: string): Span {
+export function drawSpan(random: SeededRandom, trace: string): Span {
   // A pack stores a hex value as bytes, not as text.
   const marker = random.below(3) === 0 ? `ab${drawHex(random, 15)}` : drawWord(random);
-  const span = { traceId, spanId: drawHex(random, 8), service: random.pick(services), marker };
+  const span = { trace, spanId: drawHex(random, 8), service: random.pick(services), marker };
   if (random.below(6) === 0) {
     const call = { 'gen_ai.operation.name': 'chat', 'gen_ai.request.model': 'model-1' };
     return { ...span, attributes: { ...call, [random.pick(promptKeys)]: marker } };
@@ -54,9 +59,9 @@ export function drawSpan(random: SeededRandom, traceId: string): Span {
   return { ...span, attributes };
 }
 
-export function drawRecord(random: SeededRandom, { traceId, spanId, service }: Span): Span {
-  const { marker, attributes } = drawSpan(random, traceId);
-  return { isRecord: true, traceId, spanId, service, marker, attributes: { ...attributes, [recordKey]: 'yes' } };
+export function drawRecord(random: SeededRandom, { trace, spanId, service }: Span): Span {
+  const { marker, attributes } = drawSpan(random, trace);
+  return { isRecord: true, trace, spanId, service, marker, attributes: { ...attributes, [recordKey]: 'yes' } };
 }
 
 /** Whether the original value of this attribute must never be stored. */
@@ -79,8 +84,9 @@ const toList = (attributes: Span['attributes']): object[] =>
 
 /** Returns an OTLP JSON export request for logs. */
 export const toLogsRequest = (records: readonly Span[], nowMs: number): object => ({
-  resourceLogs: records.map(({ traceId, spanId, service, attributes, marker }) => {
+  resourceLogs: records.map(({ trace, spanId, service, attributes, marker }) => {
     const eventName = 'gen_ai.operation.name' in attributes ? 'gen_ai.user.message' : 'audit';
+    const { traceId } = parseTraceKey(trace);
     const content = { eventName, body: { stringValue: marker }, attributes: toList(attributes) };
     return {
       resource: { attributes: toList({ 'service.name': service }) },
@@ -93,9 +99,22 @@ export const toLogsRequest = (records: readonly Span[], nowMs: number): object =
 export function toExportRequest(spans: readonly Span[], nowMs: number): object {
   const times = { startTimeUnixNano: `${nowMs - 10}000000`, endTimeUnixNano: `${nowMs}000000` };
   return {
-    resourceSpans: spans.map(({ traceId, spanId, service, attributes }) => ({
+    resourceSpans: spans.map(({ trace, spanId, service, attributes }) => ({
       resource: { attributes: toList({ 'service.name': service }) },
-      scopeSpans: [{ spans: [{ traceId, spanId, name: 'work', kind: 2, ...times, attributes: toList(attributes) }] }],
+      scopeSpans: [
+        {
+          spans: [
+            {
+              traceId: parseTraceKey(trace).traceId,
+              spanId,
+              name: 'work',
+              kind: 2,
+              ...times,
+              attributes: toList(attributes),
+            },
+          ],
+        },
+      ],
     })),
   };
 }

@@ -4,8 +4,8 @@ import { currentProgramPath } from '../../cluster/local-process.ts';
 import { installDuckDb } from '../model/programs.ts';
 import { runSequence } from '../model/sequence.ts';
 
-/** These seeds generate a single node, three nodes in AP mode, and two cells. */
-const seeds = [1, 3, 5];
+/** Seed 2 generates a node without tenants. The others have tenants, on one node, three nodes in AP mode, and two cells. */
+const seeds = [1, 2, 3, 14];
 
 test.each(seeds)('the deployment matches the model throughout sequence %i', async (seed) => {
   const programs = { quorate: process.env['PROGRAM'] || currentProgramPath, duckdb: await installDuckDb() };

@@ -41,7 +41,7 @@ async function checkHoldsKept(context: Context, cell: Cell, required: ReadonlySe
   if (!context.configuration.hasArchive) return new Set();
   const holds = await listHolds(context, cell);
   check(holds !== null, `cell ${cell.name} cannot list its holds`);
-  const lost = [...required].filter((traceId) => !holds.has(traceId));
+  const lost = [...required].filter((trace) => !holds.has(trace));
   check(lost.length === 0, `cell ${cell.name} has lost the holds on ${lost.map(formatTrace).join(' ')}`);
   if (required.size > 0) context.cover('holds survive a disaster');
   return holds;
@@ -119,7 +119,7 @@ export async function restore(context: Context): Promise<void> {
       data,
       beforeTakeover: () => checkHoldsKept(context, cell, required),
     });
-    for (const traceId of await checkHoldsKept(context, cell, model.holds)) holds.add(traceId);
+    for (const trace of await checkHoldsKept(context, cell, model.holds)) holds.add(trace);
   }
   model.restore(snapshot, holds);
   await waitForGateway(context);

@@ -2,6 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { basename } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { parseTraceKey } from '../../support/trace-keys.ts';
 import { findSilentFlip, flipBit, readIfExists } from '../archive-files.ts';
 import { compareArchiveFiles, compareReads, waitForGateway, waitForReplication } from '../checks.ts';
 import { check, checkSuccess, type Context, waitUntil } from '../context.ts';
@@ -10,6 +11,8 @@ import type { ModelSpan } from '../model.ts';
 import { toItemId } from '../workload.ts';
 import { deleteById } from './deletion.ts';
 import { waitForArchivingAndExpiry, skipTime } from './traces.ts';
+
+const toTraceId = (trace: string): string => parseTraceKey(trace).traceId;
 
 /** Kills every node of a cell while it archives, expires, packs or deletes. A crash must not look like corruption. */
 export async function crash(context: Context): Promise<void> {
@@ -53,9 +56,9 @@ export async function corruptArchiveFile(context: Context): Promise<void> {
     deployment.cells.map(async (cell) => (await cell.archive.list()).map((file) => ({ cell, file }))),
   );
   const candidates = lists.flat().flatMap(({ cell, file }) => {
-    const spans = model.spans.filter((item) => item.state === 'stored' && file.itemIds.includes(toItemId(item)));
-    const isKept = ({ archive, traceId }: ModelSpan): boolean =>
-      file.path.includes('/keep=hold/') ? model.holds.has(traceId) : model.hour < (archive?.keptUntilHour ?? 0);
+    const spans = model.spans.filter((item) => item.state === 'stored' && file.writers.has(toItemId(item)));
+    const isKept = ({ archive, trace }: ModelSpan): boolean =>
+      file.path.includes('/keep=hold/') ? model.holds.has(trace) : model.hour < (archive?.keptUntilHour ?? 0);
     return spans.filter(isKept).map((item) => ({ cell, file, item }));
   });
   if (candidates.length === 0) return context.describe('(no file)');
@@ -73,9 +76,14 @@ export async function corruptArchiveFile(context: Context): Promise<void> {
   context.cover(
     `flipped bit in ${silentBit !== null ? 'a value' : target === 'filter' ? 'a filter' : 'a Parquet file'}`,
   );
-  // Without the file's filter, a node cannot rule out that the file contains any given trace.
-  const traceIds = model.listTraces((item) => file.itemIds.includes(toItemId(item)));
-  context.corruption = { path, original, affects: (traceId) => target === 'filter' || traceIds.includes(traceId) };
+  // Without the file's filter, a node cannot rule out that the file contains any given trace. Tenants share
+  // files, and filters list bare IDs.
+  const traceIds = model.listTraces((item) => file.writers.has(toItemId(item))).map(toTraceId);
+  context.corruption = {
+    path,
+    original,
+    affects: (trace) => target === 'filter' || traceIds.includes(toTraceId(trace)),
+  };
 
   await waitUntil(context, () => compareReads(context));
   if (!cell.nodes.every(isRunning)) return;

@@ -1,15 +1,18 @@
 /** Exports, searches, holds, proofs and the passage of time. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { parseTraceKey, toTraceKey } from '../../support/trace-keys.ts';
 import { compareArchiveFiles, compareReads, compareSearch, waitForReplication } from '../checks.ts';
-import { check, checkStatus, checkSuccess, type Context, formatResponse, waitUntil } from '../context.ts';
+import { check, checkStatus, checkSuccess, type Context, drawCaller, formatResponse, waitUntil } from '../context.ts';
 import {
   drawRecord,
   drawSpan,
   drawTraceId,
   formatTrace,
+  getTenant,
   type Span,
   toExportRequest,
+  toItemId,
   toLogsRequest,
 } from '../workload.ts';
 
@@ -21,17 +24,27 @@ export const holdsPath = '/api/v1/cluster/holds';
  */
 const clockStepsHours = [1, 1, 3, 3, 3, 3, 12 * 24, 12 * 24, 12 * 24, 500 * 24];
 
-export const drawNewTrace = ({ model, random }: Context, offset = 0): string =>
-  drawTraceId(random, model.listTraces().length + offset + 1);
+/** Returns a trace with an unused ID, in a random tenant. */
+export const drawNewTrace = ({ configuration, model, random }: Context, offset = 0): string =>
+  toTraceKey({
+    traceId: drawTraceId(random, model.listTraceIds().length + offset + 1),
+    tenant: random.pick(configuration.tenants),
+  });
 
-/** Exports the spans, or the records, in one request, and retries as an OTLP exporter does. */
+/** Exports the spans, or the records, in one request per tenant. */
 export async function send(context: Context, spans: readonly Span[], url: string): Promise<void> {
-  const { deployment, model } = context;
+  for (const [tenant, group] of Map.groupBy(spans, getTenant)) await sendToTenant(context, tenant, group, url);
+}
+
+/** Retries as an OTLP exporter does. */
+async function sendToTenant(context: Context, tenant: string, spans: readonly Span[], url: string): Promise<void> {
+  const { configuration, deployment, model } = context;
+  const caller = drawCaller(context, tenant, 'writer');
   const isLogs = spans[0]?.isRecord === true;
   const body = (isLogs ? toLogsRequest : toExportRequest)(spans, deployment.nowMs);
-  const deleted = spans.filter(({ traceId }) => model.deleted.has(traceId)).length;
+  const deleted = spans.filter(({ trace }) => model.deleted.has(trace)).length;
   await waitUntil(context, async () => {
-    const response = await deployment.request(isLogs ? '/v1/logs' : '/v1/traces', { url, body, client: 'writer' });
+    const response = await deployment.request(isLogs ? '/v1/logs' : '/v1/traces', { url, body, ...caller });
     if (response.status === 503 || response.status === 0) return `the export fails with ${formatResponse(response)}`;
     checkStatus(response, 200, 'export');
     const { partialSuccess } = JSON.parse(response.text) as { partialSuccess?: Record<string, string> };
@@ -40,29 +53,40 @@ export async function send(context: Context, spans: readonly Span[], url: string
     return null;
   });
   if (deleted > 0) context.cover(`export of ${isLogs ? 'records' : 'spans'} to a deleted trace`);
-  model.export(spans);
+  if (
+    spans.some(
+      ({ trace }) => !model.deleted.has(trace) && model.listSameId(trace).some((other) => model.deleted.has(other)),
+    )
+  )
+    context.cover('export with a trace ID that another tenant has deleted');
+  model.export(spans, configuration.hasAuth ? caller.client : null);
 }
 
 /**
- * Sends spans of new and existing traces in two requests, so that a trace can be split across cells. Log records follow
- * for new and old spans, and sometimes for a trace without spans.
+ * Sends spans of new and existing traces in two requests, so that a trace can be split across cells. Tenants reuse each
+ * other's trace and span IDs. Log records follow for new and old spans, and sometimes for a trace without spans.
  */
 export async function exportSpans(context: Context): Promise<void> {
   const { configuration, deployment, model, random } = context;
-  const existingIds = model.listTraces();
-  const traceIds = Array.from({ length: random.between(2, 3) }, (_, index) => drawNewTrace(context, index));
-  if (existingIds.length > 0) traceIds.push(random.pick(existingIds));
+  const existing = model.listTraces();
+  const traces = Array.from({ length: random.between(2, 3) }, (_, index) => drawNewTrace(context, index));
+  if (existing.length > 0) traces.push(random.pick(existing));
+  traces.push(...drawSameIdTraces(context, traces));
   // With per-service retention rules, only the gateway can keep a trace in one cell. Otherwise the test picks the
   // cells, so that runs are reproducible.
-  const isRouted = deployment.cells.length === 1 || Object.keys(configuration.keepDays).length > 1;
+  const ruleSets = [configuration.keepDays, ...Object.values(configuration.keepDaysByTenant)];
+  const isRouted = deployment.cells.length === 1 || ruleSets.some((rules) => Object.keys(rules).length > 1);
   for (const round of ['first', 'second', 'records'] as const) {
     const spans =
       round === 'records'
         ? drawRecords(context)
-        : traceIds.filter(() => round === 'first' || random.below(3) > 0).map((traceId) => drawSpan(random, traceId));
+        : drawSpans(
+            context,
+            traces.filter(() => round === 'first' || random.below(3) > 0),
+          );
     const cell = isRouted || random.below(4) === 0 ? null : random.pick(deployment.cells);
     if (spans.length === 0) continue;
-    const names = spans.map(({ traceId, service }) => `${formatTrace(traceId)}:${service}`);
+    const names = spans.map(({ trace, service }) => `${formatTrace(trace)}:${service}`);
     context.describe(
       `${round === 'records' ? 'records ' : ''}[${names.join(' ')}]${cell === null ? '' : ` to cell ${cell.name}`}`,
     );
@@ -71,10 +95,32 @@ export async function exportSpans(context: Context): Promise<void> {
   if (configuration.mode === 'ap') await waitForReplication(context);
 }
 
+/** Returns traces of other tenants with the IDs of some of the given traces. */
+function drawSameIdTraces({ configuration, random }: Context, traces: readonly string[]): string[] {
+  return traces.flatMap((trace) => {
+    const { tenant, traceId } = parseTraceKey(trace);
+    const others = configuration.tenants.filter((other) => other !== tenant && random.below(3) > 0);
+    return others.map((other) => toTraceKey({ tenant: other, traceId }));
+  });
+}
+
+/** Draws one span for each trace. Some have the span ID of another tenant's span, but different content. */
+function drawSpans({ random }: Context, traces: readonly string[]): Span[] {
+  const spanIds = new Map<string, string>();
+  return traces.map((trace) => {
+    const [span, { traceId }] = [drawSpan(random, trace), parseTraceKey(trace)];
+    const sharedId = spanIds.get(traceId);
+    if (sharedId === undefined) spanIds.set(traceId, span.spanId);
+    return sharedId !== undefined && random.below(2) === 0 ? { ...span, spanId: sharedId } : span;
+  });
+}
+
 function drawRecords(context: Context): Span[] {
   const { model, random } = context;
-  const usedIds = new Set(model.spans.filter(({ isRecord }) => isRecord).map(({ spanId }) => spanId));
-  const owners: Span[] = model.spans.filter(({ spanId }) => !usedIds.has(spanId) && random.below(3) === 0).slice(-3);
+  const usedIds = new Set(model.spans.filter(({ isRecord }) => isRecord).map(toItemId));
+  const owners: Span[] = model.spans
+    .filter((span) => !usedIds.has(toItemId({ ...span, isRecord: true })) && random.below(3) === 0)
+    .slice(-3);
   if (random.below(2) === 0) owners.push(drawSpan(random, drawNewTrace(context)));
   return owners.map((span) => drawRecord(random, span));
 }
@@ -124,21 +170,25 @@ export async function searchArchive(context: Context): Promise<void> {
 export const listHoldable = ({ corruption, model }: Context): string[] =>
   model
     .listTraces(({ state }) => state === 'stored')
-    .filter((traceId) => !model.holds.has(traceId) && corruption?.affects(traceId) !== true);
+    .filter((trace) => !model.holds.has(trace) && corruption?.affects(trace) !== true);
 
 export async function hold(context: Context): Promise<void> {
   // Prefer the oldest traces, which are the first to expire without a hold.
-  const traceId = context.random.pickSkewed(listHoldable(context));
-  context.describe(formatTrace(traceId));
-  checkStatus(await context.deployment.request(holdsPath, { body: { traceId, ticket: 'case 1' } }), 200, 'hold');
-  context.model.hold(traceId);
+  const trace = context.random.pickSkewed(listHoldable(context));
+  context.describe(formatTrace(trace));
+  const { tenant, traceId } = parseTraceKey(trace);
+  const request = { body: { traceId, ticket: 'case 1' }, ...drawCaller(context, tenant) };
+  checkStatus(await context.deployment.request(holdsPath, request), 200, 'hold');
+  context.model.hold(trace);
 }
 
 export async function release(context: Context): Promise<void> {
-  const traceId = context.random.pick([...context.model.holds]);
-  context.describe(formatTrace(traceId));
-  checkStatus(await context.deployment.request(`${holdsPath}/${traceId}`, { method: 'DELETE' }), 200, 'release');
-  context.model.release(traceId);
+  const trace = context.random.pick([...context.model.holds]);
+  context.describe(formatTrace(trace));
+  const { tenant, traceId } = parseTraceKey(trace);
+  const request = { method: 'DELETE', ...drawCaller(context, tenant) } as const;
+  checkStatus(await context.deployment.request(`${holdsPath}/${traceId}`, request), 200, 'release');
+  context.model.release(trace);
 }
 
 /** Returns the traces whose spans are all stored in archive files that have not expired. */
@@ -146,16 +196,17 @@ export function listProvable({ model }: Context): string[] {
   const unprovable = model.listTraces(
     ({ state, archive }) => state !== 'stored' || model.hour >= (archive?.keptUntilHour ?? 0),
   );
-  return model.listTraces().filter((traceId) => !unprovable.includes(traceId));
+  return model.listTraces().filter((trace) => !unprovable.includes(trace));
 }
 
-/** A proof must verify, and must contain every span of the trace, whichever cell has it. */
+/** A proof must verify, and must contain every span of the trace, whichever cell has it, and none of another tenant. */
 export async function prove(context: Context): Promise<void> {
   const { deployment, model, random } = context;
-  const traceId = random.pick(listProvable(context));
-  context.describe(formatTrace(traceId));
+  const trace = random.pick(listProvable(context));
+  context.describe(formatTrace(trace));
+  const { tenant, traceId } = parseTraceKey(trace);
   const save = async (name: string, ...args: string[]): Promise<string> => {
-    const result = await deployment.run(...args, '--url', deployment.url);
+    const result = await deployment.runInTenant(tenant, ...args, '--url', deployment.url);
     checkSuccess(result, args.join(' '));
     writeFileSync(join(deployment.directory, name), result.stdout);
     return join(deployment.directory, name);
@@ -164,17 +215,21 @@ export async function prove(context: Context): Promise<void> {
   const proof = await save('proof', 'trace', 'prove', traceId);
   const result = await deployment.run('proof', 'verify', proof, '--checkpoint', checkpoint);
   checkSuccess(result, 'proof verify');
-  const spans = model.spans.filter((span) => span.traceId === traceId && !span.isRecord).length;
+  const spans = model.spans.filter((span) => span.trace === trace && !span.isRecord).length;
   const spansInProof = result.stdout.match(/\bwork\b/g)?.length ?? 0;
   check(spansInProof === spans, `the proof shows ${spansInProof} of ${spans} spans: ${result.stdout}`);
 }
 
-/** Clients without full administrator rights cannot delete, hold or release. The model does not change. */
+/** Clients without full administrator rights in the tenant cannot delete, hold or release. The model does not change. */
 export async function attemptUnauthorized(context: Context): Promise<void> {
-  const { deployment, model, random } = context;
-  const client = random.pick(['anonymous', 'reader', 'writer', 'payment-admin'] as const);
-  const traceId = random.pick(model.holds.size > 0 ? [...model.holds] : model.listTraces());
-  context.describe(`${client} on ${formatTrace(traceId)}`);
+  const { configuration, deployment, model, random } = context;
+  const trace = random.pick(model.holds.size > 0 ? [...model.holds] : model.listTraces());
+  const { tenant, traceId } = parseTraceKey(trace);
+  const otherOwners = configuration.tenants
+    .filter((other) => other !== tenant)
+    .map((other) => `owner-${other}` as const);
+  const client = random.pick(['anonymous', 'reader', 'writer', 'payment-admin', ...otherOwners] as const);
+  context.describe(`${client} on ${formatTrace(trace)}`);
   const requests = [
     ['/api/v1/deletions', { body: { traceId } }],
     ['/api/v1/deletions/found', { body: { where: 'service:cart' } }],
@@ -182,5 +237,9 @@ export async function attemptUnauthorized(context: Context): Promise<void> {
     [`${holdsPath}/${traceId}`, { method: 'DELETE' }],
   ] as const;
   for (const [path, request] of requests)
-    checkStatus(await deployment.request(path, { ...request, client }), client === 'anonymous' ? 401 : 403, path);
+    checkStatus(
+      await deployment.request(path, { ...request, client, tenant }),
+      client === 'anonymous' ? 401 : 403,
+      path,
+    );
 }
