@@ -1012,9 +1012,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: "spans beyond a block's limit on distinct names lose their service",
     from: 'rule S5',
     file: 'src/store/blocks/block-rollups.ts',
-    find: 'const service = getString(deploymentService, deploymentId);',
-    replace:
-      "const service = ((flags >>> labelBits.overflow) & 1) === 1 ? '' : getString(deploymentService, deploymentId);",
+    find: '      tenant,\n      service,\n',
+    replace: "      tenant,\n      service: isOverflow ? '' : service,\n",
     caughtBy: ['Q6'],
   },
   {
@@ -1162,8 +1161,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'a lookup of spans also returns log records',
     from: 'invariant R13',
     file: 'src/service/trace-store.ts',
-    find: 'permissions.select(contents);',
-    replace: "permissions.select(contents === 'spans' ? 'both' : contents);",
+    find: 'permissions.select(contents).',
+    replace: "permissions.select(contents === 'spans' ? 'both' : contents).",
     caughtBy: ['R13'],
     records: true,
   },

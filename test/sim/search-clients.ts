@@ -152,8 +152,8 @@ export class SearchClients {
   }
 
   /**
-   * Lists all traces of a tenant, with the first page from `first` and later pages from random nodes. Resolves to null if a node
-   * rejects a page.
+   * Lists all traces of a tenant, with the first page from `first` and later pages from random nodes. Resolves to
+   * null if a node rejects a page.
    */
   async listAll(
     client: string,
