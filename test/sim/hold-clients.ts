@@ -1,5 +1,5 @@
 /** Simulated clients that place and release holds on traces while archive files expire (invariant V2). */
-import { defaultTenant } from '../../src/common/tenants.ts';
+import { toHeldTrace } from '../../src/store/log/hold-list.ts';
 import { parseTraceKey } from '../support/trace-keys.ts';
 import type { ClientOptions, ClientTarget } from './client.ts';
 import type { SimRandom } from './platform/random.ts';
@@ -38,7 +38,7 @@ export class HoldClients {
     }
     const ticket = `case ${random.below(3)}`;
     const { traceId, tenant } = parseTraceKey(random.pick(traces));
-    const trace = { traceId, ...(tenant !== defaultTenant && { tenant }) };
+    const trace = toHeldTrace(traceId, tenant);
     await awaitResponse(
       target,
       archive.requestChange({ what: 'hold', ...trace, ticket, by: 'a client', seen: archive.latestEntryIndex }),

@@ -1196,4 +1196,14 @@ export const plantedBugs: readonly PlantedBug[] = [
     caughtBy: ['Y4'],
     tenants: true,
   },
+  {
+    id: 'copy-ignores-tenant',
+    name: "an expiring file is searched for the default tenant's trace instead of the held one",
+    from: 'rule J2',
+    file: archiver,
+    find: 'const traces = listHeldTraces(holds);',
+    replace: 'const traces = listHeldTraces(holds).map(({ traceId }) => ({ traceId }));',
+    caughtBy: ['V2'],
+    tenants: true,
+  },
 ];

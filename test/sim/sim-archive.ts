@@ -5,11 +5,10 @@
  */
 import type { ArchiveOptions } from '../../src/archive/archiver.ts';
 import type { PurgeTask, WriteTask } from '../../src/archive/archive-worker.ts';
-import { toPurgedName, formatFileName, toHeldCopyName, parseHeldTraceId } from '../../src/archive/file-name.ts';
+import { toPurgedName, formatFileName, toHeldCopyName, parseHeldTrace } from '../../src/archive/file-name.ts';
 import { removeRanges, sweepOrphans } from '../../src/archive/sweep.ts';
 import type { Entry, LogIndex } from '../../src/raft/types.ts';
 import { BlockReader } from '../../src/store/blocks/block-reader.ts';
-import { defaultTenant } from '../../src/common/tenants.ts';
 import { toTraceSet } from '../../src/store/tombstone-set.ts';
 import { removeTracesSync } from '../../src/store/blocks/trace-removal.ts';
 import {
@@ -18,17 +17,16 @@ import {
   decodeArchiveRecord,
   type Hold,
 } from '../../src/store/log/archive-record.ts';
-import { replayHolds } from '../../src/store/log/hold-list.ts';
+import { getHoldTenant, type HeldTrace, replayHolds } from '../../src/store/log/hold-list.ts';
 import { decodeTrim } from '../../src/store/log/trim-record.ts';
 import { createMemoryStore } from '../archive/memory-store.ts';
-import { hasTrace } from '../archive/memory-worker.ts';
-import { DeletedTraces } from './deleted-traces.ts';
+import { toTraceKey } from '../support/trace-keys.ts';
+import { DeletedTraces, scanTraces } from './deleted-traces.ts';
 import type { ViolationMessage } from './invariants.ts';
 import { simCodec } from './platform/codec.ts';
 import type { SimProcess } from './platform/process.ts';
 import type { SimRandom } from './platform/random.ts';
 import type { SimScheduler } from './platform/scheduler.ts';
-import type { HeldTrace } from '../../src/store/log/hold-list.ts';
 
 export interface SimArchiveOptions {
   readonly scheduler: SimScheduler;
@@ -64,6 +62,8 @@ const racingDeletionShare = 0.4;
 /** Some of those files cannot be purged for this long, so that other files are purged first. */
 const busyMs = 6_000;
 const uploadOutcomes = ['stored', 'stored', 'stored', 'stored', 'refused', 'no answer', 'late'];
+
+const toKey = (trace: HeldTrace): string => toTraceKey({ traceId: trace.traceId, tenant: getHoldTenant(trace) });
 
 export class SimArchive {
   readonly #options: SimArchiveOptions;
@@ -163,10 +163,10 @@ export class SimArchive {
       worker: {
         write: async (task) => upload(await prepareFile(task, this.#hasExpiry ? '0d' : 'always')),
         purge: async (task) => {
-          const heldTraceId = parseHeldTraceId(task.file.name);
+          const held = parseHeldTrace(task.file.name);
           // A copy of a held trace contains no other trace.
-          if (heldTraceId !== null)
-            return toTraceSet(task.deletedTraces).has(Buffer.from(heldTraceId, 'hex'), 0, defaultTenant)
+          if (held !== null)
+            return toTraceSet(task.deletedTraces).has(Buffer.from(held.traceId, 'hex'), 0, getHoldTenant(held))
               ? []
               : [task.file];
           const stored = this.#files.get(task.file.name);
@@ -237,19 +237,19 @@ export class SimArchive {
   }
 
   #copy(file: ArchivedFile, traces: readonly HeldTrace[]): readonly ArchivedFile[] {
-    return traces.flatMap(({ traceId, tenant }) => {
-      const blocks = this.#findBlocksWithTrace(file.name, traceId);
+    return traces.flatMap((trace) => {
+      const blocks = this.#findBlocksWithTrace(file.name, trace);
       if (blocks === '') return [];
-      const name = toHeldCopyName(file.name, traceId, tenant);
+      const name = toHeldCopyName(file.name, trace.traceId, trace.tenant);
       this.#copies.set(name, blocks);
       return [{ ...file, name }];
     });
   }
 
   /** Returns the joined hashes of the file's blocks that contain the trace. */
-  #findBlocksWithTrace(name: string, traceId: string): string {
+  #findBlocksWithTrace(name: string, trace: HeldTrace): string {
     const { blocks = [], payloads = [] } = this.#files.get(name) ?? {};
-    return blocks.filter((_, position) => hasTrace(payloads[position] as Uint8Array, traceId)).join();
+    return blocks.filter((_, position) => scanTraces(payloads[position] as Uint8Array).includes(toKey(trace))).join();
   }
 
   /** Called when a leader has appended an `erase` entry. */
@@ -312,12 +312,15 @@ export class SimArchive {
     this.heldCopyCount += copies.length;
     for (const name of names) {
       this.#expired.add(name);
-      for (const { traceId, ticket } of this.#holds) {
-        const blocks = this.#findBlocksWithTrace(name, traceId);
-        const copy = copies.find((candidate) => candidate.name === toHeldCopyName(name, traceId));
+      const heldTrace = parseHeldTrace(name);
+      for (const hold of this.#holds) {
+        const blocks = this.#findBlocksWithTrace(name, hold);
+        const copy = copies.find((candidate) => candidate.name === toHeldCopyName(name, hold.traceId, hold.tenant));
         const isLost = blocks !== '' && (copy === undefined || this.#copies.get(copy.name) !== blocks);
-        if (isLost || parseHeldTraceId(name) === traceId)
-          this.#options.reportViolation(`V2: entry ${index} lets ${name} expire, and ${traceId} is held for ${ticket}`);
+        if (isLost || (heldTrace !== null && toKey(heldTrace) === toKey(hold)))
+          this.#options.reportViolation(
+            `V2: entry ${index} lets ${name} expire, and ${toKey(hold)} is held for ${hold.ticket}`,
+          );
       }
     }
   }
