@@ -93,19 +93,17 @@ function parseFields(message: Uint8Array): Field[] {
   const bytes = Buffer.from(message);
   const fields: Field[] = [];
   let offset = 0;
-  while (offset < bytes.length) {
-    const tag = bytes.readUInt8(offset);
-    offset += 1;
-    let length = 8;
-    if ((tag & 7) === 2) {
-      length = 0;
-      for (let shift = 0; ; shift += 7) {
-        const byte = bytes.readUInt8(offset);
-        offset += 1;
-        length |= (byte & 0x7f) << shift;
-        if (byte < 0x80) break;
-      }
+  const readVarint = (): number => {
+    let value = 0;
+    for (let scale = 1, byte = 0x80; byte >= 0x80; scale *= 0x80, offset += 1) {
+      byte = bytes.readUInt8(offset);
+      value += (byte & 0x7f) * scale;
     }
+    return value;
+  };
+  while (offset < bytes.length) {
+    const tag = readVarint();
+    const length = (tag & 7) === 2 ? readVarint() : 8;
     fields.push({ number: tag >>> 3, value: bytes.subarray(offset, offset + length) });
     offset += length;
   }
