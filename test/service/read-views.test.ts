@@ -14,6 +14,7 @@ import { limits } from '../../src/common/limits.ts';
 import { ReadResources, ReadViewFactory } from '../../src/service/read-views.ts';
 import type { RaftNode } from '../../src/replication/raft-node.ts';
 import { noPacks } from '../support/no-packs.ts';
+import { MutableTombstoneSet } from '../../src/store/tombstone-set.ts';
 
 const minuteMs = 60_000;
 
@@ -60,6 +61,7 @@ async function readRollups({ raft, local }: Logs, range: TimeRangeNs): Promise<R
   const noUnpurgedBlocks = { listBlocksForReads: async () => [] };
   const group = {
     index: indexer,
+    tombstones: new MutableTombstoneSet(),
     localWrites: { readSource },
     unpurgedBlocks: noUnpurgedBlocks,
     unpurgedLocalBlocks: noUnpurgedBlocks,

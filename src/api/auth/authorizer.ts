@@ -3,11 +3,9 @@ import type { IncomingHttpHeaders } from 'node:http';
 import type { Socket } from 'node:net';
 import type { RouteOptions } from 'fastify';
 import { anonymousName } from '../../config/auth-file.ts';
-import { anyTenant } from '../../common/tenants.ts';
-import { type GrantedRole, type Permissions, roles } from '../../config/client-roles.ts';
+import type { GrantedRole } from '../../config/client-roles.ts';
 import type { ReadAccess } from '../../otlp/services.ts';
 import type { ExportSource } from '../../service/ingest.ts';
-import { selectTenants } from './tenant-access.ts';
 import type { TokenBucket } from './token-bucket.ts';
 
 /** The role that a route requires. An `open` route requires none. */
@@ -53,20 +51,12 @@ export interface Authorizer {
   authorize(request: RequestMetadata, role: Role): Principal | Promise<Principal>;
 }
 
-const anonymousPrincipal: Principal = { name: anonymousName, services: null, quota: null };
+export const anonymousPrincipal: Principal = { name: anonymousName, services: null, quota: null };
 
 /** The authorizer of a server without `--auth`. */
 export const allowAllAuthorizer = {
   authorize: (_request: RequestMetadata, _role: Role) => anonymousPrincipal,
 } satisfies Authorizer;
-
-const allPermissions: Permissions = { roles: new Set(roles), services: null, tenants: new Set([anyTenant]) };
-
-/** The authorizer of a server with `--tenant-header`. */
-export const tenantHeaderAuthorizer: Authorizer = {
-  authorize: (request, role) =>
-    role === 'open' ? anonymousPrincipal : selectTenants(anonymousPrincipal, [allPermissions], role, request),
-};
 
 declare module 'fastify' {
   interface FastifyContextConfig {

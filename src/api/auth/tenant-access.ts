@@ -8,9 +8,9 @@ import {
   maxTenants,
   tenantHeader,
 } from '../../common/tenants.ts';
-import type { GrantedRole, Permissions } from '../../config/client-roles.ts';
+import { type GrantedRole, type Permissions, roles as allRoles } from '../../config/client-roles.ts';
 import type { ServiceSet } from '../../otlp/services.ts';
-import type { Principal, RequestMetadata } from './authorizer.ts';
+import { anonymousPrincipal, type Authorizer, type Principal, type RequestMetadata } from './authorizer.ts';
 
 const defaultTenants: ReadonlySet<string> = new Set([defaultTenant]);
 
@@ -55,6 +55,14 @@ export function selectTenants(
   const tenant = requireOneTenant(selection);
   return { ...selection, tenant, writableServices: findServices(grants, 'write', tenant) ?? undefined };
 }
+
+const allPermissions: Permissions = { roles: new Set(allRoles), services: null, tenants: new Set([anyTenant]) };
+
+/** The authorizer of a server with `--tenant-header`. */
+export const tenantHeaderAuthorizer: Authorizer = {
+  authorize: (request, role) =>
+    role === 'open' ? anonymousPrincipal : selectTenants(anonymousPrincipal, [allPermissions], role, request),
+};
 
 /** Returns the tenant that a write or an administrative request applies to. Throws `bad-request` if there are several. */
 export function requireOneTenant({ tenants = defaultTenants }: Pick<Principal, 'tenants'>): string {
