@@ -4,7 +4,7 @@ import type { Socket } from 'node:net';
 import type { RouteOptions } from 'fastify';
 import { anonymousName } from '../../config/auth-file.ts';
 import type { GrantedRole } from '../../config/client-roles.ts';
-import type { ReadAccess } from '../../otlp/services.ts';
+import type { ReadAccess, ServiceSet } from '../../otlp/services.ts';
 import type { ExportSource } from '../../service/ingest.ts';
 import type { TokenBucket } from './token-bucket.ts';
 
@@ -18,6 +18,8 @@ export interface Principal extends ReadAccess, Omit<ExportSource, 'origin'> {
   readonly grantedTenants?: ReadonlySet<string>;
   /** Whether the client's role is limited to listed tenants, so that it may not act on the whole cluster. */
   readonly isTenantBound?: boolean;
+  /** Like `services`, for requests that cover the whole cluster. Absent if the server has no tenants. */
+  readonly clusterServices?: ServiceSet;
   /** The client's ingest rate limit, or null if its bytes are not metered. */
   readonly quota: TokenBucket | null;
   /** The identity provider that authenticated the user. Absent for clients in the `--auth` file. */

@@ -45,9 +45,12 @@ export function selectTenants(
     isTenantBound: !hasAnyTenant && lists.length > 0 && !lists.includes(undefined),
   };
   if (role !== 'write') {
+    // An entry for specific tenants must not lift the service restriction of an entry for the whole cluster.
+    const clusterGrants = grants.filter((grant) => grant.tenants?.has(anyTenant) ?? true);
+    const reader = { ...selection, clusterServices: findServices(clusterGrants, 'read', defaultTenant) };
     const [services = null, ...others] = Array.from(tenants, (tenant) => findServices(grants, 'read', tenant));
-    if (others.every((other) => isSameSet(other, services))) return { ...selection, services };
-    if (request.readsNoSpans === true) return { ...selection, tenants: new Set(), services: new Set() };
+    if (others.every((other) => isSameSet(other, services))) return { ...reader, services };
+    if (request.readsNoSpans === true) return { ...reader, tenants: new Set(), services: new Set() };
     throw badRequest(
       'this client may read different services in each of the selected tenants: select one in the X-Scope-OrgID header',
     );

@@ -144,14 +144,14 @@ export const getTenantScope = ({ role, tenantScope }: Route): NonNullable<Route[
 /** Throws `forbidden` or `bad-request` if the client's tenants or services do not suit the route. */
 export function checkRouteAccess(principal: Principal, route: Route): void {
   const [reason, tenantScope] = [route.requiresAllServices, getTenantScope(route)];
-  const { name, services, isTenantBound } = principal;
+  const { name, services, isTenantBound, clusterServices = null } = principal;
   if (tenantScope === 'one') requireOneTenant(principal);
   if (tenantScope === 'cluster' && isTenantBound === true)
     throw new QuorateError(
       'forbidden',
       `${name} is restricted to specific tenants, but this request covers the whole cluster: use a token without "tenants", or with the tenant "*"`,
     );
-  if (reason !== undefined && services !== null)
+  if (reason !== undefined && (services !== null || (tenantScope === 'cluster' && clusterServices !== null)))
     throw new QuorateError(
       'forbidden',
       `${name} is restricted to specific services, but ${reason}: use a token with access to all services`,

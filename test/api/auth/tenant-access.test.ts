@@ -4,6 +4,8 @@ import type { Principal } from '../../../src/api/auth/authorizer.ts';
 import { FileAuthorizer } from '../../../src/api/auth/file-authorizer.ts';
 import type { UserResolver } from '../../../src/api/auth/users.ts';
 import { ServerMetrics } from '../../../src/api/metrics/server-metrics.ts';
+import { checkRouteAccess, getTenantScope, type Route } from '../../../src/api/v1/route.ts';
+import { routes } from '../../../src/api/v1/routes.ts';
 import type { QuorateError } from '../../../src/common/errors.ts';
 import { parseAuthFile } from '../../../src/config/auth-file.ts';
 import type { GrantedRole } from '../../../src/config/client-roles.ts';
@@ -16,6 +18,8 @@ const people = [
   { group: 'staging-owner', roles: ['read', 'write', 'admin'], tenants: ['staging'] },
   { group: 'auditor', roles: ['read'], tenants: ['*'] },
   { group: 'legacy', roles: ['read', 'admin'] },
+  { group: 'legacy-cart', roles: ['read', 'admin'], services: ['cart'] },
+  { group: 'any-cart', roles: ['read', 'admin'], tenants: ['*'], services: ['cart'] },
   { group: 'revoked', roles: [] },
 ];
 
@@ -91,6 +95,28 @@ describe('a user who matches several rules', () => {
     ['staging-owner+legacy', false],
   ])('the admin role of %s is limited to its tenants: %s', async (groups, isTenantBound) => {
     expect(await authorize([], groups, 'admin', '')).toMatchObject({ isTenantBound });
+  });
+
+  test.each([
+    ['legacy-cart+staging-owner', 'staging', false],
+    ['any-cart+staging-owner', 'staging', false],
+    ['any-cart+legacy', 'default', true],
+    ['legacy-cart+legacy', '', true],
+    ['any-cart+auditor', 'staging', true],
+    ['legacy+staging-owner', 'staging', true],
+  ])('%s with the header "%s" may read the data of the whole cluster: %s', async (groups, header, isAllowed) => {
+    for (const route of Object.values<Route>(routes)) {
+      if (getTenantScope(route) !== 'cluster' || route.requiresAllServices === undefined) continue;
+      const principal = await authorize([], groups, route.role, header);
+      const check = (): void => checkRouteAccess(principal, route);
+      if (isAllowed) expect(check, route.path).not.toThrow();
+      else expect(check, route.path).toThrow(expect.objectContaining({ code: 'forbidden' }));
+    }
+  });
+
+  test('a user who is restricted to services in one tenant may still delete traces in another', async () => {
+    const principal = await authorize([], 'legacy-cart+staging-owner', 'admin', 'staging');
+    expect(() => checkRouteAccess(principal, routes.deleteTraces)).not.toThrow();
   });
 });
 
