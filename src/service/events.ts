@@ -7,6 +7,7 @@
  */
 import { QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
+import { defaultTenant } from '../common/tenants.ts';
 import type { QueryThrottle } from '../query/scan/throttle.ts';
 import type { Visibility } from '../query/visibility.ts';
 import { asIndex, type Entry, type LogIndex } from '../raft/types.ts';
@@ -107,7 +108,6 @@ export class EventReader {
     const deadlineMs = clock.monotonicMs() + limits.readDeadlineMs;
     const read = (): Promise<Entry[]> =>
       this.#filteredLog.readRange(firstIndex, lastIndex, limits.appendBytesMax, deadlineMs);
-    const { tombstoneIndex } = this.#filteredLog;
     const { unfilteredEvents, traceCounts } = this.#getCaches();
     const isRecent = this.#log.getCachedEntries(firstIndex, lastIndex) !== null;
     const entries = await (isRecent
@@ -116,13 +116,15 @@ export class EventReader {
     const runner = isRecent ? executor : this.#throttle;
     const isUnfiltered = !filter.visibility.isRestricted && !filter.onlyErrors;
     const events = entries
-      // A change event from before a deletion may mention deleted data.
-      .filter(
-        ({ kind, index }) => kind === 'block' || (kind === 'notice' && filter.withChanges && index > tombstoneIndex),
-      )
+      .filter(({ kind }) => kind === 'block' || (kind === 'notice' && filter.withChanges))
       .map(async (entry) => {
         const { index } = entry;
-        if (entry.kind === 'notice') return createChangeEvent(decodeChange(entry), filter, getIdentity(index));
+        if (entry.kind === 'notice') {
+          const change = decodeChange(entry);
+          // A change event from before a deletion in its tenant may mention deleted data.
+          const isStale = index <= this.#filteredLog.getTombstoneIndex([change.tenant ?? defaultTenant]);
+          return isStale ? null : createChangeEvent(change, filter, getIdentity(index));
+        }
         const block = new BlockReader(entry.payload, codec);
         if (isUnfiltered) {
           const event = await unfilteredEvents.getOrLoad(index, block, () =>

@@ -113,3 +113,23 @@ test('the same change is published once for each tenant, and delivered only to i
   expect((await readEvents(select('prod')))[0]?.text).toMatch(/^\[prod] shop: /);
   expect(await readEvents({ ...select('prod'), services: new Set(['shop']) })).toEqual([]);
 });
+
+test("a deletion withdraws its own tenant's change events, but not those of other tenants", async () => {
+  const started = await startCluster(faultyTenants);
+  const [{ scheduler }, store] = [started.cluster, started.leader.runningStore];
+  const { changes } = await readChanges(null, started);
+  const publication = store.changePublisher.publish(changes);
+  while ((await scheduler.complete(publication.next())).done !== true);
+  const traceIds = new Uint8Array(16).fill(0xee);
+  await scheduler.complete(
+    store.deletions.deleteTraces({ tenant: 'prod', traceIds, spans: 0, ticket: null, by: null }),
+  );
+  const readEventTenants = async ({ events }: Pick<typeof store, 'events'>): Promise<string[]> => {
+    const page = await scheduler.complete(events.read(asIndex(0), { services: null, onlyErrors: false }));
+    const changeEvents = page.events.filter(({ json }) => json.includes('io.quorate.change.found'));
+    return listTenants(changeEvents.map(({ json }) => (JSON.parse(json) as { data: DetectedChange }).data));
+  };
+  expect(await readEventTenants(store.getScopedReadApi(select('default')))).toEqual(['none']);
+  expect(await readEventTenants(store.getScopedReadApi(select('prod')))).toEqual([]);
+  expect(await readEventTenants(store)).toEqual(['none']);
+});
