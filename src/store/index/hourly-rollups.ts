@@ -11,7 +11,7 @@
  */
 import type { LogIndex } from '../../raft/types.ts';
 import type { BlockRollups } from '../blocks/block-rollups.ts';
-import { labelBits } from '../blocks/series-labels.ts';
+import { labelBits, toStoredService } from '../blocks/series-labels.ts';
 import type { RollupLabels } from '../blocks/rollups.ts';
 import type { EntryStats } from '../log/entry.ts';
 
@@ -75,7 +75,7 @@ const overflowBits = (1 << labelBits.overflow) | (1 << labelBits.truncated);
 
 /** Converts the rollups of an hour's windows to hourly resolution, one window at a time. */
 export class HourlyDownsampler {
-  /** The series seen so far, by service. */
+  /** The series seen so far, by tenant and service. */
   readonly #seriesByService = new Map<string, Set<string>>();
 
   /** Rounds each minute down to the start of its hour, and applies the series limit. */
@@ -89,7 +89,8 @@ export class HourlyDownsampler {
 
   #admitSeries(labels: RollupLabels | null, bits: number): boolean {
     if (labels === null || labels.isOverflow) return true;
-    const { service, version, operation, to } = labels;
+    const { version, operation, to } = labels;
+    const service = toStoredService(labels);
     const seriesKeys = this.#seriesByService.get(service) ?? new Set();
     this.#seriesByService.set(service, seriesKeys);
     const key = [bits, version, to, operation].join('\0');

@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 import { HourlyDownsampler } from '../../../src/store/index/hourly-rollups.ts';
 import { RollupAccumulator } from '../../../src/store/index/rollup-accumulator.ts';
 import { buildBlockRollups, countByScan, makeRollupSpan, toRollupCounts } from './rollup-fixtures.ts';
+import { toStoredService } from '../../../src/store/blocks/series-labels.ts';
 
 const hourMs = 3_600_000;
 const fromMs = 490_000 * hourMs;
@@ -30,4 +31,21 @@ test("caps the series for operation names that contain IDs, and keeps each servi
   expect(toRollupCounts(rollups)).toEqual(expected);
   // The catch-all series, the shop's 4,096 series and its overflow series, and the desk's 50 series.
   expect(rollups.labels).toHaveLength(1 + 4_096 + 1 + 50);
+});
+
+test('caps the series of each tenant separately, although their services have the same name', () => {
+  const downsampler = new HourlyDownsampler();
+  const countOverflowSeries = (tenant: string, operationCount: number): number => {
+    const service = toStoredService({ tenant, service: 'shop' });
+    const spans = Array.from({ length: operationCount }, (_, i) =>
+      makeRollupSpan({ service, operation: `${tenant} ${i}` }),
+    );
+    const accumulator = new RollupAccumulator();
+    accumulator.add(downsampler.downsample(buildBlockRollups(spans)));
+    return accumulator
+      .snapshot()()
+      .labels.filter((labels) => labels?.isOverflow === true).length;
+  };
+  expect(countOverflowSeries('noisy', 4_100)).toBe(1);
+  expect(countOverflowSeries('quiet', 2)).toBe(0);
 });
