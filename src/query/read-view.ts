@@ -127,6 +127,8 @@ export interface ScanWindow extends ViewWindow {
   readonly boundNs: bigint;
   /** Whether the summary may still contain names from deleted traces. */
   hasDeletedSpans(): Promise<boolean>;
+  /** Like the summary, these rollups may include deleted traces. */
+  readRollups(): Promise<Rollups | null>;
 }
 
 export interface RollupWindow extends ViewWindow {
@@ -244,6 +246,10 @@ class PruningWindow implements ScanWindow {
 
   filterShard(shard: number): Promise<Uint8Array | null> {
     return this.#window.filterShard(shard, this.#limiter);
+  }
+
+  readRollups(): Promise<Rollups | null> {
+    return this.#window.rollups(this.#limiter);
   }
 
   async hasDeletedSpans(): Promise<boolean> {

@@ -93,6 +93,10 @@ export class TenantRegistry {
     );
   }
 
+  get hasTenants(): boolean {
+    return this.#usages.size > 0;
+  }
+
   /** Applies a new configuration. Tenants that remain keep their counters and token buckets. */
   load(config: TenantConfig): void {
     const { tenants } = config;

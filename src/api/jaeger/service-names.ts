@@ -1,9 +1,10 @@
 /** Maps service names between Quorate and Jaeger, which does not support an empty service name. */
+import { encodeProvenance, readProvenance } from '../../otlp/provenance.ts';
 import { resourceSpans } from '../../otlp/schema.ts';
 import { readServiceName } from '../../otlp/span-fields.ts';
 import { type JsonObject, readObject } from '../../otlp/read-object.ts';
 import type { Scope } from '../../otlp/walk.ts';
-import { WireReader } from '../../otlp/wire.ts';
+import { concatBytes, WireReader } from '../../otlp/wire.ts';
 import { writeObject } from '../../otlp/write-object.ts';
 import type { SpanCondition } from '../../query/language/query.ts';
 
@@ -30,7 +31,7 @@ export function withServiceName(scope: Scope): Scope {
     ...rest,
     resource: { ...resourceFields, attributes: newAttributes },
   });
-  return { ...scope, resourceBytes };
+  return { ...scope, resourceBytes: concatBytes([encodeProvenance(readProvenance(scope)), resourceBytes]) };
 }
 
 /** Matches the spans that Jaeger displays under this service name. */

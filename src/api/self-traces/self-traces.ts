@@ -32,6 +32,11 @@ interface Options {
   readonly id: NodeId;
   /** Receives the spans as an OTLP protobuf export. */
   readonly write: (request: Uint8Array) => Promise<unknown>;
+  /**
+   * Whether a span may join the trace in `traceparent`. The default is true. Spans that the node stores itself belong to
+   * the default tenant, which must neither learn another tenant's trace IDs nor get spans added to its traces by one.
+   */
+  readonly canJoinTraces?: () => boolean;
 }
 
 const flushIntervalMs = 1_000;
@@ -50,7 +55,7 @@ export class SelfTracer {
   /** Records a span for the request when its response closes. */
   traceRequest(request: FastifyRequest, { raw }: FastifyReply): void {
     const { clock, metrics } = this.#options;
-    const ids = createSpanIds(request.headers);
+    const ids = this.#createSpanIds(request.headers);
     if (ids === null) return;
     request.span = ids;
     const startMs = clock.monotonicMs();
@@ -68,7 +73,7 @@ export class SelfTracer {
   /** Records a span for an export that has just finished, if it was slow. */
   traceExport(headers: IncomingHttpHeaders, span: FinishedSpan): void {
     if (span.durationMs < limits.slowExportMs) return;
-    const ids = createSpanIds(headers);
+    const ids = this.#createSpanIds(headers);
     if (ids !== null) this.#bufferSpan(span, ids);
   }
 
@@ -79,6 +84,11 @@ export class SelfTracer {
   /** Records an internal span in a new trace. */
   recordSpan(span: FinishedSpan): void {
     this.#bufferSpan(span, createRootIds(), internalKind);
+  }
+
+  #createSpanIds(headers: IncomingHttpHeaders): SpanIds | null {
+    const ids = createSpanIds(headers);
+    return ids !== null && this.#options.canJoinTraces?.() === false ? createRootIds() : ids;
   }
 
   /** Returns false if the span was dropped because of the rate limit. */

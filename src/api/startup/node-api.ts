@@ -87,12 +87,15 @@ function createApiOptions(
     tenants: auth.tenants,
     warnings,
   });
+  const canJoinTraces = (): boolean => config.selfTraces !== 'self' || !auth.tenants.hasTenants;
   const write =
     config.selfTraces === null || config.selfTraces === 'self'
       ? (request: Uint8Array) => store.write(request)
       : createSpanSender(config.selfTraces, logger);
   const selfTraces =
-    config.selfTraces === null ? null : new SelfTracer({ clock, metrics, id: asNodeId(config.id), write });
+    config.selfTraces === null
+      ? null
+      : new SelfTracer({ clock, metrics, id: asNodeId(config.id), write, canJoinTraces });
   return {
     ...createServerOptions(config, {
       audit,

@@ -6,13 +6,13 @@
  * it must not use Node.js APIs, and its top-level calls are marked as pure so that bundles can omit them.
  */
 import { type EncodedField, readFields } from '../encoded-fields.ts';
+import { readTenantBytes, withoutWriter } from '../provenance.ts';
 import type { DecodedSpan } from '../read-trace.ts';
 import * as spanTags from '../span-tags.ts';
 import type { Scope } from '../walk.ts';
 import { concatBytes, encodeBytesField } from '../wire.ts';
 import { encodeScopedSpans, type ScopedSpans, splitByScope } from './scoped-spans.ts';
 import { isRecordScope, mayHaveRecords, missingSpanId, withoutRecordMarker } from './stored-record.ts';
-import { withoutWriter } from '../provenance.ts';
 
 /** The boolean attribute that marks a span that stands in for a missing one. */
 export const placeholderKey = 'quorate.placeholder';
@@ -54,7 +54,7 @@ const decodeTime = (time: Uint8Array): bigint =>
 export class RecordJoiner {
   /** The total size of the distinct records. */
   bytes = 0;
-  /** Keyed by trace ID and span ID. */
+  /** Keyed by trace ID, span ID and tenant, so that no tenant can add events to another's span. */
   readonly #spans = new Map<string, SpanRecords>();
   readonly #mergesExceptions: boolean;
 
@@ -74,7 +74,7 @@ export class RecordJoiner {
   add(scope: Scope, record: Uint8Array): void {
     const fields = readFields(record);
     const [traceId, spanId] = [findValue(fields, spanTags.traceIdTag), findValue(fields, spanTags.spanIdTag)];
-    const key = toKey(traceId, spanId);
+    const key = toKey(traceId, spanId, readTenantBytes(scope));
     const records: SpanRecords = this.#spans.get(key) ?? {
       traceId,
       spanId,
@@ -104,8 +104,8 @@ export class RecordJoiner {
   }
 
   /** Returns the span followed by the events of its records, or null if it has no records. */
-  join(span: Uint8Array, traceId: Uint8Array, spanId: Uint8Array): Uint8Array | null {
-    const records = this.#spans.get(toKey(traceId, spanId));
+  join(scope: Scope, span: Uint8Array, traceId: Uint8Array, spanId: Uint8Array): Uint8Array | null {
+    const records = this.#spans.get(toKey(traceId, spanId, readTenantBytes(scope)));
     if (records === undefined) return null;
     records.hasSpan = true;
     const events = sortEvents(records).map(encodeEvent);
@@ -127,7 +127,7 @@ export class RecordJoiner {
       for (const span of spans) {
         const fields = readFields(span);
         const [traceId, spanId] = [findValue(fields, spanTags.traceIdTag), findValue(fields, spanTags.spanIdTag)];
-        joinedSpans.push(this.join(span, traceId, spanId) ?? span);
+        joinedSpans.push(this.join(scope, span, traceId, spanId) ?? span);
         yield;
       }
       groups.push({ scope, spans: joinedSpans });

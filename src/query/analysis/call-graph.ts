@@ -31,6 +31,7 @@ import type { TimeRangeNs } from '../time-range.ts';
 import type { Visibility } from '../visibility.ts';
 import { type JoinRole, type JoinVisitor, SpanJoin } from './span-join.ts';
 import type { SampledSeries, SampledSpans, SpanWeights } from './span-weights.ts';
+import { readTenant } from '../../otlp/provenance.ts';
 
 export type CallMetrics = Pick<MapEdge, 'about' | 'calls' | 'errors' | 'durations' | 'fineDurations'>;
 
@@ -117,7 +118,7 @@ export class CallGraphBuilder {
   readonly #time: TimeRangeNs;
   readonly #sampledSpans: SampledSpans | null;
   readonly #getLastSegment: (trace: Fingerprint) => number;
-  readonly #services = new WeakMap<BlockScope, string>();
+  readonly #sources = new WeakMap<BlockScope, { readonly tenant: string; readonly service: string }>();
   readonly #roles: SpanRole[] = [];
   readonly #rolesByKey = new Map<string, SpanRole>();
   readonly #join = new SpanJoin(this.#roles);
@@ -246,8 +247,12 @@ export class CallGraphBuilder {
   }
 
   #getRole({ scope, bytes, fields }: StoredSpan): SpanRole {
-    let service = this.#services.get(scope);
-    if (service === undefined) this.#services.set(scope, (service = decodeUtf8(readServiceName(scope.resourceBytes))));
+    let source = this.#sources.get(scope);
+    if (source === undefined) {
+      source = { tenant: readTenant(scope), service: decodeUtf8(readServiceName(scope.resourceBytes)) };
+      this.#sources.set(scope, source);
+    }
+    const { tenant, service } = source;
     const { kind, statusCode, attributes } = fields;
     const isOutgoing = canHavePeerAddress(kind);
     const address = isOutgoing ? decodeUtf8(readPeerAddress(bytes, fields)) : '';
@@ -255,7 +260,8 @@ export class CallGraphBuilder {
     const broker = isOutgoing ? readSystemName(bytes, attributes, systemKeys.messaging) : null;
     const isError = statusCode === statusCodes.error;
     const series = this.#sampledSpans?.getSeries(service, bytes, fields) ?? null;
-    const key = JSON.stringify([service, kind, isError, address, database, broker, series?.id]);
+    // Spans with different roles are never copies, and neither are the spans of different tenants.
+    const key = JSON.stringify([tenant, service, kind, isError, address, database, broker, series?.id]);
     const knownRole = this.#rolesByKey.get(key);
     if (knownRole !== undefined) return knownRole;
     const isClient = kind === spanKind.client;

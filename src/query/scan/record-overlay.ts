@@ -9,6 +9,8 @@ import { traceIdBytes } from '../../otlp/constants.ts';
 import { RecordJoiner } from '../../otlp/logs/record-joiner.ts';
 import { projectRecord } from '../../otlp/logs/project-record.ts';
 import { recordScopeMarker } from '../../otlp/logs/stored-record.ts';
+import { encodeProvenance, readTenant } from '../../otlp/provenance.ts';
+import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import type { SpanCondition } from '../language/query.ts';
 import type { BlockAddress, ReadView } from '../read-view.ts';
 import type { TimeRangeNs } from '../time-range.ts';
@@ -33,7 +35,6 @@ export interface RecordSource {
 const maxLookups = 2_000;
 /** The joiner's memory for one record, in addition to its bytes. */
 const recordOverheadBytes = 400;
-const noScope = { resourceBytes: new Uint8Array(0), scopeBytes: recordScopeMarker };
 
 /** Resolves with null if no record matches. Rejects with `unavailable` if there are too many. */
 export async function loadRecordOverlay(view: ReadView, source: RecordSource): Promise<RecordOverlay | null> {
@@ -41,7 +42,17 @@ export async function loadRecordOverlay(view: ReadView, source: RecordSource): P
   const traceIds = new Set<string>();
   const keys = listAttributeKeys(source.condition);
   let memoryBytes = 0;
-  const addRecord: SpanVisitor = (_, bytes, { start, end, traceIdOffset }) => {
+  // The joiner retains the scope of each record, and needs only its tenant.
+  const scopesByTenant = new Map<string, BlockScope>();
+  const getEmptyScope = (tenant: string): BlockScope => {
+    const scope = scopesByTenant.get(tenant) ?? {
+      resourceBytes: encodeProvenance({ tenant, writer: null }),
+      scopeBytes: recordScopeMarker,
+    };
+    scopesByTenant.set(tenant, scope);
+    return scope;
+  };
+  const addRecord: SpanVisitor = (scope, bytes, { start, end, traceIdOffset }) => {
     const record = projectRecord(bytes.subarray(start, end), keys);
     memoryBytes += 2 * record.length + recordOverheadBytes;
     if (memoryBytes > limits.joinedRecordBytesMax)
@@ -50,7 +61,7 @@ export async function loadRecordOverlay(view: ReadView, source: RecordSource): P
         'too many log records match to count their spans: use a more specific query or a later start time',
         { limit: 'joinedRecordBytesMax' },
       );
-    joiner.add(noScope, record);
+    joiner.add(getEmptyScope(readTenant(scope)), record);
     if (traceIds.size <= maxLookups) traceIds.add(bytes.toString('hex', traceIdOffset, traceIdOffset + traceIdBytes));
   };
   const deadlineMs = view.clock.monotonicMs() + limits.searchStreamMs;

@@ -1,13 +1,21 @@
 /** Reads names from the summaries of index windows, for listings. */
 import type { SeriesLabels } from '../../store/blocks/series-labels.ts';
 import type { WindowSummary } from '../../store/index/window-summary.ts';
-import type { BlockAddress, ReadView, ViewWindow } from '../read-view.ts';
+import type { BlockAddress, ReadView, RollupWindow, ViewWindow } from '../read-view.ts';
 import { getStartUpperBound, type TimeRangeNs } from '../time-range.ts';
 import { type Sample, sampleBlocks } from './sample.ts';
 
-/** Returns the labels of the visible series in a window. */
-export async function readLabels({ visibility }: ReadView, window: ViewWindow): Promise<SeriesLabels[]> {
-  const labels = (await window.summary())?.labels ?? [];
+/**
+ * Returns the labels of the visible series in a window. Hidden series can fill its summary. The labels then come from
+ * its rollups, which have no such limit.
+ */
+export async function readLabels(
+  { visibility }: ReadView,
+  window: Pick<RollupWindow, 'summary' | 'readRollups'>,
+): Promise<SeriesLabels[]> {
+  const summary = await window.summary();
+  const rollups = summary?.isFull === true && visibility.isRestricted ? await window.readRollups() : null;
+  const labels: readonly (SeriesLabels | null)[] = (rollups ?? summary)?.labels ?? [];
   return labels.filter((series): series is SeriesLabels => series !== null && visibility.allowsLabels(series));
 }
 
@@ -30,8 +38,8 @@ export interface ListingFilter {
 }
 
 /**
- * Samples the spans that pass the filter, as `sampleBlocks` does. The size of the sample reveals nothing about hidden
- * spans.
+ * Samples the spans that pass the filter, as `sampleBlocks` does. Blocks with only hidden spans are eligible only if
+ * their labels are unknown, and if the client may read unlabeled spans.
  */
 export async function sampleListing(
   view: ReadView,
@@ -46,8 +54,10 @@ export async function sampleListing(
   const candidates: BlockAddress[] = [];
   const findBlocks = function* (source: ViewWindow, summary: WindowSummary): Generator<void, void, void> {
     const nameId = requiredKey === undefined ? null : summary.names.indexOf(requiredKey);
+    // In a full summary, the catch-all series may have spans of the requested service.
+    const includesCatchAll = includesUnlabeled || (summary.isFull && view.visibility.includesAllServices);
     const isSelected = summary.labels.map((labels) =>
-      labels === null ? includesUnlabeled : visibility.allowsLabels(labels),
+      labels === null ? includesCatchAll : visibility.allowsLabels(labels),
     );
     for (const block of summary.blocks) {
       const isCandidate =

@@ -151,6 +151,7 @@ function* joinSlices(spans: SpanSlice[], records: readonly SpanSlice[]): Generat
 export function joinSpan(joiner: RecordJoiner, scope: BlockScope, bytes: Buffer, fields: SpanFields): SpanSlice | null {
   const { start, end, traceIdOffset, spanIdOffset } = fields;
   const joinedSpan = joiner.join(
+    scope,
     bytes.subarray(start, end),
     bytes.subarray(traceIdOffset, traceIdOffset + traceIdBytes),
     bytes.subarray(spanIdOffset, spanIdOffset + spanIdBytes),

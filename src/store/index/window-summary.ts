@@ -87,6 +87,11 @@ export class WindowSummary {
     return blockBytes + 200 * this.labels.length + 100 * this.names.length;
   }
 
+  /** Whether `labels` has reached its limit, so that the catch-all series may have spans of any service. */
+  get isFull(): boolean {
+    return this.labels.length >= maxSeries;
+  }
+
   /** Whether all blocks are summarized. */
   get isComplete(): boolean {
     return this.#isComplete;
