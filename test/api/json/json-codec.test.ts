@@ -274,7 +274,7 @@ test('frees the input of a canceled stream immediately, without waiting for garb
   const post = (message: JsonWorkerRequest, buffers: ArrayBuffer[] = []): void => worker.postMessage(message, buffers);
   const getExternalBytes = async (): Promise<number> => (await worker.getHeapStatistics()).external_memory;
   const traces = new Uint8Array(large);
-  post({ kind: 'encode', requestId: 1, streamId: 1, traces }, [traces.buffer]);
+  post({ kind: 'encode', requestId: 1, streamId: 1, traces, options: {} }, [traces.buffer]);
   await once(worker, 'message');
   const before = await getExternalBytes();
   post({ kind: 'cancel', streamId: 1 });

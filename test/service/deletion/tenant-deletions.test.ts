@@ -171,7 +171,9 @@ test.for(['a', 'default'])(
     const list = await cluster.scheduler.complete(node.runningStore.cluster.copyDeletions());
     const deletions = decodeDeletions(encodeDeletions(list), 'the list');
     const purger = new BackupPurger(deletions, simCodec);
-    const purgedBackup = await toBackupFile(await Array.fromAsync(purger.streamPurgedFile(backup, null)));
+    const chunks: Uint8Array[] = [];
+    for await (const chunk of purger.streamPurgedFile(backup, null)) chunks.push(chunk);
+    const purgedBackup = await toBackupFile(chunks);
     expect(await purger.needsPurge(purgedBackup, null)).toBe(false);
     for (const [id, source] of [
       ['n7', { files: [backup], deletions }],
