@@ -227,6 +227,14 @@ export class SearchService {
     return { hasArchive: archive !== null, ...estimateArchiveScan(await this.#listExpiredFiles(), time) };
   }
 
+  /**
+   * Returns whether spans in this time range may exist only in the archive. This covers all tenants, so the result must
+   * not be sent to a client.
+   */
+  async needsArchive(time: TimeRangeNs): Promise<boolean> {
+    return estimateArchiveScan(await this.#listExpiredFiles(), time).files > 0;
+  }
+
   /** Returns the archive files with entries that have expired from the log, oldest first. */
   async #listExpiredFiles(): Promise<readonly ArchivedFile[]> {
     const { base } = this.#views.node.context.log;

@@ -46,7 +46,7 @@ export interface SkippedData {
   readonly hasExpired: boolean;
 }
 
-export type DeletionSearchService = Pick<SearchService, 'readPage' | 'estimateArchiveSearch' | 'withContinuationView'>;
+export type DeletionSearchService = Pick<SearchService, 'readPage' | 'needsArchive' | 'withContinuationView'>;
 
 export interface DeletionSearchTuning extends TraceSetOptions {
   /** After each page, the search releases its permit so that other searches can run. */
@@ -104,9 +104,6 @@ async function measureScanCost(
   return (await searchService.withContinuationView(continuation, limits.searchWorkMs, estimate)).result;
 }
 
-const needsArchive = async (searchService: DeletionSearchService, time: TimeRangeNs): Promise<boolean> =>
-  (await searchService.estimateArchiveSearch(time)).files > 0;
-
 interface Handover {
   readonly setSearch: TraceSetSearch;
   readonly continuation: SearchContinuation;
@@ -130,7 +127,7 @@ async function* readSetPages(
   for (;;) {
     const step = await runStep((view) => setSearch.advance(view, position));
     // Traces may have expired from the log into the archive before the step reached them.
-    if (step.result === 'abandoned' || (await needsArchive(searchService, time))) return false;
+    if (step.result === 'abandoned' || (await searchService.needsArchive(time))) return false;
     ({ hasExpired } = step);
     if (step.result === 'finished') break;
     // An empty page keeps the client's connection from timing out.
@@ -151,7 +148,7 @@ async function* readRankedPages(
   signal: AbortSignal,
   { tracesPerPage }: DeletionSearchTuning,
 ): AsyncGenerator<{ readonly page: DeletionCandidates & SkippedData; readonly logToken: string | null }, void, void> {
-  let shouldSearchArchive = await needsArchive(searchService, time);
+  let shouldSearchArchive = await searchService.needsArchive(time);
   let pageToken: string | null = null;
   let skippedFiles: readonly FileFault[] = [];
   for (;;) {
@@ -173,7 +170,7 @@ async function* readRankedPages(
       shouldSearchArchive ? { ...pageRequest, ...getSearchBudget(signal) } : pageRequest,
       null,
     );
-    if (!shouldSearchArchive && (await needsArchive(searchService, time))) {
+    if (!shouldSearchArchive && (await searchService.needsArchive(time))) {
       // Traces may have expired from the log before this page reached them, so repeat it with the archive.
       shouldSearchArchive = true;
       continue;

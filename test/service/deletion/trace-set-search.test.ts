@@ -45,7 +45,7 @@ const getSearches = ({ runningStore }: ClusterNode): SearchService =>
 function observe(searches: SearchService) {
   const calls = { pages: 0, steps: 0 };
   const service: DeletionSearchService = {
-    estimateArchiveSearch: (time) => searches.estimateArchiveSearch(time),
+    needsArchive: (time) => searches.needsArchive(time),
     readPage: (request, consistency) => {
       calls.pages += 1;
       return searches.readPage(request, consistency);
@@ -189,7 +189,7 @@ test('resumes the ranked search with the archive if entries move there during th
   const usesArchive: boolean[] = [];
   const archivedService: DeletionSearchService = {
     ...service,
-    estimateArchiveSearch: async () => ({ hasArchive: true, files, bytes: 0 }),
+    needsArchive: async () => files > 0,
     readPage: ({ archive, ...request }, consistency) => {
       usesArchive.push(archive !== undefined);
       return service.readPage(request, consistency);

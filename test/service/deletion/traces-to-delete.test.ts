@@ -13,13 +13,13 @@ const condition = { query: parseQuery('user.id=4711'), time: { fromNs: 0n, toNs:
 
 /**
  * Mocks a search with two traces per page. Each of `traces` is the hex digit that its ID repeats. `files` is the number
- * of archive files that each successive estimate returns.
+ * of archive files that each successive check finds.
  */
 function mockSearches(traces: readonly string[], files: readonly number[] = []) {
   const requests: Pick<SearchPageRequest, 'after' | 'archive'>[] = [];
-  const remainingEstimates = [...files];
+  const remainingCounts = [...files];
   const searches: DeletionSearchService = {
-    estimateArchiveSearch: async () => ({ hasArchive: true, files: remainingEstimates.shift() ?? 0, bytes: 0 }),
+    needsArchive: async () => (remainingCounts.shift() ?? 0) > 0,
     withContinuationView: () => Promise.reject(new Error('too few traces match for a set search')),
     readPage: async ({ after, archive }) => {
       requests.push({ after, ...(archive === undefined ? {} : { archive }) });
