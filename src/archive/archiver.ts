@@ -32,12 +32,18 @@ import {
   toNodeId,
 } from '../raft/types.ts';
 import { isRecovered, isSameLineage } from '../raft/cluster-epoch.ts';
-import { minFormatLevelForTenants, minFormatLevelForProofs, minFormatLevelForTakeOver } from '../raft/format-level.ts';
+import { minFormatLevelForProofs, minFormatLevelForTakeOver, minFormatLevelForTenants } from '../raft/format-level.ts';
 import { BlockReader } from '../store/blocks/block-reader.ts';
 import { removeTraces } from '../store/blocks/trace-removal.ts';
 import { getClusterEpoch } from '../store/epoch.ts';
 import type { TombstoneSet } from '../store/tombstone-set.ts';
-import type { ArchivedFile, ArchiveRecord, ArchiveSettings, Hold } from '../store/log/archive-record.ts';
+import {
+  type ArchivedFile,
+  type ArchiveRecord,
+  type ArchiveSettings,
+  hasTenantRules,
+  type Hold,
+} from '../store/log/archive-record.ts';
 import { NotInLogError } from '../store/log/block-log.ts';
 import { type HoldChange, listHeldTraces } from '../store/log/hold-list.ts';
 import { findArchiveSettings } from '../store/log/archive-journal.ts';
@@ -264,6 +270,12 @@ export class Archiver {
       this.#publisher = null;
       return;
     }
+    // Older nodes would apply these rules to all tenants. Omitting them is not safe either: recorded settings also apply
+    // to later ranges, which can contain the spans of tenants.
+    if (hasTenantRules(this.#options.settings) && group.replica.status.formatLevel < minFormatLevelForTenants)
+      throw new Error(
+        `--archive-keep rules for a tenant require format level ${minFormatLevelForTenants}: upgrade all members, or remove these rules`,
+      );
     const archive = getArchiveState(group.metadata.current, this.#node.context.log.clusterId);
     if (archive?.holdsBack !== true) {
       if (archive !== null) await this.#node.context.archiveJournal.loadThrough(archive);

@@ -36,6 +36,12 @@ export const buildSpanSql = (condition: SpanCondition, time: TimeRangeNs): strin
 export const buildRecordSql = (condition: SpanCondition, time: TimeRangeNs): string =>
   sqlAnd([...buildTimeSql(time), computeBounds(condition, computeRecordBounds).may]);
 
+/** Restricts a predicate to the rows of these tenants. Null selects all tenants. */
+export function restrictSqlToTenants(sql: string, tenants: ReadonlySet<string> | null): string {
+  if (tenants === null) return sql;
+  return sqlAnd([tenants.size === 0 ? 'false' : `Tenant IN (${Array.from(tenants, quoteString).join(', ')})`, sql]);
+}
+
 const buildTimeSql = ({ fromNs, toNs }: TimeRangeNs): readonly string[] => [
   `Timestamp >= ${formatTimestamp(fromNs)}`,
   `Timestamp <= ${formatTimestamp(toNs)}`,
@@ -84,16 +90,26 @@ function computeBounds(condition: SpanCondition, computeLeafBounds: (leaf: LeafC
 }
 
 function computeRecordBounds(condition: LeafCondition): SqlBounds {
-  if (condition.kind === 'service') return computeStringBounds('ServiceName', condition.test);
-  return condition.kind === 'attribute'
-    ? createUpperBound(buildRecordAttributeSql(condition.key, condition.test))
-    : trivialBounds;
+  switch (condition.kind) {
+    case 'service':
+    case 'tenant':
+    case 'writer':
+      return computeSpanBounds(condition);
+    case 'attribute':
+      return createUpperBound(buildRecordAttributeSql(condition.key, condition.test));
+    default:
+      return trivialBounds;
+  }
 }
 
 function computeSpanBounds(condition: LeafCondition): SqlBounds {
   switch (condition.kind) {
     case 'service':
       return computeStringBounds('ServiceName', condition.test);
+    case 'tenant':
+      return computeStringBounds('Tenant', condition.test);
+    case 'writer':
+      return computeStringBounds('Writer', condition.test);
     case 'operation':
       return computeStringBounds('SpanName', condition.test);
     case 'version':

@@ -62,6 +62,8 @@ export interface ArchiveScanEstimate {
   readonly files: number;
   /** An upper bound, because a search skips the data that it does not need. */
   readonly bytes: number;
+  /** True if the cluster has tenants. `files` and `bytes` are then 0, because they would cover all tenants. */
+  readonly sizeHidden?: boolean;
 }
 
 /** A span that matches a search. */

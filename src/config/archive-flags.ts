@@ -1,5 +1,6 @@
 /** The archive flags of `quorate start`. */
 import { resolve } from 'node:path';
+import { invalidTenantNameMessage, isTenantName } from '../common/tenants.ts';
 import { dayMs } from '../common/units.ts';
 import { parseDurationMs } from './flag-values.ts';
 import { InvalidValue } from './settings.ts';
@@ -9,33 +10,40 @@ export interface ArchiveConfig {
   /** Interval between archive files. */
   readonly everyMs: number;
   /**
-   * How long to keep the traces that involve each service. The service `*` matches all other services. If the list is
-   * empty, traces are kept forever.
+   * How long to keep the traces that involve each service. The service `*` matches all other services, and a rule
+   * without a tenant applies to all tenants. If the list is empty, traces are kept forever.
    */
-  readonly keep: readonly { readonly service: string; readonly days: number }[];
+  readonly keep: readonly { readonly service: string; readonly days: number; readonly tenant?: string }[];
   /** Whether to record the hashes that proofs need. */
   readonly proofs?: boolean;
   /** The path of the DuckDB executable. Null selects the bundled library, or else the executable on the PATH. */
   readonly duckdb: string | null;
 }
 
-/** Parses retention rules such as `payment=400d,*=30d`. */
+/**
+ * Parses retention rules such as `payment=400d,*=30d,*=7d@staging`. The tenant follows the age, because a service name
+ * can contain any separator. Older releases therefore reject such a rule instead of misreading it.
+ */
 export function parseKeepRules(text: string): ArchiveConfig['keep'] | InvalidValue {
-  const rules = text.split(',').map((rule) => {
+  const rules = text.split(',').map((rule): ArchiveConfig['keep'][number] => {
     const separator = rule.lastIndexOf('=');
-    const ageMs = parseDurationMs(rule.slice(separator + 1).trim());
+    const [age = '', tenant] = rule.slice(separator + 1).split(/@(.*)/s);
+    const ageMs = parseDurationMs(age.trim());
     return {
       service: rule.slice(0, Math.max(0, separator)).trim(),
       days: typeof ageMs === 'number' ? ageMs / dayMs : 0,
+      ...(tenant !== undefined && { tenant: tenant.trim() }),
     };
   });
   const areValid = rules.every(({ service, days }) => service !== '' && Number.isInteger(days) && days > 0);
-  const areDistinct = new Set(rules.map(({ service }) => service)).size === rules.length;
-  return areValid && areDistinct
+  const areDistinct = new Set(rules.map(({ service, tenant = '' }) => `${tenant},${service}`)).size === rules.length;
+  if (!areValid || !areDistinct)
+    return new InvalidValue(
+      'is not a valid list of retention rules. Use SERVICE=AGE,... in whole days, for example payment=400d,*=30d. For a single tenant, use SERVICE=AGE@TENANT',
+    );
+  return rules.every(({ tenant }) => tenant === undefined || isTenantName(tenant))
     ? rules
-    : new InvalidValue(
-        'is not a valid list of retention rules. Use SERVICE=AGE,... in whole days, for example payment=400d,*=30d',
-      );
+    : new InvalidValue(`has an invalid tenant. The name after "@" ${invalidTenantNameMessage}`);
 }
 
 /** Parses a directory, or an S3 bucket with an optional key prefix. */

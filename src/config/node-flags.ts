@@ -337,7 +337,7 @@ const storageSettings = {
   'archive-keep': {
     placeholder: 'SERVICE=AGE,...',
     description:
-      'How long the archive keeps traces, by service and in whole days, for example payment=400d,*=30d. `*` matches all other services. A trace is kept for the longest period that applies to any of its services. Changes apply only to new files.',
+      'How long the archive keeps traces, by service and in whole days, for example payment=400d,*=30d. `*` matches all other services. A rule such as *=7d@staging applies to one tenant, and takes precedence over the rules without a tenant. A trace is kept for the longest period that applies to any of its services. Changes apply only to new files.',
     parse: parseKeepRules,
     default: '<forever>',
   },

@@ -109,6 +109,11 @@ export class Visibility {
     return this.#services !== null || typeof this.#tenants === 'object' || this.#hiddenTenants.length > 0;
   }
 
+  /** Whether this is the visibility of a client on a server with tenants. */
+  get hasSelectedTenants(): boolean {
+    return typeof this.#tenants === 'object';
+  }
+
   /** The visible tenants, or null for all. */
   get tenants(): ReadonlySet<string> | null {
     return this.#tenants === 'all' ? null : this.#tenants === 'unconfigured' ? onlyDefaultTenant : this.#tenants;

@@ -8,7 +8,7 @@
  */
 import type { ArchiveReader } from '../archive/archive-reader.ts';
 import { type FileContentKind, selectFiles, toParquetKey } from '../archive/file-name.ts';
-import { buildRecordSql, buildSpanSql } from '../archive/span-sql.ts';
+import { buildRecordSql, buildSpanSql, restrictSqlToTenants } from '../archive/span-sql.ts';
 import type { FileFault } from '../common/archive-faults.ts';
 import type { ArchiveScanEstimate } from '../common/api-types.ts';
 import { nsPerMs } from '../common/units.ts';
@@ -38,6 +38,8 @@ export interface ArchiveSearchContext {
   readonly files: readonly ArchivedFile[];
   /** Which of the files to search. Defaults to `spans`. */
   readonly kind?: FileContentKind;
+  /** The tenants that the client may read, or null for all. Rows of other tenants never become candidates. */
+  readonly tenants: ReadonlySet<string> | null;
   readonly reader: Pick<ArchiveReader, 'findCandidates'>;
   /** Collects the files that could not be searched, by name. They are not retried. */
   readonly skipped: Map<string, FileFault>;
@@ -56,7 +58,7 @@ interface CandidateQuery {
 }
 
 async function* findCandidates(
-  { files, kind = 'spans', reader, skipped }: ArchiveSearchContext,
+  { files, kind = 'spans', tenants, reader, skipped }: ArchiveSearchContext,
   { spans, time, signal, initialLimit }: CandidateQuery,
 ): AsyncGenerator<TraceIdPage, void, void> {
   const ranges = splitTimeRanges(selectFiles(files, kind), time);
@@ -79,7 +81,7 @@ async function* findCandidates(
       const readableFiles = batchFiles.filter(({ name }) => !skipped.has(toParquetKey(name)));
       const result = await reader.findCandidates({
         files: readableFiles,
-        where: buildSql(spans, { fromNs, toNs }),
+        where: restrictSqlToTenants(buildSql(spans, { fromNs, toNs }), tenants),
         limit,
         signal,
       });

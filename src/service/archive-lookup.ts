@@ -254,11 +254,9 @@ async function readPage(
       ? readSkippingFailedFiles(reader, traceId, batchLocations, skipped)
       : reader.readTrace(traceId, batchLocations));
     // Spans that the client may not read do not count toward the budget, or an empty page would reveal their existence.
-    const visibleSlices = visibility.isRestricted
-      ? [await executor.run(mergeTrace(rawSlices, traceId, visibility.allowsScope))]
-      : rawSlices;
-    slices.push(...visibleSlices.filter(({ length }) => length > 0));
-    bytes += visibleSlices.reduce((sum, { length }) => sum + length, 0);
+    const visibleSpans = await executor.run(mergeTrace(rawSlices, traceId, visibility.allowsScope));
+    if (visibleSpans.length > 0) slices.push(visibleSpans);
+    bytes += visibleSpans.length;
     readCount += batch.length;
     const isFull = bytes >= limits.lookupBytesMax || (bytes > 0 && clock.monotonicMs() >= deadlineMs);
     if (isFull && readCount < remainingGroups.length)

@@ -224,6 +224,9 @@ export class SearchService {
   /** Returns the number and size of the archive files that a search of this time range may read. */
   async estimateArchiveSearch(time: TimeRangeNs): Promise<ArchiveScanEstimate> {
     const { archive } = this.#archiveDeps;
+    // Files mix tenants, so their sizes and time ranges would reveal the activity of the others.
+    if (archive !== null && this.#views.visibility.hasSelectedTenants)
+      return { hasArchive: true, files: 0, bytes: 0, sizeHidden: true };
     return { hasArchive: archive !== null, ...estimateArchiveScan(await this.#listExpiredFiles(), time) };
   }
 
@@ -284,8 +287,9 @@ export class SearchService {
       for (const fileError of skippedFiles) skipped.set(fileError.name, fileError);
       return skippedFiles.length === 0 || canMatchPartialTrace(query.traces, slices, skippedFiles) ? slices : [];
     };
+    const { tenants } = this.#views.visibility;
     const createFinder = (kind: FileContentKind): TraceFinder =>
-      createArchiveFinder({ files, kind, reader: archive.reader, skipped }, signal);
+      createArchiveFinder({ files, kind, tenants, reader: archive.reader, skipped }, signal);
     const recordFinders = selectFiles(files, 'records').length === 0 ? [] : [createFinder('records')];
     return { remote: { finders: [createFinder('spans')], recordFinders, read } };
   }

@@ -5,14 +5,15 @@
 import { spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { globSync, mkdirSync, readFileSync, renameSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { afterAll, expect, onTestFinished, test, vi } from 'vitest';
 import { TestNode } from '../api/test-node.ts';
 import { type CliResult, runCli as runQuorate } from '../cli/run-quorate.ts';
 import { startArchivedNode } from '../support/archived-node.ts';
 import { createTestDirectory } from '../support/fixtures.ts';
 import { sendLogs } from '../support/json-logs.ts';
+import { sendSpans, toNs } from '../support/json-spans.ts';
 import { OtlpWorkload } from '../support/otlp-workload.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { installDuckDbCli } from './duckdb.ts';
@@ -23,7 +24,7 @@ const directory = createTestDirectory('archive-peers', afterAll);
 const spans = 1_500;
 
 async function startNodeWithSpans(): Promise<TestNode> {
-  const node = await TestNode.start();
+  const node = await TestNode.start({ trustsTenantHeader: true });
   onTestFinished(async () => node.stop());
   const workload = new OtlpWorkload({ seed: 3, batches: 1, spansPerBatch: spans, startMs: Date.now() - 60_000 });
   const headers = { 'content-type': 'application/x-protobuf' };
@@ -42,14 +43,17 @@ function readDocumentedSql(archive: string): string[] {
 }
 
 const duckdbScript = `
-import duckdb, glob, json, sys
+import duckdb, glob, json, os, sys
 archive, *statements = json.load(sys.stdin)
 files = f"read_parquet('{archive}/spans/**/*.parquet')"
 ask = lambda sql: duckdb.execute(sql).fetchall()
 [[trace, user, service, month]] = ask(f"SELECT TraceId, SpanAttributes['user.id'], ServiceName, strftime(Timestamp, '%Y-%m') FROM {files} WHERE SpanAttributes['user.id'] <> '' LIMIT 1")
-[path] = glob.glob(f'{archive}/spans/*/*/*.parquet')
+path = max(glob.glob(f'{archive}/spans/*/*/*.parquet'), key=os.path.getsize)
 answers = [ask(f'SELECT count(*) FROM {files}')[0][0]]
 for sql in statements:
+    if 'Tenant' in sql and 'GROUP BY' in sql:
+        answers.append(ask(sql))
+        continue
     if '/logs/' in sql:
         answers.append(len(ask(sql)))
         continue
@@ -92,32 +96,57 @@ async function runPython(packages: string, script: string, input: unknown): Prom
   return JSON.parse(output.trim().split('\n').at(-1) ?? '');
 }
 
-test('DuckDB and ClickHouse read the archive with the documented SQL', async ({ skip }) => {
-  const packages = await install(
-    {
-      name: 'duckdb-chdb',
-      command: 'pip',
-      args: ['install', '--quiet', '--no-deps', '--target', '.', 'duckdb', 'chdb-core'],
-    },
-    skip,
-  );
-  const { url } = await startNodeWithSpans();
-  const values = { 'exception.type': 'CardDeclined' };
-  await sendLogs(url, [{ trace: 'pay', span: 'charge', service: 'payment', body: 'declined', values }]);
-  const archive = join(directory, 'archive');
-  expect(await runQuorate(['archive', 'write', '--url', url, '--to', archive])).toMatchObject({ code: 0, stderr: '' });
+// Query engines take the schema from the first file in name order.
+test.for(['400d', 'zz'])(
+  'DuckDB and ClickHouse run the documented SQL on old files, and new ones in keep=%s',
+  async (keep, { skip }) => {
+    const packages = await install(
+      {
+        name: 'duckdb-chdb',
+        command: 'pip',
+        args: ['install', '--quiet', '--no-deps', '--target', '.', 'duckdb', 'chdb-core'],
+      },
+      skip,
+    );
+    const { url } = await startNodeWithSpans();
+    const values = { 'exception.type': 'CardDeclined' };
+    await sendLogs(url, [{ trace: 'pay', span: 'charge', service: 'payment', body: 'declined', values }]);
+    const archive = join(directory, `archive-${keep}`);
+    const write = async (): Promise<void> =>
+      expect(await runQuorate(['archive', 'write', '--url', url, '--to', archive])).toMatchObject({
+        code: 0,
+        stderr: '',
+      });
+    const listFiles = (): string[] => globSync(join(archive, '{spans,logs}/**/*.parquet'));
+    // These files have no Tenant and Writer columns, like those of earlier releases.
+    await write();
+    const oldFiles = listFiles();
+    const [headers, startNs] = [{ 'x-scope-orgid': 'production' }, toNs(Date.now())];
+    await sendSpans(url, [{ trace: 'refund', id: 'refund', service: 'payment', startNs, endNs: startNs }], headers);
+    await sendLogs(url, [{ trace: 'refund', span: 'refund', service: 'payment', body: 'declined', values }], headers);
+    await write();
+    for (const path of listFiles().filter((file) => !oldFiles.includes(file))) {
+      const newPath = path.replace('keep=always', `keep=${keep}`);
+      mkdirSync(dirname(newPath), { recursive: true });
+      renameSync(path, newPath);
+    }
 
-  const sql = readDocumentedSql(archive);
-  const forClickhouse = sql.filter((statement) => statement.includes('INFILE'));
-  const forDuckdb = sql.filter((statement) => !statement.includes('INFILE'));
-  expect([forClickhouse.length, forDuckdb.length]).toEqual([1, 5]);
-  const counts = (await runPython(packages, duckdbScript, [archive, ...forDuckdb])) as number[];
-  const [all, customerRows = 0, failedDays = 0, traceRows, exceptions, copied, remaining, before] = counts;
-  expect({ all, exceptions, copied, remaining }).toEqual({ all: spans, exceptions: 1, copied: 1, remaining: 0 });
-  expect(Math.min(customerRows, failedDays)).toBeGreaterThan(0);
-  expect(traceRows).toBe(before);
-  expect(await runPython(packages, clickhouseScript, forClickhouse)).toEqual([spans, 0, 1]);
-});
+    const sql = readDocumentedSql(archive);
+    const forClickhouse = sql.filter((statement) => statement.includes('INFILE'));
+    const forDuckdb = sql.filter((statement) => !statement.includes('INFILE'));
+    expect([forClickhouse.length, forDuckdb.length]).toEqual([1, 6]);
+    const counts = (await runPython(packages, duckdbScript, [archive, ...forDuckdb])) as number[];
+    const [all, customerRows = 0, failedDays = 0, traceRows, exceptions, tenants, copied, remaining, before] = counts;
+    expect({ all, exceptions, copied, remaining }).toEqual({ all: spans + 1, exceptions: 2, copied: 1, remaining: 0 });
+    expect(tenants).toEqual([
+      ['default', '', spans],
+      ['production', '', 1],
+    ]);
+    expect(Math.min(customerRows, failedDays)).toBeGreaterThan(0);
+    expect(traceRows).toBe(before);
+    expect(await runPython(packages, clickhouseScript, forClickhouse)).toEqual([spans + 1, 0, 1]);
+  },
+);
 
 test('writes the archive to an S3 server, and explains configuration errors', async ({ skip }) => {
   const { endpoint, client, environment } = await startS3(join(directory, 'minio'), skip);

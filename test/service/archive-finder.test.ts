@@ -46,7 +46,7 @@ test('returns the same traces in the same order as a full scan, across pages', a
         );
         const expected = naiveSearch(visible.flat(), { traces });
         const finder = createArchiveFinder(
-          { files: archive.archivedFiles, reader: archive, skipped: new Map() },
+          { files: archive.archivedFiles, tenants: null, reader: archive, skipped: new Map() },
           new AbortController().signal,
           1 + random.below(8),
         );

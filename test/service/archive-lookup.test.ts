@@ -10,6 +10,7 @@ import type { ArchivedFile } from '../../src/store/log/archive-record.ts';
 import { isArchiveCursor, addArchivedSpans } from '../../src/service/archive-lookup.ts';
 import { createLargeLookupSemaphore, type PageCursor, type TraceLookupPage } from '../../src/service/lookup.ts';
 import { FakeArchive } from '../archive/fake-archive.ts';
+import { addProvenance } from '../archive/process/block-fixtures.ts';
 import { encodeSpanFields, traceIdA, traceIdB } from '../otlp/bytes.ts';
 import { SimulatedMachine } from '../store/simulated-machine.ts';
 import { decodeTrace } from '../../src/otlp/read-trace.ts';
@@ -220,6 +221,18 @@ test('does not count invisible spans toward the page size, or report them as arc
   const page = await lookUp({ trace: encodeSpan('four'), services });
   expect([listSpanNames(page), page.next, page.isArchived]).toEqual([['four'], null, false]);
   expect(await lookUp({ trace: null, services })).toMatchObject({ trace: null, next: null, isArchived: false });
+});
+
+test.each([
+  ['a node without tenants', { services: null }],
+  ['a client of another tenant', { services: null, tenants: new Set(['default', 'test']) }],
+])("a tenant's archived spans leave no sign in a lookup by %s", async (_, access) => {
+  const spans = ['one', 'two', 'three'].map((name) => encodeSpan(name, 'cart', 5_000_000));
+  archive = createArchive(...spans.map((span) => addProvenance(span, { tenant: 'prod', writer: null })));
+  const visibility = Visibility.forClient(access);
+  const page = await lookUp({ trace: encodeSpan('four'), visibility });
+  expect([listSpanNames(page), page.next, page.isArchived]).toEqual([['four'], null, false]);
+  expect(await lookUp({ trace: null, visibility })).toMatchObject({ trace: null, next: null, isArchived: false });
 });
 
 test('skips and reports a corrupt file, and fails if the trace could only be in that file', async () => {

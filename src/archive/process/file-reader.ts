@@ -20,6 +20,7 @@ import { getContentKind } from '../file-name.ts';
 import { FilterReader } from '../filter-file.ts';
 import { readMerkleLeaves } from './merkle-leaves.ts';
 import { runDuckDbQuery, findDuckDb } from './duckdb.ts';
+import { defaultProvenanceSql, findProvenanceMismatch, hasProvenanceColumns } from './parquet/provenance-columns.ts';
 import { buildTraceFilter, type FileBytes, readTraceFromFile } from './parquet/read-trace.ts';
 import { copySparsely } from './parquet/sparse-copy.ts';
 import {
@@ -40,7 +41,10 @@ export interface FileReaderOptions {
   readonly scratchDirectory: string;
 }
 
-export class FileReader implements Pick<ArchiveReader, 'readTrace' | 'readLeaves' | 'findCandidates' | 'inspect'> {
+export class FileReader implements Pick<
+  ArchiveReader,
+  'readTrace' | 'readLeaves' | 'findCandidates' | 'verify' | 'inspect'
+> {
   readonly #options: FileReaderOptions;
   readonly #cache = new BoundedCache<string, Promise<Uint8Array>>(maxCacheBytes);
   #readQueue: Promise<unknown> = Promise.resolve();
@@ -80,6 +84,21 @@ export class FileReader implements Pick<ArchiveReader, 'readTrace' | 'readLeaves
     return readMerkleLeaves(this.#options.verifyingReader, file);
   }
 
+  /** Checks the hashes of a file and its filter, and then that the file's columns are consistent. */
+  async verify(file: ArchivedFile): Promise<readonly FileFault[]> {
+    const { verifyingReader } = this.#options;
+    const object = toParquetObject(file);
+    const faults = await verifyingReader.verify(file);
+    if (faults.some(({ name }) => name === object.key)) return faults;
+    try {
+      const mismatch = await findProvenanceMismatch(this.#openBytes(file, false));
+      return mismatch === null ? faults : [verifyingReader.reportInconsistency(object, mismatch), ...faults];
+    } catch (error) {
+      if (!(error instanceof ArchiveFileError)) throw error;
+      return [...listSkippedFiles(error), ...faults];
+    }
+  }
+
   /**
    * Describes the file as it is stored now. This is the only operation that reads unverified bytes, and it reveals
    * nothing about their spans except the count.
@@ -105,24 +124,22 @@ export class FileReader implements Pick<ArchiveReader, 'readTrace' | 'readLeaves
     await mkdir(scratchDirectory, { recursive: true });
     const directory = await mkdtemp(join(scratchDirectory, 'search-'));
     try {
-      const paths: string[] = [];
+      const copies: LocalCopy[] = [];
       const skippedFiles: FileFault[] = [];
       const isColumnNeeded = (column: string): boolean => isColumnUsed(column, where);
       for (const file of files) {
         signal.throwIfAborted();
         const path = join(directory, `${file.name.replaceAll('/', ' ')}.parquet`);
         try {
-          await copySparsely(this.#openBytes(file, false), path, { isColumnNeeded, signal });
-          paths.push(path);
+          const metadata = await copySparsely(this.#openBytes(file, false), path, { isColumnNeeded, signal });
+          copies.push({ path, hasProvenance: hasProvenanceColumns(metadata) });
         } catch (error) {
           if (!(error instanceof ArchiveFileError)) throw error;
           skippedFiles.push(...listSkippedFiles(error));
         }
       }
-      if (paths.length === 0) return { traces: [], skipped: skippedFiles };
-      const pathList = paths.map((path) => `'${path.replaceAll("'", "''")}'`).join(', ');
-      const sql = `SELECT TraceId, max(epoch_us(Timestamp)) AS newest
-        FROM read_parquet([${pathList}], hive_partitioning = false) WHERE ${where}
+      if (copies.length === 0) return { traces: [], skipped: skippedFiles };
+      const sql = `SELECT TraceId, max(epoch_us(Timestamp)) AS newest FROM (${buildScanSql(copies, where)})
         GROUP BY TraceId ORDER BY newest DESC, TraceId LIMIT ${limit}`;
       const rows = await runDuckDbQuery({ executablePath, sql, directory, signal });
       const traces = rows.map(([traceId = '', startUs = '0']) => ({
@@ -159,6 +176,23 @@ export class FileReader implements Pick<ArchiveReader, 'readTrace' | 'readLeaves
     return bytes;
   }
 }
+
+interface LocalCopy {
+  readonly path: string;
+  readonly hasProvenance: boolean;
+}
+
+/** Selects the matching rows. All files of one `read_parquet` call must have the columns that the predicate uses. */
+const buildScanSql = (copies: readonly LocalCopy[], where: string): string =>
+  Array.from(
+    Map.groupBy(copies, ({ hasProvenance }) => hasProvenance),
+    ([hasProvenance, group]) => {
+      const pathList = group.map(({ path }) => `'${path.replaceAll("'", "''")}'`).join(', ');
+      const files = `read_parquet([${pathList}], hive_partitioning = false)`;
+      const source = hasProvenance ? files : `(SELECT *, ${defaultProvenanceSql} FROM ${files})`;
+      return `SELECT TraceId, Timestamp FROM ${source} WHERE ${where}`;
+    },
+  ).join(' UNION ALL ');
 
 /**
  * A string literal in the predicate can also match a column name, which only causes an unneeded column to be copied.

@@ -54,7 +54,9 @@ export async function writeRangeFiles(
   const files: ArchivedFile[] = [];
   for (const retentionDays of range.keep.length > 0 ? retention.distinctRetentionDays : [Infinity]) {
     const includesTrace =
-      range.keep.length > 0 ? (trace: Fingerprint) => retention.getRetentionDays(trace) === retentionDays : null;
+      range.keep.length > 0
+        ? (trace: Fingerprint, tenant: string) => retention.getRetentionDays(trace, tenant) === retentionDays
+        : null;
     files.push(
       ...(await writePeriodFiles(store, { codec, includesTrace, keep: formatRetention(retentionDays) }, range)),
     );
@@ -66,7 +68,7 @@ interface FileSpec {
   readonly codec: Codec;
   readonly keep: string;
   /** Null selects all traces. */
-  readonly includesTrace: ((trace: Fingerprint) => boolean) | null;
+  readonly includesTrace: ((trace: Fingerprint, tenant: string) => boolean) | null;
 }
 
 /** Writes the files of one retention period. */

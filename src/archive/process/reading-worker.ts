@@ -39,7 +39,7 @@ function handleRequest(request: ReaderRequest, { signal }: RequestContext): Prom
     case 'leaves':
       return reader.readLeaves(request.file);
     case 'verify':
-      return verifyingReader.verify(request.file);
+      return reader.verify(request.file);
     case 'inspect':
       return reader.inspect(request.file);
     case 'trace':

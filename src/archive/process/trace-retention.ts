@@ -1,66 +1,90 @@
 /**
  * Computes the retention period of each trace in a set of blocks (--archive-keep). All spans and log records of a trace
- * are kept together, for the longest period among the rules of the services that sent them.
+ * are kept together, for the longest period among the rules of the services that sent them. Traces of different
+ * tenants are independent, even if they have the same ID.
  */
+import { readTenant } from '../../otlp/provenance.ts';
 import { readServiceName } from '../../otlp/span-fields.ts';
 import type { Codec } from '../../platform/codec.ts';
 import { BlockReader } from '../../store/blocks/block-reader.ts';
 import { type Fingerprint, FingerprintTable } from '../../store/blocks/fingerprint.ts';
-import { getScope } from '../../store/blocks/scope-table.ts';
+import { type BlockScope, getScope } from '../../store/blocks/scope-table.ts';
 import { SpanCursor } from '../../store/blocks/span-cursor.ts';
 import type { KeepRule } from '../../store/log/archive-record.ts';
 
 /** A trace that matches no rule is kept forever. */
 const unlimitedDays = Infinity;
 
+interface TenantTraces {
+  readonly traces: FingerprintTable;
+  /** Retention in days, indexed by the trace's number in `traces`. */
+  readonly daysByTrace: number[];
+}
+
 export class TraceRetention {
-  readonly #traces = new FingerprintTable();
-  /** Retention in days, indexed by the trace's number in `#traces`. */
-  readonly #daysByTrace: number[] = [];
-  readonly #daysByService: ReadonlyMap<string, number>;
-  readonly #defaultDays: number;
+  readonly #tracesByTenant = new Map<string, TenantTraces>();
+  /** Retention in days, by tenant and then by service. Rules for all tenants have the key `undefined`. */
+  readonly #rules = new Map<string | undefined, Map<string, number>>();
 
   constructor(rules: readonly KeepRule[]) {
-    this.#daysByService = new Map(rules.map(({ service, days: ruleDays }) => [service, ruleDays]));
-    this.#defaultDays = this.#daysByService.get('*') ?? unlimitedDays;
+    for (const { tenant, service, days } of rules)
+      this.#rules.set(tenant, (this.#rules.get(tenant) ?? new Map<string, number>()).set(service, days));
   }
 
   /** The distinct retention periods, shortest first. */
   get distinctRetentionDays(): readonly number[] {
-    return [...new Set(this.#daysByTrace)].toSorted((a, b) => a - b);
+    const periods = this.#tracesByTenant.values().flatMap(({ daysByTrace }) => daysByTrace);
+    return [...new Set(periods)].toSorted((a, b) => a - b);
   }
 
-  getRetentionDays(trace: Fingerprint): number {
-    return this.#daysByTrace[this.#traces.find(trace)] ?? unlimitedDays;
+  getRetentionDays(trace: Fingerprint, tenant: string): number {
+    const tenantTraces = this.#tracesByTenant.get(tenant);
+    return tenantTraces?.daysByTrace[tenantTraces.traces.find(trace)] ?? unlimitedDays;
   }
 
   /** Throws `CorruptionError` for a corrupt block. */
   addBlock(payload: Uint8Array, codec: Codec): void {
-    this.#applyRules(payload, codec, (fingerprint) => this.#traces.add(fingerprint));
+    this.#applyRules(payload, codec, (traces, fingerprint) => traces.add(fingerprint));
   }
 
   /** Adds a block from just outside the range. It affects only traces that were already added. */
   addAdjacentBlock(payload: Uint8Array, codec: Codec): void {
-    this.#applyRules(payload, codec, (fingerprint) => this.#traces.find(fingerprint));
+    this.#applyRules(payload, codec, (traces, fingerprint) => traces.find(fingerprint));
   }
 
-  #applyRules(payload: Uint8Array, codec: Codec, getTraceNumber: (fingerprint: Fingerprint) => number): void {
-    const daysByScope: number[] = [];
+  #applyRules(
+    payload: Uint8Array,
+    codec: Codec,
+    getTraceNumber: (traces: FingerprintTable, fingerprint: Fingerprint) => number,
+  ): void {
+    const resolvedScopes: (TenantTraces & { readonly days: number })[] = [];
     for (const { fingerprint, raw, start, end, scopes } of new BlockReader(payload, codec).slices()) {
-      const traceNumber = getTraceNumber(fingerprint);
-      if (traceNumber < 0) continue;
       const cursor = new SpanCursor(raw, start, end);
       while (cursor.next()) {
-        const serviceDays = (daysByScope[cursor.scope] ??= this.#getServiceDays(
-          Buffer.from(readServiceName(getScope(scopes, cursor.scope).resourceBytes)).toString(),
+        const { traces, daysByTrace, days } = (resolvedScopes[cursor.scope] ??= this.#resolveScope(
+          getScope(scopes, cursor.scope),
         ));
-        this.#daysByTrace[traceNumber] = Math.max(this.#daysByTrace[traceNumber] ?? 0, serviceDays);
+        const traceNumber = getTraceNumber(traces, fingerprint);
+        if (traceNumber >= 0) daysByTrace[traceNumber] = Math.max(daysByTrace[traceNumber] ?? 0, days);
       }
     }
   }
 
-  #getServiceDays(name: string): number {
-    return this.#daysByService.get(name) ?? this.#defaultDays;
+  /** Returns the traces of the scope's tenant, and the period of the rule that applies to the scope. */
+  #resolveScope(scope: BlockScope): TenantTraces & { readonly days: number } {
+    const tenant = readTenant(scope);
+    const tenantTraces = this.#tracesByTenant.get(tenant) ?? { traces: new FingerprintTable(), daysByTrace: [] };
+    this.#tracesByTenant.set(tenant, tenantTraces);
+    const service = Buffer.from(readServiceName(scope.resourceBytes)).toString();
+    return {
+      ...tenantTraces,
+      days: this.#findDays(tenant, service) ?? this.#findDays(undefined, service) ?? unlimitedDays,
+    };
+  }
+
+  #findDays(tenant: string | undefined, service: string): number | undefined {
+    const daysByService = this.#rules.get(tenant);
+    return daysByService?.get(service) ?? daysByService?.get('*');
   }
 }
 

@@ -90,7 +90,7 @@ export class TracePager {
     if (this.#parameters['archive'] === 'true') return false;
     // Older nodes lack this route.
     const estimate = await fetchArchiveScanEstimate(this.#url, this.#parameters).catch(() => null);
-    return estimate !== null && estimate.hasArchive && estimate.files > 0;
+    return estimate !== null && estimate.hasArchive && (estimate.files > 0 || estimate.sizeHidden === true);
   }
 }
 

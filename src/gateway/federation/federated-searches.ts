@@ -140,6 +140,7 @@ export class FederatedSearchService implements NodeSearches {
       hasArchive: estimates.some(({ hasArchive }) => hasArchive),
       files: estimates.reduce((sum, { files }) => sum + files, 0),
       bytes: estimates.reduce((sum, { bytes }) => sum + bytes, 0),
+      ...(estimates.some(({ sizeHidden }) => sizeHidden === true) && { sizeHidden: true }),
     };
   }
 

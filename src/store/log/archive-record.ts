@@ -89,6 +89,8 @@ export interface KeepRule {
   /** `*` matches all services. */
   readonly service: string;
   readonly days: number;
+  /** Absent if the rule applies to all tenants. Format level 9: an older node would apply the rule to all of them. */
+  readonly tenant?: string;
 }
 
 /**
@@ -109,9 +111,11 @@ export interface ArchiveSettings {
   readonly hasTenants?: boolean;
 }
 
+export const hasTenantRules = ({ keep }: ArchiveSettings): boolean => keep.some(({ tenant }) => tenant !== undefined);
+
 const settings = shape({
   everyMs: wholeNumber,
-  keep: list(shape({ service: string, days: wholeNumber } satisfies ReadersOf<KeepRule>)),
+  keep: list(shape({ service: string, days: wholeNumber, tenant: optional(string) } satisfies ReadersOf<KeepRule>)),
   proofs: optional(boolean),
   hasTenants: optional(boolean),
 } satisfies ReadersOf<ArchiveSettings>);

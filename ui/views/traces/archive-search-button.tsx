@@ -11,11 +11,12 @@ export function ArchiveSearchButton({ criteria }: { readonly criteria: SearchCri
   const { value: estimate } = useRequest(JSON.stringify([q, from, to]), (signal) =>
     getJson<ArchiveScanEstimate>('/api/v1/traces/archived', { q, from, to }, signal),
   );
+  const button = <button onClick={() => replaceParameters({ archive: 'true' })}>Search the archive</button>;
+  if (estimate?.sizeHidden === true) return button;
   if (estimate === null || estimate.files === 0) return null;
   return (
     <>
-      <button onClick={() => replaceParameters({ archive: 'true' })}>Search the archive</button> This reads at most{' '}
-      {formatBytes(estimate.bytes)} in {pluralize(estimate.files, 'file')}.
+      {button} This reads at most {formatBytes(estimate.bytes)} in {pluralize(estimate.files, 'file')}.
     </>
   );
 }

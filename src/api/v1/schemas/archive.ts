@@ -21,6 +21,7 @@ const settings = object({
       object({
         service: [string, 'A service, or `*` for all.'],
         days: [number, 'How long its traces are kept, in days.'],
+        tenant: [string.optional(), 'The tenant to which the rule applies. Absent if it applies to all tenants.'],
       }),
     ),
     'The rules of `--archive-keep`. If empty, all traces are kept forever.',

@@ -91,6 +91,10 @@ export const archiveEstimate = schemaFor<ArchiveScanEstimate>()(
     hasArchive: [boolean, 'Whether the cluster has an archive.'],
     files: [integer, 'The number of files that the search may read.'],
     bytes: [integer, 'An upper bound on the bytes that the search reads.'],
+    sizeHidden: [
+      boolean.optional(),
+      'True if the cluster has tenants. `files` and `bytes` are then 0, because they would cover all tenants.',
+    ],
   }),
 );
 

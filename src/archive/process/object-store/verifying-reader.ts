@@ -75,6 +75,8 @@ export class VerifyingReader {
   /** Downloads in progress, by key. Concurrent reads share one download. */
   readonly #pendingVerifications = new Map<string, Promise<Buffer>>();
   readonly #recentFaults = new Map<string, { readonly error: ArchiveFileError; readonly expiresAtMs: number }>();
+  /** Faults in files that have the recorded hash, by key. A matching hash must not clear them. */
+  readonly #inconsistencies = new Map<string, FileFault>();
 
   constructor(store: ObjectStore, options: VerifyingReaderOptions = {}) {
     this.store = store;
@@ -94,6 +96,14 @@ export class VerifyingReader {
         faults.push(...listSkippedFiles(error));
       });
     return faults;
+  }
+
+  /** Reports a file that has the recorded hash, but contradicts itself. It remains readable. */
+  reportInconsistency({ key }: RecordedObject, reason: string): FileFault {
+    const fault: FileFault = { name: key, problem: 'corrupt', reason };
+    this.#inconsistencies.set(key, fault);
+    this.#options.listener?.({ kind: 'checked', name: key, fault });
+    return fault;
   }
 
   /** Verifies the file unless its block digests are cached. */
@@ -148,7 +158,7 @@ export class VerifyingReader {
     const error = compareChecksums(object, actualChecksum);
     if (error !== null) await this.#reportAndThrow(object, error);
     this.#recentFaults.delete(key);
-    this.#options.listener?.({ kind: 'checked', name: key, fault: null });
+    this.#options.listener?.({ kind: 'checked', name: key, fault: this.#inconsistencies.get(key) ?? null });
   }
 
   /** Passes an object to `consume` without verifying it, and returns its actual checksum, or null if it does not exist. */

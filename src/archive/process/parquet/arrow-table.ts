@@ -9,7 +9,7 @@
  * Log records follow the exporter's `otel_logs` table, also with timestamps in microseconds, followed by the exact
  * bytes of each stored record.
  *
- * Columns are only ever added.
+ * Both schemas can end with `Tenant` and `Writer` (provenance-columns.ts). Columns are only ever added.
  */
 import {
   Binary,
@@ -154,8 +154,10 @@ const toRecordArrowColumns = ({ spans, records, scopes, exact }: RecordFileColum
 ];
 
 /** Encodes the columns as an Arrow IPC stream, which is the input format of `parquet-wasm`. */
-export function encodeArrowStream(fileColumns: FileColumns | RecordFileColumns): Uint8Array {
+export function encodeArrowStream(fileColumns: FileColumns | RecordFileColumns, hasProvenance: boolean): Uint8Array {
   const columns = 'records' in fileColumns ? toRecordArrowColumns(fileColumns) : toArrowColumns(fileColumns);
+  const { tenant, writer } = fileColumns.scopes;
+  if (hasProvenance) columns.push(['Tenant', toUtf8Data(tenant)], ['Writer', toUtf8Data(writer)]);
   const type = createStructType(columns);
   const data = makeData({
     type,

@@ -1,14 +1,16 @@
 /** Writes one archive file. The output is deterministic: the same spans in the same order produce the same bytes. */
 import { createHash } from 'node:crypto';
-import { type FileHandle, open, rm } from 'node:fs/promises';
+import { openAsBlob } from 'node:fs';
+import { type FileHandle, open, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { MiB } from '../../../common/units.ts';
-import { toDiskError } from '../../../platform/real/system-error.ts';
+import { toDiskError, withDiskErrors } from '../../../platform/real/system-error.ts';
 import { encodeArrowStream } from './arrow-table.ts';
 import type { FileContentKind } from '../../file-name.ts';
 import { FilterBuilder } from '../../filter-file.ts';
 import { LeafBuilder } from '../../proofs/trace-leaves.ts';
 import { encodeParquet } from './parquet.ts';
+import { needsProvenanceColumns } from './provenance-columns.ts';
 import {
   splitIntoBatches,
   type SpanBatch,
@@ -23,6 +25,7 @@ import { RowGroupJoiner } from './row-group-joiner.ts';
 import { SpanColumns } from './span-columns.ts';
 import { SpanRebuilder } from './span-form.ts';
 import { SpanColumnDecoder } from './span-column-decoder.ts';
+import { readStoredSpans } from './stored-spans.ts';
 import { ArrowStringColumn } from './string-column.ts';
 
 /**
@@ -52,13 +55,50 @@ export interface WriteOptions extends RowGroupOptions {
   readonly kind: FileContentKind;
 }
 
-/** Writes the spans to `path`, which must not exist. If there are no spans, returns null and leaves no file. */
+/**
+ * Writes the spans to `path`, which must not exist. If there are no spans, returns null and leaves no file.
+ *
+ * The schema depends on all rows (provenance-columns.ts), but `spans` can be read only once. If the first row with a
+ * tenant or writer follows row groups that were written without those columns, they are read back and written again.
+ */
 export async function writeParquetFile(
   path: string,
   spans: AsyncIterable<SpanBatch>,
   { proofs = false, kind = 'spans', ...options }: Partial<WriteOptions> = {},
 ): Promise<WrittenFile | null> {
-  const tableBuilder = new TableBuilder(kind, proofs ? new LeafBuilder() : null);
+  const groupLimits = { ...defaultGroupLimits, ...options };
+  const groups = buildRowGroups(spans, groupLimits);
+  const partialPath = `${path}.partial`;
+  let next = await groups.next();
+  async function* takeGroupsWhile(predicate: (group: RowGroup) => boolean): AsyncGenerator<RowGroup, void, undefined> {
+    for (; next.done !== true && predicate(next.value); next = await groups.next()) yield next.value;
+  }
+  const write = (source: AsyncIterable<RowGroup>, hasProvenance: boolean): Promise<WrittenFile | null> =>
+    writeRowGroups(path, source, new TableBuilder(kind, hasProvenance, proofs ? new LeafBuilder() : null));
+  try {
+    const written = await write(
+      takeGroupsWhile((group) => !needsProvenanceColumns(group)),
+      false,
+    );
+    if (next.done === true) return written;
+    if (written !== null) await withDiskErrors(path, () => rename(path, partialPath));
+    async function* readAllGroups(): AsyncGenerator<RowGroup, void, undefined> {
+      if (written !== null)
+        yield* buildRowGroups(readStoredSpans(await openAsBlob(partialPath), { has: () => false }, kind), groupLimits);
+      yield* takeGroupsWhile(() => true);
+    }
+    return await write(readAllGroups(), true);
+  } finally {
+    await groups.return();
+    await rm(partialPath, { force: true });
+  }
+}
+
+async function writeRowGroups(
+  path: string,
+  groups: AsyncIterable<RowGroup>,
+  tableBuilder: TableBuilder,
+): Promise<WrittenFile | null> {
   const [sha256, md5] = [createHash('sha256'), createHash('md5')];
   let sizeBytes = 0;
   let file: FileHandle | null = null;
@@ -70,8 +110,7 @@ export async function writeParquetFile(
       sizeBytes += chunk.length;
     };
     const joiner = new RowGroupJoiner();
-    for await (const group of buildRowGroups(spans, { ...defaultGroupLimits, ...options }))
-      await append(joiner.add(await encodeParquet(tableBuilder.buildTables(group))));
+    for await (const group of groups) await append(joiner.add(await encodeParquet(tableBuilder.buildTables(group))));
     await append(joiner.finish());
     await file.sync();
   } catch (error) {
@@ -104,6 +143,7 @@ class TableBuilder {
   readonly filterBuilder = new FilterBuilder();
   readonly leafBuilder: LeafBuilder | null;
   readonly #kind: FileContentKind;
+  readonly #hasProvenance: boolean;
   readonly #spans = new SpanColumns();
   readonly #scopes = new ScopeColumns();
   readonly #formColumn = new ArrowStringColumn();
@@ -111,8 +151,9 @@ class TableBuilder {
   readonly #decoder = new SpanColumnDecoder(this.#spans);
   readonly #rebuilder = new SpanRebuilder();
 
-  constructor(kind: FileContentKind, leafBuilder: LeafBuilder | null) {
+  constructor(kind: FileContentKind, hasProvenance: boolean, leafBuilder: LeafBuilder | null) {
     this.#kind = kind;
+    this.#hasProvenance = hasProvenance;
     this.leafBuilder = leafBuilder;
   }
 
@@ -146,7 +187,10 @@ class TableBuilder {
     }
     this.#scopes.resource.makeKeysUnique();
     const columns = { spans, scopes: this.#scopes, exact: this.#rawBytesColumn };
-    return encodeArrowStream(records === null ? { ...columns, form: this.#formColumn } : { ...columns, records });
+    return encodeArrowStream(
+      records === null ? { ...columns, form: this.#formColumn } : { ...columns, records },
+      this.#hasProvenance,
+    );
   }
 
   /**

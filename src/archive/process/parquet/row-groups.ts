@@ -5,10 +5,11 @@
  */
 import { MiB } from '../../../common/units.ts';
 import { isRecordScope } from '../../../otlp/logs/stored-record.ts';
+import { readTenant } from '../../../otlp/provenance.ts';
 import { SpanFields } from '../../../otlp/span-fields.ts';
 import type { Codec } from '../../../platform/codec.ts';
 import { readRecordCount } from '../../../store/blocks/block-format.ts';
-import { BlockReader, type SliceRange } from '../../../store/blocks/block-reader.ts';
+import { BlockReader } from '../../../store/blocks/block-reader.ts';
 import type { Fingerprint } from '../../../store/blocks/fingerprint.ts';
 import { noId, type BlockScope, getScope, ScopeTable } from '../../../store/blocks/scope-table.ts';
 import { SpanCursor } from '../../../store/blocks/span-cursor.ts';
@@ -164,7 +165,7 @@ export async function* buildRowGroups(
 export interface BlockSpanOptions {
   readonly codec: Codec;
   /** Selects the traces to read. Null selects all. */
-  readonly includesTrace: ((trace: Fingerprint) => boolean) | null;
+  readonly includesTrace: ((trace: Fingerprint, tenant: string) => boolean) | null;
   /** Whether to read the spans or the log records. Defaults to `spans`. */
   readonly kind?: FileContentKind;
 }
@@ -185,23 +186,22 @@ function* selectRows(rows: SpanBatch, kind: FileContentKind): Generator<RawSpan,
       yield { raw: new Uint8Array(raw.subarray(start, end)), start: 0, end: end - start, scope, scopes };
 }
 
-type SliceBytes = Pick<SliceRange, 'raw' | 'start' | 'end'>;
-
-/** Copies a slice, so that it does not keep the neighboring traces in memory. */
-const copySlice = ({ raw, start, end }: SliceBytes): SliceBytes => ({
-  raw: raw.slice(start, end),
-  start: 0,
-  end: end - start,
-});
-
 function* readBlockSpans(
   payload: Uint8Array,
   { codec, includesTrace }: BlockSpanOptions,
 ): Generator<RawSpan, void, undefined> {
-  for (const { fingerprint, scopes, ...slice } of new BlockReader(payload, codec).slices()) {
-    if (includesTrace?.(fingerprint) === false) continue;
-    const { raw, start, end } = includesTrace === null ? slice : copySlice(slice);
+  const tenantByScope: string[] = [];
+  for (const { fingerprint, scopes, raw, start, end } of new BlockReader(payload, codec).slices()) {
+    /** Selected spans refer to a copy of their slice, so that they do not keep the neighboring traces in memory. */
+    let copy: Uint8Array | undefined;
     const cursor = new SpanCursor(raw, start, end);
-    while (cursor.next()) yield { raw, start: cursor.start, end: cursor.end, scope: cursor.scope, scopes };
+    while (cursor.next()) {
+      const { scope } = cursor;
+      if (includesTrace === null) yield { raw, start: cursor.start, end: cursor.end, scope, scopes };
+      else if (includesTrace(fingerprint, (tenantByScope[scope] ??= readTenant(getScope(scopes, scope))))) {
+        copy ??= raw.slice(start, end);
+        yield { raw: copy, start: cursor.start - start, end: cursor.end - start, scope, scopes };
+      }
+    }
   }
 }

@@ -1,6 +1,7 @@
 /** The resource and scope columns. Each span row repeats the values of its scope and resource. */
 import { decodeResourceAndScope } from '../../../otlp/read-trace.ts';
 import { formatAttributeValue } from '../../../otlp/format-value.ts';
+import { readTenant, readWriter } from '../../../otlp/provenance.ts';
 import type { BlockScope } from '../../../store/blocks/scope-table.ts';
 import { AttributeColumn, ArrowStringColumn } from './string-column.ts';
 
@@ -13,7 +14,10 @@ export interface ScopeValues {
   readonly name: Buffer;
   readonly version: Buffer;
   readonly attributes: readonly Attribute[];
-  /** The raw bytes of all ResourceSpans and ScopeSpans fields other than the spans, exactly as they were sent. */
+  readonly tenant: Buffer;
+  /** Empty if no writer was recorded. */
+  readonly writer: Buffer;
+  /** The raw bytes of all ResourceSpans and ScopeSpans fields other than the spans, exactly as they were stored. */
   readonly resourceBytes: Uint8Array;
   readonly scopeBytes: Uint8Array;
 }
@@ -28,6 +32,8 @@ export function toScopeValues(encodedScope: BlockScope): ScopeValues {
     name: Buffer.from(scope.name),
     version: Buffer.from(scope.version),
     attributes: encodeAttributes(scope.attributes),
+    tenant: Buffer.from(readTenant(encodedScope)),
+    writer: Buffer.from(readWriter(encodedScope) ?? ''),
     ...encodedScope,
   };
 }
@@ -39,9 +45,11 @@ export class ScopeColumns {
   readonly version = new ArrowStringColumn();
   readonly resourceBytes = new ArrowStringColumn();
   readonly scopeBytes = new ArrowStringColumn();
+  readonly tenant = new ArrowStringColumn();
+  readonly writer = new ArrowStringColumn();
 
   add(scope: ScopeValues): void {
-    for (const name of ['service', 'name', 'version', 'resourceBytes', 'scopeBytes'] as const)
+    for (const name of ['service', 'name', 'version', 'resourceBytes', 'scopeBytes', 'tenant', 'writer'] as const)
       this[name].addBytes(scope[name], 0, scope[name].length);
     for (const [key, value] of scope.resource) {
       this.resource.keys.addBytes(key, 0, key.length);

@@ -3,7 +3,7 @@
  * DuckDB then needs neither the whole file nor an extension for reading buckets.
  */
 import { open } from 'node:fs/promises';
-import { parquetMetadataAsync } from 'hyparquet';
+import { type FileMetaData, parquetMetadataAsync } from 'hyparquet';
 import { MiB } from '../../../common/units.ts';
 import { withDiskErrors } from '../../../platform/real/system-error.ts';
 import { digestBlockSizeBytes } from '../object-store/block-digests.ts';
@@ -22,13 +22,14 @@ export interface SparseCopyOptions {
   readonly signal: AbortSignal;
 }
 
+/** Returns the file's metadata. */
 export async function copySparsely(
   source: FileBytes,
   path: string,
   { isColumnNeeded, signal }: SparseCopyOptions,
-): Promise<void> {
-  const { row_groups: groups } = await parquetMetadataAsync(source);
-  const chunks = groups.flatMap(({ columns }) =>
+): Promise<FileMetaData> {
+  const metadata = await parquetMetadataAsync(source);
+  const chunks = metadata.row_groups.flatMap(({ columns }) =>
     columns.flatMap(({ meta_data: chunk }) => {
       if (chunk === undefined) return [];
       const start = Number(chunk.dictionary_page_offset ?? chunk.data_page_offset);
@@ -55,6 +56,7 @@ export async function copySparsely(
   } finally {
     await file.close();
   }
+  return metadata;
 }
 
 function coalesceRanges(ranges: readonly ByteRange[]): ByteRange[] {

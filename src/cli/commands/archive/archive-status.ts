@@ -68,7 +68,9 @@ export function describeArchiveSettingsMismatch(reports: ReadonlyMap<string, Clu
 function formatArchiveSettings(archive: ArchiveStatus | null): string {
   if (archive?.place == null || archive.settings === null) return 'not set';
   const { everyMs, keep } = archive.settings;
-  const rules = keep.map(({ service, days }) => `${service}=${days}d`).join(',');
+  const rules = keep
+    .map(({ service, days, tenant }) => `${service}=${days}d${tenant === undefined ? '' : `@${tenant}`}`)
+    .join(',');
   return `${archive.place} every ${formatDurationFlag(everyMs)}${rules === '' ? '' : ` keeps ${rules}`}`;
 }
 

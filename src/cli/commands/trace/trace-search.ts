@@ -85,8 +85,9 @@ type SearchSettings = ResolvedSettings<typeof searchSettings>;
 
 /** Reports how much will be read, so that the user can still cancel. */
 async function printArchiveScanEstimate(url: string, parameters: SearchParameters): Promise<void> {
-  const { hasArchive, files: fileCount, bytes } = await fetchArchiveScanEstimate(url, parameters);
+  const { hasArchive, files: fileCount, bytes, sizeHidden } = await fetchArchiveScanEstimate(url, parameters);
   if (!hasArchive) throw new CommandError('this cluster has no archive: omit --archive');
+  if (sizeHidden === true) return void process.stderr.write('Searching the archive.\n');
   process.stderr.write(
     fileCount === 0
       ? 'No archive files need to be searched.\n'

@@ -199,6 +199,11 @@ There is no term "eror". Did you mean error?
   it.each(
     sampleCases(4, [
       ['Older traces are in the archive: add --archive to include them.', { hasArchive: true, files: 2 }, []],
+      [
+        'Older traces are in the archive: add --archive to include them.',
+        { hasArchive: true, files: 0, sizeHidden: true },
+        [],
+      ],
       ['Older traces have expired.', { hasArchive: true, files: 2 }, ['--archive']],
       ['Older traces have expired.', { hasArchive: false, files: 0 }, []],
       ['Older traces have expired.', null, []],

@@ -1,0 +1,89 @@
+/**
+ * The `Tenant` and `Writer` columns, which repeat the provenance in `ResourcePart` for query engines. Nodes use them only
+ * to select the candidates of a search; `ResourcePart` alone determines who may read a row.
+ *
+ * A file has both columns if any of its rows has a writer, or a tenant other than the default one. Otherwise it has
+ * neither. No such row exists below format level 9, so old and new nodes write the same bytes for the same range during
+ * a rolling upgrade (rule J1 in docs/protocol.md).
+ */
+import { zstdDecompressSync } from 'node:zlib';
+import { type FileMetaData, parquetMetadataAsync, parquetReadObjects } from 'hyparquet';
+import { defaultTenant } from '../../../common/tenants.ts';
+import { MiB } from '../../../common/units.ts';
+import { readProvenance, withoutProvenance } from '../../../otlp/provenance.ts';
+import type { FileBytes } from './read-trace.ts';
+import type { RowGroup } from './row-groups.ts';
+
+const columnNames = ['Tenant', 'Writer'];
+/** Bounds the memory of a verification, because every row can repeat a large resource. */
+const maxBatchBytes = 16 * MiB;
+
+/** A SQL select list that supplies the columns for a file without them. */
+export const defaultProvenanceSql = `'${defaultTenant}' AS Tenant, '' AS Writer`;
+
+export const needsProvenanceColumns = ({ scopes }: RowGroup): boolean =>
+  scopes.some(({ resourceBytes }) => withoutProvenance(resourceBytes) !== resourceBytes);
+
+export const hasProvenanceColumns = ({ schema }: FileMetaData): boolean =>
+  columnNames.every((column) => schema.some(({ name }) => name === column));
+
+interface ProvenanceRow {
+  readonly ResourcePart: Uint8Array;
+  readonly Tenant?: string;
+  readonly Writer?: string;
+}
+
+/**
+ * Describes the first row whose columns disagree with its `ResourcePart`, or returns null if there is none. The
+ * description contains no names, because clients of other tenants can see it. Rejects only if a read of `file` does.
+ */
+export async function findProvenanceMismatch(file: FileBytes): Promise<string | null> {
+  const readErrors: unknown[] = [];
+  const slice: FileBytes['slice'] = (start, end) =>
+    file.slice(start, end).catch((error: unknown) => {
+      readErrors.push(error);
+      throw error;
+    });
+  return checkRows({ byteLength: file.byteLength, slice }).catch(() => {
+    if (readErrors.length > 0) throw readErrors[0];
+    return 'its Tenant, Writer or ResourcePart column cannot be decoded';
+  });
+}
+
+async function checkRows(file: FileBytes): Promise<string | null> {
+  const metadata = await parquetMetadataAsync(file);
+  const options = {
+    file,
+    metadata,
+    columns: ['ResourcePart', ...columnNames.filter((column) => metadata.schema.some(({ name }) => name === column))],
+    compressors: { ZSTD: (input: Uint8Array): Uint8Array => zstdDecompressSync(input) },
+    utf8: false,
+    useOffsetIndex: true,
+  };
+  for (const range of splitRows(metadata)) {
+    const rows = (await parquetReadObjects({ ...options, ...range })) as unknown as ProvenanceRow[];
+    for (const [index, row] of rows.entries()) {
+      const column = findWrongColumn(row);
+      if (column !== null)
+        return `its ${column} column disagrees with ResourcePart in row ${range.rowStart + index + 1}`;
+    }
+  }
+  return null;
+}
+
+function* splitRows({ row_groups: groups }: FileMetaData): Generator<{ rowStart: number; rowEnd: number }, void, void> {
+  let groupStart = 0;
+  for (const { num_rows: rowCount, total_byte_size: bytes } of groups) {
+    const groupEnd = groupStart + Number(rowCount);
+    const batchRows = Math.ceil(Number(rowCount) / Math.max(1, Math.round(Number(bytes) / maxBatchBytes)));
+    for (let rowStart = groupStart; rowStart < groupEnd; rowStart += batchRows)
+      yield { rowStart, rowEnd: Math.min(groupEnd, rowStart + batchRows) };
+    groupStart = groupEnd;
+  }
+}
+
+function findWrongColumn({ ResourcePart, Tenant = defaultTenant, Writer = '' }: ProvenanceRow): string | null {
+  const { tenant, writer } = readProvenance({ resourceBytes: ResourcePart });
+  if (Tenant !== tenant) return 'Tenant';
+  return Writer === (writer ?? '') ? null : 'Writer';
+}
