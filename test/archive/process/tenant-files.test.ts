@@ -9,15 +9,20 @@ import { toParquetKey } from '../../../src/archive/file-name.ts';
 import { inspectFile } from '../../../src/archive/process/adopt-file.ts';
 import { runDuckDbQuery } from '../../../src/archive/process/duckdb.ts';
 import { FileReader } from '../../../src/archive/process/file-reader.ts';
+import { copyHeldTraces } from '../../../src/archive/process/held-copies.ts';
 import { openObjectStore } from '../../../src/archive/process/object-store/store-ownership.ts';
 import { VerifyingReader } from '../../../src/archive/process/object-store/verifying-reader.ts';
 import { writeParquetFile } from '../../../src/archive/process/parquet/file-writer.ts';
 import { readStoredSpans } from '../../../src/archive/process/parquet/stored-spans.ts';
+import { purgeFile } from '../../../src/archive/process/purge-file.ts';
 import { writeRangeFiles } from '../../../src/archive/process/range-writer.ts';
 import type { ArchiveEvent } from '../../../src/common/archive-faults.ts';
 import { maxTenants } from '../../../src/common/tenants.ts';
 import { parseKeepRules } from '../../../src/config/archive-flags.ts';
 import { InvalidValue } from '../../../src/config/settings.ts';
+import { splitByScope } from '../../../src/otlp/logs/scoped-spans.ts';
+import { readWriter } from '../../../src/otlp/provenance.ts';
+import { mergeTraceSync } from '../../../src/otlp/trace-merge.ts';
 import { concatBytes, encodeBytesField } from '../../../src/otlp/wire.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { everySpan, type SpanCondition } from '../../../src/query/language/query.ts';
@@ -34,11 +39,14 @@ const field = (number: number, ...parts: readonly (Uint8Array | string)[]): Uint
   encodeBytesField(number, concatBytes(parts.map((part) => Buffer.from(part))));
 
 /** Encodes one span. `trace` is a letter, which fills the trace ID. */
-function encodeSpan(trace: string, { tenant = 'default', writer = '', service = 'cart' } = {}): Uint8Array {
+function encodeSpan(
+  trace: string,
+  { tenant = 'default', writer = '', service = 'cart', spanId = '12345678' } = {},
+): Uint8Array {
   const resource = field(1, field(1, field(1, 'service.name'), field(2, field(1, service))));
   const startNs = BigInt(timeMs) * 1_000_000n;
   const times = [fixed64Field(7, startNs), fixed64Field(8, startNs + 1n)];
-  const span = field(2, field(1, trace.repeat(16)), field(2, '12345678'), ...times);
+  const span = field(2, field(1, trace.repeat(16)), field(2, spanId), ...times);
   return addProvenance(field(1, resource, field(2, span)), { tenant, writer: writer === '' ? null : writer });
 }
 
@@ -66,7 +74,7 @@ function createArchive() {
     return writeRangeFiles(store, realCodec, { ...range, ...sources });
   };
   const getPath = ({ name }: ArchivedFile): string => join(directory, toParquetKey(name));
-  return { directory, store, events, reader, write, getPath };
+  return { directory, store, events, verifyingReader, reader, write, getPath };
 }
 
 describe('columns', () => {
@@ -99,6 +107,36 @@ describe('columns', () => {
   });
 });
 
+test('the first copy of a span determines its writer, even if the other writer has an earlier row', async () => {
+  const { reader, write } = createArchive();
+  const [file] = (await write([
+    encodeSpan('a', { writer: 'first', spanId: '22222222' }),
+    encodeSpan('a', { writer: 'second', spanId: '22222222' }),
+    encodeSpan('a', { writer: 'second', spanId: '11111111' }),
+  ])) as [ArchivedFile];
+  const traceId = Buffer.from('a'.repeat(16));
+  const trace = mergeTraceSync(await reader.readTrace(traceId, [{ file, groups: [0] }]), traceId);
+  const spanCounts = Array.from(splitByScope(trace), ({ scope, spans }) => [readWriter(scope), spans.length]);
+  expect(Object.fromEntries(spanCounts)).toEqual({ first: 1, second: 1 });
+});
+
+test.each([
+  ['default', ['a prod shop']],
+  ['prod', ['a - -']],
+])(
+  'deleting a trace in %s keeps the rows of the other tenant, and the columns if they need them',
+  async (tenant, rows) => {
+    const { verifyingReader, reader, write, getPath } = createArchive();
+    const [file] = (await write([encodeSpan('a'), encodeSpan('a', { tenant: 'prod', writer: 'shop' })])) as [
+      ArchivedFile,
+    ];
+    const deletedTraces = [{ ...(tenant !== 'default' && { tenant }), traceIds: Buffer.from('a'.repeat(16)) }];
+    const [purged] = (await purgeFile(verifyingReader, { file, deletedTraces, cleanTo: asIndex(9) })) as [ArchivedFile];
+    expect((await readRows(getPath(purged))).map(describeRow)).toEqual(rows);
+    expect(await reader.verify(purged)).toEqual([]);
+  },
+);
+
 describe('search', () => {
   const equals = (kind: 'tenant' | 'writer', text: string): SpanCondition => ({ kind, test: { kind: 'equals', text } });
   const manyTenants = ['prod', ...Array.from({ length: maxTenants - 1 }, (_, index) => `t${index}`)];
@@ -123,10 +161,9 @@ describe('search', () => {
     ];
     for (const [searchedFiles, tenants, condition, expected] of cases) {
       const context = { files: searchedFiles, tenants: tenants && new Set(tenants), reader, skipped: new Map() };
-      const pages = await Array.fromAsync(
-        createArchiveFinder(context, new AbortController().signal)(condition, allTime),
-      );
-      const found = pages.flatMap(({ traces }) => traces.map(({ id }) => id.charAt(0)));
+      const find = createArchiveFinder(context, new AbortController().signal);
+      const found: string[] = [];
+      for await (const { traces } of find(condition, allTime)) found.push(...traces.map(({ id }) => id.charAt(0)));
       expect(found.toSorted().join('')).toBe(expected);
     }
   });
@@ -201,6 +238,17 @@ describe('retention', () => {
       });
     },
   );
+
+  test("a held trace is copied out of the file of its tenant's rule, with its tenant and writer", async () => {
+    const { verifyingReader, write, getPath } = createArchive();
+    const spans = ['prod', 'test', 'dev'].map((tenant) => encodeSpan('a', { tenant, writer: 'w' }));
+    const files = await write(spans, parseKeepRules('*=7d@test,*=7d@dev') as KeepRule[]);
+    const expiringFile = files.find(({ name }) => name.startsWith('keep=7d/')) as ArchivedFile;
+    const holds = ['prod', 'test'].map((tenant) => ({ traceId: '61'.repeat(16), tenant }));
+    const copies = await copyHeldTraces(verifyingReader, realCodec, expiringFile, holds);
+    const rows = await Promise.all(copies.map((copy) => readRows(getPath(copy))));
+    expect(rows.flat().map(describeRow)).toEqual(['a test w']);
+  });
 
   test.each([
     ['a@b/c:d=e=1d', [{ service: 'a@b/c:d=e', days: 1 }]],

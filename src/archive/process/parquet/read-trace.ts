@@ -5,6 +5,7 @@
 import { zstdDecompressSync } from 'node:zlib';
 import { type FileMetaData, parquetMetadataAsync, parquetReadObjects } from 'hyparquet';
 import { KiB, nsPerUs } from '../../../common/units.ts';
+import { readWriter } from '../../../otlp/provenance.ts';
 import { encodeResourceSpans } from '../../../otlp/regroup-spans.ts';
 import type { FileContentKind } from '../../file-name.ts';
 import { FilterBuilder } from '../../filter-file.ts';
@@ -30,6 +31,7 @@ interface ParquetRow {
   readonly SpanAttributes: Readonly<Record<string, readonly { readonly key: Bytes; readonly value: Bytes }[]>>;
   /** Absent from a file of log records, which has only the columns below. */
   readonly Form?: Bytes;
+  readonly SpanId: Bytes;
   readonly Exact: Bytes;
   readonly ResourcePart: Bytes;
   readonly ScopePart: Bytes;
@@ -59,7 +61,7 @@ const otherColumnNames = [
 ];
 
 /** A file of log records stores the exact bytes of every row. */
-const recordColumnNames = ['Exact', 'ResourcePart', 'ScopePart'];
+const recordColumnNames = ['SpanId', 'Exact', 'ResourcePart', 'ScopePart'];
 
 const parsers = {
   stringFromBytes: (bytes: Uint8Array) => bytes,
@@ -115,20 +117,40 @@ export async function buildTraceFilter(file: FileBytes): Promise<Uint8Array> {
   return filter.finish();
 }
 
+interface ScopeRows {
+  readonly row: ParquetRow;
+  readonly spans: Uint8Array[];
+}
+
+/** The copies of a span are adjacent in a row group. */
+const isPossibleCopyFromOtherWriter = (row: ParquetRow, previous: ParquetRow): boolean =>
+  Buffer.compare(row.SpanId, previous.SpanId) === 0 &&
+  readWriter({ resourceBytes: row.ResourcePart }) !== readWriter({ resourceBytes: previous.ResourcePart });
+
+/** Groups rows by scope, but keeps the copies of a span in log order, because the first one determines the writer. */
 class TracesDataBuilder {
-  readonly #scopes = new Map<string, { readonly row: ParquetRow; readonly spans: Uint8Array[] }>();
+  readonly #groups: ScopeRows[] = [];
+  /** The groups that can still receive rows. */
+  readonly #openGroups = new Map<string, ScopeRows>();
   readonly #columns = new SpanColumns();
   readonly #rebuilder = new SpanRebuilder();
+  #previousRow: ParquetRow | null = null;
 
   add(row: ParquetRow): void {
+    if (this.#previousRow !== null && isPossibleCopyFromOtherWriter(row, this.#previousRow)) this.#openGroups.clear();
+    this.#previousRow = row;
     const key = [row.ResourcePart, row.ScopePart].map((part) => Buffer.from(part).toString('latin1')).join('\n\n');
-    const scope = this.#scopes.get(key) ?? { row, spans: [] };
-    this.#scopes.set(key, scope);
-    scope.spans.push(row.Form === undefined || row.Form.length === 0 ? row.Exact : this.#rebuild(row, row.Form));
+    let group = this.#openGroups.get(key);
+    if (group === undefined) {
+      group = { row, spans: [] };
+      this.#openGroups.set(key, group);
+      this.#groups.push(group);
+    }
+    group.spans.push(row.Form === undefined || row.Form.length === 0 ? row.Exact : this.#rebuild(row, row.Form));
   }
 
   finish(): Uint8Array | null {
-    const scopes = [...this.#scopes.values()].map(({ row, spans }) =>
+    const scopes = this.#groups.map(({ row, spans }) =>
       encodeResourceSpans({ resourceBytes: row.ResourcePart, scopeBytes: row.ScopePart }, spans),
     );
     return scopes.length === 0 ? null : Buffer.concat(scopes);
