@@ -1,9 +1,10 @@
 /** The archive status shown to operators: the `archive` field of `GET /api/v1/cluster`. */
 import { formatLongDuration } from '../common/format.ts';
 import { limits } from '../common/limits.ts';
+import { anyTenant } from '../common/tenants.ts';
 import { hourMs } from '../common/units.ts';
 import type { LogIndex } from '../raft/types.ts';
-import type { ArchiveSettings } from '../store/log/archive-record.ts';
+import type { ArchiveSettings, KeepRule } from '../store/log/archive-record.ts';
 import type { WindowInfo } from '../store/index/window-list.ts';
 import type { FileFault } from '../common/archive-faults.ts';
 
@@ -34,6 +35,8 @@ export interface ArchiveStatus extends ArchiverProgress, Partial<IntegrityStatus
   readonly place: string | null;
   /** This node's --archive-every and --archive-keep, or null without --archive. */
   readonly settings: Omit<ArchiveSettings, 'hasTenants'> | null;
+  /** True if `settings` omits another tenant's rule for a specific service. Gateways then still route by trace ID. */
+  readonly hasHiddenServiceRules?: boolean;
   /** Whether retention is held back until spans are archived. */
   readonly holdsBack: boolean;
   readonly files: number;
@@ -49,6 +52,24 @@ export interface ArchiveStatus extends ArchiverProgress, Partial<IntegrityStatus
   readonly archivedToMs: number | null;
   /** A problem and its remedy, for the operator. Null if the archive is healthy. */
   readonly alarm: string | null;
+}
+
+/**
+ * Removes the retention rules of other tenants, which name those tenants and their services. `grantedTenants` is
+ * undefined on a server without tenants.
+ */
+export function hideOtherTenantsRules<Status extends ArchiveStatus>(
+  status: Status,
+  grantedTenants: ReadonlySet<string> | undefined,
+): Status {
+  const { settings } = status;
+  if (settings === null || grantedTenants === undefined || grantedTenants.has(anyTenant)) return status;
+  const isVisible = ({ tenant }: KeepRule): boolean => tenant === undefined || grantedTenants.has(tenant);
+  return {
+    ...status,
+    settings: { ...settings, keep: settings.keep.filter(isVisible) },
+    ...(settings.keep.some((rule) => !isVisible(rule) && rule.service !== '*') && { hasHiddenServiceRules: true }),
+  };
 }
 
 export const idleProgress: ArchiverProgress = { nextMs: null, lagMs: 0, failure: null, spansPerHour: null };

@@ -444,12 +444,15 @@ export class Archiver {
     return replica.controlProposer.proposeArchive(record, archive?.newest.index ?? emptyLog.index) === 'appended';
   }
 
-  /** Sets `hasTenants` if this node has tenants. It stays set, because the archive may still have their data. */
+  /**
+   * Sets `hasTenants` if this node has tenants, or rules that name one. It stays set, because the archive may still
+   * have their data.
+   */
   #withTenantFlag(settings: ArchiveSettings): ArchiveSettings {
     const { formatLevel } = this.#node.requireGroup().replica.status;
     const hasTenants =
       this.#node.context.archiveJournal.entries.at(-1)?.settings.hasTenants === true ||
-      (formatLevel >= minFormatLevelForTenants && this.#options.hasTenants?.() === true);
+      (formatLevel >= minFormatLevelForTenants && (hasTenantRules(settings) || this.#options.hasTenants?.() === true));
     return hasTenants ? { ...settings, hasTenants } : settings;
   }
 

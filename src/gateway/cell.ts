@@ -233,6 +233,7 @@ export class Cell {
   /** Keeps the previous value if no member reports the rules, for example while all of them restart. */
   #updateRetentionRules(): void {
     const reportedFlags = this.members.flatMap(({ status }) => {
+      if (status?.archive?.hasHiddenServiceRules === true) return [true];
       const rules = status?.archive?.settings?.keep;
       if (rules !== undefined) return [rules.some(({ service }) => service !== '*')];
       // A node without --archive cannot report the rules of an archive that other members write.

@@ -50,6 +50,8 @@ interface MemberStatus {
     readonly holdsBack: boolean;
     /** Null if this node runs without --archive. */
     readonly settings: { readonly keep: readonly { readonly service: string }[] } | null;
+    /** True if `settings` omits a per-service rule of a tenant that the gateway's token cannot read. */
+    readonly hasHiddenServiceRules?: boolean;
   } | null;
 }
 

@@ -184,6 +184,19 @@ test('marks journal entries once the cluster has had tenants', async () => {
   expect(isMarked).toEqual([false, true, true]);
 });
 
+test('marks journal entries whose retention rules name a tenant, even before the cluster has tenants', async () => {
+  const worker = new MemoryWorker();
+  const settings = { everyMs, keep: [{ service: '*', days: 2, tenant: 'prod' }] };
+  const cluster = new HoldCluster(worker, { archive: { location: 'memory', settings, worker } });
+  await cluster.startAll();
+  await cluster.write(cluster.nodes[0], [1]);
+  await cluster.runFor(2 * everyMs + 2_000);
+  const { disk, runningStore } = cluster.follower;
+  const key = journalKey(runningStore.archive.latestEntryIndex);
+  const [, value = new Uint8Array(0)] = disk.entries('log').find(([other]) => Buffer.compare(other, key) === 0) ?? [];
+  expect(Buffer.from(value).toString()).toContain('"hasTenants":true');
+});
+
 test('the status does not name the held trace whose copy cannot be deleted', async () => {
   const worker = new MemoryWorker();
   const cluster = new HoldCluster(worker);

@@ -113,6 +113,11 @@ test('without per-service rules in a writable cell, a whole export goes to one c
 test.each<[string, object | null, boolean]>([
   ['has per-service rules', { archive: { holdsBack: true, settings: { keep: byService } } }, true],
   ['has one rule for all services', { archive: { holdsBack: true, settings: { keep: uniform } } }, false],
+  [
+    "has per-service rules for a tenant that the gateway's token cannot read",
+    { archive: { holdsBack: true, settings: { keep: uniform }, hasHiddenServiceRules: true } },
+    true,
+  ],
   ['has no archive', { archive: null }, false],
   ['predates the archive', {}, false],
   ['runs without --archive in a cluster that has one', { archive: { holdsBack: true, settings: null } }, true],

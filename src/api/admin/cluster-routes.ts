@@ -3,6 +3,7 @@
  * membership, leader and mode. Any node accepts these requests.
  */
 import type { FastifyInstance } from 'fastify';
+import { hideOtherTenantsRules } from '../../archive/archive-status.ts';
 import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { getVoterSets, isJoint } from '../../raft/configuration.ts';
@@ -17,11 +18,12 @@ export async function clusterRoutes(
 ): Promise<void> {
   const serve = createRouter(server, clock);
 
-  serve(routes.getClusterStatus, async () => {
+  serve(routes.getClusterStatus, async ({ principal }) => {
     const { id, mode, clusterId, formatLevel, ready, waiting, replica, members, applicants, ...status } =
       cluster.status;
     const { lastHandOver: lastTransfer, retention, clockAlarm, leaderSinceMs, stalledMs, acks, lastWrite } = status;
     const { disk, logWrites, queues } = cluster.health;
+    const { status: archiveStatus } = archive;
     const activeConfig = replica?.configuration;
     return {
       mode: mode.mode,
@@ -65,7 +67,7 @@ export async function clusterRoutes(
       retention,
       packing: cluster.packingStatus,
       clockAlarm,
-      archive: archive.status,
+      archive: archiveStatus && hideOtherTenantsRules(archiveStatus, principal.grantedTenants),
     };
   });
 

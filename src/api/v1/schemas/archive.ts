@@ -24,7 +24,7 @@ const settings = object({
         tenant: [string.optional(), 'The tenant to which the rule applies. Absent if it applies to all tenants.'],
       }),
     ),
-    'The rules of `--archive-keep`. If empty, all traces are kept forever.',
+    'The rules of `--archive-keep`, except those for tenants that the client cannot read. If none is set, all traces are kept forever.',
   ],
   proofs: [boolean.optional(), 'Whether new files get a Merkle tree.'],
 });
@@ -33,6 +33,10 @@ export const archiveStatus = schemaFor<NonNullable<Archive['status']>>()(
   object({
     place: [string.nullable(), 'The `--archive` location of this node, or null if it has none.'],
     settings: [settings.nullable(), 'The archive settings of this node, or null if it runs without `--archive`.'],
+    hasHiddenServiceRules: [
+      boolean.optional(),
+      "True if `settings` omits another tenant's rule for a specific service.",
+    ],
     holdsBack: [boolean, 'Whether retention waits until spans are archived.'],
     files: [integer, 'The number of files.'],
     bytes: [integer, 'The total size of the files.'],
