@@ -92,6 +92,20 @@ test('the estimate reveals nothing about the files', async () => {
   expect(estimate).toEqual({ hasArchive: true, files: 0, bytes: 0, sizeHidden: true });
 });
 
+test.each([
+  ['prod', ['shared', 'private']],
+  ['test', []],
+])('a deletion by condition in %s selects the archived traces %j', async (tenant, expected) => {
+  const response = await fetch(`${node.url}/api/v1/deletions/found`, {
+    method: 'POST',
+    headers: { ...asTenant(tenant), 'content-type': 'application/json', accept: 'application/x-ndjson' },
+    body: JSON.stringify({ where: 'name:span-of-prod' }),
+  });
+  const text = await response.text();
+  expect(response.status, text).toBe(200);
+  expect(traces.filter((trace) => text.includes(deriveTraceId(trace)))).toEqual(expected);
+});
+
 test('verification passes all files', async () => {
   const response = await fetch(`${node.url}/api/v1/cluster/archive/verification`);
   expect(await response.json()).toMatchObject({ faults: [], next: null });
