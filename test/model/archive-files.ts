@@ -67,7 +67,10 @@ export class ArchiveDirectory {
     const path = join(this.path, name);
     const bytes = readIfExists(path);
     if (bytes === null) return null;
-    const rows = await readColumns(bytes, 'TraceId', 'SpanId', 'Tenant', 'Writer');
+    // A file omits these columns if all its rows belong to the default tenant and have no writer.
+    const { schema } = parquetMetadata(new Uint8Array(bytes).buffer);
+    const provenanceColumns = schema.some((column) => column.name === 'Tenant') ? ['Tenant', 'Writer'] : [];
+    const rows = await readColumns(bytes, 'TraceId', 'SpanId', ...provenanceColumns);
     const [, epoch = '', lastIndex] = /\/(?:logs-)?([\da-f]{8})-\d+-(\d+)/.exec(name) ?? [];
     const file = {
       path,
