@@ -20,6 +20,7 @@ import { toTraceOverview } from '../../api/query/search-routes.ts';
 import { createRouter } from '../../api/v1/route.ts';
 import { routes } from '../../api/v1/routes.ts';
 import { badRequest, errorCodes, toError, QuorateError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
 import { readServerSentEvents } from '../../common/server-sent-events.ts';
 import { Sleeper } from '../../platform/timers.ts';
 import { TraceMatcher } from '../../query/filter/trace-matcher.ts';
@@ -124,7 +125,7 @@ export async function federatedEventRoutes(
       followCell(fanOut.cellNames[i] as string, stream instanceof QuorateError ? null : stream, cursors),
     );
     const updates = toUpdates(mergeStreams(sources), cursors, subscription.transform);
-    if (isUpgrade(request.raw)) return sendOverWebSocket(reply, () => updates);
+    if (isUpgrade(request.raw)) return sendOverWebSocket(reply, () => throttleHeartbeats(updates, options.clock));
     return sendEventStream(reply, formatServerSentEvents(formatCursors(cursors), updates));
 
     async function* followCell(
@@ -261,6 +262,24 @@ async function* toUpdates(
     cursors.set(cell, id);
     const combinedId = formatCursors(cursors);
     yield { messages: json === null ? [] : [{ id: combinedId, json }], id: combinedId };
+  }
+}
+
+/**
+ * A WebSocket client must respond to each heartbeat before the next one. Every cell sends its own heartbeats, so two
+ * could otherwise follow each other faster than any client can respond.
+ */
+async function* throttleHeartbeats(
+  updates: AsyncIterable<StreamUpdate>,
+  clock: FederationOptions['clock'],
+): AsyncGenerator<StreamUpdate, void, void> {
+  let lastHeartbeatMs = -Infinity;
+  for await (const update of updates) {
+    if (update.messages.length === 0) {
+      if (clock.monotonicMs() - lastHeartbeatMs < limits.eventSilenceMs / 2) continue;
+      lastHeartbeatMs = clock.monotonicMs();
+    }
+    yield update;
   }
 }
 
