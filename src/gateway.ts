@@ -33,6 +33,7 @@ import { SignalProxy } from './gateway/signal-proxy.ts';
 import { isClusterRoute, proxyRoutes } from './gateway/proxy-routes.ts';
 import { ResendDetector } from './gateway/resend-detector.ts';
 import { TraceRouter } from './gateway/trace-router.ts';
+import { withWritableSpans } from './gateway/writable-spans.ts';
 import type { Logger } from './common/logger.ts';
 import { openCertificates } from './api/auth/node-certificates.ts';
 import { type Address, formatAddress } from './platform/pipe.ts';
@@ -108,7 +109,7 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
   const audit = new AuditLog({ clock, logger });
   const store = {
     getAdmissionError: () => exportSender.admissionError,
-    write: exportSender.write.bind(exportSender),
+    write: withWritableSpans(exportSender.write.bind(exportSender), { executor, metrics, limits }),
     writeLogs: logSender?.write ?? null,
   };
   const ingestPipeline = new IngestPipeline({ store, json, limits, metrics, tenants: auth.tenants, warnings });
@@ -126,7 +127,10 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
   });
   const options: ServerOptions = {
     ...baseOptions,
-    authorizer: createGatewayAuthorizer(baseOptions.authorizer, auth.userResolver),
+    authorizer: createGatewayAuthorizer(baseOptions.authorizer, {
+      hasAuthFile: auth.authorizer !== null,
+      userResolver: auth.userResolver,
+    }),
   };
   const httpServer = await createHttpServer(options, async (server) => {
     closeUnauthorizedStreams(server, options);

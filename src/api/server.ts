@@ -7,6 +7,7 @@ import type { Socket } from 'node:net';
 import Fastify from 'fastify';
 import type { ConnectionError, FastifyInstance } from 'fastify';
 import { limits as fixedLimits } from '../common/limits.ts';
+import { strictTenantsHeader } from '../common/tenants.ts';
 import type { Address } from '../platform/pipe.ts';
 import { limitJsonBodies } from './http/json-body.ts';
 import { isProbe } from './admin/health-routes.ts';
@@ -143,6 +144,7 @@ export async function createHttpServer(
   const fastifyListeners = server.server.listeners('request') as RequestListener[];
   server.server.removeAllListeners('request');
   server.server.on('request', (request, response) => {
+    if (request.headers[strictTenantsHeader] !== undefined) response.setHeader(strictTenantsHeader, '1');
     if (!tracker.admitRequest(request, response) || originPolicy.applyCors(request, response)) return;
     // During shutdown, Fastify handles all requests, because it asks clients to close their connections.
     if (!isClosing && tryFastPathExport(request, response, options)) return;

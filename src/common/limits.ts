@@ -421,8 +421,8 @@ export const limits = {
   joinedBytesTarget: 256 * KiB,
   /** If a node rejects part of a batch, a gateway sends the exports of the affected clients individually for this long. */
   apartMs: 60_000,
-  /** Maximum number of tokens for which a gateway batches small exports at the same time. */
-  joinersMax: 256,
+  /** Maximum number of combinations of token and tenant for which a gateway batches small exports at the same time. */
+  joinersMax: 2_048,
   /** Maximum number of concurrent metrics or logs requests that a gateway forwards. */
   otherSignalsMax: 256,
 

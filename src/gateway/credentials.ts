@@ -1,17 +1,40 @@
 /**
- * Determines the credentials that a gateway sends to the nodes. It forwards the client's token, so that the nodes can
- * check it too and apply that client's limits. The nodes cannot see a client certificate, so if the gateway has
+ * Determines the credentials and tenants that a gateway sends to the nodes. It forwards the client's token, so that the
+ * nodes can check it too and apply that client's limits. The nodes cannot see a client certificate, so if the gateway has
  * authorized such a client, it uses its own token on the client's behalf.
+ *
+ * The nodes may grant a forwarded request more tenants than the gateway does, through the gateway's token or
+ * `--tenant-header`. A gateway that authorizes clients therefore names the tenants itself, and never passes on the
+ * client's X-Scope-OrgID header.
  */
+import type { IncomingHttpHeaders } from 'node:http';
 import { type Authorizer, gatewayHeader, type Principal } from '../api/auth/authorizer.ts';
+import { withStrictTenants } from '../api/auth/strict-tenants.ts';
 import type { UserResolver } from '../api/auth/users.ts';
 import { badRequest, QuorateError } from '../common/errors.ts';
+import { limits } from '../common/limits.ts';
+import { defaultTenant, formatTenantHeader, strictTenantsHeader, tenantHeader } from '../common/tenants.ts';
+
+export type UpstreamHeaders = Readonly<Record<string, string>>;
+
+export interface GatewayAuthOptions {
+  /** Whether the gateway has an `--auth` file. Without one, the nodes determine the tenants. */
+  readonly hasAuthFile: boolean;
+  readonly userResolver: UserResolver | null;
+}
+
+/** Leaves room for a token and the URL. */
+const maxTenantHeaderBytes = limits.headerBytesMax / 2;
 
 /**
- * Wraps an authorizer so that each principal carries the client's token or session. Rejects requests from other
- * gateways.
+ * Wraps an authorizer so that each principal carries the client's token or session, and its tenants. Rejects requests
+ * from other gateways.
  */
-export function createGatewayAuthorizer(authorizer: Authorizer, userResolver: UserResolver | null = null): Authorizer {
+export function createGatewayAuthorizer(
+  baseAuthorizer: Authorizer,
+  { hasAuthFile, userResolver }: GatewayAuthOptions,
+): Authorizer {
+  const authorizer = hasAuthFile ? withStrictTenants(baseAuthorizer) : baseAuthorizer;
   return {
     authorize: (request, role) => {
       const { [gatewayHeader]: gatewayHeaderValue } = request.headers;
@@ -25,21 +48,47 @@ export function createGatewayAuthorizer(authorizer: Authorizer, userResolver: Us
         // A principal without an issuer did not sign in, or its session has ended.
         const session = principal.issuer === undefined ? null : userResolver?.readSession(request.headers);
         const { authorization = session == null ? undefined : `Bearer ${session}` } = request.headers;
-        return authorization === undefined ? principal : { ...principal, authorization };
+        // The gateway lists a client's tenants itself, however many there are.
+        if (request.readsNoSpans === true && principal.grantedTenants !== undefined) return principal;
+        const tenantHeaders = hasAuthFile ? createTenantHeaders(principal) : copyTenantHeaders(request.headers);
+        return { ...principal, authorization, tenantHeaders };
       };
       return result instanceof Promise ? result.then(withCredentials) : withCredentials(result);
     },
   };
 }
 
-/** `gatewayToken` is null if the gateway has no token, or if it does not authorize clients itself. */
+function createTenantHeaders({ tenants }: Principal): UpstreamHeaders {
+  const names = tenants === undefined ? defaultTenant : formatTenantHeader(tenants);
+  // A node that ignores the header uses the default tenant anyway, so such requests may go to earlier releases.
+  if (names === defaultTenant) return { [tenantHeader]: names };
+  if (names.length > maxTenantHeaderBytes)
+    throw badRequest('this request covers too many tenants for a gateway: select fewer in the X-Scope-OrgID header');
+  return { [tenantHeader]: names, [strictTenantsHeader]: '1' };
+}
+
+function copyTenantHeaders(headers: IncomingHttpHeaders): UpstreamHeaders {
+  const { [tenantHeader]: names, [strictTenantsHeader]: strict } = headers;
+  if (names === undefined) return {};
+  const isStrict = strict !== undefined && names !== defaultTenant;
+  return { [tenantHeader]: String(names), ...(isStrict && { [strictTenantsHeader]: '1' }) };
+}
+
+/**
+ * Returns the headers that every request on behalf of a client must carry. `gatewayToken` is null if the gateway has no
+ * token, or if it does not authorize clients itself.
+ */
 export function getUpstreamCredentials(
-  { authorization, services = null }: Pick<Principal, 'authorization'> & Partial<Pick<Principal, 'services'>>,
+  {
+    authorization,
+    tenantHeaders = {},
+    services = null,
+  }: Partial<Pick<Principal, 'authorization' | 'tenantHeaders' | 'services'>>,
   gatewayToken: string | null,
-): { readonly authorization?: string } {
-  if (authorization !== undefined) return { authorization };
-  if (gatewayToken === null) return {};
-  if (services === null) return { authorization: `Bearer ${gatewayToken}` };
+): UpstreamHeaders {
+  if (authorization !== undefined) return { ...tenantHeaders, authorization };
+  if (gatewayToken === null) return tenantHeaders;
+  if (services === null) return { ...tenantHeaders, authorization: `Bearer ${gatewayToken}` };
   throw new QuorateError(
     'forbidden',
     'a client that is restricted to specific services must use a token to read through a gateway: send "Authorization: Bearer TOKEN"',

@@ -7,6 +7,7 @@ import type { Acknowledgement, ExportingClient } from '../api/otlp/ingest-pipeli
 import { failoverHeader } from '../api/auth/authorizer.ts';
 import { QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
+import { tenantHeader } from '../common/tenants.ts';
 import type { Signal } from '../otlp/constants.ts';
 import { getContentType, decodeExportResponse } from '../otlp/responses.ts';
 import type { Clock } from '../platform/clock.ts';
@@ -19,6 +20,8 @@ import type { TraceRouter } from './trace-router.ts';
 
 /** A specific cell, or the set of all cells. */
 export type Destination = Pick<CellPool, 'request'>;
+
+type ForwardedClient = Pick<ExportingClient, 'authorization' | 'tenantHeaders'>;
 
 export interface ExportSenderOptions {
   readonly clock: Clock;
@@ -35,7 +38,7 @@ export class ExportSender {
   /** The gateway never rejects exports up front, because some member may accept them. */
   readonly admissionError = null;
   readonly #options: ExportSenderOptions;
-  /** Keyed by destination, and then by the client's Authorization header and whether the export is resent. */
+  /** Keyed by destination, and then by the headers that determine tenant and writer, and whether the export is resent. */
   readonly #batchers = new WeakMap<Destination, Map<string, ExportBatcher>>();
 
   constructor(options: ExportSenderOptions) {
@@ -43,19 +46,19 @@ export class ExportSender {
   }
 
   /** Resolves with the acknowledgement of a member. */
-  async write(request: Uint8Array, { authorization }: ExportingClient): Promise<Acknowledgement> {
+  async write(request: Uint8Array, client: ExportingClient): Promise<Acknowledgement> {
     const { cells, clock, router, resendDetector } = this.#options;
-    const trackedExport = resendDetector?.record(request);
+    const trackedExport = resendDetector?.record(request, getTenantKey(client));
     const isResend = trackedExport?.isResend === true;
     if (router?.isRequired === true) {
       const acknowledgement = await router.write(request, (part, cell, isFailover) =>
-        this.#getBatcher(cell, authorization, isResend || isFailover).write(part),
+        this.#getBatcher(cell, client, isResend || isFailover).write(part),
       );
       if (acknowledgement !== null) return acknowledgement;
     }
     const startedMs = clock.monotonicMs();
     try {
-      return await this.#getBatcher(cells, authorization, isResend).write(request);
+      return await this.#getBatcher(cells, client, isResend).write(request);
     } catch (error) {
       // The export was rejected before it could be hedged, so no cell has stored it.
       const isOverloaded = error instanceof QuorateError && error.code === 'overloaded';
@@ -65,12 +68,16 @@ export class ExportSender {
   }
 
   /** Sends an ExportLogsServiceRequest. It is not batched, because nodes reject some records of most such exports. */
-  sendLogs(destination: Destination, logs: Uint8Array, { authorization }: ExportingClient): Promise<Acknowledgement> {
-    return this.#send(destination, { signal: 'logs', request: logs }, authorization, false);
+  sendLogs(destination: Destination, logs: Uint8Array, client: ExportingClient): Promise<Acknowledgement> {
+    return this.#send(destination, { signal: 'logs', request: logs }, client, false);
   }
 
-  #getBatcher(destination: Destination, authorization: string | undefined, isResend: boolean): ExportBatcher {
-    const key = JSON.stringify([authorization, isResend]);
+  #getBatcher(
+    destination: Destination,
+    { authorization, tenantHeaders }: ForwardedClient,
+    isResend: boolean,
+  ): ExportBatcher {
+    const key = JSON.stringify([authorization, tenantHeaders, isResend]);
     const batchers = this.#batchers.get(destination) ?? new Map<string, ExportBatcher>();
     let batcher = batchers.get(key);
     if (batcher === undefined) {
@@ -78,7 +85,8 @@ export class ExportSender {
       if (batchers.size >= limits.joinersMax) batchers.clear();
       batcher = new ExportBatcher({
         clock: this.#options.clock,
-        send: (batch) => this.#send(destination, { signal: 'traces', request: batch }, authorization, isResend),
+        send: (batch) =>
+          this.#send(destination, { signal: 'traces', request: batch }, { authorization, tenantHeaders }, isResend),
       });
       this.#batchers.set(destination, batchers.set(key, batcher));
     }
@@ -88,7 +96,7 @@ export class ExportSender {
   async #send(
     destination: Destination,
     { signal, request }: { readonly signal: Signal; readonly request: Uint8Array },
-    authorization: string | undefined,
+    { authorization, tenantHeaders }: ForwardedClient,
     isResend: boolean,
   ): Promise<Acknowledgement> {
     const { clock, token } = this.#options;
@@ -98,7 +106,7 @@ export class ExportSender {
       controller.abort(createTimeoutError(signal)),
     );
     // Omit the client's service restrictions, which apply only to reads.
-    const credentials = getUpstreamCredentials(authorization === undefined ? {} : { authorization }, token);
+    const credentials = getUpstreamCredentials({ authorization, tenantHeaders }, token);
     try {
       const response = await destination.request({
         kind: 'export',
@@ -134,12 +142,16 @@ export class ExportSender {
   }
 }
 
+/** Differs between tenants. If only the nodes know the tenant, it follows from the header and the client's token. */
+const getTenantKey = ({ tenant, tenantHeaders, authorization }: ExportingClient): string =>
+  tenant ?? JSON.stringify([tenantHeaders?.[tenantHeader], authorization]);
+
 const itemNames: Readonly<Record<Signal, string>> = { traces: 'spans', logs: 'log records' };
 
 const createGatewayTokenError = (): QuorateError =>
   new QuorateError(
     'unavailable',
-    'the nodes rejected the gateway token: set --token-file to a token with the write and read roles',
+    'the nodes rejected the gateway token: set --token-file to a token with the write and read roles, and with access to the tenants of all certificate clients',
   );
 const createNotANodeError = (signal: Signal): QuorateError =>
   new QuorateError(

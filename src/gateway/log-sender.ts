@@ -2,8 +2,9 @@
  * Takes the place of a node's store for exports of log records. Nodes always receive an ExportLogsServiceRequest on
  * `/v1/logs`, never the stored form, which an earlier release would store as spans.
  *
- * An export is passed on unchanged unless the gateway must select its records (`--logs events`) or route them by trace
- * ID. In those cases it is translated to the stored form, split like an export of spans, and each part is restored.
+ * An export is passed on unchanged unless the gateway must select its records (`--logs events`, or the client's `writes`
+ * list) or route them by trace ID. In those cases it is translated to the stored form, split like an export of spans,
+ * and each part is restored.
  */
 import type { ServerMetrics } from '../api/metrics/server-metrics.ts';
 import type { Acknowledgement, ExportingClient } from '../api/otlp/ingest-pipeline.ts';
@@ -55,8 +56,9 @@ export class LogSender {
   async #store(logs: Uint8Array, client: ExportingClient): Promise<Acknowledgement> {
     const { cells, executor, metrics, policy, sender } = this.#options;
     const router = this.#options.router?.isRequired === true ? this.#options.router : null;
-    if (router === null && policy === 'all') return sender.sendLogs(cells, logs, client);
-    const { request, walked, unselected } = await this.#translate(logs);
+    if (router === null && policy === 'all' && client.writableServices === undefined)
+      return sender.sendLogs(cells, logs, client);
+    const { request, walked, unselected } = await this.#translate(logs, client);
     const { count: invalidCount, firstMessage, countsByReason } = walked.rejected;
     const omittedCount = invalidCount + unselected.count;
     if (omittedCount === 0 && (router === null || walked.spanCount === 0)) return sender.sendLogs(cells, logs, client);
@@ -82,11 +84,11 @@ export class LogSender {
     };
   }
 
-  async #translate(logs: Uint8Array): Promise<TranslatedLogs> {
+  async #translate(logs: Uint8Array, client: ExportingClient): Promise<TranslatedLogs> {
     const { clock, executor, limits, policy } = this.#options;
     const job = translateLogs(logs, {
       policy,
-      limits: createSplitLimits(limits),
+      limits: createSplitLimits(limits, client),
       deletedTraces: null,
       receivedAtMs: clock.nowMs(),
       policyOwner: 'the gateway and the nodes',

@@ -15,6 +15,7 @@ import { gatewayHeader } from '../api/auth/authorizer.ts';
 import { toError, QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
 import type { Logger } from '../common/logger.ts';
+import { strictTenantsHeader } from '../common/tenants.ts';
 import type { Clock } from '../platform/clock.ts';
 
 /** The credentials and TLS settings for connecting to a member. */
@@ -96,6 +97,10 @@ export class Member {
   /** Whether a probe has ever succeeded. A discovered address may be reachable only within the cluster. */
   #hasResponded = false;
   #isDown = false;
+  /** Whether the member supports `strictTenantsHeader`, as of the last successful probe. */
+  #supportsTenants = false;
+  /** Resolves when the latest probe has finished. */
+  #lastProbe = Promise.resolve();
   readonly #probeBackoff = new Backoff(limits.memberOutMsMin, limits.memberOutMsMax);
   #lastProbeMs = -Infinity;
   #isProbing = false;
@@ -132,6 +137,7 @@ export class Member {
    */
   async send(request: MemberRequest, signal: AbortSignal | null): Promise<MemberResponse> {
     const { method, path, headers, body } = request;
+    if (strictTenantsHeader in headers && !this.#supportsTenants) await this.#requireTenantSupport();
     const release = isStreaming(request) ? this.#acquireStreamSlot() : () => undefined;
     const cancelTimer = this.#options.clock.after(limits.memberSilenceMs, () => this.probeSoon());
     this.inFlightCount += 1;
@@ -167,6 +173,17 @@ export class Member {
     }
   }
 
+  /** Rejects if the member could ignore the tenants of a request, and apply it to the default tenant. */
+  async #requireTenantSupport(): Promise<void> {
+    if (!this.#hasResponded) await this.#lastProbe;
+    if (this.#supportsTenants) return;
+    if (!this.#hasResponded) throw new Error('the member has not responded to a health probe');
+    throw new QuorateError(
+      'unavailable',
+      'a node runs an older version of Quorate that does not support tenants: retry after all nodes have been upgraded',
+    );
+  }
+
   /** Returns a function that releases the slot. Throws `overloaded` if there are too many streams. */
   #acquireStreamSlot(): () => void {
     if (this.#streamCount >= limits.memberStreamsMax)
@@ -183,6 +200,7 @@ export class Member {
    * is invalid.
    */
   async openWebSocket({ path, headers }: MemberRequest): Promise<SocketResponse> {
+    if (strictTenantsHeader in headers && !this.#supportsTenants) await this.#requireTenantSupport();
     const { promise, resolve, reject } = Promise.withResolvers<SocketResponse>();
     const release = this.#acquireStreamSlot();
     let statusAndHeaders = { status: 0, headers: {} };
@@ -230,7 +248,7 @@ export class Member {
     if (this.#isProbing || this.#isClosed) return;
     this.#isProbing = true;
     this.#lastProbeMs = this.#options.clock.monotonicMs();
-    void this.#runProbe().then((delayMs) => {
+    this.#lastProbe = this.#runProbe().then((delayMs) => {
       this.#isProbing = false;
       this.#scheduleProbe(delayMs);
     });
@@ -248,10 +266,10 @@ export class Member {
     const cancelTimer = clock.after(limits.memberAnswerMs, () => controller.abort(new Error('health probe timed out')));
     const authorization = access.token === null ? {} : { authorization: `Bearer ${access.token}` };
     try {
-      const { statusCode, body } = await this.#pools.probes.request({
+      const { statusCode, headers, body } = await this.#pools.probes.request({
         method: 'GET',
         path: statusPath,
-        headers: { ...authorization, [gatewayHeader]: '1' },
+        headers: { ...authorization, [gatewayHeader]: '1', [strictTenantsHeader]: '1' },
         signal: controller.signal,
       });
       const text = await body.text();
@@ -265,6 +283,7 @@ export class Member {
         );
       this.#isDown = false;
       this.#hasResponded = true;
+      this.#supportsTenants = headers[strictTenantsHeader] !== undefined;
       this.#probeBackoff.reset();
       this.status = isDenied ? null : (JSON.parse(text) as MemberStatus);
       onStatus(this);

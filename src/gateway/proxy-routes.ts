@@ -14,8 +14,9 @@ import type { Cell, CellRequest } from './cell.ts';
 import type { MemberResponse } from './member.ts';
 import { createDisconnectSignal } from './client-signal.ts';
 import { getUpstreamCredentials } from './credentials.ts';
-import type { Route } from '../api/v1/route.ts';
 import { routes as declaredRoutes } from '../api/v1/routes.ts';
+import { checkRouteAccess, type Route } from '../api/v1/route.ts';
+import { strictTenantsHeader, tenantHeader } from '../common/tenants.ts';
 
 /** Returns the response if the gateway handles the request itself, or null to proxy it. */
 export type RouteOverrides = (request: FastifyRequest, reply: FastifyReply) => Promise<object> | null;
@@ -32,11 +33,13 @@ export interface ProxyOptions extends ServerOptions {
 }
 
 /** Hop-by-hop headers, and headers that the gateway has already acted on. */
-const strippedHeaders: ReadonlySet<string> = new Set(
-  'connection keep-alive proxy-connection te trailer transfer-encoding upgrade http2-settings expect host content-length origin referer cookie'.split(
+const strippedHeaders: ReadonlySet<string> = new Set([
+  ...'connection keep-alive proxy-connection te trailer transfer-encoding upgrade http2-settings expect host content-length origin referer cookie'.split(
     ' ',
   ),
-);
+  tenantHeader,
+  strictTenantsHeader,
+]);
 
 /** Whether a route concerns one cluster, rather than the spans of all. */
 export const isClusterRoute = (route: Route | undefined): boolean =>
@@ -59,11 +62,11 @@ export async function proxyRoutes(server: FastifyInstance, options: ProxyOptions
   );
   const handler = async (request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply | void> => {
     const { raw, method, body, url, routeOptions } = request;
+    const { declaration } = routeOptions.config;
+    // The nodes cannot check this if they run without `--auth`, or see only the gateway's token.
+    if (declaration !== undefined) checkRouteAccess(request.principal, declaration);
     // For a client with only a certificate, a node would list the tenants of the gateway's own token.
-    if (
-      routeOptions.config.declaration === declaredRoutes.listTenants &&
-      request.principal.grantedTenants !== undefined
-    )
+    if (declaration === declaredRoutes.listTenants && request.principal.grantedTenants !== undefined)
       return reply.send(describeTenants(request.principal));
     const overrideResponse = options.overrides?.(request, reply) ?? null;
     if (overrideResponse !== null) return reply.send(await overrideResponse);
@@ -83,7 +86,7 @@ export async function proxyRoutes(server: FastifyInstance, options: ProxyOptions
       headers,
       body: body === undefined ? null : body instanceof Uint8Array ? body : Buffer.from(JSON.stringify(body)),
       signal: createDisconnectSignal(reply),
-      shouldPreferLeader: isClusterRoute(routeOptions.config.declaration),
+      shouldPreferLeader: isClusterRoute(declaration),
     });
     trackStream(response.body);
     const { vary, ...otherHeaders } = response.headers;

@@ -17,8 +17,8 @@ export class ResendDetector {
     this.#clock = clock;
   }
 
-  /** Records the export, and reports whether it was seen before. `untrack` undoes the recording. */
-  record(request: Uint8Array): { readonly isResend: boolean; readonly untrack: () => void } {
+  /** Records the export, and reports whether it was seen before with this `tenantKey`. `untrack` undoes the recording. */
+  record(request: Uint8Array, tenantKey: string): { readonly isResend: boolean; readonly untrack: () => void } {
     const nowMs = this.#clock.monotonicMs();
     if (nowMs - this.#rotatedAtMs > limits.repeatedExportMs || this.#currentDigests.size >= limits.recentExportsMax) {
       this.#previousDigests = this.#currentDigests;
@@ -26,7 +26,7 @@ export class ResendDetector {
       this.#rotatedAtMs = nowMs;
     }
     // Clients resend identical bytes, so a 53-bit digest of CRC-32 and length identifies an export.
-    const digest = crc32(request) + (request.length % 2 ** 21) * 2 ** 32;
+    const digest = crc32(request, crc32(Buffer.from(tenantKey))) + (request.length % 2 ** 21) * 2 ** 32;
     const isResend = this.#currentDigests.has(digest) || this.#previousDigests.has(digest);
     const generation = this.#currentDigests.add(digest);
     return { isResend, untrack: () => void (isResend || generation.delete(digest)) };

@@ -4,6 +4,7 @@ import { noSpanLimits, type SpanLimits } from '../otlp/span-limits.ts';
 import type { Scope, WalkedExport } from '../otlp/walk.ts';
 import { putBytes, putFieldHeader, bytesFieldSize } from '../otlp/wire.ts';
 import { type Executor, runSync } from '../platform/executor.ts';
+import type { ExportSource } from '../service/ingest.ts';
 
 const resourceSpansField = 1;
 /** `scope_spans` in ResourceSpans, and `spans` in ScopeSpans. */
@@ -14,10 +15,14 @@ const spansPerYield = 4_096;
  * Returns the limits for parsing an export that will be split. Nodes enforce their own limits. The limit on spans per
  * request only bounds the memory used for parsing, and no node accepts spans above the size limit.
  */
-export const createSplitLimits = ({ spansPerRequestMax }: Pick<ClientLimits, 'spansPerRequestMax'>): SpanLimits => ({
+export const createSplitLimits = (
+  { spansPerRequestMax }: Pick<ClientLimits, 'spansPerRequestMax'>,
+  { writableServices }: Pick<ExportSource, 'writableServices'> = {},
+): SpanLimits => ({
   ...noSpanLimits,
   spanBytesMax: limits.spanBytesMax,
   spansPerRequestMax,
+  ...(writableServices && { writableServices }),
 });
 
 /** Runs a job that processes `request`, without yielding if the request is small. */

@@ -12,7 +12,14 @@ import type { Scope } from './walk.ts';
 /** Spans are copied into shared arenas of up to this size. */
 const maxArenaBytes = 64 * KiB;
 
+/**
+ * Which copy of a span determines its writer: the one that was added first, or the one whose writer's name sorts first.
+ * Cells share no log order, so gateways use the name.
+ */
+export type WriterRule = 'first-copy' | 'first-name';
+
 export class SpanCollection {
+  readonly writerRule: WriterRule;
   length = 0;
   /** The total size of the spans and scopes that were copied. */
   bytes = 0;
@@ -37,6 +44,10 @@ export class SpanCollection {
   /** The slice that currently receives copies. */
   #arena = Buffer.alloc(0);
   #arenaUsedBytes = 0;
+
+  constructor(writerRule: WriterRule = 'first-copy') {
+    this.writerRule = writerRule;
+  }
 
   /** Adds a slice without copying it. Returns its index, to be passed to `add`. */
   addSlice(slice: Uint8Array): number {

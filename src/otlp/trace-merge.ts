@@ -13,7 +13,7 @@ import { KiB } from '../common/units.ts';
 import { sha256 } from '../platform/digest.ts';
 import { sortAttributes } from './attribute-order.ts';
 import { traceIdBytes } from './constants.ts';
-import { SpanCollection } from './span-collection.ts';
+import { SpanCollection, type WriterRule } from './span-collection.ts';
 import { resourceSpans, scopeSpans, span as spanSchema } from './schema.ts';
 import { noSpanLimits } from './span-limits.ts';
 import { SpanFields } from './span-fields.ts';
@@ -37,8 +37,9 @@ export function* mergeTrace(
   messages: readonly Uint8Array[],
   traceId: Uint8Array,
   isVisible: (scope: Scope) => boolean = () => true,
+  writerRule: WriterRule = 'first-copy',
 ): Generator<void, Uint8Array, void> {
-  return yield* mergeSpans(yield* collectSpans(messages, traceId, isVisible));
+  return yield* mergeSpans(yield* collectSpans(messages, traceId, isVisible, writerRule));
 }
 
 /** Collects the spans of the trace whose scope passes `isVisible` from TracesData messages. */
@@ -46,8 +47,9 @@ export function* collectSpans(
   messages: readonly Uint8Array[],
   traceId: Uint8Array,
   isVisible: (scope: Scope) => boolean,
+  writerRule: WriterRule = 'first-copy',
 ): Generator<void, SpanCollection, void> {
-  const collection = new SpanCollection();
+  const collection = new SpanCollection(writerRule);
   const fields = new SpanFields();
   for (const message of messages) {
     // The spans were validated on ingest, possibly under higher limits, so a read must not apply the current ones.
@@ -189,7 +191,11 @@ function* deduplicateByHash(
   }
   const getHash = (position: number): Uint8Array => hashes[position] as Uint8Array;
   const distinctRows: number[] = [];
-  const order = yield* sortRows(createRowRange(rows.length), (a, b) => Buffer.compare(getHash(a), getHash(b)));
+  const order = yield* sortRows(
+    createRowRange(rows.length),
+    (a, b) =>
+      Buffer.compare(getHash(a), getHash(b)) || compareWriters(collection, rows[a] as number, rows[b] as number),
+  );
   for (let index = 0; index < order.length; index += 1) {
     const position = order[index] as number;
     if (index === 0 || Buffer.compare(getHash(order[index - 1] as number), getHash(position)) !== 0)
@@ -234,10 +240,17 @@ function sortScopeAttributes({ resourceBytes, scopeBytes }: Scope): Scope {
   };
 }
 
+/** Orders two copies of a span by `writerRule`. Under `first-name`, a copy without a writer comes last. */
+function compareWriters(collection: SpanCollection, a: number, b: number): number {
+  if (collection.writerRule === 'first-copy') return a - b;
+  const [writerA, writerB] = [readWriter(collection.getScope(a)), readWriter(collection.getScope(b))];
+  if (writerA === writerB) return a - b;
+  return writerB === null || (writerA !== null && writerA < writerB) ? -1 : 1;
+}
+
 function compareBytes(collection: SpanCollection, a: number, b: number): number {
   const [scopeA, scopeB] = [collection.getScope(a), collection.getScope(b)];
-  // The first copy determines the writer.
-  if (readWriter(scopeA) !== readWriter(scopeB)) return a - b;
+  if (readWriter(scopeA) !== readWriter(scopeB)) return compareWriters(collection, a, b);
   return (
     Buffer.compare(scopeA.resourceBytes, scopeB.resourceBytes) ||
     Buffer.compare(scopeA.scopeBytes, scopeB.scopeBytes) ||

@@ -12,6 +12,7 @@ import { limits } from '../../src/common/limits.ts';
 import { ManualClock } from '../support/manual-clock.ts';
 import { createSmallExport } from '../support/otlp-workload.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
+import { tenantHeader } from '../../src/common/tenants.ts';
 
 const modeHeader = { 'quorate-mode': 'cp' };
 
@@ -127,4 +128,53 @@ test('marks a resent export, because another cell may already have stored it', a
   await write(rejected);
   clock.advance(limits.repeatedExportMs + 1);
   expect(await write(first)).toBe(false);
+});
+
+test('batches small exports only if they are for the same tenant', () => {
+  const requests: CellRequest[] = [];
+  const clock = new ManualClock();
+  const request = async (cellRequest: CellRequest): Promise<never> => {
+    requests.push(cellRequest);
+    return new Promise<never>(() => undefined);
+  };
+  const sender = new ExportSender({ clock, token: 'own', cells: { request } });
+  const random = new SeededRandom(25);
+  const tenants = ['prod', 'staging'];
+  const exports = [...tenants, ...tenants, ...tenants].map((tenant) => ({
+    tenant,
+    ...createSmallExport(random, { spans: 1 }),
+  }));
+  for (const { tenant, body } of exports)
+    void sender.write(body, { quota: null, tenantHeaders: { [tenantHeader]: tenant } });
+  clock.advance(limits.joinMsMax);
+  expect(requests).toHaveLength(2 * tenants.length);
+  for (const tenant of tenants)
+    expect(
+      Buffer.concat(requests.flatMap(({ headers, body }) => (headers[tenantHeader] === tenant ? (body ?? []) : []))),
+    ).toEqual(Buffer.concat(exports.filter((queued) => queued.tenant === tenant).map(({ body }) => body)));
+});
+
+test.each([
+  ['the gateway authorizes clients', { tenant: 'prod' }, { tenant: 'staging' }],
+  [
+    'it knows only the header',
+    { tenantHeaders: { [tenantHeader]: 'prod' } },
+    { tenantHeaders: { [tenantHeader]: 'staging' } },
+  ],
+  ['it knows only the token', { authorization: 'Bearer prod' }, { authorization: 'Bearer staging' }],
+])("does not mark a copy of another tenant's export as resent if %s", async (_, first, second) => {
+  const clock = new ManualClock();
+  const resendFlags: boolean[] = [];
+  const request = async ({ headers }: CellRequest): Promise<MemberResponse> => {
+    resendFlags.push(failoverHeader in headers);
+    return { status: 200, headers: modeHeader, body: Readable.from([]) };
+  };
+  const sender = new ExportSender({
+    clock,
+    token: null,
+    cells: { request },
+    resendDetector: new ResendDetector(clock),
+  });
+  for (const client of [first, second, first]) await sender.write(new Uint8Array(1), { quota: null, ...client });
+  expect(resendFlags).toEqual([false, false, true]);
 });

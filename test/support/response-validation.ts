@@ -8,9 +8,13 @@ import type { FastifyInstance, FastifyReply } from 'fastify';
 import { z } from 'zod';
 import type { Route, SchemaName } from '../../src/api/v1/route.ts';
 import * as schemas from '../../src/api/v1/schemas/index.ts';
+import { strictTenantsHeader } from '../../src/common/tenants.ts';
 
 /** Validation blocks the event loop that the server also uses, so only this many bytes of a response are checked. */
 const maxCheckedBytes = 256 * 1_024;
+
+/** Any route can return these, so no route declares them. */
+const routeIndependentHeaders = ['quorate-ignored-parameters', strictTenantsHeader];
 
 const violations = new Set<string>();
 
@@ -46,7 +50,7 @@ export function findViolations(route: Route, status: number, type: string, body:
 function findUndeclaredHeaders({ response }: Route, reply: FastifyReply): string[] {
   const declaredHeaders = Object.keys(response.headers ?? {}).map((name) => name.toLowerCase());
   return Object.keys(reply.getHeaders())
-    .filter((name) => /^(quorate-|link$)/.test(name) && name !== 'quorate-ignored-parameters')
+    .filter((name) => /^(quorate-|link$)/.test(name) && !routeIndependentHeaders.includes(name))
     .filter((name) => !declaredHeaders.includes(name))
     .map((name) => `undeclared header ${name}`);
 }

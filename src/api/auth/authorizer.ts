@@ -26,6 +26,8 @@ export interface Principal extends ReadAccess, Omit<ExportSource, 'origin'> {
   readonly issuer?: string;
   /** The client's Authorization header. Only a gateway keeps it, to forward it to the nodes. */
   readonly authorization?: string | undefined;
+  /** The headers that select the request's tenants on the nodes. Only a gateway sets them. */
+  readonly tenantHeaders?: Readonly<Record<string, string>> | undefined;
 }
 
 /** The part of an HTTP or gRPC request that is available before its body is read. */

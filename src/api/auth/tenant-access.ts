@@ -83,7 +83,7 @@ export function findServices(grants: readonly Permissions[], role: 'read' | 'wri
 }
 
 /** Returns null if the header is absent or empty. */
-function parseTenantHeader({ headers }: RequestMetadata): ReadonlySet<string> | null {
+export function parseTenantHeader({ headers }: RequestMetadata): ReadonlySet<string> | null {
   // Node.js joins repeated headers with commas, which no name contains.
   const value = String(headers[tenantHeader] ?? '').trim();
   if (value === '') return null;

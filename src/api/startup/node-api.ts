@@ -20,6 +20,7 @@ import type { EventFeed } from '../../service/events.ts';
 import type { TraceStore } from '../../service/trace-store.ts';
 import type { ApiResources } from './api-resources.ts';
 import { createServerOptions, bindServers } from './servers.ts';
+import { withStrictTenants } from '../auth/strict-tenants.ts';
 
 export interface NodeApiDeps {
   readonly platform: Pick<Platform, 'clock' | 'executor' | 'random'>;
@@ -96,19 +97,21 @@ function createApiOptions(
     config.selfTraces === null
       ? null
       : new SelfTracer({ clock, metrics, id: asNodeId(config.id), write, canJoinTraces });
+  const serverOptions = createServerOptions(config, {
+    audit,
+    auth,
+    clock,
+    ingestPipeline,
+    logger,
+    metrics,
+    random,
+    selfTraces,
+    tls,
+    warnings,
+  });
   return {
-    ...createServerOptions(config, {
-      audit,
-      auth,
-      clock,
-      ingestPipeline,
-      logger,
-      metrics,
-      random,
-      selfTraces,
-      tls,
-      warnings,
-    }),
+    ...serverOptions,
+    authorizer: withStrictTenants(serverOptions.authorizer),
     store,
     cluster: store.cluster,
     archive: store.archive,

@@ -31,7 +31,7 @@ export interface ReadTarget {
 
 /** The client on whose behalf requests are sent. */
 export interface ClientContext {
-  /** The client's credentials, which each cell checks. */
+  /** The client's credentials and tenants, which each cell checks. */
   readonly headers: Readonly<Record<string, string>>;
   /** The tenants whose share of the gateway's semaphores the request uses. */
   readonly permitOwner?: PermitOwner;
@@ -53,7 +53,7 @@ const clientStorage = new AsyncLocalStorage<ClientContext>();
 /** Calls `work` so that all its requests to the cells, including asynchronous ones, are sent on behalf of `client`. */
 export const runWithClient = (client: ClientContext, work: () => void): void => clientStorage.run(client, work);
 
-/** Returns a hash that distinguishes clients with different permissions, without exposing their credentials. */
+/** Returns a hash that distinguishes clients with different permissions or tenants, without exposing their credentials. */
 export const getClientCacheKey = (client: ClientContext | undefined = clientStorage.getStore()): string =>
   createHash('sha256')
     .update(JSON.stringify(client?.headers ?? {}))

@@ -49,6 +49,7 @@ export class FederatedReads implements TraceReadApi {
   constructor(options: FederationOptions, services: ServiceSet) {
     this.#options = options;
     this.executor = options.executor;
+    // The cells apply the tenants. A tenant condition in a query would match nothing on nodes of earlier releases.
     const visibility = Visibility.forServices(services);
     this.#visibility = visibility;
     this.searches = new FederatedSearchService(options, visibility);
@@ -68,7 +69,7 @@ export class FederatedReads implements TraceReadApi {
         includesRecords: contents !== 'spans',
       });
       const { allowsScope } = this.#visibility.select(contents);
-      const trace = await this.#options.executor.run(mergeTrace(slices, traceId, allowsScope));
+      const trace = await this.#options.executor.run(mergeTrace(slices, traceId, allowsScope, 'first-name'));
       const isUnknown = trace.length === 0 && cursor === null && nextCursors.size === 0;
       return {
         ...fanOut.freshness,

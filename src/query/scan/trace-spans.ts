@@ -113,13 +113,15 @@ function* extractFromBlocks(
   return yield* joinSlices(yield* deduplicate(collection), records);
 }
 
-/** Extracts the visible spans of a trace from TracesData messages. */
+/** Extracts the visible spans of a trace from the TracesData messages of a gateway's cells. */
 export function* extractFromMessages(
   messages: readonly Uint8Array[],
   traceId: Uint8Array,
   visibility: Visibility,
 ): Generator<void, SpanSlice[], void> {
-  const slices = yield* deduplicate(yield* collectSpans(messages, traceId, visibility.select('both').allowsScope));
+  const slices = yield* deduplicate(
+    yield* collectSpans(messages, traceId, visibility.select('both').allowsScope, 'first-name'),
+  );
   const { spans = [], records = [] } = Object.groupBy(slices, ({ scope }) =>
     isRecordScope(scope) ? 'records' : 'spans',
   );

@@ -1,0 +1,35 @@
+/**
+ * A server ignores X-Scope-OrgID if it has no tenants, if the client's entry has none, or if it runs an earlier release.
+ * A gateway or command that acts for one tenant would then read or write the default tenant instead. Such clients add
+ * the Quorate-Strict-Tenants header, which makes the server reject the request in the first two cases. A server that
+ * supports the header repeats it in every response, so that clients can detect the third.
+ */
+import { QuorateError } from '../../common/errors.ts';
+import { defaultTenant, strictTenantsHeader } from '../../common/tenants.ts';
+import type { Authorizer, Principal, RequestMetadata } from './authorizer.ts';
+import { isSameSet, parseTenantHeader } from './tenant-access.ts';
+
+/** Wraps `authorizer` so that it rejects a strict request whose X-Scope-OrgID header it would ignore. */
+export const withStrictTenants = (authorizer: Authorizer): Authorizer => ({
+  authorize: (request, role) => {
+    const result = authorizer.authorize(request, role);
+    if (role === 'open' || request.headers[strictTenantsHeader] === undefined) return result;
+    return result instanceof Promise
+      ? result.then((principal) => checkSelection(principal, request))
+      : checkSelection(result, request);
+  },
+});
+
+function checkSelection(principal: Principal, request: RequestMetadata): Principal {
+  const { name, tenants } = principal;
+  const requestedTenants = parseTenantHeader(request);
+  if (requestedTenants === null || isSameSet(requestedTenants, tenants ?? new Set([defaultTenant]))) return principal;
+  const tenant = [...requestedTenants].find((candidate) => candidate !== defaultTenant);
+  throw new QuorateError(
+    'forbidden',
+    tenants === undefined
+      ? `tenant "${tenant}" is not available, because the server has no tenants: add "tenants" to its --auth file, or start the nodes with --tenant-header`
+      : `${name} does not have access to tenant "${tenant}": add "tenants" to the client's entry in the --auth file`,
+    { client: name },
+  );
+}
