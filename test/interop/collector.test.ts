@@ -13,7 +13,10 @@ import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
 import { TestNode } from '../api/test-node.ts';
 import { type JsonMap, computeShiftSeconds, sendRecordedSpans } from '../support/corpus.ts';
 import { sendLogs } from '../support/json-logs.ts';
-import { deriveTraceId } from '../support/json-spans.ts';
+import { deriveTraceId, sendSpans, toNs } from '../support/json-spans.ts';
+import { createTokenEntry, deriveTestToken, writeAuthFile } from '../support/secrets.ts';
+import { asClient } from '../support/tenants.ts';
+import { TestGateway } from '../gateway/test-gateway.ts';
 import { allocatePort } from '../../cluster/local-ports.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { install, type Skip } from './install.ts';
@@ -131,6 +134,55 @@ test('the Collector forwards spans and log records to Quorate', async ({ skip })
   expect(log).toContain('Shutdown complete');
   expect(log.split('\n').filter((line) => /\t(?:error|warn)\t/.test(line))).toEqual([]);
 });
+
+test.for(['node', 'gateway'])(
+  "the Collector and Grafana's data source settings select a tenant on a %s",
+  async (server, { skip }) => {
+    const installDirectory = await installCollector(skip);
+    const auth = writeAuthFile(join(directory, 'auth.json'), {
+      tokens: [createTokenEntry('team', ['read', 'write'], { tenants: ['production', 'staging'] })],
+    });
+    const node = await TestNode.start({ auth });
+    onTestFinished(() => node.stop());
+    const gateway = await TestGateway.start({ members: [node.url], auth });
+    onTestFinished(() => gateway.stop());
+    const { url, grpcAddress } = server === 'node' ? node : gateway;
+    const findDocumented = (page: string, pattern: RegExp): string =>
+      pattern.exec(readFileSync(new URL(`../../docs/${page}`, import.meta.url), 'utf8'))?.[1] ?? 'missing';
+
+    const port = await allocatePort();
+    const [settings] = writeDocumentedSettings(port, grpcAddress);
+    const tenantSettings = join(directory, 'tenant.yaml');
+    const exporterHeaders = findDocumented('integrations.md', /`(headers: \{.*?X-Scope-OrgID.*?)`/);
+    writeFileSync(
+      tenantSettings,
+      `exporters: { otlp_grpc: { ${exporterHeaders.replace('TOKEN', deriveTestToken('team'))} } }`,
+    );
+    const collector = await startCollector(installDirectory, [settings, tenantSettings], port);
+    const startNs = toNs(Date.now());
+    await sendSpans(collector.url, [{ trace: record.trace, id: record.span, startNs, endNs: startNs + 1_000n }]);
+    await sendLogs(collector.url, [record]);
+    // The Collector flushes its queue on shutdown.
+    expect(await collector.stop('SIGTERM')).not.toMatch(/\t(?:error|warn)\t/);
+
+    // Grafana is not installed. Its proxy adds the configured headers to requests such as these.
+    const headerName = findDocumented('grafana.md', /`httpHeaderName2: (.*?)`/);
+    const traceId = deriveTraceId(record.trace);
+    for (const [tenants, isVisible] of [
+      [findDocumented('grafana.md', /`httpHeaderValue2: (.*?)`/), true],
+      ['staging|production', true],
+      ['staging', false],
+    ] as const)
+      for (const [path, expected] of [
+        [`/tempo/api/v2/traces/${traceId}`, record.eventName],
+        [`/tempo/api/search?q=${encodeURIComponent('{}')}`, traceId.replace(/^0+/, '')],
+        ['/tempo/api/v2/search/tag/resource.service.name/values', 'shop'],
+      ] as const) {
+        const response = await fetch(url + path, { headers: { ...asClient('team'), [headerName]: tenants } });
+        expect((await response.text()).includes(expected), `${tenants} ${path}`).toBe(isVisible);
+      }
+  },
+);
 
 test('the persistent queue preserves spans while no node is reachable, even if the Collector is killed', async ({
   skip,

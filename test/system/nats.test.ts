@@ -6,12 +6,15 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { jetstream, jetstreamManager, type JetStreamManager, RetentionPolicy } from '@nats-io/jetstream';
-import { connect, type NatsConnection } from 'nats';
+import { connect, headers, type NatsConnection } from 'nats';
 import { expect, onTestFinished, test } from 'vitest';
 import type { NatsConfig } from '../../src/config/nats-flags.ts';
 import type { Logger } from '../../src/common/logger.ts';
 import { recoverDirectory } from '../../src/cli/offline/recover-directory.ts';
 import { readRecoverySource } from '../../src/cli/offline/recovery-source.ts';
+import { splitByScope } from '../../src/otlp/logs/scoped-spans.ts';
+import { encodeProvenance, readProvenance } from '../../src/otlp/provenance.ts';
+import { encodeResourceSpans } from '../../src/otlp/regroup-spans.ts';
 import { openRealPlatform } from '../../src/platform/real/platform.ts';
 import { TestNode } from '../api/test-node.ts';
 import { NatsServer } from '../support/nats-server.ts';
@@ -156,6 +159,29 @@ test('publishing and ingestion resume after a recovery, without duplicate events
   await expectPublishedOnce(fixture, 5);
   const consumers = await fixture.manager.consumers.list('SPANS').next();
   expect(consumers).toHaveLength(1);
+});
+
+test('a message cannot choose its tenant or writer', async () => {
+  const { config, connection, manager } = await startFixture();
+  await manager.streams.add({ name: 'SPANS', subjects: ['otel.spans'], retention: RetentionPolicy.Workqueue });
+  const node = await TestNode.start({ nats: { ...config, ingest: 'otel.spans' }, trustsTenantHeader: true });
+  onTestFinished(() => node.stop());
+  const { body, traceId } = createSmallExport(random, { spans: 1 });
+  const claim = encodeProvenance({ tenant: 'prod', writer: 'shop' });
+  const resources = Array.from(splitByScope(body), ({ scope, spans }) =>
+    encodeResourceSpans({ ...scope, resourceBytes: Buffer.concat([claim, scope.resourceBytes]) }, spans),
+  );
+  const messageHeaders = headers();
+  messageHeaders.set('X-Scope-OrgID', 'prod');
+  await jetstream(connection).publish('otel.spans', Buffer.concat(resources), { headers: messageHeaders });
+  await eventually('an empty stream', async () => (await manager.streams.info('SPANS')).state.messages === 0);
+  const response = await fetch(`${node.url}/api/v1/traces/${traceId}`, {
+    headers: { accept: 'application/x-protobuf', 'x-scope-orgid': 'default|prod' },
+  });
+  const trace = new Uint8Array(await response.arrayBuffer());
+  expect(Array.from(splitByScope(trace), ({ scope }) => readProvenance(scope))).toEqual([
+    { tenant: 'default', writer: null },
+  ]);
 });
 
 test('reports the existing consumer of a work queue, and does not replace it', async () => {
