@@ -294,6 +294,11 @@ export const exportSettings = registerTable({
   ...reindexSettings,
   ...connectionSettings,
   url: { ...connectionSettings.url, description: 'URL of the node to send the spans to.' },
+  tenant: {
+    ...tenantSettings.tenant,
+    description: 'Send only the spans of these tenants, as in "prod|staging". Spans always keep their tenant.',
+    default: '<all>',
+  },
 });
 
 /** Settings of `quorate import`. */

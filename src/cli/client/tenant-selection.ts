@@ -11,21 +11,25 @@ import { ApiRequestError, fetchJson } from './fetch-json.ts';
 export async function assertTenantIsSelected(url: string): Promise<void> {
   const tenants = getSelectedTenants();
   if (tenants === null || tenants.every((tenant) => tenant === defaultTenant)) return;
-  const selected = await fetchJson(url, '/api/v1/tenants').then(
-    (response) => (response as TenantList).selected,
-    (error: unknown) => {
-      if (!(error instanceof ApiRequestError)) throw error;
-      const { code } = error.details;
-      if (code === 'forbidden' || code === 'unauthenticated') return tenants;
-      // Nodes older than 0.10.0 have no tenants.
-      if (code === 'no-such-path') return [defaultTenant];
-      throw error;
-    },
-  );
+  const selected = (await fetchSelectedTenants(url)) ?? tenants;
   if (selected.some((tenant) => !tenants.includes(tenant)))
     throw new CommandError(
       `the server at ${url} ignores --tenant ${formatTenantHeader(tenants)} for this client, and would use the tenant "${defaultTenant}": add "tenants" to the client's entry in the --auth file, or omit --tenant`,
     );
+}
+
+/** Returns the tenants that the server selects for this client's reads, or null if the client lacks the `read` role. */
+export async function fetchSelectedTenants(url: string): Promise<readonly string[] | null> {
+  try {
+    return ((await fetchJson(url, '/api/v1/tenants')) as TenantList).selected;
+  } catch (error) {
+    if (!(error instanceof ApiRequestError)) throw error;
+    const { code } = error.details;
+    if (code === 'forbidden' || code === 'unauthenticated') return null;
+    // Nodes older than 0.10.0 have no tenants.
+    if (code === 'no-such-path') return [defaultTenant];
+    throw error;
+  }
 }
 
 /** `output` names what the command writes, such as `backup`. */

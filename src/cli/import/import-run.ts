@@ -6,6 +6,7 @@ import { createReadStream } from 'node:fs';
 import { resolve } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { pluralize, formatCount } from '../../common/format.ts';
+import { defaultTenant } from '../../common/tenants.ts';
 import { hourMs, MiB } from '../../common/units.ts';
 import { CommandError } from '../command.ts';
 import { ProgressBar } from '../output/progress-bar.ts';
@@ -47,12 +48,24 @@ interface FilePosition {
 }
 const startPosition: FilePosition = { pieces: 0, checksum: 0 };
 
-/** `hasLosses` records that data was skipped, so that a resumed import still exits with an error. */
-type Checkpoint<Position> = Position & { readonly hasLosses?: boolean };
+type Checkpoint<Position> = Position & {
+  /** Whether data was skipped, so that a resumed import still exits with an error. */
+  readonly hasLosses?: boolean;
+  /** The tenant that the imported spans had in their source, so that a resumed import does not add another. */
+  readonly sourceTenant?: string;
+};
+
+export interface TargetTenant {
+  /** Null if the client may not look it up. */
+  readonly name: string | null;
+  /** Whether `--tenant` names it, which allows spans to move from another tenant. */
+  readonly isExplicit: boolean;
+}
 
 export class ImportRun {
   readonly #url: string;
   readonly #clusterId: string | null;
+  readonly #targetTenant: TargetTenant;
   readonly #bar = new ProgressBar();
   readonly #sender: SpanSender;
   readonly #otherSignalCounts = new Map<string, number>();
@@ -62,12 +75,18 @@ export class ImportRun {
   /** The number of records that could not be translated. */
   #unreadableRecordCount = 0;
   #sourceReader: SourceReader | null = null;
+  #sourceTenant: string | undefined;
   #hadLosses = false;
   #isResumed = false;
   /** When a wait for the cluster was last reported. */
   #waitReportedAtMs = -Infinity;
 
-  constructor(url: string, clusterId: string | null) {
+  constructor(
+    url: string,
+    clusterId: string | null,
+    targetTenant: TargetTenant = { name: defaultTenant, isExplicit: false },
+  ) {
+    this.#targetTenant = targetTenant;
     this.#url = url;
     this.#clusterId = clusterId;
     this.#sender = new SpanSender({ url, maxOutageMs, onRetry: (reason) => this.#reportWait(reason) });
@@ -150,7 +169,7 @@ export class ImportRun {
 
   async importStore(sourceReader: SourceReader, sourceUrl: string, lookbackMs: number): Promise<void> {
     const { name } = sourceReader;
-    const checkpointFile = this.#openCheckpointFile<Checkpoint<SearchPeriod>>(sourceUrl);
+    const checkpointFile = this.#openCheckpointFile<Checkpoint<SearchPeriod>>(qualify(sourceUrl, sourceReader.tenant));
     const checkpoint = checkpointFile.read();
     const nowMs = Date.now();
     // Allow for clocks that run ahead.
@@ -186,13 +205,34 @@ export class ImportRun {
     }
   }
 
-  #markResumed({ hasLosses = false }: Checkpoint<object>): void {
+  #markResumed({ hasLosses = false, sourceTenant }: Checkpoint<object>): void {
+    if (sourceTenant !== undefined) this.#checkSourceTenants([sourceTenant]);
     this.#isResumed = true;
     this.#hadLosses ||= hasLosses;
   }
 
   #createCheckpoint<Position extends object>(position: Position): Checkpoint<Position> {
-    return { ...position, hasLosses: this.#hasLosses };
+    return {
+      ...position,
+      hasLosses: this.#hasLosses,
+      ...(this.#sourceTenant !== undefined && { sourceTenant: this.#sourceTenant }),
+    };
+  }
+
+  /** An import writes to one tenant. Throws CommandError if it would merge tenants, or change one without `--tenant`. */
+  #checkSourceTenants(tenants: Iterable<string>): void {
+    for (const tenant of tenants) {
+      const firstTenant = (this.#sourceTenant ??= tenant);
+      const name = sanitizeForTerminal(tenant);
+      if (tenant !== firstTenant)
+        throw new CommandError(
+          `the import stopped, because it would merge the tenants "${sanitizeForTerminal(firstTenant)}" and "${name}": save and import the traces of each tenant separately, with --tenant`,
+        );
+      if (tenant !== defaultTenant && tenant !== this.#targetTenant.name && !this.#targetTenant.isExplicit)
+        throw new CommandError(
+          `the spans belong to tenant "${name}": pass --tenant ${name} to keep their tenant, or another name to change it`,
+        );
+    }
   }
 
   get #hasLosses(): boolean {
@@ -223,12 +263,14 @@ export class ImportRun {
         : `Sent ${pluralize(acknowledgedSpanCount, 'span')} from ${traceCountText} to ${this.#url}.${resumeNote}\n`,
     );
     if (this.#sourceReader !== null) {
-      const { name, counts } = this.#sourceReader;
+      const { name, counts, tenant } = this.#sourceReader;
       const skippedCount = counts.missing + this.#unreadableRecordCount;
       process.stdout.write(
         `Found ${pluralize(counts.found, 'trace')} in ${name}: ${formatCount(counts.found - skippedCount)} imported, ${formatCount(skippedCount)} skipped.\n`,
       );
       if (name === 'Quorate') process.stdout.write('Only spans were imported. Any log records remain in the source.\n');
+      if (tenant !== null)
+        process.stdout.write(`Only tenant "${sanitizeForTerminal(tenant)}" of the source was imported.\n`);
     }
     if (this.#hadLosses)
       process.stdout.write(
@@ -246,7 +288,10 @@ export class ImportRun {
   }
 
   #openCheckpointFile<State extends object>(source: string): CheckpointFile<State> {
-    const checkpointFile = new CheckpointFile<State>(source, this.#clusterId);
+    const checkpointFile = new CheckpointFile<State>(
+      source,
+      this.#clusterId && qualify(this.#clusterId, this.#targetTenant.name),
+    );
     this.#checkpointFiles.push(checkpointFile);
     return checkpointFile;
   }
@@ -272,7 +317,8 @@ export class ImportRun {
         }
       }
     }
-    for (const { rejected, otherSignalCounts, warnings, truncated } of translatedBatches) {
+    for (const { rejected, otherSignalCounts, warnings, truncated, tenants } of translatedBatches) {
+      this.#checkSourceTenants(tenants);
       for (const traceId of truncated)
         reportProblem(`trace ${traceId}`, 'Jaeger truncated this trace, so part of it is missing');
       for (const [warning, spans] of warnings) incrementCount(this.#warningCounts, warning, spans);
@@ -318,6 +364,10 @@ export class ImportRun {
     else this.#bar.showStatus(text);
   }
 }
+
+/** Makes a checkpoint specific to a tenant. Checkpoints of the default tenant keep the names of earlier releases. */
+const qualify = (name: string, tenant: string | null): string =>
+  tenant === null || tenant === defaultTenant ? name : `${name} ${tenant}`;
 
 /** Batches small records of the same format. */
 class RecordBatcher {

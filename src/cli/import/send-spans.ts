@@ -4,6 +4,7 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { pluralize } from '../../common/format.ts';
+import { strictTenantsHeader } from '../../common/tenants.ts';
 import { MiB } from '../../common/units.ts';
 import { splitTraces } from '../../otlp/regroup-spans.ts';
 import { decodeExportResponse, decodeRpcStatus } from '../../otlp/responses.ts';
@@ -128,7 +129,7 @@ export class SpanSender {
     for (;;) {
       const result = await fetch(`${url}/v1/traces`, {
         method: 'POST',
-        headers: { ...(await getAuthHeaders(url)), 'content-type': protobufContentType },
+        headers: { ...(await getAuthHeaders(url)), [strictTenantsHeader]: '1', 'content-type': protobufContentType },
         body: Buffer.from(request),
         signal: AbortSignal.timeout(timeoutMs),
       })
@@ -146,6 +147,8 @@ export class SpanSender {
           : `${url} returned ${result.response.status}${formatStatusDetail(result.body)}`;
       if (!(result instanceof Error)) {
         const { status } = result.response;
+        // The client has several tenants and has selected none, so every other request would fail too.
+        if (status === 400 && reason.includes('--tenant')) throw new CommandError(reason);
         if (status === 400 || status === 413) return `${status}${formatStatusDetail(result.body)}`;
         if (![408, 429, 500, 502, 503, 504].includes(status))
           throw new CommandError(
@@ -173,12 +176,16 @@ export class SpanSender {
   }
 }
 
-/** Returns the message of a google.rpc.Status body in parentheses, or '' if there is none. */
-function formatStatusDetail(body: Uint8Array): string {
+/** Returns the message of a google.rpc.Status body without its final period, or '' if there is none. */
+export function readStatusMessage(body: Uint8Array): string {
   try {
-    const { message } = decodeRpcStatus(body);
-    return message === '' ? '' : ` (${message.replace(/\.$/, '')})`;
+    return decodeRpcStatus(body).message.replace(/\.$/, '');
   } catch {
     return '';
   }
+}
+
+function formatStatusDetail(body: Uint8Array): string {
+  const message = readStatusMessage(body);
+  return message === '' ? '' : ` (${message})`;
 }

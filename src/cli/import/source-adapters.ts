@@ -1,5 +1,7 @@
 /** Adapters that search and read the traces of a running Jaeger, Tempo, Zipkin or Quorate. */
 import { z } from 'zod';
+import { defaultTenant, type TenantList } from '../../common/tenants.ts';
+import { CommandError } from '../command.ts';
 import { makeTag, WireError, WireReader, wireTypes } from '../../otlp/wire.ts';
 import type { InputRecord } from './read-records.ts';
 import { JsonSplitter } from './split-json.ts';
@@ -20,6 +22,8 @@ export interface ListedTrace {
 
 export interface SourceAdapter {
   readonly name: string;
+  /** The tenant that is read, if the store reports that it has tenants. */
+  readonly tenant?: string | undefined;
   /** Returns the services that must be searched separately. A null element stands for all services. */
   readonly listServices: () => Promise<readonly (string | null)[]>;
   /** Returns traces with spans in the period: at most `limit`, unless the store paginates. */
@@ -88,6 +92,7 @@ async function probeQuorate(client: SourceClient, onGap: GapListener): Promise<S
   };
   return {
     name: 'Quorate',
+    tenant: await findQuorateTenant(client),
     listServices: withoutServiceFilter,
     isPaginated: true,
     minPeriodMs: 1,
@@ -108,6 +113,24 @@ async function probeQuorate(client: SourceClient, onGap: GapListener): Promise<S
       return listedTraces;
     },
   };
+}
+
+/** Throws CommandError unless the client reads exactly one tenant, and that is the one that it requested. */
+async function findQuorateTenant(client: SourceClient): Promise<string | undefined> {
+  const response = await client.getOrNull('/api/v1/tenants');
+  // Releases before 0.10.0 have no tenants.
+  if (response === null) return undefined;
+  const { tenants, canSelectAny, selected } = JSON.parse(response.body.toString()) as TenantList;
+  const [tenant, secondTenant] = selected;
+  if (tenant === undefined || secondTenant !== undefined)
+    throw new CommandError(
+      `the import would merge several tenants of ${client.url}: select one with X-Scope-OrgID in --from-headers, and run the command once for each`,
+    );
+  if (tenant !== (client.requestedTenant ?? tenant))
+    throw new CommandError(
+      `the server at ${client.url} ignores X-Scope-OrgID for this client, and would return the tenant "${defaultTenant}": use a token that has "tenants", or remove the header from --from-headers`,
+    );
+  return canSelectAny || tenants.some((name) => name !== defaultTenant) ? tenant : undefined;
 }
 
 async function probeTempo(client: SourceClient, onGap: GapListener): Promise<SourceAdapter | null> {

@@ -2,6 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { ZodType } from 'zod';
+import { tenantHeader } from '../../common/tenants.ts';
 import { ConfigError } from '../../config/settings.ts';
 import { decodeTextFile } from '../../platform/text-file.ts';
 import { CommandError } from '../command.ts';
@@ -37,6 +38,11 @@ export class SourceClient {
     this.url = url.replace(/\/\/[^/]*@/, '//');
     this.#headers = { ...(username === '' ? {} : { authorization: `Basic ${credentials}` }), ...headers };
     this.#maxOutageMs = maxOutageMs;
+  }
+
+  /** The value of X-Scope-OrgID in `--from-headers`, or null if there is none. */
+  get requestedTenant(): string | null {
+    return new Headers(this.#headers).get(tenantHeader) || null;
   }
 
   /** Retries transient failures, and returns any other response regardless of its status. Throws CommandError. */

@@ -48,8 +48,11 @@ export class SourceReader {
   readonly gaps: Set<string>;
   /** The number of traces that searches listed, and how many of them could not be read. */
   readonly counts = { found: 0, missing: 0 };
+  /** The tenant that is read, or null if the store is not known to have others. */
+  readonly tenant: string | null;
 
-  private constructor(adapter: SourceAdapter, gaps: Set<string>) {
+  private constructor(adapter: SourceAdapter, gaps: Set<string>, requestedTenant: string | null) {
+    this.tenant = adapter.tenant ?? requestedTenant;
     this.#adapter = adapter;
     this.gaps = gaps;
   }
@@ -60,7 +63,7 @@ export class SourceReader {
     const { detectSource } = await import('./source-adapters.ts');
     const gaps = new Set<string>();
     const adapter = await detectSource(client, (gap) => gaps.add(gap));
-    if (adapter !== null) return new SourceReader(adapter, gaps);
+    if (adapter !== null) return new SourceReader(adapter, gaps, client.requestedTenant);
     throw new CommandError(
       `the server at ${client.url} is not Jaeger, Tempo, Zipkin or Quorate: set --from to its API address, such as http://jaeger:16686, and use --from-headers if it requires a token or tenant`,
     );

@@ -1,6 +1,8 @@
 /** Translates input records into OTLP export requests, whichever program wrote them. */
 import { translateZipkinSpans, zipkinKinds } from '../../api/zipkin/translate-spans.ts';
 import { QuorateError } from '../../common/errors.ts';
+import { defaultTenant } from '../../common/tenants.ts';
+import { readTenant } from '../../otlp/provenance.ts';
 import { enumValuesByName, decodeJsonExport, JsonError } from '../../otlp/json/json-decode.ts';
 import { translateLogs } from '../../otlp/logs/translate-logs.ts';
 import { type MessageSchema, resourceSpans, scopeSpans, span as spanSchema, tracesData } from '../../otlp/schema.ts';
@@ -29,8 +31,12 @@ export interface TranslatedRecords {
   readonly warnings: ReadonlyMap<string, number>;
   /** IDs of traces that their source marked as truncated. */
   readonly truncated: ReadonlySet<string>;
+  /** The tenants that the spans had in Quorate. Spans from other programs count as the default tenant. */
+  readonly tenants: ReadonlySet<string>;
 }
 
+/** The field of a ResourceSpans in which Quorate's JSON has the tenant. */
+const tenantKey = 'quorateTenant';
 const exportStartPattern = /^\s*\{\s*"resourceSpans"/;
 /** Matches the start of an element of `resourceSpans`. */
 const resourceStartPattern = /^\s*\{\s*"(resource|scopeSpans|instrumentationLibrarySpans|schemaUrl)"/;
@@ -45,8 +51,14 @@ export function translateRecords(records: readonly InputRecord[]): TranslatedRec
     otherSignalCounts: new Map(),
     warnings: new Map(),
     truncated: new Set(),
+    tenants: new Set(),
   };
-  const toTranslation = (requests: readonly Uint8Array[]): TranslatedRecords => ({ ...collectedSpans, requests });
+  const toTranslation = (requests: readonly Uint8Array[]): TranslatedRecords => {
+    // The fast paths accept only records without tenants.
+    if (collectedSpans.tenants.size === 0 && requests.some(({ length }) => length > 0))
+      collectedSpans.tenants.add(defaultTenant);
+    return { ...collectedSpans, requests };
+  };
   if (firstRecord?.format === 'protobuf')
     return toTranslation(records.map(({ bytes }) => fromProtobuf(bytes, collectedSpans)));
   if (records.every(({ bytes }) => exportStartPattern.test(bytes.toString('latin1', 0, 64)))) {
@@ -64,8 +76,9 @@ export function translateRecords(records: readonly InputRecord[]): TranslatedRec
   );
 }
 
-/** The fast path. Returns null unless the text is strictly valid OTLP JSON. */
+/** The fast path. Returns null unless the text is strictly valid OTLP JSON, and names no tenant. */
 function fromOtlpJson(text: Buffer): Uint8Array | null {
+  if (text.includes(tenantKey)) return null;
   try {
     const { request, hint, ignoredKey } = decodeJsonExport(text);
     return hint === null && ignoredKey === null && request.length > 0 ? request : null;
@@ -112,6 +125,7 @@ interface CollectedSpans {
   readonly otherSignalCounts: Map<string, number>;
   readonly warnings: Map<string, number>;
   readonly truncated: Set<string>;
+  readonly tenants: Set<string>;
 }
 
 export const incrementCount = (counts: Map<string, number>, name: string, amount = 1): unknown =>
@@ -125,18 +139,23 @@ function collectValue(value: JsonValue | null, collectedSpans: CollectedSpans): 
   if (typeof value !== 'object' || value === null) throw new RecordError('not a trace');
   const list = value['resourceSpans'] ?? value['resource_spans'] ?? value['batches'];
   const wrappedValue = value['trace'] ?? value['result'] ?? value['data'] ?? value['_source'];
-  if (Array.isArray(list))
-    collectedSpans.otlp.push(...list.map((item) => canonicalize(resourceSpans, item, collectedSpans)));
+  if (Array.isArray(list)) for (const item of list) addResourceSpans(item, collectedSpans);
   else if (Array.isArray(value['spans']) && ('traceID' in value || 'processes' in value))
     addJaegerTrace(value as unknown as JaegerTrace, collectedSpans);
   else if ('spanID' in value && 'traceID' in value)
     addJaegerTrace({ spans: [value as unknown as JaegerSpan] }, collectedSpans);
   else if (['scopeSpans', 'scope_spans', 'instrumentationLibrarySpans'].some((name) => name in value))
-    collectedSpans.otlp.push(canonicalize(resourceSpans, value, collectedSpans));
+    addResourceSpans(value, collectedSpans);
   else if ('traceId' in value && 'id' in value) collectedSpans.zipkin.push(value);
   else if (typeof wrappedValue === 'object' && wrappedValue !== null && !('schema' in value))
     collectValue(wrappedValue, collectedSpans);
   else handleValueWithoutSpans(value, collectedSpans);
+}
+
+function addResourceSpans(value: JsonValue, collectedSpans: CollectedSpans): void {
+  collectedSpans.otlp.push(canonicalize(resourceSpans, value, collectedSpans));
+  const tenant = (value as JsonObject)[tenantKey];
+  collectedSpans.tenants.add(typeof tenant === 'string' ? tenant : defaultTenant);
 }
 
 /** Counts another signal, ignores an empty response, and throws RecordError for anything else. */
@@ -225,12 +244,12 @@ function fromZipkin(spans: readonly JsonObject[], rejected: Map<string, number>)
 
 /** Accepts an OTLP message, a Tempo response that wraps one, or a Zipkin span list. All three use field 1. */
 function fromProtobuf(bytes: Buffer, collectedSpans: CollectedSpans): Uint8Array {
-  if (hasSpans(bytes)) return bytes;
+  if (inspectExport(bytes, collectedSpans)) return bytes;
   const reader = new WireReader(bytes);
   reader.readTag();
   const length = reader.readLength();
   const innerMessage = bytes.subarray(reader.offset, reader.offset + length);
-  if (hasSpans(innerMessage)) return innerMessage;
+  if (inspectExport(innerMessage, collectedSpans)) return innerMessage;
   if (hasLogRecords(bytes)) {
     incrementCount(collectedSpans.otherSignalCounts, otherSignals.resourceLogs);
     return new Uint8Array(0);
@@ -246,9 +265,12 @@ function fromProtobuf(bytes: Buffer, collectedSpans: CollectedSpans): Uint8Array
   }
 }
 
-function hasSpans(bytes: Uint8Array): boolean {
+/** Returns whether the bytes are an OTLP export with spans. If they are, adds its tenants. */
+function inspectExport(bytes: Uint8Array, { tenants }: CollectedSpans): boolean {
   const walkedExport = tryWalkExport(bytes);
-  return walkedExport !== null && walkedExport.spanCount > 0;
+  if (walkedExport === null || walkedExport.spanCount === 0) return false;
+  for (const scope of walkedExport.scopes) tenants.add(readTenant(scope));
+  return true;
 }
 
 /** Requires a record with a valid trace ID, because the random IDs in a Zipkin message can parse as an empty record. */

@@ -4,6 +4,9 @@
  * modifies its files, so pass a copy.
  */
 import { localStoreNames, openLocalBlockLog } from '../../replication/ap/local-log.ts';
+import type { Signal } from '../../otlp/constants.ts';
+import type { ScopedSpans } from '../../otlp/logs/scoped-spans.ts';
+import { readTenant } from '../../otlp/provenance.ts';
 import { restoreLogs } from '../../otlp/logs/restore-logs.ts';
 import { isRecordScope } from '../../otlp/logs/stored-record.ts';
 import { encodeResourceSpans } from '../../otlp/regroup-spans.ts';
@@ -15,43 +18,39 @@ import { getScope } from '../../store/blocks/scope-table.ts';
 import { SpanCursor } from '../../store/blocks/span-cursor.ts';
 import { CorruptionError } from '../../store/storage-errors.ts';
 
+/** The spans or log records of one tenant in one block. */
+export interface LocalExport {
+  readonly tenant: string;
+  readonly signal: Signal;
+  /** An ExportTraceServiceRequest or ExportLogsServiceRequest. */
+  readonly request: Uint8Array;
+  /** The number of spans or records. */
+  readonly count: number;
+}
+
 export interface ExportOptions {
   readonly platform: Pick<Platform, 'disk' | 'codec'>;
-  /** Sends an ExportTraceServiceRequest, and resolves once it is acknowledged. */
-  readonly send: (request: Uint8Array) => Promise<void>;
-  /** Like `send`, for an ExportLogsServiceRequest that has `recordCount` records. */
-  readonly sendLogs: (request: Uint8Array, recordCount: number) => Promise<void>;
+  readonly send: (localExport: LocalExport) => Promise<void>;
   /** Called after each block. */
   readonly onProgress: (index: LogIndex, last: LogIndex) => void;
 }
 
 export interface ExportedLog {
-  readonly spans: number;
-  /** Includes the records that the cluster rejected. */
-  readonly records: number;
   readonly blocks: number;
   /** An error message for each block that could not be read. */
   readonly corruptBlocks: readonly string[];
 }
 
-export async function exportLocalLog({ platform, send, sendLogs, onProgress }: ExportOptions): Promise<ExportedLog> {
+export async function exportLocalLog({ platform, send, onProgress }: ExportOptions): Promise<ExportedLog> {
   const log = await openLocalBlockLog(await platform.disk.openKeyValue(localStoreNames.log));
   const corruptBlocks: string[] = [];
-  let [spanCount, recordCount, blockCount] = [0, 0, 0];
+  let blockCount = 0;
   try {
     const { last } = log;
     for (let index = (log.base?.position.index ?? 0) + 1; index <= last.index; index += 1) {
       try {
         const reader = new BlockReader((await log.read(asIndex(index))).payload, platform.codec);
-        const { spans, records } = readBlock(reader);
-        if (spans.count > 0) await send(Buffer.concat(spans.messages));
-        if (records.count > 0)
-          await sendLogs(
-            runSync(restoreLogs(Buffer.concat(records.messages), { keepsDuplicates: true })),
-            records.count,
-          );
-        spanCount += spans.count;
-        recordCount += records.count;
+        for (const localExport of splitBlock(reader)) await send(localExport);
         blockCount += 1;
       } catch (error) {
         if (!(error instanceof CorruptionError)) throw error;
@@ -59,21 +58,15 @@ export async function exportLocalLog({ platform, send, sendLogs, onProgress }: E
       }
       onProgress(asIndex(index), last.index);
     }
-    return { spans: spanCount, records: recordCount, blocks: blockCount, corruptBlocks };
+    return { blocks: blockCount, corruptBlocks };
   } finally {
     await log.close();
   }
 }
 
-interface EncodedItems {
-  /** One TracesData message for each combination of trace and scope. */
-  readonly messages: Uint8Array[];
-  count: number;
-}
-
-function readBlock(block: BlockReader): Readonly<Record<'spans' | 'records', EncodedItems>> {
-  const spans: EncodedItems = { messages: [], count: 0 };
-  const records: EncodedItems = { messages: [], count: 0 };
+/** A block can mix tenants and signals, but a request cannot. */
+function splitBlock(block: BlockReader): LocalExport[] {
+  const groups: ScopedSpans[] = [];
   for (const { raw, start, end, scopes } of block.slices()) {
     const spansByScope = new Map<number, Uint8Array[]>();
     for (const cursor = new SpanCursor(raw, start, end); cursor.next();) {
@@ -82,12 +75,20 @@ function readBlock(block: BlockReader): Readonly<Record<'spans' | 'records', Enc
       if (scopeSpans === undefined) spansByScope.set(cursor.scope, [span]);
       else scopeSpans.push(span);
     }
-    for (const [scopeIndex, scopeSpans] of spansByScope) {
-      const scope = getScope(scopes, scopeIndex);
-      const items = isRecordScope(scope) ? records : spans;
-      items.messages.push(encodeResourceSpans(scope, scopeSpans));
-      items.count += scopeSpans.length;
-    }
+    for (const [scopeIndex, spans] of spansByScope) groups.push({ scope: getScope(scopes, scopeIndex), spans });
   }
-  return { spans, records };
+  return [...Map.groupBy(groups, ({ scope }) => readTenant(scope))].flatMap(([tenant, tenantGroups]) =>
+    Array.from(
+      Map.groupBy(tenantGroups, ({ scope }): Signal => (isRecordScope(scope) ? 'logs' : 'traces')),
+      ([signal, signalGroups]) => {
+        const traces = Buffer.concat(signalGroups.map(({ scope, spans }) => encodeResourceSpans(scope, spans)));
+        return {
+          tenant,
+          signal,
+          request: signal === 'logs' ? runSync(restoreLogs(traces, { keepsDuplicates: true })) : traces,
+          count: signalGroups.reduce((sum, { spans }) => sum + spans.length, 0),
+        };
+      },
+    ),
+  );
 }

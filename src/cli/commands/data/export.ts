@@ -2,17 +2,21 @@
  * `quorate export`: sends a cluster the spans and log records that a stopped node acknowledged in AP mode but had not
  * replicated. It is meant for the disk of a node that will not return. A node that restarts replicates them
  * automatically.
+ *
+ * Spans are sent to the tenant that they were stored in, or not at all.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { pluralize } from '../../../common/format.ts';
+import { defaultTenant, strictTenantsHeader, tenantHeader } from '../../../common/tenants.ts';
 import { exportSettings } from '../../../config/command-flags.ts';
-import { exportLocalLog } from '../../offline/export-local-log.ts';
+import { exportLocalLog, type LocalExport } from '../../offline/export-local-log.ts';
 import type { Signal } from '../../../otlp/constants.ts';
 import { decodeExportResponse } from '../../../otlp/responses.ts';
 import { withDirectoryCopy } from '../../../platform/real/directory-copy.ts';
 import { openRealPlatform } from '../../../platform/real/platform.ts';
 import { getAuthHeaders } from '../../client/credentials.ts';
 import { defineCommand, CommandError } from '../../command.ts';
+import { readStatusMessage } from '../../import/send-spans.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 import { sanitizeForTerminal } from '../../output/terminal-text.ts';
 
@@ -21,67 +25,120 @@ const retryDelayMs = 1_000;
 const timeoutMs = 30_000;
 const logsUnsupportedMessage =
   'the cluster does not accept log records: upgrade it, or start its nodes without --logs off';
+const tenantsUnsupportedMessage = 'the cluster does not support tenants: upgrade it';
+const itemNames: Readonly<Record<Signal, string>> = { traces: 'span', logs: 'log record' };
 
 export const exportSpans = defineCommand({
   command: 'export',
   describe: "Send a stopped node's unreplicated spans and log records (ap mode) to a cluster",
   settings: exportSettings,
   examples: { '$0 export --data ./data/n1 --url http://10.0.0.2:4318': '' },
-  run: async ({ data: dataDir, url }) => {
+  run: async ({ data: dataDir, url, tenant: selectedTenants }) => {
     const bar = new ProgressBar();
-    const rejected = { count: 0, firstReason: '' };
-    const sendLogs = async (request: Uint8Array, recordCount: number): Promise<void> => {
-      const response = await sendExport(url, 'logs', request);
-      const { rejectedSpans: count, message } =
-        response === null
-          ? { rejectedSpans: recordCount, message: logsUnsupportedMessage }
-          : decodeExportResponse(response);
-      if (rejected.count === 0) rejected.firstReason = message;
-      rejected.count += count;
-    };
-    const { spans, records, blocks, corruptBlocks } = await withDirectoryCopy(dataDir, async (path) =>
+    const sender = new TenantSender(url, selectedTenants);
+    const { blocks, corruptBlocks } = await withDirectoryCopy(dataDir, async (path) =>
       exportLocalLog({
         platform: await openRealPlatform({ dataDir: path }),
-        send: async (request) => void (await sendExport(url, 'traces', request)),
-        sendLogs,
+        send: (localExport) => sender.send(localExport),
         onProgress: (index, last) => bar.show('blocks', index, last),
       }),
     ).finally(() => bar.clear());
+    const { sentCounts, losses } = sender;
     for (const problem of corruptBlocks) process.stderr.write(`Not sent: ${problem}.\n`);
-    if (rejected.count > 0)
-      process.stderr.write(
-        `Rejected: ${pluralize(rejected.count, 'log record')} (${sanitizeForTerminal(rejected.firstReason)}). Keep ${dataDir} if you need them, and repeat the command after resolving the cause.\n`,
-      );
-    const recordText = records === 0 ? '' : ` and ${pluralize(records - rejected.count, 'log record')}`;
+    for (const { tenant, signal, count, reason } of losses.values()) {
+      const items = pluralize(count, itemNames[signal]) + (tenant === defaultTenant ? '' : ` of tenant "${tenant}"`);
+      const label = isSelected(tenant, selectedTenants) ? 'Rejected' : 'Not sent';
+      process.stderr.write(`${label}: ${items} (${sanitizeForTerminal(reason)}).\n`);
+    }
+    if (losses.size > 0)
+      process.stderr.write(`Keep ${dataDir} if you need them, and repeat the command after resolving the cause.\n`);
+    const recordText = sentCounts.has('logs') ? ` and ${pluralize(sentCounts.get('logs') ?? 0, 'log record')}` : '';
     process.stdout.write(
       blocks + corruptBlocks.length === 0
         ? `Nothing to send: all spans acknowledged by ${dataDir} have been replicated.\n`
-        : `Sent ${pluralize(spans, 'span')}${recordText} in ${pluralize(blocks, 'block')} to ${url}. ${dataDir} was not modified.\n`,
+        : `Sent ${pluralize(sentCounts.get('traces') ?? 0, 'span')}${recordText} in ${pluralize(blocks, 'block')} to ${url}. ${dataDir} was not modified.\n`,
     );
-    if (corruptBlocks.length > 0 || rejected.count > 0) process.exitCode = 1;
+    if (corruptBlocks.length > 0 || losses.size > 0) process.exitCode = 1;
   },
 });
 
-/**
- * Sends a request, and retries transient failures up to `maxAttempts` times. Resolves with the response body, or with
- * null if the request has logs and the cluster does not accept them. Throws CommandError.
- */
-async function sendExport(url: string, signal: Signal, request: Uint8Array): Promise<Uint8Array | null> {
-  const items = signal === 'logs' ? 'log records' : 'spans';
+const isSelected = (tenant: string, selectedTenants: readonly string[] | null): boolean =>
+  selectedTenants?.includes(tenant) ?? true;
+
+/** The spans or records that the cluster did not store. */
+interface Rejection {
+  readonly count: number;
+  readonly reason: string;
+}
+
+/** Sends each export to its own tenant, and counts the results. A rejected tenant does not affect the others. */
+class TenantSender {
+  readonly sentCounts = new Map<Signal, number>();
+  /** One entry for each tenant and signal, with the first reason. */
+  readonly losses = new Map<string, Rejection & Pick<LocalExport, 'tenant' | 'signal'>>();
+  readonly #url: string;
+  readonly #selectedTenants: readonly string[] | null;
+  /** Why a tenant cannot be written, or null if it can. Every server can store the default tenant. */
+  readonly #tenantErrors = new Map<string, string | null>([[defaultTenant, null]]);
+
+  constructor(url: string, selectedTenants: readonly string[] | null) {
+    this.#url = url;
+    this.#selectedTenants = selectedTenants;
+  }
+
+  async send(localExport: LocalExport): Promise<void> {
+    const { tenant, signal, count } = localExport;
+    const reason = await this.#checkTenant(tenant);
+    const rejection = reason === null ? await sendExport(this.#url, localExport) : { count, reason };
+    this.sentCounts.set(signal, (this.sentCounts.get(signal) ?? 0) + count - rejection.count);
+    if (rejection.count === 0) return;
+    const key = `${tenant} ${signal}`;
+    const loss = this.losses.get(key) ?? { tenant, signal, count: 0, reason: rejection.reason };
+    this.losses.set(key, { ...loss, count: loss.count + rejection.count });
+  }
+
+  async #checkTenant(tenant: string): Promise<string | null> {
+    if (!isSelected(tenant, this.#selectedTenants)) return `--tenant does not include "${tenant}"`;
+    if (!this.#tenantErrors.has(tenant)) {
+      // Probe with an empty export, because an earlier release would store real spans in the default tenant.
+      const probe = await sendExport(this.#url, { tenant, signal: 'traces', request: new Uint8Array(0), count: 1 });
+      this.#tenantErrors.set(tenant, probe.count === 0 ? null : probe.reason);
+    }
+    return this.#tenantErrors.get(tenant) ?? null;
+  }
+}
+
+/** Sends a request, and retries transient failures up to `maxAttempts` times. Throws CommandError. */
+async function sendExport(url: string, { tenant, signal, request, count }: LocalExport): Promise<Rejection> {
+  const items = `${itemNames[signal]}s`;
   for (let attempt = 1; ; attempt += 1) {
     const response = await fetch(`${url}/v1/${signal}`, {
       method: 'POST',
-      headers: { ...(await getAuthHeaders(url)), 'content-type': 'application/x-protobuf', accept: 'application/json' },
+      headers: {
+        ...(await getAuthHeaders(url)),
+        [tenantHeader]: tenant,
+        [strictTenantsHeader]: '1',
+        'content-type': 'application/x-protobuf',
+      },
       body: Buffer.from(request),
       signal: AbortSignal.timeout(timeoutMs),
-    }).catch((error: unknown) => error);
-    if (response instanceof Response) {
+    }).catch(() => null);
+    let reason = 'no response';
+    if (response !== null) {
+      const { status, headers } = response;
       const body = new Uint8Array(await response.arrayBuffer());
-      if (response.status === 200) return body;
-      if (response.status === 404 && signal === 'logs') return null;
+      if (status === 200) {
+        if (tenant !== defaultTenant && !headers.has(strictTenantsHeader))
+          return { count, reason: tenantsUnsupportedMessage };
+        const { rejectedSpans, message } = decodeExportResponse(body);
+        return { count: rejectedSpans, reason: message };
+      }
+      if (status === 404 && signal === 'logs') return { count, reason: logsUnsupportedMessage };
+      const message = readStatusMessage(body);
+      reason = message === '' ? `HTTP ${status}` : `HTTP ${status}: ${sanitizeForTerminal(message)}`;
+      if (status === 403) return { count, reason };
     }
-    const isTransient = !(response instanceof Response) || [429, 502, 503, 504].includes(response.status);
-    const reason = response instanceof Response ? `HTTP ${response.status}` : 'no response';
+    const isTransient = response === null || [429, 502, 503, 504].includes(response.status);
     if (!isTransient || attempt === maxAttempts)
       throw new CommandError(
         `failed to send ${items} to ${url} (${reason}): retry the command; ${items} that are sent twice are deduplicated`,

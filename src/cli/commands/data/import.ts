@@ -11,7 +11,7 @@ import { ApiRequestError } from '../../client/fetch-json.ts';
 import { maxOutageMs, type InputFile, ImportRun } from '../../import/import-run.ts';
 import { SourceReader } from '../../import/source-reader.ts';
 import { readHeadersFile, SourceClient } from '../../import/source-client.ts';
-import { assertTenantIsSelected } from '../../client/tenant-selection.ts';
+import { assertTenantIsSelected, fetchSelectedTenants } from '../../client/tenant-selection.ts';
 
 export const importTraces = defineCommand({
   command: 'import [file..]',
@@ -22,7 +22,10 @@ export const importTraces = defineCommand({
     '$0 import traces*.json --url http://10.0.0.2:4318': '',
     '$0 import --from http://jaeger:16686 --url http://10.0.0.2:4318': '',
   },
-  run: async ({ url, from: sourceUrl, 'from-headers': fromHeaders, last: lookbackMs }, argv) => {
+  run: async (
+    { url, from: sourceUrl, 'from-headers': fromHeaders, last: lookbackMs, tenant: selectedTenants },
+    argv,
+  ) => {
     const paths = getArgumentValues(argv, 'file', 1);
     if (paths.length === 0 && sourceUrl === null)
       throw new CommandError(
@@ -33,7 +36,12 @@ export const importTraces = defineCommand({
     const files = [...new Map(paths.flatMap(listInputFiles).map((file) => [resolve(file.path), file])).values()];
     const headers = readHeadersFile(fromHeaders);
     await assertTenantIsSelected(url);
-    const importRun = new ImportRun(url, await fetchClusterId(url));
+    const clusterId = await fetchClusterId(url);
+    const [tenant = null, secondTenant] = selectedTenants ?? (await fetchSelectedTenants(url)) ?? [];
+    const importRun = new ImportRun(url, clusterId, {
+      name: secondTenant === undefined ? tenant : null,
+      isExplicit: selectedTenants !== null,
+    });
     for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.once(signal, () => importRun.stop());
     try {
       if (sourceUrl === null) await importRun.importFiles(files);

@@ -37,6 +37,7 @@ async function startMockCluster(
     request.on('data', (chunk: Buffer) => chunks.push(chunk));
     request.on('end', () => {
       if (request.url === '/api/v1/cluster') return response.end(JSON.stringify({ clusterId }));
+      if (request.url === '/api/v1/tenants') return response.end(JSON.stringify({ selected: ['default'] }));
       const status = getStatus(exports.length);
       const names = decodeTrace(Buffer.concat(chunks)).map(({ name }) => name);
       exports.push(status === 200 ? names : []);
