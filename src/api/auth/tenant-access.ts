@@ -38,15 +38,13 @@ export function selectTenants(
         { client: principal.name, tenants: [...(requestedTenants ?? [])] },
       );
   const tenants = requestedTenants ?? (hasAnyTenant ? defaultTenants : grantedTenants);
-  const selection = {
-    ...principal,
-    tenants,
-    grantedTenants,
-    isTenantBound: !hasAnyTenant && lists.length > 0 && !lists.includes(undefined),
-  };
+  const clusterGrants = grants.filter((grant) => grant.tenants?.has(anyTenant) ?? true);
+  // An entry without `tenants` reads only the default tenant, so it covers the whole cluster only as an administrator.
+  const isClusterAdmin =
+    clusterGrants.some(({ roles }) => roles.has('admin')) || (role === 'admin' && lists.length === 0);
+  const selection = { ...principal, tenants, grantedTenants, isTenantBound: !hasAnyTenant && !isClusterAdmin };
   if (role !== 'write') {
     // An entry for specific tenants must not lift the service restriction of an entry for the whole cluster.
-    const clusterGrants = grants.filter((grant) => grant.tenants?.has(anyTenant) ?? true);
     const reader = { ...selection, clusterServices: findServices(clusterGrants, 'read', defaultTenant) };
     const [services = null, ...others] = Array.from(tenants, (tenant) => findServices(grants, 'read', tenant));
     if (others.every((other) => isSameSet(other, services))) return { ...reader, services };

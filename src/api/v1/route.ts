@@ -149,7 +149,7 @@ export function checkRouteAccess(principal: Principal, route: Route): void {
   if (tenantScope === 'cluster' && isTenantBound === true)
     throw new QuorateError(
       'forbidden',
-      `${name} is restricted to specific tenants, but this request covers the whole cluster: use a token without "tenants", or with the tenant "*"`,
+      `${name} is restricted to specific tenants, but this request covers the whole cluster: use a token with the tenant "*", or an admin token without "tenants"`,
     );
   if (reason !== undefined && (services !== null || (tenantScope === 'cluster' && clusterServices !== null)))
     throw new QuorateError(

@@ -24,6 +24,8 @@ const createSpan = (trace: string, service: string, values = {}): JsonSpan => ({
 const roles = ['read', 'write', 'admin'];
 const tokens = [
   createTokenEntry('legacy', roles),
+  createTokenEntry('legacy-reader', ['read']),
+  createTokenEntry('global-reader', ['read'], { tenants: ['*'] }),
   createTokenEntry('prod', roles, { tenants: ['prod'] }),
   createTokenEntry('a-prod', roles, { tenants: ['prod'] }),
   createTokenEntry('both', roles, { tenants: ['prod', 'staging'] }),
@@ -60,6 +62,17 @@ beforeAll(async () => {
 afterAll(async () => {
   await node.stop();
   rmSync(directory, { recursive: true });
+});
+
+test.each([
+  ['legacy', 200],
+  ['proxy', 200],
+  ['global-reader', 200],
+  ['legacy-reader', 403],
+  ['prod', 403],
+])('a digest, which covers the trace IDs of all tenants, returns to %s status %i', async (client, status) => {
+  const response = await fetch(`${node.url}/api/v1/cluster/digest?index=1`, { headers: asClient(client) });
+  expect(response.status).toBe(status);
 });
 
 describe('selection', () => {
