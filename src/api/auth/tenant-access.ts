@@ -27,8 +27,9 @@ export function selectTenants(
 ): Principal {
   const lists = grants.filter(({ roles }) => roles.has(role)).map(({ tenants }) => tenants);
   const grantedTenants = lists.length === 0 ? defaultTenants : unionOf(lists.map((list) => list ?? defaultTenants));
-  // Clients such as Grafana already send the header, so it is ignored for entries that predate tenants.
-  const requestedTenants = lists.some((list) => list !== undefined) ? parseTenantHeader(request) : null;
+  // Clients such as Grafana already send the header, so it is ignored for clients that predate tenants. That must not
+  // depend on the role: a user who is reading one tenant would otherwise delete from, or write to, the default tenant.
+  const requestedTenants = grants.some(({ tenants }) => tenants !== undefined) ? parseTenantHeader(request) : null;
   const hasAnyTenant = grantedTenants.has(anyTenant);
   for (const tenant of requestedTenants ?? [])
     if (!hasAnyTenant && !grantedTenants.has(tenant))

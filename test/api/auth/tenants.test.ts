@@ -3,6 +3,8 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { selectTenants } from '../../../src/api/auth/tenant-access.ts';
+import type { Permissions } from '../../../src/config/client-roles.ts';
 import { splitByScope } from '../../../src/otlp/logs/scoped-spans.ts';
 import { type Provenance, readProvenance } from '../../../src/otlp/provenance.ts';
 import { deriveTraceId, getJson, type JsonSpan, postSpans, sendSpans, toNs } from '../../support/json-spans.ts';
@@ -104,6 +106,21 @@ describe('selection', () => {
     const headers = asClient(client, header);
     expect((await fetch(`${node.url}/api/v1/traces`, { headers })).status).toBe(403);
     expect((await postSpans(node.url, [createSpan('denied', 'pay')], headers)).status).toBe(403);
+  });
+
+  describe.each(['read', 'write', 'admin'] as const)('a client with tenants that has %s only in default', (role) => {
+    const inProd: Permissions = { roles: new Set(['metrics']), services: null, tenants: new Set(['prod']) };
+    test.each([
+      ['an entry without tenants', [inProd, { roles: new Set([role]), services: null }]],
+      ['anonymous access', [inProd]],
+    ])('through %s is rejected in its other tenant', (_, grants) => {
+      const select = (tenant: string) => {
+        const request = { headers: { 'x-scope-orgid': tenant }, rawHeaders: [], socket: undefined };
+        return selectTenants({ name: 'ada', services: null, quota: null }, grants, role, request).tenants;
+      };
+      expect(() => select('prod')).toThrow(`does not have the ${role} role in tenant "prod"`);
+      for (const header of ['', 'default']) expect(select(header)).toEqual(new Set(['default']));
+    });
   });
 
   test.each([undefined, 'prod|staging'])('an export must name one of several tenants, not %s', async (header) => {

@@ -1,7 +1,7 @@
 /** `--tenant`, and the behavior of commands with a token that is restricted to tenants. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { TestNode } from '../../api/test-node.ts';
 import { deepTest } from '../../support/depth.ts';
 import { createTestDirectory } from '../../support/fixtures.ts';
@@ -74,6 +74,18 @@ deepTest('an invalid or foreign tenant is rejected', async () => {
       code: 1,
       stderr: expect.stringContaining(message) as string,
     });
+});
+
+deepTest('a write-only token can import into its tenant if anonymous clients may read', async () => {
+  const tokens = [createTokenEntry('team', ['write'], { tenants: ['prod', 'staging'] })];
+  const auth = writeAuthFile(join(directory, 'anonymous.json'), { tokens, anonymous: ['read'] });
+  const openNode = await TestNode.start({ auth });
+  onTestFinished(() => openNode.stop());
+  const file = join(directory, 'prod.json');
+  writeFileSync(file, (await runAs('team', ['trace', 'get', traceId, '--tenant', 'prod', '--json'])).stdout);
+  const args = ['import', file, '--tenant', 'prod', '--url', openNode.url, '--token-file', join(directory, 'team')];
+  const { code, stdout, stderr } = await runCli(args, { XDG_STATE_HOME: directory });
+  expect([code, stdout + stderr]).toEqual([0, expect.stringContaining('Sent 1 span')]);
 });
 
 deepTest('commands that change data fail if the server would ignore --tenant', async () => {
