@@ -79,10 +79,8 @@ test('applies the selected tenant to every request and link, and keeps nothing o
   await searchBox.fill('quorate.tenant:');
   await page.getByRole('option', { name: /quorate.tenant:prod/ }).waitFor();
   await searchBox.fill('');
-  const links = await page
-    .locator('a[href^="/ui/"]')
-    .evaluateAll((all) => all.map((link) => link.getAttribute('href')));
-  expect(links.filter((link) => link?.includes('tenant=prod') !== true)).toEqual([]);
+  expect(await page.locator('a[href^="/ui/"]').count()).toBeGreaterThan(0);
+  expect(await page.locator('a[href^="/ui/"]:not([href*="tenant=prod"])').allTextContents()).toEqual([]);
 
   const tailRequest = page.waitForRequest('**/api/v1/tail*');
   await page.getByRole('navigation').locator('a[href^="/ui/tail"]').click();

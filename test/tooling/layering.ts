@@ -159,6 +159,7 @@ const rules: Readonly<Record<string, ImportRule>> = {
       'src/otlp/span-outcome.ts',
       'src/otlp/format-value.ts',
       'src/otlp/address-keys.ts',
+      'src/otlp/provenance.ts',
       'src/otlp/logs/record-joiner.ts',
       'src/otlp/logs/stored-record.ts',
     ],

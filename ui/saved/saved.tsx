@@ -97,12 +97,13 @@ function ignoreHistoryErrors(): void {
 }
 
 /** Opens links to other traces on the node and in the tenant that this trace was saved from. */
-function redirectLinksToNode({ from: nodeUrl, parameters: { tenant = null } }: SavedTrace): void {
+function redirectLinksToNode({ from: nodeUrl, parameters }: SavedTrace): void {
   document.addEventListener('click', (event) => {
     const path = event.target instanceof Element ? event.target.closest('a')?.getAttribute('href') : null;
     if (path?.startsWith('/ui/') !== true) return;
     event.preventDefault();
-    open(nodeUrl + formatUrl(withParameters(parseLocation(path), { tenant })), '_blank', 'noopener');
+    const target = withParameters(parseLocation(path), { tenant: parameters['tenant'] ?? null });
+    open(nodeUrl + formatUrl(target), '_blank', 'noopener');
   });
 }
 
