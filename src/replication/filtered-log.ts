@@ -4,17 +4,16 @@
  *
  * Blocks on disk are purged in the background. Until then, an affected block is rebuilt on every read.
  */
-import { readTenant } from '../otlp/provenance.ts';
 import { emptyLog, type Entry, type LogIndex } from '../raft/types.ts';
 import { mayContainTraces, removeTraces } from '../store/blocks/trace-removal.ts';
 import type { TombstoneSet } from '../store/tombstone-set.ts';
 import type { Limiter } from '../platform/semaphore.ts';
 import { withPurgedPayload } from '../store/log/entry.ts';
 import type { LogReader } from '../store/log/log-reader.ts';
+import { mayHaveDeletedSpans } from '../store/packs/deleted-spans.ts';
 import type { Pack } from '../store/packs/pack.ts';
 import type { OpenPackOptions } from '../store/packs/pack-store.ts';
 import type { PackedLogStore } from '../store/packs/packed-log-store.ts';
-import type { Fingerprint } from '../store/blocks/fingerprint.ts';
 import type { Platform } from '../platform/platform.ts';
 
 export interface FilteredLogOptions {
@@ -117,16 +116,4 @@ export class FilteredLog {
       return value;
     };
   }
-}
-
-/** Compares tenants too. Otherwise, another tenant's trace with a deleted ID would keep its pack unusable for good. */
-function mayHaveDeletedSpans(pack: Pack, tombstones: TombstoneSet): boolean {
-  const { fingerprints } = pack;
-  if (!fingerprints.some((fingerprint) => tombstones.hasFingerprint(fingerprint as Fingerprint))) return false;
-  const deletedIdsByScope = pack.scopes.map((scope) => tombstones.forTenant(readTenant(scope)));
-  return pack.rows.rowTrace.some(
-    (trace, row) =>
-      deletedIdsByScope[pack.assembler.getScopeNumber(row)]?.hasFingerprint(fingerprints[trace] as Fingerprint) ===
-      true,
-  );
 }

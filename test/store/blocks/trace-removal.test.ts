@@ -19,7 +19,7 @@ function createTraceSet(traces: readonly number[], collidingTraces: readonly num
   const ids = new Set(traces.map((trace) => Buffer.from(makeTraceId(trace)).toString('hex')));
   const fingerprints = new Set([...traces, ...collidingTraces].map((trace) => computeFingerprint(makeTraceId(trace))));
   return {
-    has: (bytes, offset = 0) => ids.has(Buffer.from(bytes.subarray(offset, offset + 16)).toString('hex')),
+    has: (bytes, offset) => ids.has(Buffer.from(bytes.subarray(offset, offset + 16)).toString('hex')),
     hasFingerprint: (fingerprint) => fingerprints.has(fingerprint),
   };
 }

@@ -39,7 +39,7 @@ export interface BlockOptions {
 
 /** Selects the traces whose ID ends in an even byte. */
 export const evenTraces: TraceSet = {
-  has: (bytes, offset = 0) => (bytes[offset + 15] as number) % 2 === 0,
+  has: (bytes, offset) => (bytes[offset + 15] as number) % 2 === 0,
   hasFingerprint: () => true,
 };
 export const allTraces: TraceSet = { has: () => true, hasFingerprint: () => true };
