@@ -106,6 +106,6 @@ export class SimTenants {
 
   /** Returns the read operations of a client of this tenant. */
   getReadApi(store: TraceStore, tenant: string): NodeReadApi {
-    return this.isEnabled ? store.getScopedReadApi({ services: null, tenants: new Set([tenant]) }) : store;
+    return store.getScopedReadApi({ services: null, ...(this.isEnabled && { tenants: new Set([tenant]) }) });
   }
 }
