@@ -67,6 +67,8 @@ export const limits = {
   tailWorkMs: 1_000,
   /** Maximum number of concurrent searches per node; additional ones are queued. */
   searchesAtOnce: 4,
+  /** Number of additional concurrent searches per node for tenants that have no search running. */
+  reservedSearchesAtOnce: 2,
   /** Burst allowance for searches on a node that is busy with exports or lookups. Searches get half of the node's time until it is spent, and a twelfth afterward. */
   searchFreeMs: 60,
   /** Maximum number of traces in one page of search results. */
@@ -550,6 +552,7 @@ export const documentedLimits = [
   'memberStreamsMax',
 
   'searchesAtOnce',
+  'reservedSearchesAtOnce',
   'searchResultsMax',
   'searchWorkMs',
   'searchStreamMs',

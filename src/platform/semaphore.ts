@@ -11,6 +11,8 @@ import type { Clock } from './clock.ts';
 export interface SemaphoreOptions {
   readonly clock: Pick<Clock, 'after' | 'monotonicMs'>;
   readonly permits: number;
+  /** Additional permits for tenants that hold none, so that they need not wait for the long tasks of another tenant. */
+  readonly reservedPermits?: number;
   /** The message of the `unavailable` error that a caller gets when its deadline expires. */
   readonly timeoutMessage?: string;
 }
@@ -44,15 +46,22 @@ export class Semaphore {
   readonly #clock: SemaphoreOptions['clock'];
   readonly #timeoutMessage: string;
   readonly #permits: number;
+  readonly #reservedPermits: number;
   /** The tenants of each permit that is in use. */
   readonly #holders: ReadonlySet<string>[] = [];
   /** One non-empty queue per selection of tenants. The one that was served least recently comes first. */
   readonly #queues = new Map<string, WaiterQueue>();
 
-  constructor({ clock, permits, timeoutMessage = 'timed out waiting in a queue' }: SemaphoreOptions) {
+  constructor({
+    clock,
+    permits,
+    reservedPermits = 0,
+    timeoutMessage = 'timed out waiting in a queue',
+  }: SemaphoreOptions) {
     this.#clock = clock;
     this.#timeoutMessage = timeoutMessage;
     this.#permits = permits;
+    this.#reservedPermits = reservedPermits;
   }
 
   /** Resolves with an idempotent function that releases the permit. Rejects if it is still queued at `deadlineMs`. */
@@ -89,9 +98,18 @@ export class Semaphore {
 
   /** Returns the entry in `#holders`, or null if no permit is available. */
   #tryAcquire(tenants: ReadonlySet<string>): ReadonlySet<string> | null {
-    if (this.#holders.length >= this.#permits) return null;
+    if (!this.#canAcquire(tenants)) return null;
     this.#holders.push(tenants);
     return tenants;
+  }
+
+  #canAcquire(tenants: ReadonlySet<string>): boolean {
+    const holders = this.#holders;
+    if (holders.length < this.#permits) return true;
+    return (
+      holders.length < this.#permits + this.#reservedPermits &&
+      holders.every((holder) => tenants.isDisjointFrom(holder))
+    );
   }
 
   #waitUntil(deadlineMs: number, tenants: ReadonlySet<string>): Promise<ReadonlySet<string>> {
@@ -121,9 +139,15 @@ export class Semaphore {
 
   #release(holder: ReadonlySet<string>): void {
     this.#holders.splice(this.#holders.indexOf(holder), 1);
-    const next = this.#selectQueue(holder);
-    if (next === null) return;
-    const [key, queue] = next;
+    // A permit of several tenants can have kept each of them from a reserved permit.
+    while (this.#holders.length < this.#permits + this.#reservedPermits) {
+      const next = this.#selectQueue(holder);
+      if (next === null || !this.#canAcquire(next[1].tenants)) return;
+      this.#grantNext(...next);
+    }
+  }
+
+  #grantNext(key: string, queue: WaiterQueue): void {
     const [grant] = queue.waiters;
     if (grant === undefined) throw createBugError('a semaphore has an empty queue');
     queue.waiters.delete(grant);

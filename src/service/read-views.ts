@@ -44,6 +44,7 @@ export class ReadResources {
     this.searchSemaphore = new Semaphore({
       clock,
       permits: limits.searchesAtOnce,
+      reservedPermits: limits.reservedSearchesAtOnce,
       timeoutMessage: 'too many searches are running on this node: retry later or try another node',
     });
     this.archiveSearchSemaphore = new Semaphore({
@@ -143,7 +144,7 @@ export class ReadViewFactory {
       const view = createReadView({
         clock: platform.clock,
         codec: platform.codec,
-        executor: isAggregation ? platform.executor : resources.throttle,
+        executor: isAggregation ? platform.executor : resources.throttle.forClient(visibility),
         deadlineMs: Math.min(platform.clock.monotonicMs() + timeBudgetMs, context.deadlineMs),
         visibility,
         logs: [...local, coveredRange],

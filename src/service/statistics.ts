@@ -218,6 +218,6 @@ export class StatisticsService {
 
   /** Aggregations that can fall back to a scan are throttled like searches. */
   #withThrottle(view: ReadView): ReadView {
-    return { ...view, executor: this.#views.resources.throttle };
+    return { ...view, executor: this.#views.resources.throttle.forClient(view.visibility) };
   }
 }

@@ -88,6 +88,34 @@ describe('tenants', () => {
     });
   });
 
+  test('reserved permits go only to tenants that hold no permit', async () => {
+    const semaphore = new Semaphore({ clock: new ManualClock(), permits: 2, reservedPermits: 2 });
+    const held: { selection: string; release: () => void }[] = [];
+    const acquire = async (selections: string): Promise<string> => {
+      for (const selection of selections.split(' '))
+        void semaphore
+          .acquire(Infinity, new Set(selection.split('|')))
+          .then((release) => held.push({ selection, release }));
+      return listHolders();
+    };
+    const release = (index: number): Promise<string> => {
+      held.splice(index, 1)[0]?.release();
+      return listHolders();
+    };
+    const listHolders = async (): Promise<string> => {
+      await settle();
+      return held.map(({ selection }) => selection).join(' ');
+    };
+    expect(await acquire('a a a a|x')).toBe('a a');
+    expect(await acquire('b|c b c')).toBe('a a b|c');
+    expect(await release(2)).toBe('a a b c');
+    expect(await acquire('d')).toBe('a a b c');
+    expect(await release(0)).toBe('a b c d');
+    expect(await release(3)).toBe('a b c');
+    expect(await release(2)).toBe('a b');
+    expect(await release(1)).toBe('a a');
+  });
+
   test('a tenant whose waiter has timed out does not hold up the others', async () => {
     const { clock, semaphore } = createSemaphore(1);
     const release = await semaphore.acquire(Infinity, new Set(['a']));

@@ -5,10 +5,16 @@
  * Under heavy load, all queries share a token bucket that refills at about a twelfth of real time. While the bucket has
  * credit, as it does for an occasional query, queries get half of the CPU time. Under light load (a few exports per
  * second), they get a third.
+ *
+ * One tenant's scans must not keep the others waiting for that bucket. While it is empty, a tenant whose own queries have
+ * stayed within the same rate draws on a reserve bucket. There is only one reserve, so the share of queries at most
+ * doubles, however many tenants there are.
  */
 import { limits } from '../../common/limits.ts';
+import { formatTenantHeader, maxTenants } from '../../common/tenants.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { type Executor, runQuantum } from '../../platform/executor.ts';
+import type { Visibility } from '../visibility.ts';
 
 export interface QueryThrottleOptions {
   readonly clock: Clock;
@@ -38,11 +44,32 @@ const loadIntervalMs = 500;
  */
 const maxLightLoad = 10;
 
+/** A token bucket of CPU time. */
+class TimeBucket {
+  /** The balance at the last charge. Queries must wait while it is negative. */
+  creditMs: number = limits.searchFreeMs;
+  #lastRefillMs = 0;
+
+  getCreditMs(nowMs: number): number {
+    return Math.min(limits.searchFreeMs, this.creditMs + (nowMs - this.#lastRefillMs) * busyTimeFraction);
+  }
+
+  charge(runTimeMs: number, nowMs: number): void {
+    this.creditMs = Math.max(this.getCreditMs(nowMs) - runTimeMs, -maxDelayMs * busyTimeFraction);
+    this.#lastRefillMs = nowMs;
+  }
+
+  cancelDebt(): void {
+    this.creditMs = Math.max(0, this.creditMs);
+  }
+}
+
 export class QueryThrottle {
   readonly #options: QueryThrottleOptions;
-  /** The balance of the token bucket. Queries must wait while it is negative. */
-  #creditMs: number = limits.searchFreeMs;
-  #lastRefillMs = 0;
+  readonly #shared = new TimeBucket();
+  readonly #reserve = new TimeBucket();
+  /** Tracks the usage of each selection of tenants. */
+  readonly #tenantBuckets = new Map<string, TimeBucket>();
   #lastActivity = { workCount: 0, atMs: -Infinity };
   /** The work counter and time at the start of the current interval, and the amount of work in the previous one. */
   #interval = { workCount: 0, atMs: -Infinity, previousWorkCount: 0 };
@@ -52,29 +79,48 @@ export class QueryThrottle {
   }
 
   /** Runs a query job to completion, with delays according to the load. */
-  async run<Result>(job: Iterator<void, Result, void>): Promise<Result> {
+  run<Result>(job: Iterator<void, Result, void>): Promise<Result> {
+    return this.#run(job, null);
+  }
+
+  /** Returns an executor that also charges the client's tenants, and may use the reserve. */
+  forClient({ hasSelectedTenants, tenants }: Visibility): Pick<Executor, 'run'> {
+    if (!hasSelectedTenants || tenants === null) return this;
+    const key = formatTenantHeader(tenants);
+    const bucket = this.#tenantBuckets.get(key) ?? new TimeBucket();
+    // Clients choose their selections, so the map must be bounded. Losing a bucket affects only who gets the reserve.
+    if (this.#tenantBuckets.size > maxTenants) this.#tenantBuckets.clear();
+    this.#tenantBuckets.set(key, bucket);
+    return { run: (job) => this.#run(job, bucket) };
+  }
+
+  async #run<Result>(job: Iterator<void, Result, void>, tenantBucket: TimeBucket | null): Promise<Result> {
     const { clock, executor } = this.#options;
     for (;;) {
       const { step, runTimeMs } = await executor.run(runQuantum(job, clock, quantumMs), { sliceMs: quantumMs });
-      this.#chargeTime(runTimeMs);
+      const creditMs = this.#chargeTime(runTimeMs, tenantBucket);
       if (step.done === true) return step.value;
       const load = this.#load;
       // Leave half of the time to other work even while there is credit.
-      if (load === 'heavy') await this.#sleep(Math.max(quantumMs, -this.#creditMs / busyTimeFraction));
+      if (load === 'heavy') await this.#sleep(Math.max(quantumMs, -creditMs / busyTimeFraction));
       else {
         // The time was not needed for other work, so cancel any debt.
-        this.#creditMs = Math.max(0, this.#creditMs);
+        for (const bucket of [this.#shared, this.#reserve, tenantBucket]) bucket?.cancelDebt();
         if (load === 'light') await this.#sleep(lightLoadDelayMs);
       }
     }
   }
 
-  #chargeTime(runTimeMs: number): void {
+  /** Returns the credit that the query has left. */
+  #chargeTime(runTimeMs: number, tenantBucket: TimeBucket | null): number {
     const nowMs = this.#options.clock.monotonicMs();
-    const earnedMs = (nowMs - this.#lastRefillMs) * busyTimeFraction;
-    const creditMs = Math.min(limits.searchFreeMs, this.#creditMs + earnedMs) - runTimeMs;
-    this.#creditMs = Math.max(creditMs, -maxDelayMs * busyTimeFraction);
-    this.#lastRefillMs = nowMs;
+    const isSharedEmpty = this.#shared.getCreditMs(nowMs) < runTimeMs;
+    this.#shared.charge(runTimeMs, nowMs);
+    if (tenantBucket === null) return this.#shared.creditMs;
+    tenantBucket.charge(runTimeMs, nowMs);
+    if (!isSharedEmpty || tenantBucket.creditMs < 0) return this.#shared.creditMs;
+    this.#reserve.charge(runTimeMs, nowMs);
+    return Math.max(this.#shared.creditMs, this.#reserve.creditMs);
   }
 
   get #load(): 'none' | 'light' | 'heavy' {

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import type { Clock } from '../../../src/platform/clock.ts';
 import { QueryThrottle } from '../../../src/query/scan/throttle.ts';
+import { Visibility } from '../../../src/query/visibility.ts';
 
 /** A node whose clock advances only while a search runs or is delayed. */
 class BusyNode {
@@ -46,9 +47,10 @@ class BusyNode {
   }
 
   /** Runs a search that takes `workMs`, and returns how long the throttle delayed it. */
-  async search(workMs: number): Promise<number> {
+  async search(workMs: number, tenant?: string): Promise<number> {
     this.#delayedMs = 0;
-    await this.#throttle.run(this.#work(workMs));
+    const visibility = Visibility.forClient({ services: null, ...(tenant && { tenants: new Set([tenant]) }) });
+    await this.#throttle.forClient(visibility).run(this.#work(workMs));
     return this.#delayedMs;
   }
 }
@@ -71,4 +73,23 @@ test.each([
   await node.search(100);
   const delayedMs = await node.search(2_000);
   expect(2_000 / (2_000 + delayedMs)).toBeCloseTo(share, 1);
+});
+
+test("does not delay a tenant's search for the time that another tenant has used", async () => {
+  const [idleNode, floodedNode] = [new BusyNode(), new BusyNode()];
+  for (const node of [idleNode, floodedNode]) node.requestsPerSecond = 1_000;
+  await idleNode.search(20, 'other');
+  await floodedNode.search(1_000, 'other');
+  expect(await floodedNode.search(20, 'quiet')).toBe(await idleNode.search(20, 'quiet'));
+});
+
+test.each([
+  [1, 0.09],
+  [200, 0.18],
+])('limits the searches of %d tenants to a combined share of %f', async (tenantCount, maxShare) => {
+  const node = new BusyNode();
+  node.requestsPerSecond = 1_000;
+  let delayedMs = 0;
+  for (let count = 0; count < 200; count += 1) delayedMs += await node.search(20, `tenant-${count % tenantCount}`);
+  expect(4_000 / (4_000 + delayedMs)).toBeLessThan(maxShare);
 });
