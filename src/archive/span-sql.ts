@@ -93,6 +93,7 @@ function computeRecordBounds(condition: LeafCondition): SqlBounds {
   switch (condition.kind) {
     case 'service':
     case 'tenant':
+    case 'tenant-set':
     case 'writer':
       return computeSpanBounds(condition);
     case 'attribute':
@@ -108,6 +109,8 @@ function computeSpanBounds(condition: LeafCondition): SqlBounds {
       return computeStringBounds('ServiceName', condition.test);
     case 'tenant':
       return computeStringBounds('Tenant', condition.test);
+    case 'tenant-set':
+      return createExactBounds(restrictSqlToTenants('true', condition.tenants));
     case 'writer':
       return computeStringBounds('Writer', condition.test);
     case 'operation':

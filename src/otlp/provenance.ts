@@ -10,9 +10,9 @@
  *
  * The web UI shares this file, so it must not use Node.js APIs.
  */
-import { defaultTenant } from '../common/tenants.ts';
+import { defaultTenant, isTenantName } from '../common/tenants.ts';
 import type { Scope } from './walk.ts';
-import { concatBytes, encodeBytesField } from './wire.ts';
+import { concatBytes, encodeBytesField, putBytes } from './wire.ts';
 
 export interface Provenance {
   readonly tenant: string;
@@ -49,9 +49,29 @@ export function readTenantBytes({ resourceBytes }: Resource): Uint8Array {
   return value === null ? noBytes : resourceBytes.subarray(value.start, value.end);
 }
 
-export function readTenant(resource: Resource): string {
-  const name = readTenantBytes(resource);
-  return name.length === 0 ? defaultTenant : decoder.decode(name);
+/** A direct-mapped cache of decoded names, because scans read the tenant of every scope in every block. */
+const tenantCacheSlots = 4_096;
+const cachedTenants = /* @__PURE__ */ new Map<number, string>();
+
+export function readTenant({ resourceBytes: bytes }: Resource): string {
+  const value = findValue(bytes, findWriterEnd(bytes), tenantTag);
+  if (value === null) return defaultTenant;
+  const { start } = value;
+  const end = Math.min(value.end, bytes.length);
+  if (end <= start) return defaultTenant;
+  let slot = 0;
+  for (let offset = start; offset < end; offset += 1) slot = (slot * 31 + (bytes[offset] as number)) % tenantCacheSlots;
+  const cached = cachedTenants.get(slot);
+  if (cached?.length === end - start && hasAsciiAt(cached, bytes, start)) return cached;
+  const tenant = decoder.decode(bytes.subarray(start, end));
+  if (isTenantName(tenant)) cachedTenants.set(slot, tenant);
+  return tenant;
+}
+
+function hasAsciiAt(text: string, bytes: Uint8Array, start: number): boolean {
+  for (let index = 0; index < text.length; index += 1)
+    if (text.charCodeAt(index) !== bytes[start + index]) return false;
+  return true;
 }
 
 export function readWriter({ resourceBytes }: Resource): string | null {
@@ -101,16 +121,43 @@ export const encodeProvenance = ({ tenant, writer }: Provenance): Uint8Array =>
     tenant === defaultTenant ? noBytes : encodeBytesField(tenantField, encoder.encode(tenant)),
   ]);
 
+const maxCachedPrefixes = 4_096;
+const cachedPrefixes = /* @__PURE__ */ new Map<string, Uint8Array>();
+
+/** Caches `encodeProvenance`, which is a noticeable part of the cost of a small export. */
+function getPrefix(provenance: Provenance): Uint8Array {
+  const { tenant, writer } = provenance;
+  // The key is unambiguous, because a tenant name cannot contain a space.
+  const key = writer === null ? tenant : `${tenant} ${writer}`;
+  let prefix = cachedPrefixes.get(key);
+  if (prefix === undefined) {
+    if (cachedPrefixes.size === maxCachedPrefixes) cachedPrefixes.clear();
+    cachedPrefixes.set(key, (prefix = encodeProvenance(provenance)));
+  }
+  return prefix;
+}
+
 /** Replaces the provenance of all scopes. Scopes that shared their resource still do. */
 export function withProvenance(scopes: readonly Scope[], provenance: Provenance): readonly Scope[] {
   const isAnonymous = provenance.writer === null && provenance.tenant === defaultTenant;
   if (isAnonymous && scopes.every(({ resourceBytes }) => withoutProvenance(resourceBytes) === resourceBytes))
     return scopes;
-  const prefix = encodeProvenance(provenance);
-  let [original, replacement]: [Uint8Array | null, Uint8Array] = [null, noBytes];
-  return scopes.map(({ resourceBytes, scopeBytes }) => {
-    if (resourceBytes !== original)
-      [original, replacement] = [resourceBytes, concatBytes([prefix, withoutProvenance(resourceBytes)])];
+  const prefix = getPrefix(provenance);
+  const startsResource = (index: number): boolean =>
+    index === 0 || scopes[index]?.resourceBytes !== scopes[index - 1]?.resourceBytes;
+  // All resources share one buffer, because allocating a buffer costs much more than filling it.
+  let maxBytes = 0;
+  for (const [index, { resourceBytes }] of scopes.entries())
+    if (startsResource(index)) maxBytes += prefix.length + resourceBytes.length;
+  const buffer = new Uint8Array(maxBytes);
+  let offset = 0;
+  let replacement = noBytes;
+  return scopes.map(({ resourceBytes, scopeBytes }, index) => {
+    if (startsResource(index)) {
+      const start = offset;
+      offset = putBytes(buffer, putBytes(buffer, start, prefix), withoutProvenance(resourceBytes));
+      replacement = buffer.subarray(start, offset);
+    }
     return { resourceBytes: replacement, scopeBytes };
   });
 }

@@ -158,8 +158,8 @@ export class Visibility {
   restrictSpans(condition: SpanCondition): SpanCondition {
     if (!this.isRestricted) return condition;
     const operands = [condition];
-    if (typeof this.#tenants === 'object') operands.push(matchAny('tenant', this.#tenants));
-    if (this.#services !== null) operands.push(matchAny('service', this.#services));
+    if (typeof this.#tenants === 'object') operands.push({ kind: 'tenant-set', tenants: this.#tenants });
+    if (this.#services !== null) operands.push(matchAnyService(this.#services));
     return { kind: 'and', operands };
   }
 
@@ -197,9 +197,9 @@ export class Visibility {
 
 const onlyDefaultTenant: ReadonlySet<string> = new Set([defaultTenant]);
 
-const matchAny = (kind: 'tenant' | 'service', names: ReadonlySet<string>): SpanCondition => ({
+const matchAnyService = (names: ReadonlySet<string>): SpanCondition => ({
   kind: 'or',
-  operands: Array.from(names, (text) => ({ kind, test: { kind: 'equals', text } })),
+  operands: Array.from(names, (text) => ({ kind: 'service', test: { kind: 'equals', text } })),
 });
 
 /** Filters lazily, because a row is valid only until the next one is read. The result can be iterated repeatedly. */

@@ -190,6 +190,8 @@ export function matchesSpanCondition(span: NaiveSpan, condition: SpanCondition):
       return matchesString(getSpanVersion(span), condition.test);
     case 'tenant':
       return matchesString('default', condition.test);
+    case 'tenant-set':
+      return condition.tenants.has('default');
     case 'writer':
       return matchesString('', condition.test);
     case 'to':

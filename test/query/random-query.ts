@@ -70,7 +70,10 @@ export function generateSpanCondition(random: SeededRandom, span: NaiveSpan, dep
 }
 
 const leafGenerators: Readonly<
-  Record<Exclude<LeafCondition['kind'], 'tenant' | 'writer'>, (random: SeededRandom, span: NaiveSpan) => LeafCondition>
+  Record<
+    Exclude<LeafCondition['kind'], 'tenant' | 'tenant-set' | 'writer'>,
+    (random: SeededRandom, span: NaiveSpan) => LeafCondition
+  >
 > = {
   service: (random, span) => ({ kind: 'service', test: generateStringTest(random, getSpanService(span)) }),
   operation: (random, { name = '' }) => ({ kind: 'operation', test: generateStringTest(random, name) }),

@@ -122,6 +122,7 @@ export class DeletionSearchPlan {
       case 'span-kind':
       case 'status':
       case 'trace-id':
+      case 'tenant-set':
       case 'root':
       case 'duration':
         return condition;

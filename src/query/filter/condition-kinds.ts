@@ -88,7 +88,9 @@ const noBytes = new Uint8Array(0);
 const emptyScope = decodeResourceAndScope({ resourceBytes: noBytes, scopeBytes: noBytes });
 
 export const conditionKinds: {
-  readonly [Kind in LeafCondition['kind']]: (condition: LeafCondition & { readonly kind: Kind }) => ConditionHandler;
+  readonly [Kind in Exclude<LeafCondition['kind'], 'tenant-set'>]: (
+    condition: LeafCondition & { readonly kind: Kind },
+  ) => ConditionHandler;
 } = {
   service: ({ test }) => ({
     format: () => `service:${formatStringTest(test)}`,
@@ -272,8 +274,26 @@ export const conditionKinds: {
   }),
 };
 
+/** Not in `conditionKinds`, because the query language has no syntax for it. */
+const createTenantSetHandler = (tenants: ReadonlySet<string>): ConditionHandler => ({
+  format: () =>
+    tenants.size === 0
+      ? 'quorate.tenant:""'
+      : `(${Array.from(tenants, (text) => `quorate.tenant:${formatStringTest({ kind: 'equals', text })}`).join(' or ')})`,
+  compileForSummary: () =>
+    toSummaryPredicate(({ labels }) => {
+      if (labels === null) return tenants.size === 0 ? no : maybe;
+      return tenants.has(labels.tenant ?? defaultTenant) ? yes : no;
+    }),
+  compileForSpan: () => (scope) => tenants.has(readTenant(scope)),
+  columnAccess: { kind: 'scope' },
+  cost: 0,
+});
+
 export const getConditionHandler = (condition: LeafCondition): ConditionHandler =>
-  (conditionKinds[condition.kind] as (leaf: LeafCondition) => ConditionHandler)(condition);
+  condition.kind === 'tenant-set'
+    ? createTenantSetHandler(condition.tenants)
+    : (conditionKinds[condition.kind] as (leaf: LeafCondition) => ConditionHandler)(condition);
 
 /** Wraps a predicate that does not depend on the window. */
 const toSummaryPredicate =

@@ -103,7 +103,7 @@ function* scanSpanCandidates(
   { labels, blocks }: WindowSummary,
   predicate: SeriesPredicate,
 ): Generator<CandidateFrames | null, void, void> {
-  const serviceHashes = computeServiceHashes(labels);
+  const serviceHashes = getServiceHashes(labels);
   const stats = { ...unknownSeries };
   // A window has a few hundred label sets, which recur in thousands of series, so evaluate each label set first.
   const isPossible = new Uint8Array(labels.length);
@@ -126,11 +126,12 @@ function* scanSpanCandidates(
     if (predicate(stats) !== no)
       for (let index = 0; index < block.series.length; index += 1) {
         const series = block.series[index] as number;
-        if (isPossible[series] === 0) continue;
+        const frames = block.frames[index] as number;
+        if (isPossible[series] === 0 || (frames & ~frameMask) === 0) continue;
         stats.labels = labels[series] as SeriesLabels | null;
         stats.serviceHash = serviceHashes[series] as number;
         stats.longestNs = getStepLimitNs(block.longest[index] as number);
-        if (predicate(stats) !== no) frameMask |= block.frames[index] as number;
+        if (predicate(stats) !== no) frameMask |= frames;
       }
     if (frameMask !== 0) yield { block, frameMask };
     stats.filterOffset += block.shardBytes;
@@ -151,17 +152,22 @@ function* scanRecordCandidates(
   }
 }
 
+/** A window's labels are only ever appended to, so their hashes stay valid. */
+const serviceHashCache = new WeakMap<WindowSummary['labels'], number[]>();
+
 /**
  * Returns the service hash of each label set. It is 0 (unknown) for null labels and for names that are not valid UTF-8.
  */
-function computeServiceHashes(labels: WindowSummary['labels']): number[] {
-  const hashes = new Map<string, number>();
-  return labels.map((series) => {
-    if (series === null || series.service.includes(replacementCharacter)) return 0;
-    let hash = hashes.get(series.service);
-    if (hash === undefined) hashes.set(series.service, (hash = hashServiceName(Buffer.from(series.service))));
-    return hash;
-  });
+function getServiceHashes(labels: WindowSummary['labels']): readonly number[] {
+  const hashes = serviceHashCache.get(labels) ?? [];
+  serviceHashCache.set(labels, hashes);
+  const hashesByName = new Map<string, number>();
+  for (const series of labels.slice(hashes.length)) {
+    if (series !== null && !hashesByName.has(series.service) && !series.service.includes(replacementCharacter))
+      hashesByName.set(series.service, hashServiceName(Buffer.from(series.service)));
+    hashes.push(series === null ? 0 : (hashesByName.get(series.service) ?? 0));
+  }
+  return hashes;
 }
 
 function compile(condition: SpanCondition, shards: Set<number>): SummaryPredicate {

@@ -3,6 +3,7 @@
  * determines what a search returns.
  */
 import { isRecordScope } from '../../otlp/logs/stored-record.ts';
+import { readTenant, withoutProvenance } from '../../otlp/provenance.ts';
 import { getResourceAttributes, getScopeAttributes, readServiceName, type SpanFields } from '../../otlp/span-fields.ts';
 import { ScopeTable, type BlockScope } from '../../store/blocks/scope-table.ts';
 import {
@@ -11,7 +12,7 @@ import {
   type ScopeFields,
   type ResidualPredicate,
 } from './condition-kinds.ts';
-import type { SpanCondition } from '../language/query.ts';
+import { listConjuncts, type SpanCondition } from '../language/query.ts';
 import { toRecordCondition } from '../language/record-condition.ts';
 
 export interface SpanMatcher {
@@ -35,9 +36,19 @@ export interface ScopeMatcher extends ResidualPredicate {
 
 const maxCachedScopes = 4_096;
 
+export const noMatch: ScopeMatcher = { verdict: 'none', requiredSubstring: null, matches: () => false };
+
 /** Throws a PatternError if the condition has an invalid or oversized pattern. */
 export function compileSpanCondition(condition: SpanCondition): SpanMatcher {
-  const compiled = compile(condition);
+  const conjuncts = listConjuncts(condition);
+  const tenantSets = conjuncts.filter((conjunct) => conjunct.kind === 'tenant-set');
+  // With the tenant tested up front, equal resources of different tenants and writers can usually share a matcher.
+  const remainder: SpanCondition =
+    tenantSets.length === 0
+      ? condition
+      : { kind: 'and', operands: conjuncts.filter(({ kind }) => kind !== 'tenant-set') };
+  const needsProvenance = mayReadProvenance(remainder);
+  const compiled = compile(remainder);
   // Most blocks repeat the same few resources and scopes, with few spans each. Decoding them again for every block
   // would cost more than testing the spans.
   const scopeTable = new ScopeTable();
@@ -49,7 +60,11 @@ export function compileSpanCondition(condition: SpanCondition): SpanMatcher {
   };
   return {
     requiredSubstring: findRequiredSubstring(condition),
-    forScope(scope) {
+    forScope(storedScope) {
+      for (const { tenants } of tenantSets) if (!tenants.has(readTenant(storedScope))) return noMatch;
+      const scope = needsProvenance
+        ? storedScope
+        : { resourceBytes: withoutProvenance(storedScope.resourceBytes), scopeBytes: storedScope.scopeBytes };
       const cached = matchers[scopeTable.find(scope)];
       if (cached !== undefined) return cached;
       const matcher = toScopeMatcher((isRecordScope(scope) ? compileForRecords : compiled)(decodeScope(scope)));
@@ -57,6 +72,12 @@ export function compileSpanCondition(condition: SpanCondition): SpanMatcher {
       return matcher;
     },
   };
+}
+
+function mayReadProvenance(condition: SpanCondition): boolean {
+  if (condition.kind === 'not') return mayReadProvenance(condition.operands);
+  if (condition.kind === 'and' || condition.kind === 'or') return condition.operands.some(mayReadProvenance);
+  return ['tenant', 'tenant-set', 'writer', 'checked'].includes(condition.kind);
 }
 
 /** Tests a record without its resource and scope, which its span does not inherit. */
@@ -70,7 +91,7 @@ function compileRecordPredicate(condition: SpanCondition): ReturnType<ScopePredi
 
 /** Copies the bytes, so that the cache does not retain the whole block. */
 function copyScope({ resourceBytes, scopeBytes }: BlockScope): BlockScope {
-  return { resourceBytes: Uint8Array.from(resourceBytes), scopeBytes: Uint8Array.from(scopeBytes) };
+  return { resourceBytes: Buffer.from(resourceBytes), scopeBytes: Buffer.from(scopeBytes) };
 }
 
 function toScopeMatcher(result: boolean | ResidualPredicate): ScopeMatcher {

@@ -55,6 +55,9 @@ export type SpanCondition =
 
 export const everySpan: SpanCondition = { kind: 'and', operands: [] };
 
+export const listConjuncts = (spans: SpanCondition): readonly SpanCondition[] =>
+  spans.kind === 'and' ? spans.operands : [spans];
+
 /** A condition without operands. condition-kinds.ts implements each kind. */
 export type LeafCondition =
   /** Tests the resource attribute `service.name` ('' if absent), or the span name. */
@@ -66,6 +69,8 @@ export type LeafCondition =
   | { readonly kind: 'version' | 'to'; readonly test: StringTest }
   /** Tests what the node recorded about the export (otlp/provenance.ts). The writer is '' if there is none. */
   | { readonly kind: 'tenant' | 'writer'; readonly test: StringTest }
+  /** The span belongs to one of these tenants. Unlike an `or`, it takes constant time. Only `Visibility` creates it. */
+  | { readonly kind: 'tenant-set'; readonly tenants: ReadonlySet<string> }
   /** The OTLP SpanKind: 0 unspecified, 1 internal, 2 server, 3 client, 4 producer, 5 consumer. */
   | { readonly kind: 'span-kind'; readonly value: number }
   /** The OTLP status code: 0 unset, 1 ok, 2 error. */

@@ -102,4 +102,6 @@ function extendToPlaceholders(condition: SpanCondition): SpanCondition {
 const isKnownForPlaceholders = (condition: SpanCondition): boolean =>
   condition.kind === 'and' || condition.kind === 'or'
     ? condition.operands.every(isKnownForPlaceholders)
-    : ['trace-id', 'service', 'version', 'tenant', 'writer', 'attribute', 'text'].includes(condition.kind);
+    : ['trace-id', 'service', 'version', 'tenant', 'tenant-set', 'writer', 'attribute', 'text'].includes(
+        condition.kind,
+      );

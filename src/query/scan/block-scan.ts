@@ -7,7 +7,7 @@ import { SpanCursor } from '../../store/blocks/span-cursor.ts';
 import { PackedBlock } from '../../store/packs/packed-block.ts';
 import { allFrames } from '../filter/pruning.ts';
 import { SubstringFinder } from '../filter/substring-finder.ts';
-import { compileSpanCondition, type ScopeMatcher, type SpanMatcher } from '../filter/span-matcher.ts';
+import { compileSpanCondition, noMatch, type ScopeMatcher, type SpanMatcher } from '../filter/span-matcher.ts';
 import type { SpanCondition } from '../language/query.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 import type { EntryBlock, Frame, OpenBlock } from './block-cache.ts';
@@ -17,7 +17,6 @@ import type { SpanVisitor } from './span-slice.ts';
 import type { Visibility } from '../visibility.ts';
 
 const spansPerYield = 32;
-const noMatch: ScopeMatcher = { verdict: 'none', requiredSubstring: null, matches: () => false };
 
 export interface BlockScanOptions {
   /** Whether a block keeps its frames that have a match. */

@@ -6,7 +6,7 @@ import type { DetectedChange } from '../../common/api-types.ts';
 import { defaultTenant } from '../../common/tenants.ts';
 import { spanKind, statusCode } from '../../otlp/constants.ts';
 import { getPrimarySpanCondition } from '../../query/language/query-rewrites.ts';
-import type { SpanCondition, TraceCondition } from '../../query/language/query.ts';
+import { listConjuncts, type SpanCondition, type TraceCondition } from '../../query/language/query.ts';
 import type { CallChange } from './change-detection.ts';
 import type { CallAttribute } from './watched-span.ts';
 
@@ -87,9 +87,6 @@ function narrowCalls(query: TraceCondition, condition: SpanCondition): TraceCond
   const calls = matchAll(...listConjuncts(getPrimarySpanCondition(query)), condition);
   return query.kind === 'and' ? { kind: 'and', operands: query.operands.with(0, calls) } : calls;
 }
-
-const listConjuncts = (spans: SpanCondition): readonly SpanCondition[] =>
-  spans.kind === 'and' ? spans.operands : [spans];
 
 export const selectFailedCalls = (query: TraceCondition): TraceCondition =>
   narrowCalls(query, { kind: 'status', value: statusCode.error });

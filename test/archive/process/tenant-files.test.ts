@@ -157,6 +157,8 @@ describe('search', () => {
       [files, manyTenants, { kind: 'or', operands: manyTenants.map((name) => equals('tenant', name)) }, 'c'],
       [files, ['default', 'test'], { kind: 'not', operands: equals('writer', 'shop') }, 'ad'],
       [files, null, equals('writer', 'shop'), 'bc'],
+      [files, null, { kind: 'tenant-set', tenants: new Set(['default', ...manyTenants]) }, 'abc'],
+      [files, null, { kind: 'tenant-set', tenants: new Set() }, ''],
       [oldFiles, ['prod'], everySpan, ''],
     ];
     for (const [searchedFiles, tenants, condition, expected] of cases) {
