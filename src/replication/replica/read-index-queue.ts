@@ -1,7 +1,10 @@
 /**
  * Linearizable reads through Raft's ReadIndex (rule D1 in docs/protocol.md). A reader proceeds once this node has
- * applied everything that was committed when the reader arrived. Only one request is in flight at a time, and readers
- * that arrive meanwhile share the next one.
+ * applied everything that was committed when the reader arrived. Readers that arrive while a request is in flight share
+ * the next one, which is sent when the response arrives or the retry timer fires.
+ *
+ * A retry does not cancel earlier requests, because a round trip may take longer than the retry interval. A response
+ * serves every reader that arrived before its request was sent, and no others.
  */
 import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
@@ -29,7 +32,8 @@ export interface ReadIndexQueueOptions {
 export class ReadIndexQueue {
   readonly #options: ReadIndexQueueOptions;
   #readersAwaitingRequest = new Set<Reader>();
-  #inFlightRequest: { readonly requestId: string; readonly readers: Set<Reader> } | null = null;
+  /** Oldest first, each with the readers that arrived since the previous request. The oldest always has a reader. */
+  #inFlightRequests: { readonly requestId: string; readonly readers: Set<Reader> }[] = [];
   #cancelRetry = (): void => undefined;
   /** Readers that have a read index and are waiting for it to be applied, in ascending order. */
   #batchesAwaitingApply: { readonly index: LogIndex; readonly readers: Set<Reader> }[] = [];
@@ -58,33 +62,46 @@ export class ReadIndexQueue {
         }),
       };
       this.#readersAwaitingRequest.add(reader);
-      this.#sendNextRequest();
+      if (this.#inFlightRequests.length === 0) this.#sendRequest();
     });
   }
 
-  #sendNextRequest(): void {
-    if (this.#inFlightRequest !== null || this.#readersAwaitingRequest.size === 0) return;
+  /** Sends a request for all readers without a read index, if there are any. */
+  #sendRequest(): void {
+    this.#cancelRetry();
+    if (this.#inFlightRequests.length === 0 && this.#readersAwaitingRequest.size === 0) return;
     this.#requestCount += 1;
-    this.#inFlightRequest = {
-      requestId: `${this.#options.bootId}:${this.#requestCount}`,
-      readers: this.#readersAwaitingRequest,
-    };
+    const requestId = `${this.#options.bootId}:${this.#requestCount}`;
+    this.#inFlightRequests.push({ requestId, readers: this.#readersAwaitingRequest });
     this.#readersAwaitingRequest = new Set();
     // Retry after a timeout, because the request or its response may be lost.
-    this.#cancelRetry = this.#options.clock.after(limits.readRetryMs, () => this.retry());
-    this.#options.core.readIndex(this.#inFlightRequest.requestId);
+    this.#cancelRetry = this.#options.clock.after(limits.readRetryMs, () => this.#sendRequest());
+    this.#options.core.readIndex(requestId);
     this.#options.wake();
   }
 
-  /** Repeats the request for all readers without a read index, after a leader change or a lost response. */
+  /** Replaces all requests in flight with a new one, after a leader change. */
   retry(): void {
-    this.#cancelRetry();
-    if (this.#inFlightRequest !== null) {
-      for (const reader of this.#readersAwaitingRequest) this.#inFlightRequest.readers.add(reader);
-      this.#readersAwaitingRequest = this.#inFlightRequest.readers;
-      this.#inFlightRequest = null;
-    }
-    this.#sendNextRequest();
+    this.#readersAwaitingRequest = new Set(this.#takeUnconfirmedReaders());
+    this.#sendRequest();
+  }
+
+  /** Removes and returns all readers without a read index. */
+  #takeUnconfirmedReaders(): Reader[] {
+    const readers = [...this.#takeReaders(this.#inFlightRequests.length), ...this.#readersAwaitingRequest];
+    this.#readersAwaitingRequest.clear();
+    return readers;
+  }
+
+  /** Removes the oldest `requestCount` requests, and returns their readers. */
+  #takeReaders(requestCount: number): Reader[] {
+    const requests = this.#inFlightRequests.splice(0, requestCount);
+    this.#dropUnneededRequests();
+    return requests.flatMap(({ readers }) => [...readers]);
+  }
+
+  #dropUnneededRequests(): void {
+    while (this.#inFlightRequests[0]?.readers.size === 0) this.#inFlightRequests.shift();
   }
 
   /**
@@ -92,14 +109,13 @@ export class ReadIndexQueue {
    * request.
    */
   onResponse(requestId: string, index: LogIndex | null): void {
-    if (this.#inFlightRequest?.requestId !== requestId || index === null) return;
-    const { readers } = this.#inFlightRequest;
-    this.#inFlightRequest = null;
-    this.#cancelRetry();
+    const position = this.#inFlightRequests.findIndex((request) => request.requestId === requestId);
+    if (position < 0 || index === null) return;
+    const readers = new Set(this.#takeReaders(position + 1));
     this.#batchesAwaitingApply.push({ index, readers });
     this.#batchesAwaitingApply.sort((a, b) => a.index - b.index);
     this.onApplied(this.#appliedIndex);
-    this.#sendNextRequest();
+    if (this.#inFlightRequests.length === 0 || this.#readersAwaitingRequest.size > 0) this.#sendRequest();
   }
 
   onApplied(appliedIndex: LogIndex): void {
@@ -114,7 +130,8 @@ export class ReadIndexQueue {
 
   #remove(reader: Reader): void {
     this.#readersAwaitingRequest.delete(reader);
-    this.#inFlightRequest?.readers.delete(reader);
+    for (const request of this.#inFlightRequests) request.readers.delete(reader);
+    this.#dropUnneededRequests();
     for (const batch of this.#batchesAwaitingApply) batch.readers.delete(reader);
     // Drop empty batches, because every response adds a batch while this node is far behind.
     this.#batchesAwaitingApply = this.#batchesAwaitingApply.filter((batch) => batch.readers.size > 0);
@@ -123,9 +140,7 @@ export class ReadIndexQueue {
   /** Rejects the readers without a read index, because there is no leader. */
   rejectUnconfirmedReads(): void {
     this.#cancelRetry();
-    this.#rejectAll([...this.#readersAwaitingRequest, ...(this.#inFlightRequest?.readers ?? [])]);
-    this.#readersAwaitingRequest.clear();
-    this.#inFlightRequest = null;
+    this.#rejectAll(this.#takeUnconfirmedReaders());
   }
 
   /** The client error for a read that could not be confirmed. */

@@ -71,6 +71,30 @@ test('bug r2: ignores a late response to an earlier request', async () => {
   expect(outcomes).toEqual(['r at 5']);
 });
 
+test('a response that arrives after a retry serves only the reads that preceded its request', async () => {
+  read('first');
+  read('second');
+  await advance(limits.readRetryMs + 1);
+  expect(requestIds).toEqual(['boot:1', 'boot:2']);
+  queue.onResponse('boot:1', asIndex(5));
+  await advance(1);
+  expect(outcomes).toEqual(['first at 5']);
+  queue.onResponse('boot:2', asIndex(5));
+  await advance(limits.readDeadlineMs);
+  expect(outcomes).toEqual(['first at 5', 'second at 5']);
+  expect(requestIds).toHaveLength(2);
+});
+
+test('the response to a retry also serves the reads whose request was lost', async () => {
+  read('first');
+  read('second');
+  await advance(limits.readRetryMs + 1);
+  read('third');
+  queue.onResponse('boot:2', asIndex(5));
+  await advance(1);
+  expect(outcomes).toEqual(['first at 5', 'second at 5']);
+});
+
 test('bug r8: retries an unanswered request, and fails the read at the deadline', async () => {
   read('r');
   queue.onResponse('boot:1', null);
