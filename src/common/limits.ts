@@ -252,8 +252,12 @@ export const limits = {
   frameRawBytesTarget: 72 * KiB,
   /** Maximum size of a block in the log. */
   blockBytesMax: 10 * MiB,
-  /** Maximum number of uncommitted blocks that one node may have proposed. */
+  /** Maximum number of uncommitted blocks that one node may have proposed, not counting overdue blocks. */
   blocksInFlightMax: 4,
+  /** A block that is not full waits this long for earlier blocks to commit. It is then overdue, and is proposed anyway. */
+  blockDelayMsMax: 50,
+  /** Maximum number of uncommitted overdue blocks per node. They have a separate limit, so that small blocks cannot cause load shedding during an election. */
+  overdueBlocksInFlightMax: 4,
 
   /** Maximum number of log entries in one append message. */
   appendEntriesMax: 64,

@@ -3,6 +3,9 @@
  * before any part of it is proposed. Exports that arrive together share a block. While one block is in flight, the next
  * one fills, and is proposed when it is full or soon after the earlier one completes. A small block first waits briefly
  * for the clients that were just acknowledged, so that their next exports can join it. A single client never waits.
+ *
+ * If commits are slow, as they are between regions, waiting for the earlier block would double the latency. A block that
+ * has been open for `limits.blockDelayMsMax` is therefore overdue, and is pipelined behind the earlier ones.
  */
 import { QuorateError } from '../common/errors.ts';
 import type { LogPolicy } from '../common/log-policy.ts';
@@ -126,7 +129,10 @@ export class IngestBatcher {
   #spareBuilder: BlockBuilder | null = null;
   /** The exports that have spans in the open block. */
   #blockExports = new Set<PendingExport>();
-  #inFlightBlockCount = 0;
+  /** The numbers of blocks that have no outcome yet. */
+  readonly #inFlightCounts = { regular: 0, overdue: 0 };
+  #isBlockOverdue = false;
+  #cancelOverdueTimer: (() => void) | null = null;
   /** Tracks the clients of the most recently completed block, which are likely to send again soon. */
   readonly #batchDelay: BatchDelayEstimator;
   #cancelBatchDelay: (() => void) | null = null;
@@ -344,7 +350,10 @@ export class IngestBatcher {
         this.#addToBlock(pendingExport);
         if (pendingExport.addedSpanCount === pendingExport.walked.spanCount) this.#queue.remove(pendingExport);
       }
-      if (this.#inFlightBlockCount === 0 && !this.#shouldWaitForClients()) this.#flushBlock();
+      const { regular, overdue } = this.#inFlightCounts;
+      if (regular === 0 && !this.#shouldWaitForClients()) this.#flushBlock();
+      else if (this.#isBlockOverdue && overdue < limits.overdueBlocksInFlightMax) this.#flushBlock('overdue');
+      else this.#startOverdueTimer();
       if (this.#queue.length === 0 || !this.#canStartBlock) break;
       await this.#options.executor.nextTurn();
     }
@@ -365,8 +374,16 @@ export class IngestBatcher {
     return true;
   }
 
+  #startOverdueTimer(): void {
+    if (this.#builder.isEmpty) return;
+    this.#cancelOverdueTimer ??= this.#options.clock.after(limits.blockDelayMsMax, () => {
+      this.#isBlockOverdue = true;
+      void this.#processQueue();
+    });
+  }
+
   get #canStartBlock(): boolean {
-    return this.#inFlightBlockCount < limits.blocksInFlightMax;
+    return this.#inFlightCounts.regular < limits.blocksInFlightMax;
   }
 
   #addToBlock(pendingExport: PendingExport): void {
@@ -388,17 +405,20 @@ export class IngestBatcher {
     if (pendingExport.addedSpanCount < pendingExport.walked.spanCount) this.#flushBlock();
   }
 
-  #flushBlock(): void {
+  #flushBlock(kind: 'regular' | 'overdue' = 'regular'): void {
     if (this.#builder.isEmpty) return;
     this.#cancelBatchDelay?.();
     this.#cancelBatchDelay = null;
+    this.#cancelOverdueTimer?.();
+    this.#cancelOverdueTimer = null;
+    this.#isBlockOverdue = false;
     const builder = this.#builder;
     const exports = this.#blockExports;
     this.#builder = this.#acquireBuilder();
     this.#blockExports = new Set();
-    this.#inFlightBlockCount += 1;
+    this.#inFlightCounts[kind] += 1;
     void this.#sealAndPropose(builder).then((outcome) => {
-      this.#inFlightBlockCount -= 1;
+      this.#inFlightCounts[kind] -= 1;
       for (const pendingExport of exports) this.#recordOutcome(pendingExport, outcome);
       this.#batchDelay.recordAcknowledged(exports.size);
       void this.#processQueue();

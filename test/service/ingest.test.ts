@@ -70,6 +70,24 @@ test('reports being behind while the oldest export has waited too long for a blo
   expect((await Promise.all(writes)).map(({ accepted }) => accepted)).toEqual(writes.map(() => 1));
 });
 
+test('pipelines a bounded number of small blocks while commits are slow, without shedding load', async () => {
+  const { clock, ingest, proposals } = setUp();
+  const blockCounts: number[] = [];
+  for (let count = 0; count < 8; count += 1) {
+    void ingest.write(encodeSpansAsExport(encodeSpanFields()));
+    await runEventLoop();
+    clock.advance(limits.blockDelayMsMax);
+    await runEventLoop();
+    blockCounts.push(proposals.length);
+  }
+  expect(blockCounts).toEqual([1, 2, 3, 4, 5, 5, 5, 5]);
+  clock.advance(limits.queueWaitMsMax + 1);
+  expect(ingest.isOverloaded).toBe(false);
+  proposals[1]?.('committed');
+  await runEventLoop();
+  expect(proposals).toHaveLength(6);
+});
+
 test("a tenant's export is neither shed nor queued behind another tenant's backlog", async () => {
   const { clock, ingest, proposals, cluster } = setUp();
   cluster.formatLevel = minFormatLevelForTenants;
