@@ -20,7 +20,7 @@ export interface AppendSenderOptions {
   readonly log: Pick<BlockLog, 'getCachedEntries'>;
   readonly logReader: Pick<LogReader, 'tryReadRange' | 'getRepairError'>;
   readonly logger: Logger;
-  readonly core: Pick<Raft, 'role' | 'term' | 'reportUnreachable'>;
+  readonly core: Pick<Raft, 'role' | 'term' | 'progress' | 'reportUnreachable'>;
   readonly link: Pick<PeerLink, 'send'>;
 }
 
@@ -95,7 +95,11 @@ export class AppendSender {
     );
     const { lastIndex: _, ...append } = range;
     const message = { ...append, entries };
-    this.#options.link.send(toNodeId(range.to), { kind: 'raft', message }, entries.length > 0 ? 'bulk' : 'control');
+    // An empty append checks whether the appends in flight were lost, so it must follow them on the same connection. If
+    // it overtook them, the follower would reject it, and the leader would send them all again.
+    const hasAppendsInFlight = (this.#options.core.progress?.get(range.to)?.inflightMessages ?? 0) > 0;
+    const channel = entries.length > 0 || hasAppendsInFlight ? 'bulk' : 'control';
+    this.#options.link.send(toNodeId(range.to), { kind: 'raft', message }, channel);
   }
 
   #isLeaderOf(term: Term): boolean {

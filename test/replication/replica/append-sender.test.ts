@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 import { silentLogger } from '../../../src/common/logger.ts';
 import { AppendSender } from '../../../src/replication/replica/append-sender.ts';
 import type { AppendRange } from '../../../src/raft/message.ts';
+import { Progress } from '../../../src/raft/progress.ts';
 import type { Raft } from '../../../src/raft/raft.ts';
 import { asBootId, asIndex, asReplicaId, asTerm, type Entry, type ReplicaId } from '../../../src/raft/types.ts';
 import { CorruptEntryError } from '../../../src/store/storage-errors.ts';
@@ -15,7 +16,10 @@ const peer = asReplicaId('n2#b');
 class Fixture {
   readonly sent: string[] = [];
   readonly failed: string[] = [];
+  readonly channels: (string | undefined)[] = [];
+  readonly progress = new Progress(asIndex(1), 1, { maxMessages: 8, maxBytes: 1_000 });
   readonly core = {
+    progress: new Map([[peer, this.progress]]),
     role: 'leader' as Raft['role'],
     term: asTerm(1),
     reportUnreachable: (to: ReplicaId) => void this.failed.push(to),
@@ -34,7 +38,8 @@ class Fixture {
     logger: silentLogger,
     core: this.core,
     link: {
-      send: (_, message) => {
+      send: (_, message, channel) => {
+        this.channels.push(channel);
         if (message.kind !== 'raft' || message.message.type !== 'append') throw new Error('not an append');
         const { previousIndex, entries: sent } = message.message;
         return this.sent.push(`after ${previousIndex}: ${sent.map(({ index }) => index).join(' ')}`) > 0;
@@ -101,4 +106,13 @@ test('sends nothing if leadership is lost during the read', async () => {
   fixture.core.role = 'follower';
   await fixture.completeRead(entries.slice(0, 2));
   expect(fixture).toMatchObject({ sent: [], failed: [] });
+});
+
+test('an empty append cannot overtake the appends in flight', () => {
+  const fixture = new Fixture();
+  fixture.send(0, 0);
+  fixture.progress.onAppendAccepted(asIndex(0));
+  fixture.progress.onAppendSent(asIndex(2), 100);
+  fixture.send(2, 2);
+  expect(fixture.channels).toEqual(['control', 'bulk']);
 });
