@@ -230,6 +230,8 @@ export class LocalLogReplicator {
   /** Records that the next block is in flight or has already been replicated. */
   #recordSent(sentBlock: SentBlock): void {
     if (sentBlock.id !== null) this.#predecessors.set(sentBlock.id.origin, sentBlock.id);
+    // Idle time does not count toward the retransmission timeout.
+    if (this.#inFlight.length === 0) this.#lastProgressMs = this.#options.clock.monotonicMs();
     this.#inFlight.push(sentBlock);
     this.#inFlightBytes += sentBlock.bytes;
     this.#nextIndex = asIndex(sentBlock.blockIndex + 1);
