@@ -34,6 +34,7 @@ import { decodeTrim } from '../../store/log/trim-record.ts';
 import { AppendSender } from './append-sender.ts';
 import { Applier } from './applier.ts';
 import { ControlProposer } from './control-proposer.ts';
+import { FollowerLagTracker } from './follower-lag.ts';
 import { WriteSampler } from './write-sampler.ts';
 import { type ReceivedBlock, Inbox } from './inbox.ts';
 import { LeaderChangeTracker } from './leader-changes.ts';
@@ -88,7 +89,7 @@ export class Replica {
   #lastNotifiedFormatLevel: number;
   /** A level that the data directory requires, although the log may not have reached it yet. */
   #requiredFormatLevel = 0;
-  readonly #caughtUpAtMs = new Map<ReplicaId, number>();
+  readonly #followerLag: FollowerLagTracker;
   /** Whether an iteration is scheduled but has not started. */
   #isScheduled = false;
   #flushing: Promise<void> | null = null;
@@ -104,6 +105,7 @@ export class Replica {
     this.#core = core;
     this.writeLatency = new WriteLatencyTracker(options.clock);
     this.writeSampler = new WriteSampler(options.clock);
+    this.#followerLag = new FollowerLagTracker(core, options.clock);
     this.#leaderlessSinceMs = options.clock.monotonicMs();
     this.#durableTail = options.log.last;
     this.#lastNotifiedBase = options.log.durableBase;
@@ -235,22 +237,11 @@ export class Replica {
   get followers(): ReadonlyMap<ReplicaId, FollowerStatus> | null {
     const { progress, durable } = this.#core;
     if (progress === null) return null;
-    const nowMs = this.#options.clock.monotonicMs();
     const selfStatus = [this.#options.self, { match: durable, lagMs: 0 }] as const;
-    const followerStatuses = [...progress].map(([peer, { match }]) => {
-      const caughtUpAtMs = this.#caughtUpAtMs.get(peer);
-      const lagMs =
-        match >= this.#core.commit ? 0 : caughtUpAtMs === undefined ? null : Math.round(nowMs - caughtUpAtMs);
-      return [peer, { match, lagMs }] as const;
-    });
+    const followerStatuses = [...progress].map(
+      ([peer, { match }]) => [peer, { match, lagMs: this.#followerLag.getLagMs(peer, match) }] as const,
+    );
     return new Map([selfStatus, ...followerStatuses]);
-  }
-
-  /** Records which followers currently have all committed entries. */
-  #recordCaughtUpFollowers(): void {
-    for (const [peer, { match }] of this.#core.progress ?? []) {
-      if (match >= this.#core.commit) this.#caughtUpAtMs.set(peer, this.#options.clock.monotonicMs());
-    }
   }
 
   /** Handles a Raft message from a peer. */
@@ -348,7 +339,7 @@ export class Replica {
         this.proposals.resolveAllAsUnknown();
         this.#readQueue.rejectUnconfirmedReads();
       }
-      this.#recordCaughtUpFollowers();
+      this.#followerLag.tick();
       this.#wake();
     });
     this.#scheduleTick();
@@ -566,7 +557,7 @@ export interface ReplicaStatus extends Readonly<CoreStatus> {
 export interface FollowerStatus {
   /** The index up to which the replica's log is durable. */
   readonly match: LogIndex;
-  /** The time since the replica last had all committed entries, or null if it never has under this leader. */
+  /** The replica has all entries that were committed this long ago. Null if that is not known under this leader. */
   readonly lagMs: number | null;
 }
 
