@@ -45,8 +45,11 @@ export class Leader {
   /** The leadership transfer in progress. */
   #transfer: { readonly target: ReplicaId; ticksLeft: number } | null = null;
   #nextSession = 1;
-  /** A learner counts as caught up once its log reaches this index. */
-  #commitAtLastHeartbeat: LogIndex;
+  /**
+   * The commit index at each tick of the last election timeout, oldest first. A learner counts as caught up once it
+   * reaches the oldest. A distant learner could never reach a newer one while nearer voters keep committing entries.
+   */
+  readonly #recentCommits: LogIndex[];
   /**
    * Consecutive ticks in which pending entries did not commit, or the disk backlog was full and did not shrink (rule G2
    * in docs/protocol.md).
@@ -57,7 +60,7 @@ export class Leader {
 
   constructor(context: LeaderContext) {
     this.#context = context;
-    this.#commitAtLastHeartbeat = context.log.last.index;
+    this.#recentCommits = [context.log.last.index];
     this.#commitAtLastTick = context.log.commit;
     this.#durableAtLastTick = context.log.durable;
     this.onConfigurationChange();
@@ -91,16 +94,17 @@ export class Leader {
 
   /**
    * Returns the configuration to append next, or null if none is due. It either leaves a committed joint configuration,
-   * or promotes the learners that hold everything that was committed at the last heartbeat (thesis 4.2.1).
+   * or promotes the learners that hold everything that was committed an election timeout ago (thesis 4.2.1).
    */
   nextConfiguration(): Configuration | null {
     const { log, term } = this.#context;
     const { index, configuration } = log.configuration;
     if (index > log.commit || log.termAt(log.commit) !== term) return null;
     if (isJoint(configuration)) return leaveJoint(configuration);
+    const requiredIndex = Math.max(this.#recentCommits[0] ?? log.commit, index);
     const caughtUp = configuration.learners.filter(({ replica }) => {
       const progress = this.#progress.get(replica);
-      return progress?.state === 'replicate' && progress.match >= Math.max(this.#commitAtLastHeartbeat, index);
+      return progress?.state === 'replicate' && progress.match >= requiredIndex;
     });
     return caughtUp.length === 0 ? null : promoteLearners(configuration, caughtUp);
   }
@@ -176,7 +180,8 @@ export class Leader {
   }
 
   tick(): void {
-    this.#commitAtLastHeartbeat = this.#context.log.commit;
+    this.#recentCommits.push(this.#context.log.commit);
+    if (this.#recentCommits.length > this.#context.minElectionTicks) this.#recentCommits.shift();
     this.#expireDepartingReplicas();
     this.#broadcastHeartbeat();
     this.#tickTransfer();

@@ -41,7 +41,7 @@ export const invariants = {
 
   // Membership
   M1: 'A replica uses the latest configuration in its log. If the log lacks that entry, it uses the latest one that the hard state or the base records as committed. A configuration takes effect when it is appended, and is reverted if its entry is truncated.',
-  M2: 'A learner becomes a voter only after it has caught up: it holds the log up to the previous configuration, and everything that was committed one heartbeat ago.',
+  M2: 'A learner becomes a voter only after it has caught up: it holds the log up to the previous configuration, and everything that was committed one election timeout ago.',
   M3: 'In a joint configuration, commits, elections, read rounds and check-quorum each need a majority of both voter sets. O5 counts majorities in the same way.',
   M4: 'Only one membership change is in progress at a time. A leader starts one only after it has committed an entry of its own term, and only if the operator has seen the current configuration.',
   M5: 'A replacement disk takes over from the lost one without a command, once a majority of the voters is available without it.',

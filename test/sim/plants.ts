@@ -571,7 +571,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'a learner is promoted before it has caught up',
     from: 'bug m11, thesis 4.2.1, rule G4',
     file: leader,
-    find: "return progress?.state === 'replicate' && progress.match >= Math.max(this.#commitAtLastHeartbeat, index);",
+    find: "return progress?.state === 'replicate' && progress.match >= requiredIndex;",
     replace: 'return progress !== undefined;',
     caughtBy: ['M2'],
   },
