@@ -27,6 +27,7 @@ import { measureAuthorization } from './sections/authorization.ts';
 import { measureEvents } from './sections/events.ts';
 import { measureGateway } from './sections/gateway.ts';
 import { killLeaders } from './sections/kill-leaders.ts';
+import { measureLatency } from './sections/latency.ts';
 import { measureSecurity } from './sections/security.ts';
 import { measureMatrix } from './sections/matrix.ts';
 import { measureModes } from './sections/modes.ts';
@@ -41,7 +42,7 @@ const usage = `make bench ROUNDS=5 SECONDS=10 ONLY=load,matrix, or node bench/ma
   --seconds 10      length of each phase; of those of the load matrix half of that
   --only PARTS      of ${sections.join(',')}; the default is all
   --spans 2000000   at least so many are stored before anything is looked up or restarted; 10000000 for searches and the archive.
-                    Half of them are deleted. 1000000 for packs, 200000 for tenants
+                    Half of them are deleted. 1000000 for packs and for the backlog in latency, 200000 for tenants
   --parts PARTS     the parts of the packs section to run, of ${packsParts.join(',')}; the default is all
   --recording FILE  a recording for the packs section to store instead of generated spans (see bench/README.md)
   --baseline DIR    another checkout for the packs and tenants sections to compare with; the default is this one with packing off
@@ -81,6 +82,7 @@ const selectedSections = values.only
   .split(',')
   .map((name) => sections.find((section) => section === name) ?? rejectUnknownSection(name));
 const isSelected = (section: Section): boolean => selectedSections.includes(section);
+if (isSelected('latency') && nodeCount < 3) exitWithUsageError('The latency section needs --nodes 3 or more.');
 const packsSettings = parsePacksFlags(values);
 const startedAt = new Date().toISOString();
 const etcdVersion = isSelected('load') ? getEtcdVersion() : undefined;
@@ -126,6 +128,11 @@ async function measure(testbed: Testbed): Promise<BenchResult> {
     : undefined;
   if (tenants !== undefined && selectedSections.length === 1)
     return { ...conditions, nodes: nodeCount, bytesPerSpan: tenants.bytesPerSpan, spansPerBatch, tenants };
+  const latency = isSelected('latency')
+    ? await measureLatency(testbed, { ...options, kills, backlogSpans: spans ?? 1_000_000 })
+    : undefined;
+  if (latency !== undefined && selectedSections.length === 1)
+    return { ...conditions, nodes: nodeCount, bytesPerSpan: latency.bytesPerSpan, spansPerBatch, latency };
   const besideArchive = isSelected('beside-archive') ? await measureBesideArchive(testbed, options) : undefined;
   const traceCount = Math.min(limits.deletionTracesMax, Math.ceil(options.spans / 2));
   const deletion = isSelected('deletion') ? await measureDeletion(testbed, traceCount) : undefined;
@@ -147,6 +154,7 @@ async function measure(testbed: Testbed): Promise<BenchResult> {
     deletion,
     packs,
     tenants,
+    latency,
     load: isSelected('load') ? await compareWithEtcd(testbed, quorate, options) : undefined,
     storage: isSelected('storage') ? await measureStorage(quorate, options) : undefined,
     matrix: isSelected('matrix') ? await measureMatrix(quorate, Math.ceil(seconds / 2)) : undefined,

@@ -15,6 +15,7 @@ import { renderDeletion } from './sections/deletion.ts';
 import { renderAuthorization } from './sections/authorization.ts';
 import { renderEvents } from './sections/events.ts';
 import { renderGateway } from './sections/gateway.ts';
+import { listLatencyPhases, renderLatency } from './sections/latency.ts';
 import { renderSecurity } from './sections/security.ts';
 import { renderModes } from './sections/modes.ts';
 import { peakConcurrencies } from './sections/etcd-comparison.ts';
@@ -32,6 +33,7 @@ export function renderReport(result: BenchResult): string {
   if (result.events !== undefined) lines.push('', ...renderEvents(result.events));
   if (result.gateway !== undefined) lines.push('', ...renderGateway(result.gateway));
   if (result.cells !== undefined) lines.push('', ...renderCells(result.cells));
+  if (result.latency !== undefined) lines.push('', ...renderLatency(result.latency));
   if (result.searches !== undefined) lines.push('', ...renderSearches(result.searches));
   if (result.badSearch !== undefined) lines.push('', ...renderBadSearch(result.badSearch));
   if (result.ui !== undefined) lines.push('', ...renderUi(result.ui));
@@ -145,9 +147,14 @@ function renderMatrix(phases: readonly Phase[]): string[] {
 }
 
 /** Lists elections, retries, errors and similar events that would invalidate the results. */
-function renderAnomalies({ load, matrix: matrixPhases = [], storage, badSearch }: BenchResult): string[] {
+function renderAnomalies({ load, matrix: matrixPhases = [], storage, badSearch, latency }: BenchResult): string[] {
   const searchPhases = [...(badSearch?.without ?? []), ...(badSearch?.beside ?? [])];
-  const phases = [...(load?.phases ?? []), ...matrixPhases, ...searchPhases];
+  const phases = [
+    ...(load?.phases ?? []),
+    ...matrixPhases,
+    ...searchPhases,
+    ...listLatencyPhases(latency?.trials ?? []),
+  ];
   const sum = (pick: (phase: Phase) => number, subset = phases): number =>
     subset.reduce((total, phase) => total + pick(phase), 0);
   const countElections = (name: string): number =>

@@ -12,6 +12,7 @@ import type { AuthorizationResult } from './sections/authorization.ts';
 import type { EventsResult } from './sections/events.ts';
 import type { GatewayResult } from './sections/gateway.ts';
 import type { Failover } from './sections/kill-leaders.ts';
+import type { LatencyResult } from './sections/latency.ts';
 import type { SecurityResult } from './sections/security.ts';
 import type { ModesResult } from './sections/modes.ts';
 import type { EtcdComparisonResult } from './sections/etcd-comparison.ts';
@@ -33,6 +34,7 @@ export const sections = [
   'gateway',
   'cells',
   'failover',
+  'latency',
   'search',
   'bad-search',
   'ui',
@@ -79,6 +81,8 @@ export interface BenchResult {
   readonly gateway?: GatewayResult | undefined;
   readonly cells?: CellsResult | undefined;
   readonly failover?: FailoverResult | undefined;
+  /** The effect of network latency between nodes. */
+  readonly latency?: LatencyResult | undefined;
   readonly searches?: SearchesResult | undefined;
   /** Slowdown caused by a continuous full-scan search. */
   readonly badSearch?: BadSearchResult | undefined;

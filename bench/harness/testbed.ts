@@ -18,7 +18,7 @@ export interface TestbedOptions {
   readonly nodeCount: number;
 }
 
-interface ClusterOverrides {
+interface ClusterOverrides extends Pick<LocalClusterOptions, 'mapPeerAddress'> {
   readonly nodeCount?: number;
   /** The executable to start instead of this checkout. */
   readonly program?: string;
@@ -80,9 +80,10 @@ export class Testbed {
   async startCluster(
     environment: Environment = {},
     name = 'quorate',
-    { nodeCount = this.#options.nodeCount, program = currentProgramPath }: ClusterOverrides = {},
+    { nodeCount = this.#options.nodeCount, program = currentProgramPath, ...options }: ClusterOverrides = {},
   ): Promise<LocalCluster> {
     const cluster = await LocalCluster.prepare({
+      ...options,
       nodes: nodeCount,
       data: join(this.directory, name),
       environment: (id) => ({

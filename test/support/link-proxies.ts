@@ -2,6 +2,8 @@
  * A TCP proxy on every directed link of a cluster, for symmetric and asymmetric partitions. The link n1 -> n2 carries
  * the bytes that n1 sends to n2. Like a real partition, a cut is silent: no connection is closed or refused. Data is
  * held back and delivered when the link heals, as TCP would retransmit it.
+ *
+ * The proxies can also add latency. They do not model packet loss, limited bandwidth or TCP's congestion window.
  */
 import { connect, createServer, type Server, type Socket } from 'node:net';
 
@@ -13,19 +15,25 @@ import { connect, createServer, type Server, type Socket } from 'node:net';
  */
 export type CutKind = 'bytes' | 'calls';
 
-/** Forwards one direction of one connection. */
+/** The one-way delay of each chunk varies uniformly by up to this fraction. */
+export const jitterFraction = 0.2;
+
+/** Forwards one direction of one connection. Chunks stay in order, whatever their delays. */
 class Forwarder {
   readonly #source: Socket;
   readonly #destination: Socket;
   readonly #isCut: () => boolean;
+  /** Chunks in transit, oldest first. */
+  readonly #delayedChunks: { readonly bytes: Buffer; readonly dueMs: number }[] = [];
   #hasSourceClosed = false;
 
-  constructor(from: Socket, to: Socket, isCut: () => boolean) {
+  constructor(from: Socket, to: Socket, isCut: () => boolean, oneWayMs: number) {
     this.#source = from;
     this.#destination = to;
     this.#isCut = isCut;
     from.on('data', (bytes: Buffer) => {
-      if (!to.write(bytes)) from.pause();
+      const delayMs = oneWayMs * (1 + jitterFraction * (2 * Math.random() - 1));
+      if (this.#delayedChunks.push({ bytes, dueMs: performance.now() + delayMs }) === 1) this.#deliverDueChunks();
     });
     to.on('drain', () => this.update());
     from.on('close', () => {
@@ -35,11 +43,26 @@ class Forwarder {
     this.update();
   }
 
+  #deliverDueChunks(): void {
+    for (let [chunk] = this.#delayedChunks; chunk !== undefined; [chunk] = this.#delayedChunks) {
+      const remainingMs = chunk.dueMs - performance.now();
+      // Timers have a resolution of one millisecond, so round to the nearest.
+      if (remainingMs >= 0.5) {
+        setTimeout(() => this.#deliverDueChunks(), Math.round(remainingMs));
+        return;
+      }
+      this.#delayedChunks.shift();
+      if (!this.#destination.write(chunk.bytes)) this.#source.pause();
+    }
+    if (this.#hasSourceClosed) this.update();
+  }
+
   /** Pauses or resumes forwarding to match the state of the link. A cut also holds back the end of the connection. */
   update(): void {
     if (this.#isCut()) this.#source.pause();
-    else if (this.#hasSourceClosed) this.#destination.end(() => this.#destination.destroy());
-    else if (!this.#destination.writableNeedDrain) this.#source.resume();
+    else if (this.#hasSourceClosed) {
+      if (this.#delayedChunks.length === 0) this.#destination.end(() => this.#destination.destroy());
+    } else if (!this.#destination.writableNeedDrain) this.#source.resume();
   }
 }
 
@@ -58,6 +81,18 @@ export class LinkProxies {
   /** Keyed by `caller -> callee`. */
   readonly #links = new Map<string, Link>();
   #cuts: { readonly from: string; readonly to: string; readonly kind: CutKind }[] = [];
+  readonly #roundTripMs: number;
+  #forwardedBytes = 0;
+
+  /** `roundTripMs` is the mean latency to add to every link. */
+  constructor({ roundTripMs = 0 }: { readonly roundTripMs?: number } = {}) {
+    this.#roundTripMs = roundTripMs;
+  }
+
+  /** The total number of bytes that have entered the links. */
+  get forwardedBytes(): number {
+    return this.#forwardedBytes;
+  }
 
   /** The names of all links. */
   get names(): readonly string[] {
@@ -87,9 +122,13 @@ export class LinkProxies {
   }
 
   #connect(link: Link, { from, to }: { from: string; to: string }, caller: Socket, callee: Socket): void {
-    for (const socket of [caller, callee]) trackSocket(link.sockets, socket);
-    const forward = new Forwarder(caller, callee, () => this.#isBlocked(from, to, from));
-    const backward = new Forwarder(callee, caller, () => this.#isBlocked(from, to, to));
+    for (const socket of [caller, callee]) {
+      trackSocket(link.sockets, socket);
+      socket.on('data', ({ length }: Buffer) => (this.#forwardedBytes += length));
+    }
+    const oneWayMs = this.#roundTripMs / 2;
+    const forward = new Forwarder(caller, callee, () => this.#isBlocked(from, to, from), oneWayMs);
+    const backward = new Forwarder(callee, caller, () => this.#isBlocked(from, to, to), oneWayMs);
     for (const forwarder of [forward, backward]) link.forwarders.add(forwarder);
     let openSocketCount = 2;
     const onClose = (): void => {
