@@ -56,6 +56,9 @@ export async function createHttpServer(
       // Zipkin's UI already includes /zipkin/ in its requests.
       return url.startsWith(`${prefix}/`) ? url : prefix + url;
     },
+    // By default, Fastify fails if a plugin takes ten seconds to load. A process that is paused or starved of CPU while
+    // it starts would exit.
+    pluginTimeout: 0,
     // The default for routes without their own limit. Exports bypass it: they are streamed after admission control,
     // with separate limits.
     bodyLimit: fixedLimits.jsonBodyBytesMax,

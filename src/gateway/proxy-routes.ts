@@ -108,7 +108,7 @@ export async function proxyRoutes(server: FastifyInstance, options: ProxyOptions
 
 async function listNodeRoutes(options: ServerOptions): Promise<readonly RouteOptions[]> {
   const routes: RouteOptions[] = [];
-  const collector = Fastify();
+  const collector = Fastify({ pluginTimeout: 0 });
   collector.addHook('onRoute', (route) => void routes.push(route));
   // The cast is safe: only the route handlers use the dependencies that a gateway lacks, such as the store, and these
   // handlers are never called.
