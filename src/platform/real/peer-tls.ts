@@ -112,7 +112,11 @@ export class PeerTls {
     tlsSocket.once('secureConnect', resolve);
     tlsSocket.once('error', ({ code, message }: NodeJS.ErrnoException) =>
       reject(
-        new Error(code === 'ECONNRESET' ? 'the peer does not accept TLS: start that node with --peer-tls' : message),
+        new Error(
+          code === 'ECONNRESET'
+            ? 'the peer closed the connection during the TLS handshake: it has stopped, or was started without --peer-tls'
+            : message,
+        ),
       ),
     );
     await promise.finally(() => clearTimeout(timer));

@@ -188,7 +188,7 @@ test(handshakeTimeoutTest, async () => {
 test('a plaintext node and one that requires TLS both log how to fix the mismatch', async () => {
   const [secure, plain] = [await start('n1', await authority.issueNodeCertificate('n1')), await start('n2', null)];
   dial(secure, plain);
-  await waitForLog(secure, 'the peer does not accept TLS: start that node with --peer-tls');
+  await waitForLog(secure, 'it has stopped, or was started without --peer-tls');
   dial(plain, secure);
   await waitForLog(plain, 'without TLS: start that node with --peer-tls');
   expect(secure.connectedPeers.size + plain.connectedPeers.size).toBe(0);
