@@ -4,7 +4,7 @@ SHELL := /bin/bash
 export PATH := $(CURDIR)/node_modules/.bin:$(PATH)
 .DEFAULT_GOAL := help
 wasm := src/store/blocks/wasm/summarise.wasm src/store/packs/wasm/pack.wasm
-.PHONY: help dev install build dist image tools check format test test-all test-deep test-ui test-packages test-containers interop pictures unit sim plant-seeds model fuzz bench bench-size starts profile tail failover demo docs
+.PHONY: help dev install build dist image tools check format test test-all test-deep test-ui test-packages test-containers interop pictures unit sim plant-seeds model soak fuzz bench bench-size starts profile tail failover demo docs
 
 help: ## list these targets
 	@sed -nE 's/^([a-z-]+):.*## (.*)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 24
@@ -114,6 +114,9 @@ plant-seeds: install ## find and record a seed that catches each planted bug; ON
 model: build ## run the model-based system test: SEED=n replays one sequence; SEEDS=n runs many, with FROM=first seed, JOBS=n, KEEP_GOING=1; WITHOUT=operation,... omits operations; PROGRAM=path tests another build
 	@node test/model/main.ts $(call flag,SEED,--seed) $(call flag,SEEDS,--seeds) $(call flag,FROM,--from) \
 	  $(call flag,JOBS,--jobs) $(call flag,WITHOUT,--without) $(if $(KEEP_GOING),--keep-going)
+
+soak: build ## run three nodes with every feature enabled under kills and pauses, and check for lost data and leaks; MINUTES=120, SEED=n, KEEP=1 keeps the data of a passing run, PLANT=spans|records plants a loss, PROGRAM=path tests another build
+	@node test/soak/main.ts $(call flag,MINUTES,--minutes) $(call flag,SEED,--seed) $(call flag,PLANT,--plant) $(if $(KEEP),--keep)
 
 fuzz: install ## fuzz the decoders against each other, by default for a minute; FOR=seconds or INPUTS=n, SEED=n, TARGET=wire|json|merge|frames|logs
 	@node test/fuzz/main.ts $(call flag,TARGET,--target) $(call flag,SEED,--seed) $(call flag,INPUTS,--inputs) \

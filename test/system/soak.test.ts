@@ -1,0 +1,19 @@
+/** Starts the soak test with a planted loss. A passing run takes too long for this tier: see `make soak`. */
+import { spawnSync } from 'node:child_process';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { currentProgramPath } from '../../cluster/local-process.ts';
+
+test('the soak test fails if an acknowledged span is missing', () => {
+  const directory = mkdtempSync(join(tmpdir(), 'quorate-soak-plant-'));
+  onTestFinished(() => rmSync(directory, { recursive: true, force: true, maxRetries: 5 }));
+  const { status, stderr } = spawnSync(
+    process.execPath,
+    [join(import.meta.dirname, '../soak/main.ts'), '--minutes', '1', '--seed', '1', '--plant', 'spans'],
+    { encoding: 'utf8', env: { ...process.env, PROGRAM: currentProgramPath, TMPDIR: directory } },
+  );
+  expect(stderr).toContain('is missing acknowledged spans');
+  expect(status).toBe(1);
+});
