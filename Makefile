@@ -4,7 +4,7 @@ SHELL := /bin/bash
 export PATH := $(CURDIR)/node_modules/.bin:$(PATH)
 .DEFAULT_GOAL := help
 wasm := src/store/blocks/wasm/summarise.wasm src/store/packs/wasm/pack.wasm
-.PHONY: help dev install build dist image tools check format test test-all test-deep test-ui test-packages test-containers interop pictures unit sim plant-seeds model soak fuzz bench bench-size starts profile tail failover demo docs
+.PHONY: help dev install build dist image tools check format test test-all test-deep test-ui test-packages test-containers interop pictures unit sim plant-seeds model soak fuzz bench bench-size bench-scale starts profile tail failover demo docs
 
 help: ## list these targets
 	@sed -nE 's/^([a-z-]+):.*## (.*)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 24
@@ -129,6 +129,9 @@ bench: install ## run the benchmarks, with a three-node etcd cluster as the base
 
 bench-size: install ## run only the storage benchmarks, with 20 million spans; SPANS=n
 	@node bench/main.ts --only storage --spans $(or $(SPANS),20000000) $(call flag,ROUNDS,--rounds) $(call flag,DIR,--dir)
+
+bench-scale: install ## measure how memory, queries and operations grow from 30 to 300 million spans, resuming an interrupted run; SPANS=n,n, DIR=directory to keep the run in, DISK_PERCENT=50
+	@node bench/scale/main.ts $(call flag,SPANS,--spans) $(call flag,DIR,--dir) $(call flag,DISK_PERCENT,--disk-percent)
 
 starts: build ## measure node startup time and memory, from the sources and from a package; ROUNDS=10
 	@node bench/starts.ts $(call flag,ROUNDS,--rounds)

@@ -234,7 +234,7 @@ export abstract class LocalProcess<Options extends LocalProcessOptions = LocalPr
  * Returns this process's environment without `QUORATE_*`, because a local cluster is configured only by its options.
  * The running Node.js goes first on the PATH, for packages that do not bundle their own.
  */
-function getInheritedEnvironment(): NodeJS.ProcessEnv {
+export function getInheritedEnvironment(): NodeJS.ProcessEnv {
   const inherited = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('QUORATE_')));
   return {
     ...inherited,

@@ -14,11 +14,17 @@ export function readCpuUs(pid: number): number {
   return parseCpuUs(readFileSync(`/proc/${pid}/stat`, 'utf8'));
 }
 
+/** Returns the user plus system time of the children of this process that have exited. */
+export const readChildrenCpuUs = (): number => sumTimeFieldsUs(readFileSync('/proc/self/stat', 'utf8'), 16);
+
 /** Returns user plus system time from the /proc `stat` line of a process or thread. */
-export function parseCpuUs(stat: string): number {
-  // The command name may contain spaces, so split only what follows it. utime and stime are fields 14 and 15.
+export const parseCpuUs = (stat: string): number => sumTimeFieldsUs(stat, 14);
+
+/** Adds a field of a `stat` line to the next one. The fields are numbered as in proc(5). */
+function sumTimeFieldsUs(stat: string, field: number): number {
+  // The command name, which is field 2, may contain spaces, so split only what follows it.
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
-  return ((Number(fields[11]) + Number(fields[12])) * 1e6) / ticksPerSecond;
+  return ((Number(fields[field - 3]) + Number(fields[field - 2])) * 1e6) / ticksPerSecond;
 }
 
 /** Returns the resident anonymous and shared memory, which excludes the files that LevelDB maps. */
