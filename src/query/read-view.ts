@@ -28,6 +28,7 @@ import { WindowSummary } from '../store/index/window-summary.ts';
 import type { Arena } from '../store/packs/arena.ts';
 import type { EntryRange } from '../store/packs/pack-format.ts';
 import type { Pack } from '../store/packs/pack.ts';
+import { hasIndexInRange } from '../store/log/sorted-indexes.ts';
 import type { SpanCondition } from './language/query.ts';
 import { getStartUpperBound, type TimeRangeNs } from './time-range.ts';
 import type { Visibility } from './visibility.ts';
@@ -157,7 +158,7 @@ export interface PinnedLog {
   readonly read: (index: LogIndex) => Promise<Entry | null>;
   readonly packs?: PackSource;
   readonly lookup: (fingerprint: Fingerprint) => Promise<readonly LogIndex[]>;
-  /** Lists the blocks that still hold deleted traces on disk. */
+  /** Lists the blocks that still hold deleted traces on disk, in ascending order. */
   readonly listUnpurgedBlocks?: () => Promise<readonly LogIndex[]>;
 }
 
@@ -208,7 +209,7 @@ const isCovered = ({ first, last }: EntryRange, { afterIndex, lastIndex }: Pinne
   first <= lastIndex && last > afterIndex;
 
 const includesAnyBlock = ({ first, last }: EntryRange, blocks: readonly LogIndex[]): boolean =>
-  blocks.some((block) => block >= first && block <= last);
+  hasIndexInRange(blocks, first, last);
 
 /** This is a class so that a search allocates no closures per window. A week has tens of thousands of windows. */
 class PruningWindow implements ScanWindow {

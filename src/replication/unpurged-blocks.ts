@@ -6,7 +6,7 @@
  * local log, are detected when their block is applied. After a restart, previously purged traces are looked up again,
  * because they may have reappeared just before the restart. The purger waits for this second lookup, but reads do not.
  */
-import { emptyLog, type Entry, type LogIndex } from '../raft/types.ts';
+import { asIndex, emptyLog, type Entry, type LogIndex } from '../raft/types.ts';
 import type { Platform } from '../platform/platform.ts';
 import type { LogConsumer } from './replica/log-consumer.ts';
 import type { Fingerprint } from '../store/blocks/fingerprint.ts';
@@ -37,6 +37,8 @@ export class UnpurgedBlockTracker implements LogConsumer {
   readonly applied = null;
   readonly #options: UnpurgedBlockTrackerOptions;
   readonly #blocks = new Set<LogIndex>();
+  /** A sorted superset of `#blocks`, or null after an addition. Every aggregation needs the list, and it can be long. */
+  #sortedCache: readonly LogIndex[] | null = null;
   /** The newest deletion whose traces have been looked up, or null if none has been since startup. */
   #searchedThrough: LogIndex | null = null;
   #searching: Promise<void> | null = null;
@@ -80,8 +82,19 @@ export class UnpurgedBlockTracker implements LogConsumer {
 
   get #sortedBlocks(): readonly LogIndex[] {
     const first = this.#options.getFirstIndexedEntry();
-    for (const block of this.#blocks) if (block < first) this.#blocks.delete(block);
-    return [...this.#blocks].toSorted((a, b) => a - b);
+    this.#sortedCache ??= Array.from(Float64Array.from(this.#blocks).toSorted(), asIndex);
+    for (const block of this.#sortedCache) {
+      if (block >= first) break;
+      this.#blocks.delete(block);
+    }
+    if (this.#sortedCache.length > this.#blocks.size)
+      this.#sortedCache = this.#sortedCache.filter((block) => this.#blocks.has(block));
+    return this.#sortedCache;
+  }
+
+  #add(block: LogIndex): void {
+    if (!this.#blocks.has(block)) this.#sortedCache = null;
+    this.#blocks.add(block);
   }
 
   async #searchNewDeletions(): Promise<void> {
@@ -110,14 +123,14 @@ export class UnpurgedBlockTracker implements LogConsumer {
     const traceCount = tombstones.size - tombstones.asOf(afterIndex).size;
     if (index === undefined || traceCount <= lookupsPerWindow * Math.max(1, index.windows.length))
       return this.#lookUp(tombstones.fingerprintsAfter(afterIndex));
-    for (const block of await index.findBlocks((trace) => tombstones.hasFingerprint(trace))) this.#blocks.add(block);
+    for (const block of await index.findBlocks((trace) => tombstones.hasFingerprint(trace))) this.#add(block);
   }
 
   async #lookUp(traces: Iterable<Fingerprint>): Promise<void> {
     const { lookup, platform } = this.#options;
     let batch: Promise<readonly LogIndex[]>[] = [];
     const flushBatch = async (): Promise<void> => {
-      for (const block of (await Promise.all(batch)).flat()) this.#blocks.add(block);
+      for (const block of (await Promise.all(batch)).flat()) this.#add(block);
       batch = [];
     };
     for (const trace of traces) {
@@ -138,7 +151,7 @@ export class UnpurgedBlockTracker implements LogConsumer {
   apply({ kind, index, payload }: Entry): void {
     const { tombstones, platform } = this.#options;
     if (kind === 'block' && !tombstones.isEmpty && mayContainTraces(payload, tombstones, platform.codec))
-      this.#blocks.add(index);
+      this.#add(index);
   }
 
   trimTo(): void {

@@ -143,7 +143,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'a block that is applied after the deletion of its traces is not purged',
     from: 'invariant Y2',
     file: 'src/replication/unpurged-blocks.ts',
-    find: 'platform.codec))\n      this.#blocks.add(index);',
+    find: 'platform.codec))\n      this.#add(index);',
     replace: 'platform.codec)) return;',
     caughtBy: ['Y2'],
   },

@@ -27,6 +27,7 @@ import type { LogCompactor } from '../../store/log/log-compactor.ts';
 import type { PurgeRecord } from '../../store/log/purge-record.ts';
 import { withPurgedPayload } from '../../store/log/entry.ts';
 import type { LogReader } from '../../store/log/log-reader.ts';
+import { hasIndexInRange } from '../../store/log/sorted-indexes.ts';
 import type { PackedLogStore } from '../../store/packs/packed-log-store.ts';
 import type { Packer } from './packer.ts';
 
@@ -155,12 +156,13 @@ export class TracePurger {
     const failedBlocks = new Map<LogIndex, Error>();
     for (;;) {
       const newestAtStart = tombstones.newestIndex;
-      const unpurged = new Set(await unpurgedBlocks.listBlocks());
+      const unpurged = await unpurgedBlocks.listBlocks();
       if (this.#stopped) return;
       // The record lists every block that failed in an earlier run, which can be far more than one batch.
       const recorded = record.blocks.filter((block) => !failedBlocks.has(block));
+      const oldest = unpurged.slice(0, limits.cleanedAtOnce + failedBlocks.size);
       const blocks = this.#selectBatch(
-        [...new Set([...recorded, ...unpurged])].filter((block) => !failedBlocks.has(block)),
+        [...new Set([...recorded, ...oldest])].filter((block) => !failedBlocks.has(block)),
       );
       if (blocks.length === 0) break;
       const batch = new Set(blocks);
@@ -175,7 +177,7 @@ export class TracePurger {
       // If more traces were deleted in the meantime, these blocks may contain them and must be checked again.
       if (tombstones.newestIndex === newestAtStart)
         for (const block of blocks)
-          if (unpurged.has(block) && !failedBlocks.has(block)) unpurgedBlocks.markPurged(block);
+          if (hasIndexInRange(unpurged, block, block) && !failedBlocks.has(block)) unpurgedBlocks.markPurged(block);
       if (hasPackedBlock) await packer.repackGaps();
     }
     const [failure] = failedBlocks.values();
