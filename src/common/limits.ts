@@ -326,6 +326,8 @@ export const limits = {
   packBacklogBytesMax: 128 * MiB,
   /** Size of the old, unpacked entries up to which packing waits while writes compete for the machine's CPUs. */
   packDeferredBytesMax: 1_024 * MiB,
+  /** Memory for the packs that a node has received from the leader, but has not installed yet (rule P6). */
+  receivedPackBytesMax: 48 * MiB,
   /** Interval at which a node checks for entries to pack. */
   packPollMs: 1_000,
   /** Memory for open packs. */

@@ -18,7 +18,7 @@ export interface FormatRange {
 }
 
 /** The levels that this version can read. */
-export const supportedFormatLevels: FormatRange = { oldest: 1, newest: 9 };
+export const supportedFormatLevels: FormatRange = { oldest: 1, newest: 10 };
 
 /** The first release that can read each level (docs/upgrade.md). */
 export const firstReleaseByFormatLevel: Readonly<Record<number, string>> = {
@@ -31,6 +31,7 @@ export const firstReleaseByFormatLevel: Readonly<Record<number, string>> = {
   7: '0.9.0',
   8: '0.9.0',
   9: '0.10.0',
+  10: '1.0.0-rc.1',
 };
 
 /** The lowest level that supports mode AP. */
@@ -62,6 +63,9 @@ export const minFormatLevelForLogRecords = 8;
 
 /** The lowest level at which spans may have a tenant or writer. An older binary would show them to every client. */
 export const minFormatLevelForTenants = 9;
+
+/** The lowest level that a node must support to receive whole packs from the leader. */
+export const minFormatLevelForPackTransfer = 10;
 
 /**
  * Returns the level that a node must support to accept the entry. For a `format-level` entry, this is the level that it

@@ -62,6 +62,11 @@ export interface Append extends Envelope {
 }
 /** An append as the core emits it. The driver must load the entries in (previousIndex, lastIndex] from the log. */
 export type AppendRange = Omit<Append, 'entries'> & { readonly lastIndex: LogIndex };
+/** The part of an append that is known before its payloads are read. */
+export interface AppendOutline {
+  readonly type: 'append';
+  readonly entries: readonly Pick<Entry, 'kind' | 'timeMs'>[];
+}
 
 /**
  * InstallSnapshot (thesis 5, rule E1), for a follower whose missing entries have been trimmed. The snapshot is only the

@@ -31,7 +31,9 @@ import {
   type ReplicaId,
   type TermRun,
 } from '../raft/types.ts';
+import { AppendReceiver } from './replica/append-receiver.ts';
 import type { LogConsumer } from './replica/log-consumer.ts';
+import { PackSender } from './replica/pack-sender.ts';
 import { Replica } from './replica/replica.ts';
 import { BlockReader } from '../store/blocks/block-reader.ts';
 import type { TombstoneSet } from '../store/tombstone-set.ts';
@@ -123,6 +125,7 @@ export class LogGroup {
   readonly #context: NodeContext;
   readonly requestRouter: LeaderRequestRouter;
   readonly #consumers: readonly LogConsumer[];
+  readonly #appendReceiver: AppendReceiver;
   /** The commit index in the hard state when this group started. */
   readonly #initialCommit: LogIndex;
   #isShuttingDown = false;
@@ -202,6 +205,13 @@ export class LogGroup {
       packer: this.packer,
       unpurgedBlocks: this.unpurgedBlocks,
     });
+    this.#appendReceiver = new AppendReceiver({
+      ...context,
+      replica,
+      isConnected: (node) => context.peers.get(node)?.connected === true,
+      shouldDrop: (append) => diskMonitor.shouldDrop(append) || this.packer.shouldDrop(append),
+      onPackVerified: (record, entries) => this.packer.offerPack(record, entries),
+    });
     context.addresses.start(replica);
     expiry.start(replica, this.packer);
     localWrites.start(replica);
@@ -209,7 +219,13 @@ export class LogGroup {
       raft: ({ message }, from) => {
         if (message.from !== from.replica || message.to !== self) return;
         history.onMessage(from.replica);
-        if (!diskMonitor.shouldDrop(message) && !this.packer.shouldDrop(message)) replica.receive(message);
+        if (message.type === 'append') this.#appendReceiver.receive(message);
+        else replica.receive(message);
+      },
+      'packed-append': (message, from) => {
+        if (message.from !== from.replica || message.to !== self) return;
+        history.onMessage(from.replica);
+        this.#appendReceiver.receivePacked(message);
       },
       forward: ({ term, payload }, from) => {
         if (this.#isValidBlock(from, payload)) replica.receiveBlock({ term, payload, sender: from.replica });
@@ -280,6 +296,11 @@ export class LogGroup {
       ...options,
       consumers,
       metadata,
+      packSender: new PackSender({
+        ...context,
+        getCommonFormatLevel: (peer) =>
+          Math.min(context.formats.newest, context.peers.get(peer)?.hello.formats.newest ?? 0),
+      }),
       getLocalLogEnd: () => localWrites.end,
       onMembershipChange: () => group?.onMembershipChange(),
       onLeaderChange: history.onLeaderChange,
@@ -500,6 +521,7 @@ export class LogGroup {
   stop(): void {
     this.#isShuttingDown = true;
     this.replica.stop();
+    this.#appendReceiver.stop();
     for (const consumer of this.#consumers) consumer.stop?.();
     this.scrubber.stop();
     this.purger.stop();
@@ -511,6 +533,7 @@ export class LogGroup {
   async close(): Promise<void> {
     this.stop();
     await this.replica.idle();
+    await this.#appendReceiver.idle();
     await this.scrubber.idle();
     await this.purger.idle();
     await this.packer.idle();

@@ -21,13 +21,17 @@ const seeds = readPlantSeeds();
 const controls = new Map<string, Promise<SeedOutcome>>();
 
 /** Runs the seed without the bug. Many bugs share a seed, so each result is cached. */
-function runControl(seed: number, { modes, records, tenants, faultMs }: PlantedBug): Promise<SeedOutcome> {
-  const key = `${seed} ${modes} ${records} ${tenants} ${faultMs}`;
+function runControl(
+  seed: number,
+  { modes, records, tenants, packTransfer, faultMs }: PlantedBug,
+): Promise<SeedOutcome> {
+  const key = `${seed} ${modes} ${records} ${tenants} ${packTransfer} ${faultMs}`;
   const outcome =
     controls.get(key) ??
     runSeed(seed, {
       records: records === true,
       tenants: tenants === true,
+      packTransfer: packTransfer === true,
       ...(modes && { modes }),
       ...(faultMs !== undefined && { faultMs }),
     });

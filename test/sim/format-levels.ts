@@ -5,6 +5,7 @@
 import {
   type FormatRange,
   minFormatLevelForLogRecords,
+  minFormatLevelForPackTransfer,
   minFormatLevelForTenants,
   supportedFormatLevels,
 } from '../../src/raft/format-level.ts';
@@ -15,7 +16,10 @@ import type { SimRandom } from './platform/random.ts';
 import type { SimNode } from './sim-node.ts';
 import { assertInvariant } from './invariant-checker.ts';
 
-export const newFormats = supportedFormatLevels;
+/** Returns the binary that the nodes run after any upgrade. Level 10 adds only the transfer of packs. */
+export const getNewFormats = (hasPackTransfer: boolean): FormatRange =>
+  hasPackTransfer ? supportedFormatLevels : { ...supportedFormatLevels, newest: minFormatLevelForPackTransfer - 1 };
+
 const oldestSimulatedLevel = 2;
 
 /**
@@ -25,9 +29,9 @@ const oldestSimulatedLevel = 2;
  */
 export function drawOldFormats(
   random: SimRandom,
+  { oldest, newest }: FormatRange,
   { hasRecords, hasTenants }: { readonly hasRecords: boolean; readonly hasTenants: boolean },
 ): FormatRange {
-  const { oldest, newest } = supportedFormatLevels;
   const levels = Array.from({ length: newest - oldestSimulatedLevel }, (_, index) => newest - 1 - index).filter(
     (level) =>
       (hasRecords || level + 1 !== minFormatLevelForLogRecords) &&

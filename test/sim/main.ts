@@ -30,6 +30,7 @@ const { values } = parseArgs({
     modes: { type: 'boolean', default: false },
     records: { type: 'string' },
     tenants: { type: 'string' },
+    'pack-transfer': { type: 'string' },
     'fault-ms': { type: 'string' },
     only: { type: 'string' },
     timeline: { type: 'string' },
@@ -52,7 +53,7 @@ function getPositiveInteger(name: keyof typeof values): number | undefined {
   return value;
 }
 
-function getBoolean(name: 'records' | 'tenants'): boolean | undefined {
+function getBoolean(name: 'records' | 'tenants' | 'pack-transfer'): boolean | undefined {
   const text = values[name];
   if (![undefined, '0', '1'].includes(text)) throw new Error(`--${name} must be 0 or 1, got "${text}"`);
   return text === undefined ? undefined : text === '1';
@@ -60,13 +61,14 @@ function getBoolean(name: 'records' | 'tenants'): boolean | undefined {
 
 const nodes = getPositiveInteger('nodes');
 const faultMs = getPositiveInteger('fault-ms');
-const [records, tenants] = [getBoolean('records'), getBoolean('tenants')];
+const [records, tenants, packTransfer] = [getBoolean('records'), getBoolean('tenants'), getBoolean('pack-transfer')];
 /** Options that are fixed rather than drawn from the seed. */
 const fixedOptions = {
   ...(nodes === undefined ? {} : { nodes }),
   ...(values.modes ? { modes: true as const } : {}),
   ...(records === undefined ? {} : { records }),
   ...(tenants === undefined ? {} : { tenants }),
+  ...(packTransfer === undefined ? {} : { packTransfer }),
   ...(faultMs === undefined ? {} : { faultMs }),
 };
 const shrinkLimits = { maxRuns: 300, maxWallMs: 120_000 };

@@ -22,6 +22,8 @@ export interface PlantedBug extends Plant {
   readonly records?: true;
   /** Set if the bug shows only in runs with tenants. The other bugs run without them. */
   readonly tenants?: true;
+  /** Set if the bug shows only in runs that transfer packs. The other bugs run without transfers. */
+  readonly packTransfer?: true;
   /** Duration of the fault phase; a minute by default. Later faults can mask the bug's effect. */
   readonly faultMs?: number;
 }

@@ -29,6 +29,7 @@ export async function runPlantedBug(
     ...(bug.modes === true ? ['--modes'] : []),
     ...['--records', bug.records === true ? '1' : '0'],
     ...['--tenants', bug.tenants === true ? '1' : '0'],
+    ...['--pack-transfer', bug.packTransfer === true ? '1' : '0'],
     ...(bug.faultMs === undefined ? [] : ['--fault-ms', String(bug.faultMs)]),
     ...(overrides.options ?? ['--seed', String(readPlantSeeds()[bug.id] ?? 1)]),
     ...(overrides.shouldShrink === true ? [] : ['--no-shrink']),

@@ -63,7 +63,16 @@ export async function shrink(
 }
 
 /** Returns the command that reproduces the run. */
-export function formatCommand({ seed, nodes, modes, records, tenants, faultMs, only }: SimulationOptions): string {
+export function formatCommand({
+  seed,
+  nodes,
+  modes,
+  records,
+  tenants,
+  packTransfer,
+  faultMs,
+  only,
+}: SimulationOptions): string {
   return [
     `make sim SEED=${seed}`,
     ...(nodes === undefined ? [] : [`NODES=${nodes}`]),
@@ -72,5 +81,6 @@ export function formatCommand({ seed, nodes, modes, records, tenants, faultMs, o
     ...(only === undefined ? [] : [`ONLY=${only.join(',') || 'none'}`]),
     ...(records === undefined ? [] : [`RECORDS=${Number(records)}`]),
     ...(tenants === undefined ? [] : [`TENANTS=${Number(tenants)}`]),
+    ...(packTransfer === undefined ? [] : [`PACK_TRANSFER=${Number(packTransfer)}`]),
   ].join(' ');
 }

@@ -5,6 +5,7 @@
  */
 import { limits } from '../../src/common/limits.ts';
 import type { Logger } from '../../src/common/logger.ts';
+import type { FormatRange } from '../../src/raft/format-level.ts';
 import { asIndex, asNodeId, type Mode, modes, type NodeId, toNodeId, toReplicaId } from '../../src/raft/types.ts';
 import { parseEntryKey } from '../../src/store/log/log-keys.ts';
 import type { PeerMessage } from '../../src/replication/transport/transport.ts';
@@ -19,7 +20,7 @@ import { toSetName } from './export-request.ts';
 import { CountedSpans } from './counted-spans.ts';
 import { scanTraces } from './deleted-traces.ts';
 import type { PackChange } from './disk-view.ts';
-import { checkReceivedFormat, checkWrittenFormat, drawOldFormats, newFormats } from './format-levels.ts';
+import { checkReceivedFormat, checkWrittenFormat, drawOldFormats, getNewFormats } from './format-levels.ts';
 import type { InvariantName } from './invariants.ts';
 import { Journal, type TimedEvent } from './journal.ts';
 import type { SimLinks } from './links.ts';
@@ -53,6 +54,8 @@ export interface SimulationOptions {
   readonly records?: boolean;
   /** Whether the clients use several tenants, which share trace IDs. By default, drawn from the seed. */
   readonly tenants?: boolean;
+  /** Whether the nodes run a binary that sends whole packs to followers. By default, drawn from the seed. */
+  readonly packTransfer?: boolean;
   /** Duration of the fault phase, in virtual milliseconds. */
   readonly faultMs?: number;
   /** Injects only the faults with these IDs, as shown in the verbose output. */
@@ -129,6 +132,7 @@ export const coverageMarks = [
   'corrupt pack dropped',
   'pack listed again',
   'new member fed from packs',
+  'pack transferred',
 ] as const;
 export type CoverageMark = (typeof coverageMarks)[number];
 
@@ -190,6 +194,8 @@ const packsShare = 0.8;
 const recordsShare = 0.5;
 /** Fraction of seeds in which the clients use several tenants. */
 const tenantsShare = 0.5;
+/** Fraction of seeds in which the nodes run a binary that transfers packs. */
+const packTransferShare = 0.8;
 /** Allows for a partial pack to become due, for a blocked entry to be retried, and for the scrub. */
 const packingTimeoutMs = 2 * maxPackAfterMs + scrubTimeoutMs;
 const formatUpgradeTimeoutMs = 10_000;
@@ -204,6 +210,7 @@ class Simulation {
   readonly #retention: SimRetention;
   readonly #hasLargeBlocks: boolean;
   readonly #hasPacks: boolean;
+  readonly #newFormats: FormatRange;
   readonly #hasRecords: boolean;
   readonly #archive: SimArchive;
   readonly #countedSpans = new CountedSpans();
@@ -262,7 +269,12 @@ class Simulation {
     const changesMode = options.modes === true || (!this.#isUpgrading && modeRandom.chance(modesShare));
     this.#initialMode = changesMode ? modeRandom.pick(modes) : 'cp';
     for (const id of ids) this.#nodes.push(this.#createNode(id, members.includes(id) ? members : [], links));
-    const oldFormat = drawOldFormats(this.#random.fork('release'), { hasRecords: this.#hasRecords, hasTenants });
+    this.#newFormats = getNewFormats(options.packTransfer ?? this.#random.fork('transfer').chance(packTransferShare));
+    for (const node of this.#nodes) node.formats = this.#newFormats;
+    const oldFormat = drawOldFormats(this.#random.fork('release'), this.#newFormats, {
+      hasRecords: this.#hasRecords,
+      hasTenants,
+    });
     if (this.#isUpgrading) for (const node of this.#nodes.slice(0, size)) node.formats = oldFormat;
     this.#configurations = new ConfigurationTracker(members);
     this.#atlas = new FaultAtlas(this.#nodes, this.#configurations);
@@ -410,6 +422,7 @@ class Simulation {
         onDeliver: (from, to, message, sentMs) => {
           this.#recordCounter(from, to, message);
           if (this.#isUpgrading) this.#captureViolation(() => checkReceivedFormat(this.#getNode(to), message));
+          if (message.kind === 'packed-append') this.#marks.add('pack transferred');
           if (this.#isFedFromPacks(from, to, message)) this.#marks.add('new member fed from packs');
           this.#journal.add({ kind: 'message', from, to, name: getMessageName(message), sentMs });
         },
@@ -452,6 +465,7 @@ class Simulation {
 
   /** Returns whether the message carries entries from a pack to a node that is not a voter yet. */
   #isFedFromPacks(from: NodeId, to: NodeId, peerMessage: PeerMessage): boolean {
+    if (peerMessage.kind === 'packed-append') return !this.#voters.includes(this.#getNode(to));
     if (peerMessage.kind !== 'raft' || peerMessage.message.type !== 'append') return false;
     const [entry] = peerMessage.message.entries;
     if (entry === undefined || this.#getNode(from).view.packs.find(entry.index) === null) return false;
@@ -521,7 +535,7 @@ class Simulation {
       if (crashes) other.crash(random.chance(0.5) ? 'power' : 'process');
       await this.#complete(node.stop());
       // Switch the binary at once: an earlier crash of this node may have scheduled a restart.
-      node.formats = newFormats;
+      node.formats = this.#newFormats;
       await this.#advance(random.below(500));
       for (const restarted of crashes ? random.shuffle([node, other]) : [node]) {
         restarted.start();
@@ -529,7 +543,7 @@ class Simulation {
       }
     }
     await this.#runUntil(formatUpgradeTimeoutMs, 'the format level is raised', () =>
-      initialMembers.every(({ store }) => store?.cluster.replicaStatus?.formatLevel === newFormats.newest),
+      initialMembers.every(({ store }) => store?.cluster.replicaStatus?.formatLevel === this.#newFormats.newest),
     );
     this.#isUpgrading = false;
     this.#marks.add('format upgrade');

@@ -9,7 +9,7 @@ import { type FreeSpaceThreshold, limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { DiskSpace, SpaceLevel, DiskUsage } from '../../platform/disk-space.ts';
-import type { Message } from '../../raft/message.ts';
+import type { AppendOutline, Message } from '../../raft/message.ts';
 import { getBallastBytes, getLowWatermark, getMinStartupBytes, computeSpaceLevel } from './disk-watermarks.ts';
 
 export interface DiskSpaceMonitorOptions {
@@ -77,7 +77,7 @@ export class DiskSpaceMonitor {
   }
 
   /** Whether a message carries blocks that this node has no space for. The leader resends a dropped message. */
-  shouldDrop(message: Message): boolean {
+  shouldDrop(message: Message | AppendOutline): boolean {
     return (
       this.#level === 'reserve' && message.type === 'append' && message.entries.some(({ kind }) => kind === 'block')
     );

@@ -1,7 +1,7 @@
 /**
  * Packs one range of the log: reads its entries, cuts them into runs, builds a pack from each run, and installs the packs
  * together (rule P2 in docs/protocol.md). One round holds several packs, so that the pack store gets files of a useful
- * size and the log is compacted once for all of them.
+ * size and the log is compacted once for all of them. Where the leader has sent a pack, its range is the run (rule P6).
  */
 import { toError } from '../../common/errors.ts';
 import type { Limits } from '../../common/limits.ts';
@@ -18,6 +18,7 @@ import { writePack } from '../../store/packs/pack-writer.ts';
 import type { PackCandidate, PackedLogStore } from '../../store/packs/packed-log-store.ts';
 import { CorruptEntryError } from '../../store/storage-errors.ts';
 import { type BackgroundRunner, StoppedError } from './background-runner.ts';
+import { describeVersion, type ReceivedPacks } from './received-packs.ts';
 
 export interface PackRoundDeps {
   readonly codec: Codec;
@@ -25,6 +26,7 @@ export interface PackRoundDeps {
   readonly logReader: Pick<LogReader, 'readStoredEntry'>;
   readonly packs: Pick<PackedLogStore, 'beginPacking' | 'install'>;
   readonly runner: BackgroundRunner;
+  readonly receivedPacks: Pick<ReceivedPacks, 'findNext' | 'isReceiving'>;
   /** Whether a block still has spans of deleted traces. The purger would unpack it again. */
   readonly isUnpurged: (index: LogIndex) => boolean;
 }
@@ -48,18 +50,30 @@ export async function packRange(
   includesPartialRun: boolean,
   deps: PackRoundDeps,
 ): Promise<PackRoundResult> {
-  const { limits, packs } = deps;
+  const { limits, packs, receivedPacks } = deps;
   packs.beginPacking(range);
   const candidates: PackCandidate[] = [];
   let blockedIndex: LogIndex | null = null;
   let isCorrupt = false;
   let roundBytes = 0;
   for (let first = range.first; first <= range.last && roundBytes < limits.packRoundBytes && blockedIndex === null;) {
-    const run = await readRun({ first, last: range.last }, deps);
+    const next = receivedPacks.findNext(first);
+    // Wait for the rest of a received pack to become eligible.
+    if (next?.first === first && next.last > range.last && receivedPacks.isReceiving) break;
+    const received = next?.first === first && next.last <= range.last ? next : null;
+    const boundary = received?.last ?? (next !== null && next.first > first ? next.first - 1 : Infinity);
+    const runLimits =
+      received === null ? limits : { ...limits, packRawBytesTarget: Infinity, packEntriesMax: Infinity };
+    const run = await readRun({ first, last: asIndex(Math.min(boundary, range.last)) }, { ...deps, limits: runLimits });
     ({ blockedIndex, isCorrupt } = run);
-    const isWorthPacking = run.isFull || (blockedIndex === null ? includesPartialRun : run.isCorrupt);
+    const isFull = run.isFull || run.entries.at(-1)?.index === boundary;
+    const isWorthPacking = isFull || (blockedIndex === null ? includesPartialRun : run.isCorrupt);
     if (run.entries.length === 0 || !isWorthPacking) break;
-    const candidate = await buildCandidate(run.entries, deps);
+    // The entries differ from the received pack if they have been purged since it arrived.
+    const candidate =
+      received?.version === describeVersion(run.entries)
+        ? adoptCandidate(run.entries, received.record)
+        : await buildCandidate(run.entries, deps);
     candidates.push(candidate);
     roundBytes += candidate.info.entryBytes;
     first = asIndex(candidate.info.last + 1);
@@ -98,11 +112,24 @@ async function readRun(
   return { entries, isFull: false, blockedIndex: null, isCorrupt: false };
 }
 
+const sumEntryBytes = (entries: readonly Entry[]): number =>
+  entries.reduce((sum, entry) => sum + getEntryStats(entry).bytes, 0);
+
+/** This node has rebuilt the entries from `record`, so it remains to check that the disk returns the same bytes. */
+function adoptCandidate(entries: readonly Entry[], record: Uint8Array): PackCandidate {
+  const info = createPackInfo(entries, { bytes: record.length, entryBytes: sumEntryBytes(entries) });
+  const verify = async (storedRecord: Uint8Array): Promise<void> => {
+    if (Buffer.compare(storedRecord, record) !== 0)
+      throw new PackWriterError(`failed to write the ${describePack(info)}: the disk returned different bytes`);
+  };
+  return { info, record, verify };
+}
+
 async function buildCandidate(
   entries: readonly Entry[],
   { codec, limits, runner }: PackRoundDeps,
 ): Promise<PackCandidate> {
-  const entryBytes = entries.reduce((sum, entry) => sum + getEntryStats(entry).bytes, 0);
+  const entryBytes = sumEntryBytes(entries);
   const unsized = createPackInfo(entries, { bytes: 0, entryBytes });
   const rejectAsWriterError = (error: unknown): never => {
     if (error instanceof StoppedError) throw error;

@@ -1,6 +1,6 @@
 /**
  * Decides when this node packs which entries (section P of docs/protocol.md). Each node packs independently, so pack
- * boundaries differ between nodes.
+ * boundaries can differ between nodes.
  *
  *   base < packed entries <= min(commit index in the hard state, last entry of the flushed index)
  *
@@ -17,8 +17,8 @@ import { Backoff } from '../../platform/backoff.ts';
 import type { SpaceLevel } from '../../platform/disk-space.ts';
 import type { Platform } from '../../platform/platform.ts';
 import { type FormatRange, minFormatLevelForPacks } from '../../raft/format-level.ts';
-import type { Message } from '../../raft/message.ts';
-import { asIndex, emptyLog, type LogIndex } from '../../raft/types.ts';
+import type { AppendOutline } from '../../raft/message.ts';
+import { asIndex, emptyLog, type Entry, type LogIndex } from '../../raft/types.ts';
 import type { WindowInfo } from '../../store/index/window-list.ts';
 import type { BlockLog } from '../../store/log/block-log.ts';
 import type { HardStateFile } from '../../store/log/hard-state.ts';
@@ -28,6 +28,7 @@ import { mergeAdjacent } from '../../store/packs/pack-store.ts';
 import type { PackedLogStore } from '../../store/packs/packed-log-store.ts';
 import { BackgroundRunner } from './background-runner.ts';
 import { packRange, type PackRoundDeps, PackWriterError } from './pack-round.ts';
+import { ReceivedPacks } from './received-packs.ts';
 
 export interface PackerOptions extends Pick<PackRoundDeps, 'logReader' | 'isUnpurged'> {
   readonly platform: Pick<Platform, 'clock' | 'codec' | 'executor' | 'isCpuContended'>;
@@ -77,6 +78,7 @@ export class Packer {
   readonly #options: PackerOptions;
   readonly #runner: BackgroundRunner;
   readonly #backoff: Backoff;
+  readonly #receivedPacks: ReceivedPacks;
   #running: Promise<void> | null = null;
   #polledAtMs = -Infinity;
   #pendingBytes = 0;
@@ -93,6 +95,7 @@ export class Packer {
     const { platform, isBusy, isLearner, packs, diskMonitor, limits } = options;
     this.#options = options;
     this.#backoff = new Backoff(limits.packPollMs, maxRetryDelayMs);
+    this.#receivedPacks = new ReceivedPacks(platform.clock);
     const isUrgent = (): boolean =>
       this.#waiterCount > 0 || packs.hasGarbageWaiters || diskMonitor.level !== 'ample' || isLearner();
     this.#runner = new BackgroundRunner({
@@ -135,18 +138,32 @@ export class Packer {
   }
 
   /**
-   * Whether to drop a message with old blocks, so that a node that is catching up packs as fast as it receives (rule P5).
+   * Whether to drop an append with old blocks, so that a node that is catching up packs as fast as it receives (rule P5).
    * A voter is slowed down only when its disk is low, because the quorum may need it. The leader resends the blocks.
    */
-  shouldDrop(message: Message): boolean {
+  shouldDrop({ entries }: AppendOutline): boolean {
     const { platform, limits, packAfterMs, diskMonitor, isLearner } = this.#options;
-    if (message.type !== 'append' || packAfterMs === null || this.#running === null || this.#lastError !== null)
-      return false;
+    if (packAfterMs === null || this.#running === null || this.#lastError !== null) return false;
     const isLowOnSpace = diskMonitor.level !== 'ample';
     if (!isLowOnSpace && !isLearner()) return false;
     if (this.#pendingBytes <= (isLowOnSpace ? limits.packRoundBytes : limits.packBacklogBytesMax)) return false;
     const oldestMs = platform.clock.nowMs() - packAfterMs;
-    return message.entries.some(({ kind, timeMs }) => kind === 'block' && timeMs <= oldestMs);
+    return entries.some(({ kind, timeMs }) => kind === 'block' && timeMs <= oldestMs);
+  }
+
+  /** Keeps a pack from the leader, with which to replace these entries if they are old enough (rule P6). */
+  offerPack(record: Uint8Array, entries: readonly Entry[]): void {
+    const { platform, packAfterMs } = this.#options;
+    const ageMs = Math.abs(platform.clock.nowMs() - (entries.at(-1)?.timeMs ?? 0));
+    if (this.#state === 'on' && ageMs >= (packAfterMs ?? Infinity)) this.#receivedPacks.add(record, entries);
+  }
+
+  #discardObsoletePacks(): void {
+    const { log, packs } = this.#options;
+    const baseIndex = log.base?.position.index ?? emptyLog.index;
+    this.#receivedPacks.deleteWhere(
+      ({ first, last }) => this.#state !== 'on' || first <= baseIndex || packs.catalog.list(first, last).length > 0,
+    );
   }
 
   /** Called several times per second. */
@@ -182,6 +199,7 @@ export class Packer {
   async #run(): Promise<void> {
     const { packs, diskMonitor } = this.#options;
     while (!this.#isStopped) {
+      this.#discardObsoletePacks();
       if (packs.hasGarbage) await packs.collectGarbage();
       const range = this.#plan().find(({ isDue }) => isDue);
       if (range === undefined || this.#state !== 'on' || diskMonitor.level === 'reserve') break;
@@ -231,7 +249,7 @@ export class Packer {
     if (!isRecorded()) await recordCommitAndFormatLevel(minFormatLevelForPacks);
     const last = asIndex(Math.min(range.last, hardState.state?.commit ?? 0));
     if (last < range.first) return false;
-    const deps = { ...this.#options, codec: platform.codec, runner: this.#runner };
+    const deps = { ...this.#options, codec: platform.codec, runner: this.#runner, receivedPacks: this.#receivedPacks };
     const round = await packRange({ first: range.first, last }, range.includesPartialRun, deps);
     const { installed, blockedIndex } = round;
     // Wait for a block that is about to be purged. Any other blocked entry must not hold up the entries after it.

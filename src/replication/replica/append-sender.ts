@@ -1,6 +1,6 @@
 /**
  * Attaches entries to append messages and sends them, in order for each follower. Recent entries come from the cache.
- * Older ones are read from disk, without delaying other followers.
+ * Older ones are read from disk, without delaying other followers. Packed entries are sent as whole packs if possible.
  *
  * During a read, this replica may lose leadership, and a new leader may overwrite its log. An append is therefore sent
  * only if this replica is still the leader of the append's term, because a leader never modifies its own log.
@@ -12,9 +12,10 @@ import { CorruptEntryError } from '../../store/storage-errors.ts';
 import { invariant } from '../../raft/invariant.ts';
 import type { AppendRange } from '../../raft/message.ts';
 import type { Raft } from '../../raft/raft.ts';
-import { asIndex, type Entry, toNodeId, type ReplicaId, type Term } from '../../raft/types.ts';
+import { asIndex, type Entry, type LogPosition, toNodeId, type ReplicaId, type Term } from '../../raft/types.ts';
 import type { LogReader } from '../../store/log/log-reader.ts';
 import type { PeerLink } from '../transport/peer-link.ts';
+import type { PackSender } from './pack-sender.ts';
 
 export interface AppendSenderOptions {
   readonly log: Pick<BlockLog, 'getCachedEntries'>;
@@ -22,6 +23,8 @@ export interface AppendSenderOptions {
   readonly logger: Logger;
   readonly core: Pick<Raft, 'role' | 'term' | 'progress' | 'reportUnreachable'>;
   readonly link: Pick<PeerLink, 'send'>;
+  /** Without it, packed entries are rebuilt and sent like all others. */
+  readonly packSender?: PackSender;
 }
 
 export class AppendSender {
@@ -36,7 +39,8 @@ export class AppendSender {
 
   send(range: AppendRange): void {
     const previousSend = this.#queues.get(range.to);
-    const entries = previousSend === undefined ? this.#getCached(range) : null;
+    const isPacked = this.#options.packSender?.findPack(range) != null;
+    const entries = previousSend === undefined && !isPacked ? this.#getCached(range) : null;
     if (entries !== null) {
       this.#sendAppend(range, entries);
       return;
@@ -57,21 +61,13 @@ export class AppendSender {
    * Entries read from disk may be larger than the core estimated, in which case they are split over several appends.
    */
   async #readAndSend(range: AppendRange): Promise<void> {
-    let remainingRange = range;
+    const { packSender } = this.#options;
+    let remainingRange = packSender === undefined ? range : packSender.omitSentEntries(range);
+    if (remainingRange === null) return;
     try {
       do {
-        if (!this.#isLeaderOf(range.term)) return;
-        const entries =
-          this.#getCached(remainingRange) ??
-          (await this.#options.logReader.tryReadRange(
-            asIndex(remainingRange.previousIndex + 1),
-            remainingRange.lastIndex,
-            limits.appendBytesMax,
-          ));
-        if (!this.#isLeaderOf(range.term)) return;
-        this.#sendAppend(remainingRange, entries);
-        const last = entries.at(-1);
-        if (last === undefined) return;
+        const last: LogPosition | null = await this.#sendStartOf(remainingRange);
+        if (last === null) return;
         remainingRange = { ...remainingRange, previousIndex: last.index, previousTerm: last.term };
       } while (remainingRange.previousIndex < remainingRange.lastIndex);
     } catch (error) {
@@ -85,6 +81,31 @@ export class AppendSender {
       }
       this.#options.core.reportUnreachable(range.to);
     }
+  }
+
+  /** Sends one message. Resolves with its last entry, or with null if it has none or the term has ended. */
+  async #sendStartOf(range: AppendRange): Promise<LogPosition | null> {
+    const { packSender, logReader } = this.#options;
+    if (!this.#isLeaderOf(range.term)) return null;
+    const first = asIndex(range.previousIndex + 1);
+    const pack = packSender?.findPack(range) ?? null;
+    if (packSender !== undefined && pack !== null && pack.first <= first) {
+      const record = await packSender.read(pack);
+      if (!this.#isLeaderOf(range.term)) return null;
+      // If the pack is corrupt, reading its entries starts their repair.
+      if (record !== null) {
+        packSender.send(range, pack, record);
+        return pack.end;
+      }
+    }
+    // Stop before the next pack, because the follower keeps only the packs that it receives from their start.
+    const lastIndex = pack !== null && pack.first > first ? asIndex(pack.first - 1) : range.lastIndex;
+    const entries =
+      this.#getCached({ ...range, lastIndex }) ??
+      (await logReader.tryReadRange(first, lastIndex, limits.appendBytesMax));
+    if (!this.#isLeaderOf(range.term)) return null;
+    this.#sendAppend(range, entries);
+    return entries.at(-1) ?? null;
   }
 
   #sendAppend(range: AppendRange, entries: readonly Entry[]): void {

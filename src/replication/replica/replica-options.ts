@@ -11,6 +11,7 @@ import type { LogMetadataTracker } from '../../store/log/log-metadata.ts';
 import type { LogReader } from '../../store/log/log-reader.ts';
 import type { PeerLink } from '../transport/peer-link.ts';
 import type { LogConsumer } from './log-consumer.ts';
+import type { PackSender } from './pack-sender.ts';
 
 export interface ReplicaOptions {
   readonly self: ReplicaId;
@@ -47,6 +48,7 @@ export interface ReplicaOptions {
   /** Called when an increase of the format level is committed. */
   readonly onFormatLevelChange: (level: number) => void;
   readonly link: Pick<PeerLink, 'send'>;
+  readonly packSender?: PackSender;
   /** Whether the leader may append blocks right now. Defaults to always. */
   readonly canAcceptBlocks?: () => boolean;
   /** Stops the node after a failed write or a violated invariant (rule A5). Called at most once. */

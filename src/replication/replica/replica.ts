@@ -171,6 +171,11 @@ export class Replica {
     });
   }
 
+  /** Returns undefined if the index is outside the log. */
+  termAt(index: LogIndex): Term | undefined {
+    return this.#core.termAt(index);
+  }
+
   /** The snapshot metadata from which the log starts. */
   get base(): LogBase {
     return this.#core.base;

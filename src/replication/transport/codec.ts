@@ -18,7 +18,8 @@ import { type PeerMessage, peerMessage } from './transport.ts';
 
 /** Returns the size of the blocks in `message`, which approximates its encoded size without encoding it. */
 export function getPayloadBytes(message: PeerMessage): number {
-  if (message.kind === 'forward' || message.kind === 'early') return message.payload.length;
+  if (message.kind === 'forward' || message.kind === 'early' || message.kind === 'packed-append')
+    return message.payload.length;
   if (message.kind === 'fetched') return message.entry.payload.length;
   if (message.kind !== 'raft' || message.message.type !== 'append') return 0;
   return message.message.entries.reduce((sum, entry) => sum + entry.payload.length, 0);
@@ -92,6 +93,7 @@ function attachBody(message: HeaderFields, tag: 'kind' | 'type', body: Uint8Arra
     case 'trimmed':
       message.set('base', decodeVerifiedBase(body, parseChecksumHeader(message).crc));
       return true;
+    case 'packed-append':
     case 'forward':
     case 'early':
     case 'archive-written':

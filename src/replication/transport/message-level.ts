@@ -3,7 +3,12 @@
  * would close the connection, so transports drop messages that the peer cannot read, just as they do when a queue is
  * full. A sender that is waiting for a response then tries another node. Add each new message kind here with its level.
  */
-import { minFormatLevelForTakeOver, supportedFormatLevels, getRequiredFormatLevel } from '../../raft/format-level.ts';
+import {
+  minFormatLevelForPackTransfer,
+  minFormatLevelForTakeOver,
+  supportedFormatLevels,
+  getRequiredFormatLevel,
+} from '../../raft/format-level.ts';
 import type { PeerMessage } from './transport.ts';
 
 const level2Kinds: ReadonlySet<PeerMessage['kind']> = new Set([
@@ -26,6 +31,7 @@ const level4Kinds: ReadonlySet<PeerMessage['kind']> = new Set([
 const level5Kinds: ReadonlySet<PeerMessage['kind']> = new Set(['erase-traces', 'traces-erased']);
 
 export function getMessageFormatLevel(message: PeerMessage): number {
+  if (message.kind === 'packed-append' || message.kind === 'pack-rejected') return minFormatLevelForPackTransfer;
   if (message.kind === 'change-archive' && message.change.what === 'take-over') return minFormatLevelForTakeOver;
   if (level5Kinds.has(message.kind)) return 5;
   if (level4Kinds.has(message.kind)) return 4;

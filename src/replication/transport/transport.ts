@@ -265,6 +265,17 @@ const raftMessage: Reader<Message> = variants(
 export type PeerMessage = Read<typeof peerMessage>;
 export const peerMessage = variants('kind', {
   raft: { message: raftMessage },
+  /** An append whose entries are those after `previousIndex` in the pack `payload` (rule P6). */
+  'packed-append': {
+    ...envelope,
+    session: wholeNumber,
+    previousIndex: logIndex,
+    previousTerm: term,
+    commit: logIndex,
+    payload,
+  },
+  /** The sender could not read the pack with this entry, and needs the pack's entries in ordinary appends. */
+  'pack-rejected': { index: logIndex },
   /** A block that is forwarded to the leader of `term` (rule C1). */
   forward: { term, payload },
   /**

@@ -65,7 +65,18 @@ export class PackStore {
 
   /** Bypasses the cache. Rejects with `CorruptionError` if the pack is missing or corrupt, or with `DiskError`. */
   async read(range: EntryRange, arena?: Arena): Promise<Pack> {
-    const pack = new Pack(await this.readRecord(range), this.#platform.codec, arena);
+    return this.#decode(range, await this.readRecord(range), arena);
+  }
+
+  /** Like `read`, but returns the pack's bytes. */
+  async readVerifiedRecord(range: EntryRange): Promise<Uint8Array> {
+    const record = await this.readRecord(range);
+    this.#decode(range, record);
+    return record;
+  }
+
+  #decode(range: EntryRange, record: Uint8Array, arena?: Arena): Pack {
+    const pack = new Pack(record, this.#platform.codec, arena);
     if (pack.first !== range.first || pack.last !== range.last)
       throw new CorruptionError(describePack(range), `found the ${describePack(pack)} in its place`);
     return pack;

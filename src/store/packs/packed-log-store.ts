@@ -97,9 +97,12 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
   async openPack(index: LogIndex, options?: OpenPackOptions): Promise<Pack | null> {
     const info = this.catalog.find(index);
     if (info === null) return null;
-    return this.packStore
-      .open(info, options)
-      .catch((error: unknown) => (error instanceof DiskError ? null : ignoreCorruption(null)(error)));
+    return this.packStore.open(info, options).catch(ignoreUnreadable);
+  }
+
+  /** Returns the bytes of a pack after verifying their checksum, or null if they cannot be read. */
+  async readIntactRecord(info: PackInfo): Promise<Uint8Array | null> {
+    return this.packStore.readVerifiedRecord(info).catch(ignoreUnreadable);
   }
 
   async get(key: Uint8Array): Promise<Uint8Array | undefined> {
@@ -387,6 +390,8 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
     }
   }
 }
+
+const ignoreUnreadable = (error: unknown): null => (error instanceof DiskError ? null : ignoreCorruption(null)(error));
 
 const listIndexes = ({ first, last }: EntryRange): LogIndex[] =>
   Array.from({ length: last - first + 1 }, (_, offset) => asIndex(first + offset));

@@ -198,6 +198,16 @@ export const anyMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
   { weight: 9, arbitrary: anyRaftMessage.map((message): PeerMessage => ({ kind: 'raft', message })) },
   fc.record({ kind: fc.constant('forward' as const), term, payload }),
   fc.record({
+    ...envelope,
+    kind: fc.constant('packed-append' as const),
+    session: anyNumber,
+    previousIndex: index,
+    previousTerm: term,
+    commit: index,
+    payload,
+  }),
+  fc.record({ kind: fc.constant('pack-rejected' as const), index }),
+  fc.record({
     kind: fc.constant('early' as const),
     term,
     payload,

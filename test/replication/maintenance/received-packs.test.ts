@@ -1,0 +1,58 @@
+/** A pack from the leader replaces only the entries that it reproduces (rule P6). */
+import { expect, test } from 'vitest';
+import { limits } from '../../../src/common/limits.ts';
+import { asIndex, type Entry } from '../../../src/raft/types.ts';
+import { BackgroundRunner } from '../../../src/replication/maintenance/background-runner.ts';
+import { packRange } from '../../../src/replication/maintenance/pack-round.ts';
+import { ReceivedPacks } from '../../../src/replication/maintenance/received-packs.ts';
+import { PackedLogStore } from '../../../src/store/packs/packed-log-store.ts';
+import { simCodec } from '../../sim/platform/codec.ts';
+import { encodeTestExport } from '../../store/export-fixtures.ts';
+import { allTraces, formatRecord, LogBuilder, packEntries, unpackEntries } from '../../store/packs/pack-fixtures.ts';
+import { SimulatedMachine } from '../../store/simulated-machine.ts';
+
+function createLog(): LogBuilder {
+  const log = new LogBuilder(simCodec);
+  for (let trace = 1; trace <= 6; trace += 1)
+    log.appendBlock([encodeTestExport([{ trace, resource: 'r', scope: 's', text: 'secret', startNs: 1, endNs: 2 }])]);
+  return log;
+}
+
+/** Packs the entries up to `last`, after the leader has sent entries 3 to 6. Returns the contents of each pack. */
+function packAfterTransfer(stored: readonly Entry[], last: number): Promise<string[][]> {
+  return new SimulatedMachine(1).run(async ({ platform }) => {
+    const packs = await PackedLogStore.open(platform);
+    const receivedPacks = new ReceivedPacks(platform.clock);
+    const received = createLog().entries.slice(2);
+    receivedPacks.add(packEntries(received, simCodec), received);
+    const never = (): boolean => false;
+    const { installed } = await packRange({ first: asIndex(1), last: asIndex(last) }, true, {
+      packs,
+      receivedPacks,
+      codec: simCodec,
+      limits: { ...limits, packEntriesMax: 3, packSavingsPercentMin: -1_000 },
+      logReader: { readStoredEntry: async (index) => stored[index - 1] ?? null },
+      runner: new BackgroundRunner({
+        platform,
+        getLastLogIndex: () => 0,
+        isCpuContended: never,
+        isBusy: never,
+        isUrgent: never,
+      }),
+      isUnpurged: never,
+    });
+    const records = await Promise.all(installed.map((info) => packs.packStore.readRecord(info)));
+    return records.map((record) => unpackEntries(record, simCodec).map(formatRecord));
+  });
+}
+
+test('a received pack is not installed if one of its entries has been purged since', async () => {
+  const { entries } = createLog().purge(allTraces);
+  const records = entries.map(formatRecord);
+  expect(await packAfterTransfer(entries, 6)).toEqual([records.slice(0, 2), records.slice(2)]);
+});
+
+test('packing waits until all entries of a received pack are eligible', async () => {
+  const { entries } = createLog();
+  expect(await packAfterTransfer(entries, 5)).toEqual([entries.slice(0, 2).map(formatRecord)]);
+});
