@@ -31,7 +31,7 @@ export const firstReleaseByFormatLevel: Readonly<Record<number, string>> = {
   7: '0.9.0',
   8: '0.9.0',
   9: '0.10.0',
-  10: '1.0.0-rc.1',
+  10: '0.10.0',
 };
 
 /** The lowest level that supports mode AP. */

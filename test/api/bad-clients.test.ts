@@ -284,7 +284,7 @@ describe('requests that are rejected entirely', () => {
   );
 
   test.each([
-    ['/v1/metrics', 'traces only'],
+    ['/v1/metrics', 'does not store this signal'],
     ['/v1/trace', '/v1/trace'],
   ])('returns 404 with an RPC status for %s', async (path, message) => {
     const response = await fetch(node.url + path, { method: 'POST', headers: json, body: '{}' });

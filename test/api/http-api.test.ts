@@ -142,7 +142,7 @@ describe('POST /v1/traces', () => {
       '/opentelemetry.proto.collector.trace.v1.TraceService/Export',
       'send traces to /v1/traces, or use port GRPC for gRPC',
     ],
-    ['/v1/metrics', 'stores traces only: set OTEL_METRICS_EXPORTER=none'],
+    ['/v1/metrics', 'does not store this signal: set OTEL_METRICS_EXPORTER=none'],
     ['/v1/traces/v1/logs', 'send log records to /v1/logs'],
   ])(
     'responds to an export to %s with the correct endpoint, in the encoding of the request',
@@ -156,7 +156,7 @@ describe('POST /v1/traces', () => {
         expect(text.startsWith('{')).toBe(headers !== protobuf);
       }
       expect(warnings.slice(warningsBefore)).toEqual(
-        message.includes('traces only') ? [] : [expect.stringContaining(message)],
+        path === '/v1/metrics' ? [] : [expect.stringContaining(message)],
       );
     },
   );

@@ -9,7 +9,7 @@ import type { SpanIds } from '../self-traces/request-span.ts';
 export const describeUnsupportedSignal = (signal: string): string =>
   signal === 'logs'
     ? 'this server runs with --logs off, and stores traces only: set OTEL_LOGS_EXPORTER=none in the application, or send logs elsewhere'
-    : 'Quorate stores traces only: set OTEL_METRICS_EXPORTER=none in the application, or send this signal elsewhere';
+    : 'Quorate does not store this signal: set OTEL_METRICS_EXPORTER=none in the application, or send this signal elsewhere';
 
 /**
  * Converts any thrown value to a `QuorateError`. An unexpected error is logged with its stack, and becomes `internal`.
