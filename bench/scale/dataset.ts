@@ -28,7 +28,7 @@ const progressIntervalMs = 30_000;
 /** The only span with these values. It is the oldest, so a search for it must cover the whole store. */
 export const needle = { traceId: 'ab'.repeat(16), userId: 'needle', rows: 2_000_000_000 };
 
-export const countExports = (spans: number): number => Math.ceil(spans / spansPerBatch);
+const countExports = (spans: number): number => Math.ceil(spans / spansPerBatch);
 
 export class Dataset {
   readonly #checkpoint: Checkpoint;
