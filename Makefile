@@ -101,11 +101,10 @@ pictures: install ## save screenshots of every UI view to pictures/, in both the
 	@test/tooling/debian-tools pictures
 	@node test/tooling/pictures.ts $(call flag,ONLY,--only)
 
-sim: install ## run the simulator: SEED=n, with VERBOSE=1 or TIMELINE=file.json; SEEDS=n or FOR=seconds of fresh seeds, with KEEP_GOING=1 to continue after failures; MODES=1 switches between cp and ap; RECORDS=1 or 0 sends log records or omits them; TENANTS=1 or 0 does the same for tenants, and PACK_TRANSFER=1 or 0 for the transfer of packs; PLANT=id runs a planted bug, PLANT= lists them
+sim: install ## run the simulator: SEED=n, with VERBOSE=1 or TIMELINE=file.json; SEEDS=n or FOR=seconds of fresh seeds, with KEEP_GOING=1 to continue after failures; MODES=1 switches between cp and ap; FEATURES=archive,no-tenants forces features on or off; PLANT=id runs a planted bug, PLANT= lists them
 	@node test/sim/main.ts $(call flag,SEED,--seed) $(call flag,SEEDS,--seeds) \
 	  $(call flag,FOR,--seconds) $(call flag,FROM,--from) $(call flag,JOBS,--jobs) $(call flag,NODES,--nodes) \
-	  $(call flag,FAULT_MS,--fault-ms) $(call flag,RECORDS,--records) $(call flag,TENANTS,--tenants) \
-	  $(call flag,PACK_TRANSFER,--pack-transfer) $(call flag,ONLY,--only) $(call flag,TIMELINE,--timeline) \
+	  $(call flag,FAULT_MS,--fault-ms) $(call flag,FEATURES,--features) $(call flag,ONLY,--only) $(call flag,TIMELINE,--timeline) \
 	  $(if $(filter undefined,$(origin PLANT)),,--plant='$(PLANT)') $(if $(MODES),--modes) $(if $(VERBOSE),--verbose) \
 	  $(if $(KEEP_GOING),--keep-going)
 

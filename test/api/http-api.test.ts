@@ -155,9 +155,7 @@ describe('POST /v1/traces', () => {
         expect([response.status, text]).toEqual([404, expect.stringContaining(message)]);
         expect(text.startsWith('{')).toBe(headers !== protobuf);
       }
-      expect(warnings.slice(warningsBefore)).toEqual(
-        path === '/v1/metrics' ? [] : [expect.stringContaining(message)],
-      );
+      expect(warnings.slice(warningsBefore)).toEqual(path === '/v1/metrics' ? [] : [expect.stringContaining(message)]);
     },
   );
 

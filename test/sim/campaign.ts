@@ -22,10 +22,7 @@ export interface CampaignOptions {
   /** Number of worker processes. With 1, seeds run in this process. */
   readonly jobs: number;
   /** Options that are fixed rather than drawn from the seed. */
-  readonly fixedOptions: Pick<
-    SimulationOptions,
-    'nodes' | 'modes' | 'records' | 'tenants' | 'packTransfer' | 'faultMs'
-  >;
+  readonly fixedOptions: Pick<SimulationOptions, 'nodes' | 'modes' | 'features' | 'faultMs'>;
   /** Returns whether a failure ends the campaign. By default, every failure does. */
   readonly shouldStop?: (failure: SeedFailure) => boolean;
   /** Once aborted, no further seed is started. */

@@ -24,6 +24,8 @@ export interface DurableNodeState {
 export interface DeletionClientsOptions extends ClientOptions {
   readonly random: SimRandom;
   readonly tenants: SimTenants;
+  /** If undefined, the seed decides. */
+  readonly hasDeletions: boolean | undefined;
   /** Null if the clients send no log records. */
   readonly records: RecordGenerator | null;
   /** Waits for a response until the client's timeout. Resolves to null on a timeout or a rejection. */
@@ -65,9 +67,9 @@ export class DeletionClients {
 
   constructor(options: DeletionClientsOptions) {
     this.#options = options;
-    this.#isEnabled = options.random.chance(
-      deletingShare[options.tenants.isEnabled ? 'withTenants' : 'withoutTenants'],
-    );
+    // Draw in any case, so that an override does not shift the later draws.
+    const isDrawn = options.random.chance(deletingShare[options.tenants.isEnabled ? 'withTenants' : 'withoutTenants']);
+    this.#isEnabled = options.hasDeletions ?? isDrawn;
     this.#spanRandom = new SeededRandom(options.random.below(2 ** 31));
   }
 

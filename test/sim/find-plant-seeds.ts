@@ -8,7 +8,7 @@ import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
 import { runSeed, type SeedOutcome } from './campaign.ts';
 import { type PlantedBug, plantedBugs } from './plants.ts';
-import { plantSeedsPath, readPlantSeeds, runPlantedBug } from './run-planted-bug.ts';
+import { getFeatureOverrides, plantSeedsPath, readPlantSeeds, runPlantedBug } from './run-planted-bug.ts';
 
 const { values } = parseArgs({
   options: { only: { type: 'string' }, seeds: { type: 'string', default: '1000' }, jobs: { type: 'string' } },
@@ -21,17 +21,14 @@ const seeds = readPlantSeeds();
 const controls = new Map<string, Promise<SeedOutcome>>();
 
 /** Runs the seed without the bug. Many bugs share a seed, so each result is cached. */
-function runControl(
-  seed: number,
-  { modes, records, tenants, packTransfer, faultMs }: PlantedBug,
-): Promise<SeedOutcome> {
-  const key = `${seed} ${modes} ${records} ${tenants} ${packTransfer} ${faultMs}`;
+function runControl(seed: number, bug: PlantedBug): Promise<SeedOutcome> {
+  const { modes, faultMs } = bug;
+  const features = getFeatureOverrides(bug);
+  const key = JSON.stringify([seed, modes, features, faultMs]);
   const outcome =
     controls.get(key) ??
     runSeed(seed, {
-      records: records === true,
-      tenants: tenants === true,
-      packTransfer: packTransfer === true,
+      features,
       ...(modes && { modes }),
       ...(faultMs !== undefined && { faultMs }),
     });

@@ -13,6 +13,7 @@ import {
   minMarkShare,
   runCampaign,
 } from './campaign.ts';
+import { parseFeatures } from './features.ts';
 import { plantedBugs } from './plants.ts';
 import { runPlantedBug } from './run-planted-bug.ts';
 import { formatCommand, shrink } from './shrink.ts';
@@ -28,9 +29,7 @@ const { values } = parseArgs({
     jobs: { type: 'string' },
     nodes: { type: 'string' },
     modes: { type: 'boolean', default: false },
-    records: { type: 'string' },
-    tenants: { type: 'string' },
-    'pack-transfer': { type: 'string' },
+    features: { type: 'string' },
     'fault-ms': { type: 'string' },
     only: { type: 'string' },
     timeline: { type: 'string' },
@@ -53,22 +52,13 @@ function getPositiveInteger(name: keyof typeof values): number | undefined {
   return value;
 }
 
-function getBoolean(name: 'records' | 'tenants' | 'pack-transfer'): boolean | undefined {
-  const text = values[name];
-  if (![undefined, '0', '1'].includes(text)) throw new Error(`--${name} must be 0 or 1, got "${text}"`);
-  return text === undefined ? undefined : text === '1';
-}
-
 const nodes = getPositiveInteger('nodes');
 const faultMs = getPositiveInteger('fault-ms');
-const [records, tenants, packTransfer] = [getBoolean('records'), getBoolean('tenants'), getBoolean('pack-transfer')];
 /** Options that are fixed rather than drawn from the seed. */
 const fixedOptions = {
   ...(nodes === undefined ? {} : { nodes }),
   ...(values.modes ? { modes: true as const } : {}),
-  ...(records === undefined ? {} : { records }),
-  ...(tenants === undefined ? {} : { tenants }),
-  ...(packTransfer === undefined ? {} : { packTransfer }),
+  ...(values.features === undefined ? {} : { features: parseFeatures(values.features) }),
   ...(faultMs === undefined ? {} : { faultMs }),
 };
 const shrinkLimits = { maxRuns: 300, maxWallMs: 120_000 };

@@ -3,6 +3,7 @@
  * must catch it.
  */
 import type { Plant } from '../support/plant.ts';
+import type { Feature } from './features.ts';
 import type { InvariantName } from './invariants.ts';
 
 export interface PlantedBug extends Plant {
@@ -18,12 +19,8 @@ export interface PlantedBug extends Plant {
   readonly caughtBy: readonly InvariantName[];
   /** Set if the bug shows only in runs with mode switches. */
   readonly modes?: true;
-  /** Set if the bug shows only in runs with log records. The other bugs run without them. */
-  readonly records?: true;
-  /** Set if the bug shows only in runs with tenants. The other bugs run without them. */
-  readonly tenants?: true;
-  /** Set if the bug shows only in runs that transfer packs. The other bugs run without transfers. */
-  readonly packTransfer?: true;
+  /** The features without which the bug cannot show. */
+  readonly needs?: readonly Feature[];
   /** Duration of the fault phase; a minute by default. Later faults can mask the bug's effect. */
   readonly faultMs?: number;
 }
@@ -46,6 +43,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'findArchiveSettings(archiveJournal.entries, first) ?? this.#options.settings',
     replace: 'first < 0 ? findArchiveSettings(archiveJournal.entries, first) : this.#options.settings',
     caughtBy: ['V1'],
+    needs: ['archive'],
   },
   {
     id: 'archive-repeated',
@@ -55,6 +53,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'if (previousIndex !== newest || this.#hasPendingExclusiveEntry) return',
     replace: 'if (newest < 0) return',
     caughtBy: ['V1'],
+    needs: ['archive'],
   },
   {
     id: 'archive-not-awaited',
@@ -64,6 +63,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'return archive?.holdsBack === true ? archive.to :',
     replace: 'return archive?.newest.index === -1 ? archive.to :',
     caughtBy: ['V1'],
+    needs: ['archive'],
   },
   {
     id: 'deletions-forgotten',
@@ -74,6 +74,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     replace:
       'this.#currentMetadata = mergeMetadata(this.#currentMetadata, metadata && { ...metadata, erased: undefined });',
     caughtBy: ['Y1'],
+    needs: ['deletions'],
   },
   {
     id: 'bucket-not-swept',
@@ -83,6 +84,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'await this.#sweep(archive, !isDone);',
     replace: '',
     caughtBy: ['V3'],
+    needs: ['archive'],
   },
   {
     id: 'sweep-deletes-named-file',
@@ -92,6 +94,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'if (!isSweepable || liveNames.has(name)) return false;',
     replace: 'if (!isSweepable) return false;',
     caughtBy: ['V1'],
+    needs: ['archive'],
   },
   {
     id: 'only-files-found-at-first',
@@ -102,6 +105,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     replace:
       "listUnpurgedFiles(entries.filter(({ index, what }) => index < deletionIndex || what !== 'files'), deletionIndex);",
     caughtBy: ['V4'],
+    needs: ['archive', 'deletions'],
   },
   {
     id: 'upload-counts-as-clean',
@@ -112,6 +116,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     replace:
       "{ what: 'files', first: range.first, to: range.last, files: files.map((file) => ({ ...file, cleanTo: group.tombstones.newestIndex })) }",
     caughtBy: ['V4'],
+    needs: ['archive', 'deletions'],
   },
   {
     id: 'cleaned-file-keeps-name',
@@ -121,6 +126,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'name.replace(/(?:-c\\d+)?$/, formatRevisionSuffix(purgedThrough));',
     replace: 'name;',
     caughtBy: ['V4'],
+    needs: ['archive', 'deletions'],
   },
   {
     id: 'retry-keeps-name',
@@ -130,6 +136,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: '${range}${formatRevisionSuffix(cleanTo)}',
     replace: '${range}',
     caughtBy: ['V4'],
+    needs: ['archive', 'deletions'],
   },
   {
     id: 'repair-brings-trace-back',
@@ -139,6 +146,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'const purgedEntry = await purge(entry);',
     replace: 'const purgedEntry = entry;',
     caughtBy: ['Y2'],
+    needs: ['deletions'],
   },
   {
     id: 'late-block-not-cleaned',
@@ -148,6 +156,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'platform.codec))\n      this.#add(index);',
     replace: 'platform.codec)) return;',
     caughtBy: ['Y2'],
+    needs: ['deletions'],
   },
   {
     id: 'clean-after-restart',
@@ -157,6 +166,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'await this.#search(tombstones.asOf(await readPurgedIndex()), emptyLog.index);',
     replace: '',
     caughtBy: ['Y2'],
+    needs: ['deletions'],
   },
   {
     id: 'mark-not-checked',
@@ -184,6 +194,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'const copyError =\n      findHashError(entry) ?? (expectedTerm',
     replace: 'const copyError = findHashError({ ...entry, rewritten: undefined }) ?? (expectedTerm',
     caughtBy: ['X7'],
+    needs: ['deletions'],
   },
   {
     id: 'trim-forgets-deletions',
@@ -193,6 +204,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'facts: toStoredMetadata(metadata.current) })',
     replace: 'facts: toStoredMetadata({ ...metadata.current, erased: undefined }) })',
     caughtBy: ['Y3'],
+    needs: ['deletions'],
   },
   {
     id: 'erase-journal-not-given',
@@ -211,6 +223,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: '!this.#propose(group, archive, {',
     replace: '!this.#propose(group, getArchiveState(group.metadata.current, this.#node.context.log.clusterId), {',
     caughtBy: ['V2'],
+    needs: ['archive'],
   },
   {
     id: 'archive-looks-back',
@@ -220,6 +233,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'if (hasLookback === false) return endIndex;',
     replace: 'if (hasLookback !== undefined) return endIndex;',
     caughtBy: ['V1'],
+    needs: ['archive'],
   },
   {
     id: 'ack-before-sync',
@@ -1109,6 +1123,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'await this.#withPackStoreLock(() => this.#eraseGarbage());',
     replace: '',
     caughtBy: ['Y2'],
+    needs: ['deletions'],
   },
   {
     id: 'erased-pack-not-compacted',
@@ -1118,6 +1133,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'await this.#compact(ranges);',
     replace: '',
     caughtBy: ['Y2'],
+    needs: ['deletions'],
   },
   {
     id: 'straddling-pack-dropped',
@@ -1136,7 +1152,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'getFormatLevel() < minFormatLevelForLogRecords)',
     replace: 'getFormatLevel() < 0)',
     caughtBy: ['U3', 'U4'],
-    records: true,
+    needs: ['records'],
   },
   {
     id: 'records-in-rollups',
@@ -1146,7 +1162,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'isRecordScope({ scopeBytes }) ? recordDeployment : ids.deployment',
     replace: 'ids.deployment',
     caughtBy: ['Q6'],
-    records: true,
+    needs: ['records'],
   },
   {
     id: 'records-not-searched',
@@ -1156,7 +1172,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'if (recordCondition === null) return;',
     replace: 'if (recordCondition === null || residual !== null) return;',
     caughtBy: ['Q4'],
-    records: true,
+    needs: ['records'],
   },
   {
     id: 'records-looked-up-as-spans',
@@ -1166,7 +1182,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'permissions.select(contents).',
     replace: "permissions.select(contents === 'spans' ? 'both' : contents).",
     caughtBy: ['R13'],
-    records: true,
+    needs: ['records'],
   },
   {
     id: 'scope-ignores-tenant',
@@ -1176,7 +1192,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'this.allowsTenant(readTenant(scope)) &&',
     replace: '',
     caughtBy: ['R14'],
-    tenants: true,
+    needs: ['tenants'],
   },
   {
     id: 'purge-ignores-tenant',
@@ -1186,7 +1202,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'return this.#idsByTenant.get(tenant)?.has(traceId, offset) ?? false;',
     replace: 'return this.#defaultIds.has(traceId, offset) || this.#otherIds.has(traceId, offset);',
     caughtBy: ['R7', 'Q3', 'Q4'],
-    tenants: true,
+    needs: ['tenants'],
   },
   {
     id: 'ingest-ignores-tenant',
@@ -1196,7 +1212,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'const ids = this.#idsByTenant.get(tenant);',
     replace: 'const ids = tenant === defaultTenant ? this.#defaultIds : this.#otherIds;',
     caughtBy: ['Y4'],
-    tenants: true,
+    needs: ['deletions', 'tenants'],
   },
   {
     id: 'copy-ignores-tenant',
@@ -1206,6 +1222,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'const traces = listHeldTraces(holds);',
     replace: 'const traces = listHeldTraces(holds).map(({ traceId }) => ({ traceId }));',
     caughtBy: ['V2'],
-    tenants: true,
+    needs: ['archive', 'tenants'],
   },
 ];

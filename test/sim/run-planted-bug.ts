@@ -2,6 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { runPlanted } from '../support/planted-process.ts';
+import { type FeatureOverrides, formatFeatures } from './features.ts';
 import type { PlantedBug } from './plants.ts';
 
 export interface PlantedBugResult {
@@ -20,6 +21,12 @@ export function readPlantSeeds(): Record<string, number> {
   return JSON.parse(readFileSync(plantSeedsPath, 'utf8')) as Record<string, number>;
 }
 
+/** Some features are off unless the bug needs them, so that changes to their workloads do not invalidate its seed. */
+export function getFeatureOverrides({ needs = [] }: PlantedBug): FeatureOverrides {
+  const needed = Object.fromEntries(needs.map((feature) => [feature, true]));
+  return { 'pack-transfer': false, records: false, tenants: false, ...needed };
+}
+
 /** Runs the bug's recorded seed, unless `overrides.options` selects other seeds. */
 export async function runPlantedBug(
   bug: PlantedBug,
@@ -27,9 +34,7 @@ export async function runPlantedBug(
 ): Promise<PlantedBugResult> {
   const { code, output } = await runPlanted(bug, 'test/sim/main.ts', [
     ...(bug.modes === true ? ['--modes'] : []),
-    ...['--records', bug.records === true ? '1' : '0'],
-    ...['--tenants', bug.tenants === true ? '1' : '0'],
-    ...['--pack-transfer', bug.packTransfer === true ? '1' : '0'],
+    ...['--features', formatFeatures(getFeatureOverrides(bug))],
     ...(bug.faultMs === undefined ? [] : ['--fault-ms', String(bug.faultMs)]),
     ...(overrides.options ?? ['--seed', String(readPlantSeeds()[bug.id] ?? 1)]),
     ...(overrides.shouldShrink === true ? [] : ['--no-shrink']),

@@ -1,6 +1,7 @@
 /**
  * Minimizes a failing seed: shortens the fault phase and omits faults for as long as the same invariant is violated.
  */
+import { formatFeatures } from './features.ts';
 import { simulate, SimulationFailure, type SimulationOptions } from './simulation.ts';
 
 export interface ShrinkResult {
@@ -63,24 +64,13 @@ export async function shrink(
 }
 
 /** Returns the command that reproduces the run. */
-export function formatCommand({
-  seed,
-  nodes,
-  modes,
-  records,
-  tenants,
-  packTransfer,
-  faultMs,
-  only,
-}: SimulationOptions): string {
+export function formatCommand({ seed, nodes, modes, features, faultMs, only }: SimulationOptions): string {
   return [
     `make sim SEED=${seed}`,
     ...(nodes === undefined ? [] : [`NODES=${nodes}`]),
     ...(modes === undefined ? [] : ['MODES=1']),
     ...(faultMs === undefined ? [] : [`FAULT_MS=${faultMs}`]),
     ...(only === undefined ? [] : [`ONLY=${only.join(',') || 'none'}`]),
-    ...(records === undefined ? [] : [`RECORDS=${Number(records)}`]),
-    ...(tenants === undefined ? [] : [`TENANTS=${Number(tenants)}`]),
-    ...(packTransfer === undefined ? [] : [`PACK_TRANSFER=${Number(packTransfer)}`]),
+    ...(features === undefined ? [] : [`FEATURES=${formatFeatures(features)}`]),
   ].join(' ');
 }

@@ -31,6 +31,8 @@ import type { SimScheduler } from './platform/scheduler.ts';
 export interface SimArchiveOptions {
   readonly scheduler: SimScheduler;
   readonly random: SimRandom;
+  /** If undefined, the seed decides. */
+  readonly isEnabled: boolean | undefined;
   readonly reportViolation: (message: ViolationMessage) => void;
   /**
    * Starts to delete some traces of these blocks through the given process. Returns false if there are none to delete.
@@ -101,7 +103,9 @@ export class SimArchive {
 
   constructor(options: SimArchiveOptions) {
     this.#options = options;
-    this.#isEnabled = options.random.chance(archiveShare);
+    // Draw in any case, so that an override does not shift the later draws.
+    const isDrawn = options.random.chance(archiveShare);
+    this.#isEnabled = options.isEnabled ?? isDrawn;
     this.#hasRetentionRules = options.random.fork('minute').chance(0.5);
     this.#hasExpiry = options.random.fork('expiry').chance(expiryShare);
   }

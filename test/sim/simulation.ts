@@ -20,6 +20,7 @@ import { toSetName } from './export-request.ts';
 import { CountedSpans } from './counted-spans.ts';
 import { scanTraces } from './deleted-traces.ts';
 import type { PackChange } from './disk-view.ts';
+import type { FeatureOverrides } from './features.ts';
 import { checkReceivedFormat, checkWrittenFormat, drawOldFormats, getNewFormats } from './format-levels.ts';
 import type { InvariantName } from './invariants.ts';
 import { Journal, type TimedEvent } from './journal.ts';
@@ -50,12 +51,7 @@ export interface SimulationOptions {
   readonly nodes?: number;
   /** Forces a run with mode switches. By default, drawn from the seed. */
   readonly modes?: true;
-  /** Whether the clients also send log records. By default, drawn from the seed. */
-  readonly records?: boolean;
-  /** Whether the clients use several tenants, which share trace IDs. By default, drawn from the seed. */
-  readonly tenants?: boolean;
-  /** Whether the nodes run a binary that sends whole packs to followers. By default, drawn from the seed. */
-  readonly packTransfer?: boolean;
+  readonly features?: FeatureOverrides;
   /** Duration of the fault phase, in virtual milliseconds. */
   readonly faultMs?: number;
   /** Injects only the faults with these IDs, as shown in the verbose output. */
@@ -255,6 +251,7 @@ class Simulation {
     this.#archive = new SimArchive({
       scheduler,
       random: this.#random.fork('files'),
+      isEnabled: options.features?.archive,
       startDeletion: (payloads, process) => this.#startDeletion(payloads, process),
       areUploadsReliable: () => this.#workload.deletions.isEnabled && !this.#workload.isRunning,
       reportViolation: (message) => (this.#failure ??= createViolation(message)),
@@ -262,14 +259,16 @@ class Simulation {
     this.#retention = drawRetention(this.#random.fork('retention'));
     this.#hasLargeBlocks = this.#random.fork('blocks').chance(largeBlocksShare);
     this.#hasPacks = this.#random.fork('packs').chance(packsShare);
-    this.#hasRecords = options.records ?? this.#random.fork('records').chance(recordsShare);
-    const hasTenants = options.tenants ?? this.#random.fork('tenants').chance(tenantsShare);
+    this.#hasRecords = options.features?.records ?? this.#random.fork('records').chance(recordsShare);
+    const hasTenants = options.features?.tenants ?? this.#random.fork('tenants').chance(tenantsShare);
     this.#isUpgrading = options.modes !== true && this.#random.fork('upgrade').chance(upgradeShare);
     const modeRandom = this.#random.fork('mode');
     const changesMode = options.modes === true || (!this.#isUpgrading && modeRandom.chance(modesShare));
     this.#initialMode = changesMode ? modeRandom.pick(modes) : 'cp';
     for (const id of ids) this.#nodes.push(this.#createNode(id, members.includes(id) ? members : [], links));
-    this.#newFormats = getNewFormats(options.packTransfer ?? this.#random.fork('transfer').chance(packTransferShare));
+    this.#newFormats = getNewFormats(
+      options.features?.['pack-transfer'] ?? this.#random.fork('transfer').chance(packTransferShare),
+    );
     for (const node of this.#nodes) node.formats = this.#newFormats;
     const oldFormat = drawOldFormats(this.#random.fork('release'), this.#newFormats, {
       hasRecords: this.#hasRecords,
@@ -341,6 +340,7 @@ class Simulation {
       apObserver: this.#apChecker && createApObserver(this.#apChecker, (check) => this.#captureViolation(check)),
       recordOperation: (operation) => this.#journal.add({ kind: 'client', ...operation }),
       countedSpans: this.#countedSpans,
+      hasDeletions: options.features?.deletions,
       hasHolds: this.#archive.hasHolds,
       hasRecords: this.#hasRecords,
       hasTenants,

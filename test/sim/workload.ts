@@ -29,7 +29,8 @@ import { readRecordId, RecordGenerator } from './log-records.ts';
 import { SearchClients } from './search-clients.ts';
 import { readSpanTenant, SimTenants } from './tenants.ts';
 
-export interface WorkloadOptions extends ClientOptions, Pick<DeletionClientsOptions, 'getDurableState'> {
+export interface WorkloadOptions
+  extends ClientOptions, Pick<DeletionClientsOptions, 'getDurableState' | 'hasDeletions'> {
   readonly random: SimRandom;
   readonly history: HistoryRecorder;
   /** Called when a write of these spans has been acknowledged as committed. */
