@@ -1,14 +1,14 @@
 /** Takes incremental backups. Each series of them is verified, restored, compared with the oracle and then removed. */
 import { rmSync } from 'node:fs';
 import { toError } from '../../src/common/errors.ts';
-import { restoredNodeId, retry, TransientError } from './deployment.ts';
+import { restoredNodeId, retentionMs, retry, TransientError } from './deployment.ts';
 import type { SoakRun } from './run.ts';
 import { checkTrace } from './traffic.ts';
 import { getRound, roundMs, type TraceRef } from './workload.ts';
 
 const backupIntervalMs = 30_000;
 const backupsPerSeries = 8;
-const restoredSampleSize = 100;
+const restoredSampleSize = 200;
 
 interface ExpectedTrace {
   readonly trace: TraceRef;
@@ -27,7 +27,10 @@ export async function backUpUntilEnd(run: SoakRun): Promise<void> {
       expected = selectExpectedTraces(run, firstRound);
       await backUp(run, directory);
     }
-    await checkRestore(run, directory, expected);
+    // A restore omits the entries that had expired when the last backup was taken.
+    const firstRetainedRound = Math.ceil((run.elapsedMs - retentionMs) / roundMs) + 1;
+    const retained = expected.filter(({ trace, isDeleted }) => isDeleted || getRound(trace) >= firstRetainedRound);
+    await checkRestore(run, directory, retained);
     rmSync(directory, { recursive: true });
   }
 }
