@@ -1,10 +1,10 @@
 /**
- * Takes the place of a node's store for exports of log records. Nodes always receive an ExportLogsServiceRequest on
- * `/v1/logs`, never the stored form, which an earlier release would store as spans.
+ * Forwards log exports from the gateway to the nodes. Nodes always receive an ExportLogsServiceRequest on `/v1/logs`,
+ * never the stored form, which an earlier release would store as spans.
  *
- * An export is passed on unchanged unless the gateway must select its records (`--logs events`, or the client's `writes`
- * list) or route them by trace ID. In those cases it is translated to the stored form, split like an export of spans,
- * and each part is restored.
+ * An export is passed on unchanged unless the gateway must select its records (`--logs events`, or the client's
+ * `writes` list) or route them by trace ID. In those cases it is translated to the stored form, split like an export of
+ * spans, and each part is converted back to an ExportLogsServiceRequest.
  */
 import type { ServerMetrics } from '../api/metrics/server-metrics.ts';
 import type { Acknowledgement, ExportingClient } from '../api/otlp/ingest-pipeline.ts';
@@ -70,7 +70,7 @@ export class LogSender {
       return { ...acknowledgement, message: acknowledgement.message.replaceAll(/\blog record \d+/g, 'a log record') };
     };
     const rows = Array.from({ length: walked.spanCount }, (_, row) => row);
-    // An empty part is sent too, because only a node knows the mode, and whether it accepts logs at all.
+    // An empty part is sent too, because only a node can report the durability mode and whether it accepts logs.
     const acknowledgement =
       router === null || rows.length === 0
         ? await sendPart(await runExportJob(executor, request, extractSpans(request, walked, rows)), cells)

@@ -5,8 +5,8 @@
  *   ResourceSpans field 536,870,001   the writer; absent if the client was not authenticated
  *   ResourceSpans field 536,870,002   the tenant; absent for the default tenant
  *
- * Everything that stores, moves or proves a resource therefore covers both. The fields count only in that position and
- * order, from which ingest removes any that the client sent.
+ * Everything that stores, moves or proves a resource therefore covers both. The fields are recognized only in that
+ * position and order. Ingest strips any that the client put there, so they cannot be forged.
  *
  * The web UI shares this file, so it must not use Node.js APIs.
  */
@@ -137,7 +137,9 @@ function getPrefix(provenance: Provenance): Uint8Array {
   return prefix;
 }
 
-/** Replaces the provenance of all scopes. Scopes that shared their resource still do. */
+/**
+ * Replaces the provenance of all scopes. Adjacent scopes that shared a `resourceBytes` object share its replacement.
+ */
 export function withProvenance(scopes: readonly Scope[], provenance: Provenance): readonly Scope[] {
   const isAnonymous = provenance.writer === null && provenance.tenant === defaultTenant;
   if (isAnonymous && scopes.every(({ resourceBytes }) => withoutProvenance(resourceBytes) === resourceBytes))

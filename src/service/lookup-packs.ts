@@ -1,6 +1,7 @@
 /**
- * Opens packs for lookups. A lookup decodes about a megabyte of a pack that is rarely needed again. On the heap, that would
- * cause a full garbage collection every few lookups, so lookups borrow arenas while there are any.
+ * Opens packs for lookups. A lookup decodes about a megabyte of a pack that is rarely needed again. On the heap, that
+ * would cause a full garbage collection every few lookups, so lookups borrow arenas from a pool, and fall back to the
+ * heap when it is empty.
  */
 import type { LogIndex } from '../raft/types.ts';
 import { Arena } from '../store/packs/arena.ts';

@@ -1,8 +1,8 @@
 /**
- * A server ignores X-Scope-OrgID if it has no tenants, if the client's entry has none, or if it runs an earlier release.
- * A gateway or command that acts for one tenant would then read or write the default tenant instead. Such clients add
- * the Quorate-Strict-Tenants header, which makes the server reject the request in the first two cases. A server that
- * supports the header repeats it in every response, so that clients can detect the third.
+ * A server ignores X-Scope-OrgID if it has no tenants, if the client's entry in the `--auth` file lists none, or if it
+ * runs an earlier release. A gateway or command that acts for one tenant would then read or write the default tenant
+ * instead. Such clients add the Quorate-Strict-Tenants header, which makes the server reject the request in the first
+ * two cases. A server that supports the header repeats it in every response, so that clients can detect the third.
  */
 import { QuorateError } from '../../common/errors.ts';
 import { defaultTenant, strictTenantsHeader } from '../../common/tenants.ts';

@@ -15,9 +15,9 @@ import { anonymousPrincipal, type Authorizer, type Principal, type RequestMetada
 const defaultTenants: ReadonlySet<string> = new Set([defaultTenant]);
 
 /**
- * Returns the principal of one request on a server with tenants. `grants` are the client's entries in the `--auth` file.
- * A role applies only in the tenants of the entries that grant it. If none does, the role is an anonymous one, which
- * applies in the default tenant. Throws `forbidden` or `bad-request`.
+ * Returns the principal of one request on a server with tenants. `grants` are the client's entries in the `--auth`
+ * file. A role applies only in the tenants of the entries that grant it. If no entry grants it, the client has the role
+ * through anonymous access, which covers only the default tenant. Throws `forbidden` or `bad-request`.
  */
 export function selectTenants(
   principal: Principal,
@@ -25,8 +25,9 @@ export function selectTenants(
   role: GrantedRole,
   request: RequestMetadata,
 ): Principal {
-  const lists = grants.filter(({ roles }) => roles.has(role)).map(({ tenants }) => tenants);
-  const grantedTenants = lists.length === 0 ? defaultTenants : unionOf(lists.map((list) => list ?? defaultTenants));
+  const tenantLists = grants.filter(({ roles }) => roles.has(role)).map(({ tenants }) => tenants);
+  const grantedTenants =
+    tenantLists.length === 0 ? defaultTenants : unionOf(tenantLists.map((list) => list ?? defaultTenants));
   // Clients such as Grafana already send the header, so it is ignored for clients that predate tenants. That must not
   // depend on the role: a user who is reading one tenant would otherwise delete from, or write to, the default tenant.
   const requestedTenants = grants.some(({ tenants }) => tenants !== undefined) ? parseTenantHeader(request) : null;
@@ -42,7 +43,7 @@ export function selectTenants(
   const clusterGrants = grants.filter((grant) => grant.tenants?.has(anyTenant) ?? true);
   // An entry without `tenants` reads only the default tenant, so it covers the whole cluster only as an administrator.
   const isClusterAdmin =
-    clusterGrants.some(({ roles }) => roles.has('admin')) || (role === 'admin' && lists.length === 0);
+    clusterGrants.some(({ roles }) => roles.has('admin')) || (role === 'admin' && tenantLists.length === 0);
   const selection = { ...principal, tenants, grantedTenants, isTenantBound: !hasAnyTenant && !isClusterAdmin };
   if (role !== 'write') {
     // An entry for specific tenants must not lift the service restriction of an entry for the whole cluster.
@@ -66,14 +67,16 @@ export const tenantHeaderAuthorizer: Authorizer = {
     role === 'open' ? anonymousPrincipal : selectTenants(anonymousPrincipal, [allPermissions], role, request),
 };
 
-/** Returns the tenant that a write or an administrative request applies to. Throws `bad-request` if there are several. */
+/**
+ * Returns the tenant that a write or an administrative request applies to. Throws `bad-request` if there are several.
+ */
 export function requireOneTenant({ tenants = defaultTenants }: Pick<Principal, 'tenants'>): string {
   const [tenant] = tenants;
   if (tenant !== undefined && tenants.size === 1) return tenant;
   throw badRequest('this request applies to a single tenant: name it in the X-Scope-OrgID header, or with --tenant');
 }
 
-/** Returns the services in which the entries grant a role within one tenant. */
+/** Returns the services for which `grants` give the role in `tenant`, or null if they impose no restriction. */
 export function findServices(grants: readonly Permissions[], role: 'read' | 'write', tenant: string): ServiceSet {
   const sets = grants
     .filter(({ roles, tenants = defaultTenants }) => roles.has(role) && (tenants.has(tenant) || tenants.has(anyTenant)))

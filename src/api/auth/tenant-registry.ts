@@ -1,7 +1,7 @@
 /**
  * The tenants that a server knows, with their ingest rate limits and usage metrics. A tenant is known if the `--auth`
- * file names it, or once it has sent an export. Reads never add a tenant, and there are at most `tenantsMax` besides the
- * default one, so clients cannot create arbitrary series.
+ * file names it, or once it has sent an export. Reads never add a tenant, and there are at most `tenantsMax` besides
+ * the default one, so clients cannot create arbitrary series.
  */
 import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
@@ -107,7 +107,7 @@ export class TenantRegistry {
     }
     for (const tenant of [defaultTenant, ...tenants])
       if (tenant !== anyTenant && !this.#usages.has(tenant)) this.#add(tenant);
-    const unlisted = this.#listUnlisted().toSorted((a, b) => a.lastExportMs - b.lastExportMs);
+    const unlisted = this.#getUnlistedUsages().toSorted((a, b) => a.lastExportMs - b.lastExportMs);
     const excessCount = tenants.has(anyTenant) ? Math.max(0, this.#tenantCount - limits.tenantsMax) : unlisted.length;
     for (const { tenant } of unlisted.slice(0, excessCount)) this.#usages.delete(tenant);
     for (const usage of this.#usages.values()) this.#applyLimit(usage);
@@ -137,7 +137,8 @@ export class TenantRegistry {
     return this.#usages.size - 1;
   }
 
-  #listUnlisted(): TenantUsage[] {
+  /** Returns the usage of the tenants that were added by an export and are not named in the `--auth` file. */
+  #getUnlistedUsages(): TenantUsage[] {
     return [...this.#usages.values()].filter(
       ({ tenant }) => tenant !== defaultTenant && !this.#config.tenants.has(tenant),
     );
@@ -146,7 +147,7 @@ export class TenantRegistry {
   #addUnlisted(tenant: string): TenantUsage {
     if (this.#tenantCount >= limits.tenantsMax) {
       const cutoffMs = this.#clock.monotonicMs() - limits.tenantIdleMs;
-      const idle = this.#listUnlisted().find(({ lastExportMs }) => lastExportMs <= cutoffMs);
+      const idle = this.#getUnlistedUsages().find(({ lastExportMs }) => lastExportMs <= cutoffMs);
       if (idle === undefined)
         throw new QuorateError(
           'forbidden',

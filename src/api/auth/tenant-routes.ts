@@ -1,4 +1,6 @@
-/** `GET /api/v1/tenants`: the tenants that the client may select. It never names a tenant that the client may not read. */
+/**
+ * `GET /api/v1/tenants`: the tenants that the client may select. It never names a tenant that the client may not read.
+ */
 import type { FastifyInstance } from 'fastify';
 import { anyTenant, defaultTenant, type TenantList } from '../../common/tenants.ts';
 import type { ApiOptions } from '../api-options.ts';

@@ -1,11 +1,11 @@
 /**
- * The digest with which an `archive` entry enters the hash chain of checkpoints.
+ * The digest that represents an `archive` entry in the checkpoint hash chain.
  *
  * Without tenants, it is the SHA-256 of the payload, and a proof includes the payload. With tenants, the payload can
- * reveal the retention rules and held traces of other tenants. The digest is then the root of a Merkle tree whose leaves
- * are the payload's hash and one summary per provable file, so that a proof needs to include only one summary.
+ * reveal the retention rules and held traces of other tenants. The digest is then the root of a Merkle tree whose
+ * leaves are the payload's hash and one summary per provable file, so that a proof needs to include only one summary.
  *
- * Neither form can pass for the other: a payload is JSON, whereas the input of a Merkle hash starts with byte 0 or 1.
+ * The two forms are domain-separated: a payload is JSON, whereas the input of a Merkle hash starts with byte 0 or 1.
  */
 import { fullSha256 } from '../../platform/digest.ts';
 import { type ArchiveRecord, decodeArchiveRecord } from '../../store/log/archive-record.ts';
@@ -47,7 +47,9 @@ export function computeEntryDigest(payload: Uint8Array, record = decodeArchiveRe
   return leaves === null ? fullSha256(payload) : Buffer.from(buildMerkleTree(leaves).root, 'hex');
 }
 
-/** `fileIndex` is an index into the entry's provable files. Returns null if a proof must include the payload instead. */
+/**
+ * `fileIndex` is an index into the entry's provable files. Returns null if a proof must include the payload instead.
+ */
 export function proveSummary(payload: Uint8Array, fileIndex: number): ProvenSummary | null {
   const record = decodeArchiveRecord(payload);
   const leaves = computeEntryLeaves(payload, record);

@@ -6,7 +6,7 @@ import { ApiRequestError, fetchJson } from './fetch-json.ts';
 
 /**
  * Throws CommandError if the server ignores `--tenant`, because the command would then change the default tenant. The
- * check needs the `read` role, and passes without it.
+ * check is skipped if the client lacks the `read` role.
  */
 export async function assertTenantIsSelected(url: string): Promise<void> {
   const tenants = getSelectedTenants();

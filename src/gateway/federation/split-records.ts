@@ -17,7 +17,7 @@ import { readAllPages } from './trace-pages.ts';
 const traceConcurrency = 16;
 const spansPerYield = 32;
 
-/** Returns the condition for the placeholders that have a record which meets `records`. */
+/** Returns a condition that matches the placeholders with at least one log record that meets `records`. */
 export const selectPlaceholders = (records: SpanCondition): SpanCondition => ({
   kind: 'and',
   operands: [hasAttribute(placeholderKey), records],

@@ -1,6 +1,6 @@
 /**
- * Reads the prompts, responses and tool calls that Codex and Claude Code report as log records. These records belong to
- * whichever span was active, so one span can have those of many calls.
+ * Reads the prompts, responses and tool calls that Codex and Claude Code report as log records. Each record is attached
+ * to whichever span was active, so one span can carry the records of many calls.
  */
 import { nsPerMs } from '../../common/units.ts';
 import { bodyKey } from '../logs/stored-record.ts';

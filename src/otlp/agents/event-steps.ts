@@ -24,7 +24,7 @@ export interface LocatedEvent {
   readonly agents: readonly string[];
 }
 
-/** Returns all steps. Those of spans keep their order, and the others are inserted by start time. */
+/** Returns all steps. Steps from spans keep their order, and steps from events are inserted by start time. */
 export function mergeEventSteps(spanSteps: readonly SpanStep[], events: readonly LocatedEvent[]): MutableStep[] {
   if (events.length === 0) return spanSteps.map(({ step }) => step);
   const index = new StepIndex(spanSteps);

@@ -22,7 +22,7 @@ interface EventMessage {
   readonly index: number;
 }
 
-/** Python's OpenAI instrumentation derives the name from the role, so it also sends the last two. */
+/** Python's OpenAI instrumentation derives the name from the role, so it also sends `developer` and `function`. */
 const inputEventPattern = /^gen_ai\.(system|user|assistant|tool|developer|function)\.message$/;
 const choiceEventName = 'gen_ai.choice';
 
@@ -38,7 +38,7 @@ export function readInputEvents(events: readonly GenAiEvent[]): ChatMessage[] {
   });
   const distinctMessages = removeDuplicates(messages);
   return messages.some(({ isRecord }) => isRecord)
-    ? placeResultsAfterCalls(orderSimultaneous(distinctMessages))
+    ? placeResultsAfterCalls(breakTimestampTies(distinctMessages))
     : distinctMessages.map(({ message }) => message);
 }
 
@@ -56,7 +56,7 @@ export function readChoiceEvents(events: readonly GenAiEvent[]): ChatMessage[] {
     .map(({ message }) => message);
 }
 
-/** Returns the attributes and the entries of the body. Any other body becomes the field `contentKey`. */
+/** Returns the attributes and the entries of the body. A body that is not a map becomes the field `contentKey`. */
 function readEventFields({ attributes }: GenAiEvent, contentKey: string): ValueMap {
   const fields = new Map<string, AttributeValue>(attributes);
   const body = parseEmbeddedJson(fields.get(bodyKey) ?? null);
@@ -87,7 +87,7 @@ function removeDuplicates(messages: readonly EventMessage[]): readonly EventMess
  * are moved to the front, followed by the first user message. Nothing else is moved, because the order of observation
  * has usually been preserved.
  */
-function orderSimultaneous(messages: readonly EventMessage[]): ChatMessage[] {
+function breakTimestampTies(messages: readonly EventMessage[]): ChatMessage[] {
   const earliestMessages = messages.filter(({ timeNs }) => timeNs === messages[0]?.timeNs);
   const leadingMessages = [
     ...earliestMessages.filter(({ message }) => message.role === 'system'),

@@ -8,7 +8,9 @@ import { bodyKey, severityKey } from './stored-record.ts';
 export interface RecordDescription {
   /** The severity and the event name, such as `ERROR db.client.operation.exception`. */
   readonly title: string;
-  /** The body, followed by the exception. A structured body is formatted as JSON. It can be empty or have many lines. */
+  /**
+   * The body, followed by the exception. A structured body is formatted as JSON. It can be empty or have many lines.
+   */
   readonly text: string;
 }
 
@@ -27,6 +29,6 @@ export function describeRecord(event: DecodedEvent): RecordDescription {
   };
 }
 
-/** Returns the record's body or severity, which follows any attribute of the client that has the same key. */
+/** Returns the record's body or severity. Uses the last match, because a client attribute can have the same key. */
 export const readRecordField = ({ attributes }: DecodedEvent, fieldKey: typeof bodyKey | typeof severityKey): string =>
   formatAttributeValue(attributes.findLast(([key]) => key === fieldKey)?.[1] ?? null);

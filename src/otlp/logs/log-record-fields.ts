@@ -52,9 +52,9 @@ export class LogRecordFields {
   readonly traceId: FieldValue;
   readonly spanId: FieldValue;
   readonly eventName: FieldValue;
-  /** The string value of the attribute `event.name`, which preceded the field of that name. */
+  /** The string value of the legacy `event.name` attribute, which the `event_name` field superseded. */
   readonly eventNameAttribute: FieldValue;
-  // Pairs of start and end. Several occurrences of `body` form one message, as protobuf prescribes.
+  // Flattened [start, end) offset pairs. Repeated occurrences of `body` merge into one message, as protobuf specifies.
   readonly body: number[] = [];
   readonly attributes: number[] = [];
   /** These ranges include the tags. */

@@ -139,7 +139,8 @@ export class RecordJoiner {
 
   /**
    * Returns one span for each span ID that has records but has not been passed to `join`, for example because its
-   * process crashed. The span covers the times of its records, and has the scope of the first, including its marker.
+   * process crashed. The span covers the times of its records, and has the scope of the first record, including
+   * `recordScopeMarker`.
    */
   *createPlaceholders(): Generator<{ readonly scope: Scope; readonly span: Uint8Array }, void, void> {
     for (const key of [...this.#spans.keys()].toSorted()) {
@@ -173,8 +174,8 @@ export function* joinRecords(pages: readonly Uint8Array[]): Generator<void, Uint
 }
 
 /**
- * The KeyValue message that marks a placeholder: the 19 bytes of its key, and the value true. It is a literal so that the
- * viewer for saved traces, which has a size budget, needs no encoder.
+ * The KeyValue message that marks a placeholder: the 19 bytes of its key, and the value true. It is a literal so that
+ * the viewer for saved traces, which has a size budget, needs no encoder.
  */
 export const placeholderKeyValue: Uint8Array = /* @__PURE__ */ encodeText(`\x0a\x13${placeholderKey}\x12\x02\x10\x01`);
 

@@ -1,7 +1,7 @@
 /**
  * Converts an ExportLogsServiceRequest to a TracesData message of stored records (stored-record.ts), and validates the
- * result with the walker for spans. Records therefore have the same limits as spans, and malformed protobuf rejects the
- * whole request (rule C3 in docs/protocol.md).
+ * result with `walkExport`, the validator for span exports. Records therefore have the same limits as spans, and
+ * malformed protobuf rejects the whole request (rule C3 in docs/protocol.md).
  */
 import type { LogPolicy } from '../../common/log-policy.ts';
 import { KiB, nsPerMs } from '../../common/units.ts';
@@ -127,7 +127,7 @@ class LogTranslator {
     const { spanBytesMax, spansPerRequestMax } = this.#options.limits;
     const position = this.#recordCount;
     this.#recordCount += 1;
-    // The walker rejects these records by their size or number alone, so the time to read them is saved.
+    // Copy the record without parsing it: `walkExport` rejects it on its size or the record count alone.
     if (end - start > spanBytesMax || this.positions.length >= spansPerRequestMax) {
       if (this.positions.length <= spansPerRequestMax) this.positions.push(position);
       this.#writer.putBytes(tag, this.#source, start, end);

@@ -30,7 +30,7 @@ export class DistinctScan {
     const addIfNew: SpanVisitor = (scope, bytes, fields) => {
       if (deduplicator.isNew(scope, bytes, fields)) this.#addSpan(scope, bytes, fields);
     };
-    /** The spans whose IDs equal those of a span that was added in a batch, by the block of that span. */
+    /** Possible duplicates of batched spans, keyed by the block that must be read to compare their content. */
     const deferredSpans = new Map<CandidateBlock, SpanSlice[]>();
     const visitSpan: SpanVisitor = (scope, bytes, fields) => {
       const unreadBlock = deduplicator.findUnreadBlock(bytes, fields);

@@ -1,7 +1,7 @@
 /**
- * Recognizes the copies of spans that are stored twice because their export was resent (rule C4 in docs/protocol.md). Two
- * spans are copies if their IDs and a checksum of their content are equal. The IDs alone do not suffice, because both
- * sides of a call can share a span ID.
+ * Recognizes the copies of spans that are stored twice because their export was resent (rule C4 in docs/protocol.md).
+ * Two spans are copies if their IDs and a checksum of their content are equal. The IDs alone do not suffice, because
+ * both sides of a call can share a span ID.
  *
  * A batch from a pack has no content, so its spans are recorded by their IDs and their block. The content is read only
  * if the same IDs appear again.
@@ -79,7 +79,7 @@ export class SpanDeduplicator implements SpanKeyRecorder {
     if (id >= 0 && this.#firstSpans[id] === block) this.#firstSpans[id] = this.#computeChecksum(scope, bytes, fields);
   }
 
-  /** Returns 53 bits. Sums of bytes ignore the order of attributes. */
+  /** Returns a 53-bit checksum. It is built from byte sums, so that it does not depend on the order of attributes. */
   #computeChecksum(scope: BlockScope, bytes: Uint8Array, { start, end }: SpanFields): number {
     let scopeSum = this.#scopeChecksums.get(scope);
     if (scopeSum === undefined) {

@@ -1,7 +1,7 @@
 /**
  * Assigns dense IDs to span keys (see `computeSpanKey`), by open addressing. Nearly every lookup is for a key that is
- * absent, so a bitmap that fits into the CPU cache rules most of them out. Keys are passed as two 32-bit integers, which
- * V8 does not allocate.
+ * absent, so a bitmap that fits into the CPU cache rules most of them out. Keys are passed as two 32-bit integers,
+ * which V8 does not box on the heap.
  */
 import { mix32 } from '../../store/blocks/fingerprint.ts';
 

@@ -1,7 +1,8 @@
 /**
  * Computes the exact call graph of a time range, in two passes over its segments, each of which is a pack or a few
  * unpacked blocks. The first pass reads only trace IDs, and finds the last segment of each trace. The second joins each
- * trace once it is complete. Memory therefore holds only the incomplete traces, however far apart their spans are stored.
+ * trace once it is complete. Memory therefore holds only the incomplete traces, however far apart their spans are
+ * stored.
  */
 import { limits } from '../../common/limits.ts';
 import { nsPerMinute } from '../../common/units.ts';
@@ -28,13 +29,13 @@ interface Segment {
 
 /** The other side of a call is found if it starts at most this long before or after the time range. */
 const marginNs = nsPerMinute;
-/** How many times faster packed spans are joined. */
+/** The speed of joining packed spans, relative to unpacked ones. */
 const packSpeedup = 6;
 // These three limits bound the memory of a scan.
 const maxTraces = 1_000_000;
 const maxWaitingSpans = 200_000;
 const maxCounters = 20_000;
-/** Joining fewer spans at once would spend too much time on those that must wait. */
+/** Each join also visits the spans of incomplete traces. A minimum batch size amortizes that cost. */
 const minJoinedSpans = 16_384;
 /** The speed of a scan is not extrapolated before it has used this fraction of its time. */
 const warmUpFraction = 1 / 4;
@@ -91,9 +92,9 @@ async function scanSegments(
   const recordTraces = (part: Pack | OpenBlock, segment: number): void => {
     for (const trace of listFingerprints(part)) lastSegments[traces.add(trace as Fingerprint)] = segment;
   };
-  for (const [number, segment] of segments.entries())
+  for (const [segmentIndex, segment] of segments.entries())
     for await (const part of readSegment(segment, view, arena)) {
-      recordTraces(part, number);
+      recordTraces(part, segmentIndex);
       if (traces.size > maxTraces || clock.monotonicMs() >= deadlineMs) return null;
     }
 
@@ -102,15 +103,15 @@ async function scanSegments(
   });
   const startMs = clock.monotonicMs();
   let nextJoinSize = minJoinedSpans;
-  for (const [number, segment] of segments.entries()) {
+  for (const [segmentIndex, segment] of segments.entries()) {
     for await (const part of readSegment(segment, view, arena)) {
       await executor.run(part instanceof Pack ? builder.addPack(part, segment) : builder.add(part, 'all'));
       // A pack takes about as long as a segment of full blocks.
-      const allowedFraction = Math.max(warmUpFraction, (number + 1) / segments.length);
+      const allowedFraction = Math.max(warmUpFraction, (segmentIndex + 1) / segments.length);
       if (clock.monotonicMs() - startMs > allowedFraction * (deadlineMs - startMs)) return null;
     }
     if (builder.waitingSpanCount >= nextJoinSize) {
-      await executor.run(builder.join(number));
+      await executor.run(builder.join(segmentIndex));
       if (builder.waitingSpanCount > maxWaitingSpans) return null;
       nextJoinSize = Math.max(minJoinedSpans, 2 * builder.waitingSpanCount);
     }
@@ -121,7 +122,10 @@ async function scanSegments(
   return { ...builder.result(), sample: { spans: spanCount, of: spanCount }, firstMs };
 }
 
-/** Yields the segment's pack, which is valid until the arena's next use. If it cannot be read directly, yields its blocks. */
+/**
+ * Yields the segment's pack, which is valid until the arena's next use. If it cannot be read directly, yields its
+ * blocks.
+ */
 async function* readSegment(
   { source, pack: range, first, last }: Segment,
   { codec }: ReadView,

@@ -1,6 +1,6 @@
 /**
- * A hash join of spans with their parents, which also finds the service that handled each call. Spans wait in typed arrays
- * until their trace is complete, so the join does not depend on how they were stored. Resent spans are dropped.
+ * A hash join of spans with their parents, which also finds the service that handled each call. Spans wait in typed
+ * arrays until their trace is complete, so the join does not depend on how they were stored. Resent spans are dropped.
  *
  * Some clients use one span ID for both sides of a call. The callee's span is then the child of the caller's.
  */
@@ -19,7 +19,8 @@ export interface JoinRole {
 /** `caller` is the role of the span's parent, and `callee` that of the nearest descendant that handled the call. */
 export type JoinVisitor<Role> = (role: Role, durationNs: number, caller: Role | null, callee: Role | null) => void;
 
-// The words of a row. A key is a span ID combined with a 64-bit hash of the trace ID. A root has its own key as its parent.
+// The words of a row. A key is a span ID combined with a 64-bit hash of the trace ID. A root has its own key as its
+// parent.
 const keyWord = 0;
 const parentKeyWord = 2;
 const roleWord = 4;
@@ -29,7 +30,7 @@ const lastSegmentWord = 7;
 const wordsPerRow = 8;
 
 const noRow = -1;
-/** In place of a parent, marks a row that is a copy or whose trace is incomplete. */
+/** A sentinel in `#parents` for a row that is a duplicate or whose trace is incomplete. */
 const skippedRow = -2;
 /** A callee is looked for at most this many levels below a call, which bounds the work for deep or cyclic traces. */
 const maxCalleeDepth = 64;
@@ -127,9 +128,12 @@ class SpanLinks<Role extends JoinRole> {
   readonly #words: Int32Array;
   readonly #durationsNs: Float64Array;
   readonly #roles: readonly Role[];
-  /** An open-addressing table of rows plus one. For each key, it holds the first callee span and the first other span. */
+  /**
+   * An open-addressing table whose slots hold a row number plus one, or 0 if empty. For each key, it holds the first
+   * callee span and the first non-callee span.
+   */
   readonly #slots: Int32Array;
-  /** The spans that found their place in `#slots` taken by a different span. */
+  /** The spans that are not in `#slots` because a different span has the same key and `isCallee` value. */
   readonly #otherSpans = new Set<string>();
   readonly #parents: Int32Array;
   readonly #callees: Int32Array;
@@ -210,8 +214,8 @@ class SpanLinks<Role extends JoinRole> {
   }
 
   /**
-   * If the span handles a call, records it as the callee of its ancestors in the calling service. The nearest callee wins,
-   * and then the first service by name.
+   * If the span handles a call, records it as the callee of its ancestors in the calling service. The nearest callee
+   * wins, and then the first service by name.
    */
   propagateCallee(row: number): void {
     if (!this.#startsService(row)) return;

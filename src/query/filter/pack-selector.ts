@@ -1,7 +1,7 @@
 /**
  * Evaluates a condition on the columns of a pack, without assembling its spans. Each distinct value is tested once, by
- * the same matcher that tests whole spans. The result for a span is `no`, `yes`, or `maybe` if the columns cannot decide;
- * `no` and `yes` are always correct (rule S1 in docs/protocol.md).
+ * the same matcher that tests whole spans. The result for a span is `no`, `yes`, or `maybe` if the columns cannot
+ * decide; `no` and `yes` are always correct (rule S1 in docs/protocol.md).
  */
 import { KiB } from '../../common/units.ts';
 import { spanIdBytes, traceIdBytes } from '../../otlp/constants.ts';
@@ -81,13 +81,16 @@ function compileChecked({ operands, passes, projection }: SpanCondition & { read
     if (candidates === no || projection === undefined) return combineVerdicts(candidates, maybe, 'and');
     return combineVerdicts(
       candidates,
-      yield* testClasses(pack, { projection, candidates, hasScope: true }, passes),
+      yield* testClasses(pack, { projection, candidates, readsScope: true }, passes),
       'and',
     );
   };
 }
 
-/** Such a pattern reports the strings that it cannot decide, so it may run only on the spans that a scan asks for. */
+/**
+ * A pattern with a prefix limit has a side effect: it calls `onUndecided`. It must therefore run only on the spans that
+ * a scan visits, not on every value of a column.
+ */
 const hasPrefixLimit = (condition: LeafCondition): boolean =>
   'test' in condition && condition.test.kind === 'pattern' && condition.test.prefixLimit !== undefined;
 
@@ -99,11 +102,12 @@ function compileLeaf(condition: LeafCondition): PackSelector {
   return function* (pack) {
     const scopeMatchers: ScopeMatcher[] = [];
     for (const scope of pack.scopes) {
-      // The rule for scopes of records applies to a whole condition, not to each of its leaves.
+      // Strip the marker: the extra test that `forScope` adds for log records applies to a whole condition, not to each
+      // leaf.
       scopeMatchers.push(matcher.forScope(isRecordScope(scope) ? withoutRecordMarker(scope) : scope));
       if (scopeMatchers.length % testsPerYield === 0) yield;
     }
-    // What remains of a leaf after its scope is known is the same predicate for all scopes.
+    // A leaf's residual predicate is the same for every scope, so the first one serves for all.
     const residual = scopeMatchers.find(({ verdict }) => verdict === 'some');
     let verdicts = selectScopes(
       pack,
@@ -156,7 +160,7 @@ function* selectSpans(
     case 'row':
       return testRows(pack, access.field, residual);
     case 'projection': {
-      const options = { projection: access.projection, candidates: yes, hasScope: false };
+      const options = { projection: access.projection, candidates: yes, readsScope: false };
       return yield* testClasses(pack, options, (_, bytes, fields) => residual.matches(bytes, fields));
     }
     default: {
@@ -191,17 +195,16 @@ interface ClassOptions {
   readonly projection: SpanProjection;
   /** Slots whose verdict is `no` are not tested, and get that verdict. */
   readonly candidates: SlotVerdicts;
-  /** Whether the test reads the scope. */
-  readonly hasScope: boolean;
+  readonly readsScope: boolean;
 }
 
 /** Tests one sample of each class of spans. */
 function* testClasses(
   pack: Pack,
-  { projection, candidates, hasScope }: ClassOptions,
+  { projection, candidates, readsScope }: ClassOptions,
   test: (scope: BlockScope, bytes: Uint8Array, fields: SpanFields) => boolean,
 ): Generator<void, SlotVerdicts, void> {
-  const classes = new SpanClasses(pack, projection, hasScope);
+  const classes = new SpanClasses(pack, projection, readsScope);
   const { slotClasses } = classes;
   const fields = new SpanFields();
   const verdicts = new Uint8Array(slotClasses.length);
@@ -222,7 +225,7 @@ function* testClasses(
   return verdicts;
 }
 
-/** Tests a value that each row has, through fields that point into the pack's arrays. */
+/** Tests the times, parent ID or trace ID of each row, by pointing a `SpanFields` at the pack's arrays. */
 function testRows(pack: Pack, field: 'times' | 'parent' | 'trace', residual: ResidualPredicate): SlotVerdicts {
   const { rowCount, rowSlot, rowParent, rowTrace, startTimes, endTimes } = pack.rows;
   const bytes = field === 'trace' ? pack.traceIds : pack.spanIds;

@@ -8,7 +8,10 @@ export const no = 0;
 export const maybe = 1;
 export const yes = 2;
 
-/** One verdict per slot of a pack, or a number if all slots have the same. Operations may overwrite their operands. */
+/**
+ * One verdict per slot (a span's position when the pack's spans are grouped by shape), or a single verdict that applies
+ * to all slots. Operations may overwrite their operands.
+ */
 export type SlotVerdicts = Uint8Array | number;
 
 export function combineVerdicts(left: SlotVerdicts, right: SlotVerdicts, operator: 'and' | 'or'): SlotVerdicts {

@@ -12,9 +12,10 @@ export const everyRecord: SpanCondition = { kind: 'checked', operands: everySpan
 export const hasAttribute = (key: string): SpanCondition => ({ kind: 'attribute', key, test: { kind: 'exists' } });
 
 /**
- * If a span meets `condition` only together with its records, then one of them meets the result. With
- * `includesNegated`, the same holds if a span fails `condition` only together with its records. Returns null if no
- * record can have that effect. With `ignoresScope`, the result does not depend on a record's resource and scope.
+ * Returns a condition on log records: if a span meets `condition` only because of its records, at least one of them
+ * meets the result. With `includesNegated`, the same holds if a span fails `condition` only because of its records.
+ * Returns null if no record can have that effect. With `ignoresScope`, the result does not depend on a record's
+ * resource and scope.
  */
 export function toRecordCondition(
   condition: SpanCondition | TraceCondition,
@@ -63,7 +64,10 @@ function withoutPlaceholderTest(condition: SpanCondition): SpanCondition {
   return condition.kind === 'attribute' && condition.key === placeholderKey ? everySpan : condition;
 }
 
-/** Returns a condition that a span meets by itself if it meets `condition` together with any records. */
+/**
+ * Relaxes `condition` by dropping the tests that log records can affect. If a span joined with its records meets
+ * `condition`, the span alone meets the result.
+ */
 export function withoutRecordTests(condition: SpanCondition, isNegated = false): SpanCondition {
   switch (condition.kind) {
     case 'and':
@@ -78,8 +82,9 @@ export function withoutRecordTests(condition: SpanCondition, isNegated = false):
 }
 
 /**
- * Returns a condition that is the same for spans, but that the placeholder for a missing span can also meet through the
- * trace ID, resource or scope of its records. In a search, only their content counts.
+ * Extends `condition` so that the placeholder for a missing span can also match on the trace ID, resource or scope of
+ * its records. Deletion uses this; in a search, a placeholder matches only on the content of its records. The result
+ * for real spans is unchanged.
  */
 export function includePlaceholders(condition: TraceCondition): TraceCondition {
   if (condition.kind === 'and' || condition.kind === 'or')

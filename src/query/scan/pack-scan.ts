@@ -1,7 +1,7 @@
 /**
- * Scans blocks in a pack for the spans that meet a condition and start in a time range. The columns rule out most spans,
- * and only the others are assembled. A visitor that needs few fields can also receive the matches in batches, for which
- * no span is assembled at all.
+ * Scans blocks in a pack for the spans that meet a condition and start in a time range. Most spans are ruled out from
+ * the columns alone, and only the remaining ones are assembled. A visitor that needs few fields can also receive the
+ * matches in batches, for which no span is assembled at all.
  */
 import { KiB } from '../../common/units.ts';
 import { spanIdBytes, traceIdBytes } from '../../otlp/constants.ts';
@@ -28,14 +28,16 @@ import { SpanTimes } from './span-times.ts';
 /** Receives spans that have the same scope and the same values in `projection`, and differ only in their times. */
 export interface BatchVisitor {
   readonly projection: SpanProjection;
-  /** `fields` describes a partial span in `bytes`, without IDs or times. All arguments are valid only during the call. */
+  /**
+   * `fields` describes a partial span in `bytes`, without IDs or times. All arguments are valid only during the call.
+   */
   addBatch(scope: BlockScope, bytes: Buffer, fields: SpanFields, times: SpanTimes): void;
 }
 
 export interface SpanKeyRecorder {
   /**
-   * Receives the two words of a span's key (see `computeSpanKey`) before the span joins a batch. Returns false if it must
-   * be visited individually instead.
+   * Receives the two words of a span's key (see `computeSpanKey`) before the span joins a batch. Returns false if it
+   * must be visited individually instead.
    */
   tryAddKey(high: number, low: number, block: CandidateBlock): boolean;
 }
@@ -52,7 +54,7 @@ interface PackState {
   readonly matchers: ScopeMatcher[];
 }
 
-/** The rows that await their batch. */
+/** The matching rows that a scan has collected for the `BatchVisitor`. */
 interface BatchRows {
   readonly slotClasses: Int32Array;
   readonly spanKeys: SpanKeyRecorder | null;
@@ -155,7 +157,9 @@ export class PackScan {
       yield* visitBatches(pack, classes, batchRows, batchVisitor);
   }
 
-  /** Skips the rows that cannot match, and collects those that go into batches. Returns `end` if no other row is left. */
+  /**
+   * Skips the rows that cannot match, and collects those that go into batches. Returns `end` if no other row is left.
+   */
   #findRowToAssemble(
     pack: Pack,
     block: CandidateBlock,

@@ -31,7 +31,7 @@ export interface RecordSource {
   readonly visit: (blocks: readonly CandidateBlock[], visitRecord: SpanVisitor) => Promise<void>;
 }
 
-/** With more traces, finding their blocks in the index takes longer than assuming that every block is affected. */
+/** Above this many traces, treating every block as affected is cheaper than looking each trace up in the index. */
 const maxLookups = 2_000;
 /** The joiner's memory for one record, in addition to its bytes. */
 const recordOverheadBytes = 400;

@@ -1,6 +1,6 @@
 /**
- * Detects spans that may be duplicates, in bounded memory and without false negatives. A split block Bloom filter, as in
- * Parquet: each span sets eight bits within one cache line, where the index's filter would take seven cache misses.
+ * Detects spans that may be duplicates, in bounded memory and without false negatives. A split block Bloom filter, as
+ * in Parquet: each span sets eight bits within one cache line, where the index's filter would take seven cache misses.
  */
 import type { SpanFields } from '../../otlp/span-fields.ts';
 import { mix32 } from '../../store/blocks/fingerprint.ts';
@@ -31,8 +31,8 @@ export class DuplicateSpanFilter {
   }
 
   /**
-   * Adds a span of the trace with this number. Returns false if the trace may already have a span with the same ID and
-   * start time, which every duplicate has (otlp/trace-merge.ts).
+   * Adds a span. `trace` is the row number of its trace. Returns false if the trace may already have a span with the
+   * same ID and start time, which is a necessary condition for a duplicate (otlp/trace-merge.ts).
    */
   add(trace: number, bytes: Uint8Array, { spanIdOffset, startLow }: SpanFields): boolean {
     const [idHigh, idLow] = [getUint32(bytes, spanIdOffset), getUint32(bytes, spanIdOffset + 4)];

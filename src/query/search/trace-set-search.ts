@@ -2,12 +2,12 @@
  * Finds all remaining results of a ranked search (search.ts) as an unordered set. The ranked search queries the index
  * for every trace. This one reads the log sequentially instead:
  *
- * 1. Scan for the driving predicate, and collect the IDs of the candidate traces. Also collect the traces that have a log
- *    record on which the query depends.
+ * 1. Scan for the driving predicate, and collect the IDs of the candidate traces. Also collect the traces that have a
+ *    log record on which the query depends.
  * 2. Scan the whole log, because a trace can have spans outside the time range, and evaluate the query on the
  *    candidates. A Bloom filter detects those that may have a resent span.
- * 3. Look up those traces, and those with records, and evaluate them again, joined and without duplicates. If there are too few candidates to justify the
- *    second scan, skip it and look up all of them.
+ * 3. Look up those traces, and those with records, and evaluate them again, joined and without duplicates. If there are
+ *    too few candidates to justify the second scan, skip it and look up all of them.
  *
  * The work is split into steps that each use a new view, so no permit or pin is held for long. All views must end at
  * the same entry (rule S3 in docs/protocol.md). Scans run backward, so if entries expire between steps, the spans that
@@ -207,8 +207,8 @@ export const estimateScanCost = (view: ReadView, bytesPerLookup: number): number
   sumCounts(view.windows(allTime).map(({ bytes }) => bytes)) / bytesPerLookup;
 
 /**
- * Whether the search would call `onUndecided` for the same values as the ranked search. With several groups, each
- * search skips different tests once their outcome no longer matters.
+ * Whether the search would call `onUndecided` for the same values as the ranked search. If the query combines several
+ * span conditions, the two searches short-circuit different tests.
  */
 export const canSearchAsSet = (query: TraceCondition): boolean => query.kind === 'some' || !canBeUndecided(query);
 

@@ -1,6 +1,6 @@
 /**
- * The `Tenant` and `Writer` columns, which repeat the provenance in `ResourcePart` for query engines. Nodes use them only
- * to select the candidates of a search; `ResourcePart` alone determines who may read a row.
+ * The `Tenant` and `Writer` columns, which repeat the provenance in `ResourcePart` for query engines. Nodes use them
+ * only to select the candidates of a search; `ResourcePart` alone determines who may read a row.
  *
  * A file has both columns if any of its rows has a writer, or a tenant other than the default one. Otherwise it has
  * neither. No such row exists below format level 9, so old and new nodes write the same bytes for the same range during
@@ -35,7 +35,8 @@ interface ProvenanceRow {
 
 /**
  * Describes the first row whose columns disagree with its `ResourcePart`, or returns null if there is none. The
- * description contains no names, because clients of other tenants can see it. Rejects only if a read of `file` does.
+ * description omits tenant and writer names, because clients of other tenants can see it. Rejects only on a read error;
+ * a decoding error is reported as a mismatch.
  */
 export async function findProvenanceMismatch(file: FileBytes): Promise<string | null> {
   const readErrors: unknown[] = [];

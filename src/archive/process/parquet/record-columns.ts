@@ -1,4 +1,4 @@
-/** The columns for a batch of log records that differ from those of a span. */
+/** Builds the Parquet columns that are specific to log records, for one batch of rows. */
 import { readFields } from '../../../otlp/encoded-fields.ts';
 import { bodyKey, missingSpanId, severityKey, storedRecordTags } from '../../../otlp/logs/stored-record.ts';
 import { kindTag } from '../../../otlp/span-tags.ts';
@@ -44,7 +44,7 @@ export class RecordColumns {
     this.attributes.makeKeysUnique();
   }
 
-  /** Separates the body and the severity text, which are stored as the last attributes with their keys. */
+  /** Moves the body and the severity text, which are stored as trailing attributes, into their own columns. */
   #splitAttributes({ lists, keys, values }: AttributeColumn, row: number): void {
     const [first = 0, end = 0] = lists.offsets.subarray(row, row + 2);
     let next = end;
