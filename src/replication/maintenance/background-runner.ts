@@ -15,7 +15,7 @@ export interface BackgroundRunnerOptions {
   readonly getLastLogIndex: () => number;
   /** Whether to leave the CPUs to other processes while entries are being written. */
   readonly isCpuContended: () => boolean;
-  /** Whether writes are queued, in which case the job waits for the longest delay. */
+  /** Whether writes are queued, in which case the job sleeps for `maxDelayMs` after each quantum. */
   readonly isBusy: () => boolean;
   /** Whether other work is waiting for the job, in which case it does not sleep. */
   readonly isUrgent: () => boolean;
@@ -27,11 +27,11 @@ export class StoppedError extends Error {
 }
 
 const quantumMs = 1;
-/** Less work than this between two quanta is the overhead of an idle event loop. */
+/** The event loop counts as idle if other work takes no longer than this between two quanta. */
 const maxIdleTurnMs = 0.25;
 const delayFactor = 4;
 const maxDelayMs = 100;
-/** A node whose log has not grown for this long has no writes to protect. */
+/** Once the log has not grown for this long, the job no longer yields to other processes. */
 const writesIdleAfterMs = 250;
 
 export class BackgroundRunner {

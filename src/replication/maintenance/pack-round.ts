@@ -1,7 +1,8 @@
 /**
- * Packs one range of the log: reads its entries, cuts them into runs, builds a pack from each run, and installs the packs
- * together (rule P2 in docs/protocol.md). One round holds several packs, so that the pack store gets files of a useful
- * size and the log is compacted once for all of them. Where the leader has sent a pack, its range is the run (rule P6).
+ * Packs one range of the log: reads its entries, cuts them into runs, builds a pack from each run, and installs the
+ * packs together (rule P2 in docs/protocol.md). One round holds several packs, so that the pack store gets files of a
+ * useful size and the log is compacted once for all of them. A pack received from the leader determines the
+ * boundaries of its run (rule P6).
  */
 import { toError } from '../../common/errors.ts';
 import type { Limits } from '../../common/limits.ts';
@@ -27,7 +28,7 @@ export interface PackRoundDeps {
   readonly packs: Pick<PackedLogStore, 'beginPacking' | 'install'>;
   readonly runner: BackgroundRunner;
   readonly receivedPacks: Pick<ReceivedPacks, 'findNext' | 'isReceiving'>;
-  /** Whether a block still has spans of deleted traces. The purger would unpack it again. */
+  /** Whether a block still has spans of deleted traces. It is not packed, because the purger would unpack it again. */
   readonly isUnpurged: (index: LogIndex) => boolean;
 }
 
@@ -115,7 +116,7 @@ async function readRun(
 const sumEntryBytes = (entries: readonly Entry[]): number =>
   entries.reduce((sum, entry) => sum + getEntryStats(entry).bytes, 0);
 
-/** This node has rebuilt the entries from `record`, so it remains to check that the disk returns the same bytes. */
+/** Reuses a pack from the leader. The entries were rebuilt from `record`, so a byte comparison verifies the write. */
 function adoptCandidate(entries: readonly Entry[], record: Uint8Array): PackCandidate {
   const info = createPackInfo(entries, { bytes: record.length, entryBytes: sumEntryBytes(entries) });
   const verify = async (storedRecord: Uint8Array): Promise<void> => {
@@ -130,17 +131,17 @@ async function buildCandidate(
   { codec, limits, runner }: PackRoundDeps,
 ): Promise<PackCandidate> {
   const entryBytes = sumEntryBytes(entries);
-  const unsized = createPackInfo(entries, { bytes: 0, entryBytes });
+  const baseInfo = createPackInfo(entries, { bytes: 0, entryBytes });
   const rejectAsWriterError = (error: unknown): never => {
     if (error instanceof StoppedError) throw error;
-    throw new PackWriterError(`failed to write the ${describePack(unsized)}: ${toError(error).message}`, {
+    throw new PackWriterError(`failed to write the ${describePack(baseInfo)}: ${toError(error).message}`, {
       cause: error,
     });
   };
   const record = await runner.run(writePack(entries, codec)).catch(rejectAsWriterError);
   const isWorthwhile = record.length <= entryBytes * (1 - limits.packSavingsPercentMin / 100);
   return {
-    info: isWorthwhile ? { ...unsized, bytes: record.length } : { ...unsized, state: 'skipped' },
+    info: isWorthwhile ? { ...baseInfo, bytes: record.length } : { ...baseInfo, state: 'skipped' },
     record: isWorthwhile ? record : null,
     verify: (storedRecord) => runner.run(verifyPack(storedRecord, entries, codec)).catch(rejectAsWriterError),
   };

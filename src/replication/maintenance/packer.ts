@@ -2,10 +2,10 @@
  * Decides when this node packs which entries (section P of docs/protocol.md). Each node packs independently, so pack
  * boundaries can differ between nodes.
  *
- *   base < packed entries <= min(commit index in the hard state, last entry of the flushed index)
+ *   log base < packed entries <= min(commit index in the hard state, last entry covered by the flushed index)
  *
- * - An index window becomes eligible when its last entry is `afterMs` old. The newest eligible entries wait until they
- *   fill half a round, or for another `afterMs`.
+ * - An index window becomes eligible when its last entry is `packAfterMs` old. The newest eligible entries wait until
+ *   they amount to half of `packRoundBytes`, or for another `packAfterMs`.
  * - A gap between packs, left by a purge, a repair or a trim, is packed again at once.
  * - A failure of the pack writer stops packing until the node restarts. A failed write stops the node (rule A5).
  *   Other failures are retried.
@@ -64,13 +64,15 @@ export interface PackingStatus extends PackTotals {
 
 /** A range that is old enough to be packed. */
 interface PendingRange extends EntryRange {
+  /** Whether to pack the range now, instead of waiting for more entries. */
   readonly isDue: boolean;
+  /** Whether to also pack the trailing entries that do not fill a pack. */
   readonly includesPartialRun: boolean;
 }
 
-/** How long the packer leaves out an entry that it could not pack. */
+/** The delay before the packer retries the entries that it could not pack. */
 const blockedRetryMs = 10_000;
-/** How long the packer waits for a block to be purged. A corrupt entry in the same index window can prevent the purge. */
+/** Bounds the wait for a block to be purged, because a corrupt entry in its index window can prevent the purge. */
 const maxPurgeWaitMs = 60_000;
 const maxRetryDelayMs = 60_000;
 
@@ -101,7 +103,8 @@ export class Packer {
     this.#runner = new BackgroundRunner({
       platform,
       getLastLogIndex: () => options.log.last.index,
-      // On a machine that is always busy, the backlog would otherwise grow until the disk is low on space.
+      // Ignore contention once the backlog is large. On a machine that is always busy, it would otherwise keep growing
+      // until the disk is low on space.
       isCpuContended: () => this.#pendingBytes <= limits.packDeferredBytesMax && platform.isCpuContended?.() === true,
       isBusy,
       isUrgent,
@@ -138,8 +141,9 @@ export class Packer {
   }
 
   /**
-   * Whether to drop an append with old blocks, so that a node that is catching up packs as fast as it receives (rule P5).
-   * A voter is slowed down only when its disk is low, because the quorum may need it. The leader resends the blocks.
+   * Whether to drop an append with old blocks, so that a node that is catching up packs as fast as it receives
+   * (rule P5). The leader resends the blocks. A voter is throttled only when its disk is low on space, because the
+   * quorum may need it.
    */
   shouldDrop({ entries }: AppendOutline): boolean {
     const { platform, limits, packAfterMs, diskMonitor, isLearner } = this.#options;
@@ -151,7 +155,7 @@ export class Packer {
     return entries.some(({ kind, timeMs }) => kind === 'block' && timeMs <= oldestMs);
   }
 
-  /** Keeps a pack from the leader, with which to replace these entries if they are old enough (rule P6). */
+  /** Caches a pack from the leader for later installation, if its entries are old enough to be packed (rule P6). */
   offerPack(record: Uint8Array, entries: readonly Entry[]): void {
     const { platform, packAfterMs } = this.#options;
     const ageMs = Math.abs(platform.clock.nowMs() - (entries.at(-1)?.timeMs ?? 0));
@@ -205,7 +209,7 @@ export class Packer {
       if (range === undefined || this.#state !== 'on' || diskMonitor.level === 'reserve') break;
       const isGap = range.first <= packs.catalog.last;
       if (!(await this.#pack(range))) break;
-      // A waiter needs only the gaps, and the remaining backlog can take hours.
+      // A caller of `repackGaps` needs only the gaps, and the remaining backlog can take hours.
       if (this.#waiterCount > 0 && !isGap) break;
     }
     if (this.#state === 'failed') return;
@@ -221,7 +225,8 @@ export class Packer {
     if (platform.clock.monotonicMs() - this.#blockedAtMs >= blockedRetryMs) this.#blockedIndexes.clear();
     const { windows, flushedIndex } = index;
     const nowMs = platform.clock.nowMs();
-    // A wrong clock can date entries days ahead, and later entries inherit that time (rule E3). They must not wait for it.
+    // Clock skew can put a timestamp days into the future, and later entries inherit it (rule E3). Use the absolute
+    // difference, so that packing does not stall until that time.
     const getAgeMs = (window: WindowInfo | undefined): number => Math.abs(nowMs - (window?.timeMs ?? 0));
     const last =
       windows.findLast((window) => window.last <= flushedIndex && getAgeMs(window) >= packAfterMs)?.last ?? 0;
@@ -253,18 +258,18 @@ export class Packer {
     const round = await packRange({ first: range.first, last }, range.includesPartialRun, deps);
     const { installed, blockedIndex } = round;
     // Wait for a block that is about to be purged. Any other blocked entry must not hold up the entries after it.
-    const isLeftOut = blockedIndex !== null && (round.isCorrupt || !this.#shouldWaitForPurge(blockedIndex));
-    if (isLeftOut) {
+    const isExcluded = blockedIndex !== null && (round.isCorrupt || !this.#shouldWaitForPurge(blockedIndex));
+    if (isExcluded) {
       if (this.#blockedIndexes.size === 0) this.#blockedAtMs = platform.clock.monotonicMs();
       this.#blockedIndexes.add(blockedIndex);
     }
     for (const packed of mergeAdjacent(installed.filter(({ state }) => state === 'packed'))) {
-      // Start at the preceding unpacked entry, in case a crash kept an earlier round from compacting.
+      // Include the adjacent earlier packs, in case a crash kept a previous round from compacting their range.
       const skipped = packs.catalog.list(0, packed.first).findLast(({ state }) => state === 'skipped');
       const first = Math.max(skipped?.last ?? 0, packs.catalog.listGaps(0, packed.first).at(-1)?.last ?? 0) + 1;
       if (!this.#isStopped) await log.compactor.compactRange(asIndex(first), packed.last);
     }
-    return installed.length > 0 || isLeftOut;
+    return installed.length > 0 || isExcluded;
   }
 
   #shouldWaitForPurge(block: LogIndex): boolean {

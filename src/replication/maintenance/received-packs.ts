@@ -1,7 +1,7 @@
 /**
  * The packs that the leader has sent, which the packer installs instead of building its own (rule P6 in
- * docs/protocol.md). They are only a cache in memory: their entries are in the log, and are packed in the usual way if a
- * pack is missing from here.
+ * docs/protocol.md). They are only a cache in memory: their entries are in the log, and are packed in the usual way if
+ * a pack is missing from here.
  */
 import { limits } from '../../common/limits.ts';
 import type { Clock } from '../../platform/clock.ts';

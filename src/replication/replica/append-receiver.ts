@@ -1,7 +1,7 @@
 /**
  * Passes the leader's appends to the replica, and turns a pack into an ordinary append first (rule P6 in
- * docs/protocol.md). Rebuilding a pack takes time, so later appends wait behind it. If they overtook it, the replica would
- * reject them. To Raft, this queue is a part of the network, which may delay and drop messages.
+ * docs/protocol.md). Rebuilding a pack takes time, so later appends wait behind it. If they overtook it, the replica
+ * would reject them. To Raft, this queue is a part of the network, which may delay and drop messages.
  */
 import { toError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
@@ -33,7 +33,7 @@ export interface AppendReceiverOptions {
   readonly onPackVerified: (record: Uint8Array, entries: readonly Entry[]) => void;
 }
 
-/** Bounds the number of queued messages, because empty appends have no payload. */
+/** The minimum size charged for a queued message, so that the byte limit also bounds the number of empty appends. */
 const minMessageBytes = 64 * KiB;
 
 export class AppendReceiver {
@@ -65,7 +65,7 @@ export class AppendReceiver {
     const bytes = Math.max(payloadBytes, minMessageBytes);
     this.#queuedBytes += bytes;
     this.#queueTail = this.#queueTail.then(async () => {
-      // The appends of a leader that has failed would keep this node from voting for its successor.
+      // Drop the appends of a disconnected leader: they would keep this node from voting for its successor.
       if (!this.#isStopped && this.#options.isConnected(toNodeId(from))) await deliver();
       this.#queuedBytes -= bytes;
     });
@@ -101,7 +101,8 @@ export class AppendReceiver {
       return { ...emptyAppend, previousIndex: pack.last, previousTerm: lastTerm };
     if (shouldDrop({ type: 'append', entries: headers })) return null;
     const entries = await packs.packStore.rebuild(pack, first, pack.last);
-    // A pack derives each entry's hash from the previous one, and the log checks the first entry against its own end.
+    // The hash chain needs no check here: a pack derives each hash from the previous one, and the log checks that the
+    // first entry chains to its predecessor.
     for (const [position, entry] of entries.entries()) {
       verifyEntry(entry);
       if (entry.term < (entries[position - 1]?.term ?? fields.previousTerm) || entry.term > fields.term)

@@ -1,6 +1,6 @@
 /**
- * Sends whole packs to a follower whose missing entries are packed, so that the leader does not rebuild them (rule P6 in
- * docs/protocol.md). A pack usually ends after the range that the Raft core asked for. Sending more is safe, because
+ * Sends whole packs to a follower whose missing entries are packed, so that the leader does not rebuild them (rule P6
+ * in docs/protocol.md). A pack usually ends after the range that the Raft core asked for. Sending more is safe, because
  * packed entries are committed. The following ranges then omit the entries that are already in flight.
  */
 import { minFormatLevelForPackTransfer } from '../../raft/format-level.ts';
@@ -21,9 +21,9 @@ export interface PackSenderOptions {
 interface Transfer extends Pick<AppendRange, 'term' | 'session'> {
   /** The end of the last range that the core asked for. */
   requestedThrough: LogIndex;
-  /** The end of the last pack that was sent, or null if the core has gone back since. */
+  /** The end of the last pack that was sent, or null if there is none or the core has since retransmitted. */
   sentEnd: LogPosition | null;
-  /** The follower could not read a pack that ends here. */
+  /** The end of the last pack that the follower could not read. Entries up to here are sent as ordinary appends. */
   rejectedThrough: LogIndex;
 }
 
@@ -53,8 +53,8 @@ export class PackSender {
   }
 
   /**
-   * Returns the part of a range that no pack in flight covers, or null if there is none. Call this once for each range, in
-   * order. A range that does not continue the previous one is a retransmission, and is returned whole.
+   * Returns the part of a range that no pack in flight covers, or null if there is none. Call this once for each range,
+   * in order. A range that does not continue the previous one is a retransmission, and is returned whole.
    */
   omitSentEntries(range: AppendRange): AppendRange | null {
     if (range.lastIndex === range.previousIndex) return range;

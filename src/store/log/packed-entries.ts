@@ -1,6 +1,6 @@
 /**
- * What the log needs to know about its packs. Everything else reaches packed entries through the log's key-value store,
- * which presents them as ordinary records (see packs/packed-log-store.ts).
+ * The interface between the log and its packs. Everything else reaches packed entries through the log's key-value
+ * store, which presents them as ordinary records (see packs/packed-log-store.ts).
  */
 import type { KeyValueStore } from '../../platform/key-value.ts';
 import type { EntryHash, LogIndex, LogPosition, TermRun } from '../../raft/types.ts';
@@ -9,11 +9,11 @@ import type { EntryHash, LogIndex, LogPosition, TermRun } from '../../raft/types
 export interface PackedEnd {
   readonly position: LogPosition;
   readonly timeMs: number;
-  /** The index of the newest trim entry in a pack or in a skipped range before this one, or 0 if there is none. */
+  /** The index of the newest trim entry in any packed or skipped range up to this entry, or 0 if there is none. */
   readonly trimIndex: LogIndex;
 }
 
-/** What is known about a pack without reading it, so that a corrupt pack does not prevent startup. */
+/** Pack metadata that is available without reading the pack, so that a corrupt pack does not prevent startup. */
 export interface PackOutline {
   readonly first: LogIndex;
   readonly last: LogIndex;
@@ -36,8 +36,8 @@ export interface PackedEntries {
   /** Makes the next read of the pack that starts at `index` go to disk. */
   evictPackStartingAt(index: LogIndex): void;
   /**
-   * Drops some of the packs that have entries up to `index`, unpacking any later entries first. Resolves with the number
-   * of dropped entries, which is 0 once no such pack is left.
+   * Drops some of the packs that have entries up to `index`, unpacking any later entries first. Resolves with the
+   * number of dropped entries, which is 0 once no such pack is left.
    */
   dropThrough(index: LogIndex): Promise<number>;
   /** Once this resolves, no file contains a pack that was dropped or abandoned before the call. */

@@ -1,6 +1,6 @@
 /**
- * A bump allocator for the decoded parts of one pack at a time. A scan decodes about a megabyte per pack, and leaving that
- * to the garbage collector would double its CPU time.
+ * A bump allocator for the decoded parts of one pack at a time. A scan decodes about a megabyte per pack, and leaving
+ * that to the garbage collector would double its CPU time.
  */
 import { MiB } from '../../common/units.ts';
 

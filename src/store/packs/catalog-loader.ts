@@ -1,8 +1,8 @@
 /**
- * Loads the pack catalog, and reconciles it with the pack store (rule P3 in docs/protocol.md). The store can have a pack
- * that the catalog does not list, for two reasons:
+ * Loads the pack catalog, and reconciles it with the pack store (rule P3 in docs/protocol.md). The store can have a
+ * pack that the catalog does not list, for two reasons:
  *
- * - A crash came before the pack replaced its entries. The log store then has all of them, and the pack is garbage.
+ * - The node crashed before the pack replaced its entries. The log store then has all of them, and the pack is garbage.
  * - Corruption destroyed the pack's catalog record. The pack is then the only copy, and is listed again.
  *
  * Only the gaps between listed packs are searched, because listing all keys would read every pack.
@@ -43,7 +43,8 @@ export async function loadCatalog(logStore: KeyValueStore, packStore: PackStore)
     garbage.push(dropped);
     changedRecords.push(dropped);
   };
-  // Ranges overlap only if corruption has resurrected a record. The pack of such a record has been erased.
+  // Ranges overlap only if corruption has resurrected a deleted catalog record. Its pack has been erased, so keep the
+  // record whose pack is still stored.
   const register = async (info: PackInfo): Promise<void> => {
     const overlapping = catalog.list(info.first, info.last);
     if (overlapping.length > 0 && !(await isStored(info, packStore))) return drop(info);

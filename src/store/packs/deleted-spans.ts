@@ -4,7 +4,10 @@ import type { Fingerprint } from '../blocks/fingerprint.ts';
 import type { TombstoneSet } from '../tombstone-set.ts';
 import type { Pack } from './pack.ts';
 
-/** Compares tenants too. Otherwise, another tenant's trace with a deleted ID would prevent direct reads of its pack. */
+/**
+ * Matches on both fingerprint and tenant. Otherwise, deleting a trace would disable direct reads of any pack in which
+ * another tenant uses the same trace ID.
+ */
 export function mayHaveDeletedSpans(pack: Pack, tombstones: TombstoneSet): boolean {
   const { fingerprints } = pack;
   if (!fingerprints.some((fingerprint) => tombstones.hasFingerprint(fingerprint as Fingerprint))) return false;

@@ -26,7 +26,7 @@ export interface BlockMetadata {
   readonly flags: number;
   /** The 16 bytes of the header's time range, or null if it is exactly that of the block's rows. */
   readonly timeRange: Uint8Array | null;
-  /** The number in the pack of each of the block's scopes. */
+  /** Maps the block's scope IDs to the scope numbers of the pack. */
   readonly scopeNumbers: readonly number[];
   readonly summary: { readonly format: SummaryFormat; readonly blockTimeMs: number } | null;
   readonly otherSections: readonly Section[];
@@ -47,7 +47,7 @@ export class EntryTableWriter {
   readonly #boots = new Map<string, { readonly number: number; counter: number }>();
   #previous: Pick<Entry, 'term' | 'timeMs'> | null = null;
 
-  /** `block` and `frameSpanCounts` are given exactly if the entry is a block. */
+  /** `block` and `frameSpanCounts` are given if and only if the entry is a block. */
   add(entry: Entry, block: BlockMetadata | null = null, frameSpanCounts: readonly number[] = []): void {
     const { frames, numbers } = this;
     if (this.#previous === null) this.#writeHex(entry.previousHash);

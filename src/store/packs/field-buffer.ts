@@ -64,14 +64,14 @@ export class FieldBuffer {
     this.length = offset + length;
   }
 
-  /** Leaves room for the length of a message, and returns the offset of its content. */
+  /** Reserves the varint length prefix of a message, and returns the offset of its content. */
   beginMessage(expectedLengthBytes: number): number {
     this.reserve(expectedLengthBytes);
     this.length += expectedLengthBytes;
     return this.length;
   }
 
-  /** Writes the length of the message that began at `start`, moving its content if the length has another size. */
+  /** Writes the length prefix of the message at `start`, moving its content if the reserved size was wrong. */
   endMessage(start: number, expectedLengthBytes: number): void {
     const length = this.length - start;
     const shift = measureVarint(length) - expectedLengthBytes;

@@ -1,7 +1,7 @@
 /**
- * The open packs of a node, managed with the 2Q algorithm (Johnson and Shasha, 1994). A pack is kept for long only if it is
- * needed again after it has left a short queue of new packs. A scan therefore does not evict the packs in frequent use,
- * and its own packs die in the young generation. Otherwise their buffers would cause full garbage collections.
+ * The open packs of a node, managed with the 2Q algorithm (Johnson and Shasha, 1994). A pack enters the main LRU
+ * only if it is requested again after it has left a short probationary queue. A scan therefore does not evict hot
+ * packs, and its own packs are collected in V8's young generation instead of causing full garbage collections.
  */
 import { limits } from '../../common/limits.ts';
 import { KiB } from '../../common/units.ts';
@@ -9,9 +9,9 @@ import { BoundedCache } from '../../platform/bounded-cache.ts';
 import type { EntryRange } from './pack-format.ts';
 import type { Pack } from './pack.ts';
 
-const newPackCount = 4;
-/** About as many packs as the cache holds. */
-const rememberedKeyCount = 24;
+const maxProbationaryPacks = 4;
+/** The size of 2Q's ghost queue: about as many keys as the cache holds packs. */
+const maxRecentKeys = 24;
 /** Bounds the number of cached packs, because each one also has objects that `memoryBytes` does not count. */
 const minPackBytes = 256 * KiB;
 
@@ -19,14 +19,14 @@ const getWeight = ({ memoryBytes }: Pack): number => Math.max(minPackBytes, memo
 
 /** Keys are compared by identity. */
 export class PackCache {
-  readonly #newPacks = new BoundedCache<EntryRange, Pack>(newPackCount);
-  readonly #recentKeys = new BoundedCache<EntryRange, true>(rememberedKeyCount);
+  readonly #probationaryPacks = new BoundedCache<EntryRange, Pack>(maxProbationaryPacks);
+  readonly #recentKeys = new BoundedCache<EntryRange, true>(maxRecentKeys);
   /** Ordered from least to most recently used. */
   readonly #reusedPacks = new Map<EntryRange, Pack>();
 
   get(key: EntryRange): Pack | undefined {
     const pack = this.#reusedPacks.get(key);
-    if (pack === undefined) return this.#newPacks.get(key);
+    if (pack === undefined) return this.#probationaryPacks.get(key);
     this.#reusedPacks.delete(key);
     this.#reusedPacks.set(key, pack);
     return pack;
@@ -35,7 +35,7 @@ export class PackCache {
   add(key: EntryRange, pack: Pack): void {
     if (!this.#recentKeys.has(key)) {
       this.#recentKeys.set(key, true);
-      this.#newPacks.set(key, pack);
+      this.#probationaryPacks.set(key, pack);
       return;
     }
     // Packs grow while they are read, so their sizes are summed again before each insertion.
@@ -50,7 +50,7 @@ export class PackCache {
   }
 
   delete(key: EntryRange): void {
-    this.#newPacks.delete(key);
+    this.#probationaryPacks.delete(key);
     this.#reusedPacks.delete(key);
   }
 }

@@ -28,7 +28,7 @@ import type { EntryRange } from './pack-format.ts';
  */
 const packStates = ['packed', 'skipped', 'dropped'] as const;
 
-/** The fields are serialized keys. */
+/** A catalog record. It is stored as JSON, so the field names are part of the on-disk format. */
 export interface PackInfo extends PackOutline {
   readonly state: (typeof packStates)[number];
   /** The size of the pack, and the size that its entries had in the log. */

@@ -33,7 +33,7 @@ interface StreamParts {
 }
 
 interface Dictionary {
-  /** Per value: three times its length plus its form. */
+  /** Per value: `formCount * length + form`. */
   readonly words: Uint32Array;
   /** Per value: its position in `texts` or `binary`. */
   readonly offsets: Uint32Array;

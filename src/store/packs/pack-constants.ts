@@ -40,8 +40,11 @@ export const uuidForm = 2;
 export const formCount = 3;
 
 // A code selects a value of the column's dictionary.
+/** The first value that no constant or earlier code has used. */
 export const nextNewValueCode = 0;
+/** The value that the previous code selected. */
 export const sameValueCode = 1;
+/** The value after the one that the previous code selected. */
 export const followingValueCode = 2;
 /** Code `firstValueCode + n` selects value n. */
 export const firstValueCode = 3;
@@ -50,18 +53,18 @@ export const maxOneByteValues = 253;
 /** A column with at most this many values has two bytes per code, and any other has three. */
 export const maxTwoByteValues = 65_533;
 
-// The trace of a row.
+// The codes in `rowTraces`, which select the trace of a row.
 export const sameTraceCode = 0;
 export const newTraceCode = 1;
-/** Followed by the zigzag-encoded distance from the last trace that was selected in this way. */
+/** The code is this plus the zigzag-encoded distance from the last trace that was selected by a distance. */
 export const firstTraceDistanceCode = 2;
 
-// The parent of a row.
-/** The parent is not in the pack, and its ID is the next one after the rows' own IDs. */
+// The codes in `rowParents`, which select the parent of a row.
+/** The parent is not in the pack, and its ID is the next unread one of those that follow the rows' IDs in `spanIds`. */
 export const externalParentCode = 0;
 /** The same parent as in the trace's previous row that has one. */
 export const sameParentCode = 1;
-/** Followed by the zigzag-encoded distance to the parent, counted in rows of the same trace. */
+/** The code is this plus the zigzag-encoded distance to the parent, counted in rows of the same trace. */
 export const firstParentDistanceCode = 2;
 
 // The streams that WebAssembly writes. pack-format.ts describes them.

@@ -1,8 +1,9 @@
 /**
- * The pack format. A pack holds consecutive log entries of every kind, with the spans of their blocks stored as columns,
- * and reproduces each entry byte for byte (rule P1 in docs/protocol.md).
+ * The pack format. A pack holds consecutive log entries of every kind, with the spans of their blocks stored as
+ * columns, and reproduces each entry byte for byte (rule P1 in docs/protocol.md).
  *
- *   CRC-32 of the rest | version u8 | first index | entry count | size of the entries | stream count | chunk lists | chunks
+ *   CRC-32 of the rest | version u8 | first index | entry count | size of the entries | stream count |
+ *   chunk lists | chunks
  *
  * Numbers are varints unless a type is given. A stream is cut into chunks that are compressed independently, so a query
  * decompresses only the columns that it needs. A chunk list holds the number of chunks, and the raw and stored size of
@@ -19,14 +20,15 @@
  *
  * - `columns`, per column: descriptor (level, layout << 2, tag << 4, type << 12); number of values, of constant values
  *   and of codes; its sizes in `lengths`, `texts` and `binary`; key length; key
- * - `shapes`: number of shapes; total number of steps; per shape: row count, time units, step count, steps. A column step
- *   is followed by the position of its constant value plus one, or by 0 if it has codes.
+ * - `shapes`: number of shapes; total number of steps; per shape: row count, time units, step count, steps. A column
+ *   step is followed by the position of its constant value plus one, or by 0 if it has codes.
  * - `traceIds`: 16 bytes per trace. `spanIds`: 8 bytes per row, followed by the IDs of parents outside the pack.
  * - `rowShapes`, `rowTraces` and `rowParents`: one number per row, or per row with a parent
  * - `timeSizes` and `timeBits`: the bit length and the remaining bits of each time difference (see wasm/row-encoder.ts)
- * - `lengths`, `texts` and `binary`: the dictionaries. A length is multiplied by three and added to the value's form.
+ * - `lengths`, `texts` and `binary`: the dictionaries. Each length is stored as `3 * length + form`.
  * - `codes`: the codes of each column, as byte planes
- * - `scopes`: the distinct scopes, encoded as in a block. Whatever a block records in its scopes is therefore preserved.
+ * - `scopes`: the distinct scopes, encoded as in a block. Whatever a block records in its scopes is therefore
+ *   preserved.
  * - `frames`, `entries` and `entryBytes`: see entry-table.ts
  */
 import type { Codec } from '../../platform/codec.ts';

@@ -19,7 +19,7 @@ export interface PackShapes {
   /** Shape n has the slots [shapeFirstSlot[n], shapeFirstSlot[n + 1]). */
   readonly shapeFirstSlot: Int32Array;
   readonly steps: Int32Array;
-  /** Per column step: the position of its run in the column's codes, or -1 - n if its only value is number n. */
+  /** Per column step: the position of its run in the column's codes, or `-1 - n` if it is the constant value n. */
   readonly stepValues: Int32Array;
 }
 

@@ -17,7 +17,7 @@ import { Pack } from './pack.ts';
 export const packStoreName = 'log-packs';
 
 export interface OpenPackOptions {
-  /** Limits the disk read. */
+  /** Limits the number of concurrent disk reads. */
   readonly limiter?: Limiter | undefined;
   /** For a reader that needs the pack only once. A pack that is not cached is then decoded into the arena. */
   readonly arena?: Arena | undefined;
@@ -26,7 +26,7 @@ export interface OpenPackOptions {
 export class PackStore {
   readonly #kvStore: KeyValueStore;
   readonly #platform: Pick<Platform, 'codec' | 'executor'>;
-  /** Keyed by the catalog's objects. */
+  /** Keyed by the identity of the catalog's `PackInfo` objects. */
   readonly #cache = new PackCache();
   readonly #pendingReads = new Map<EntryRange, Promise<Pack>>();
   #idleRebuilder: EntryRebuilder | null = null;
@@ -40,11 +40,11 @@ export class PackStore {
 
   /** Returns a pack from the cache, or else reads it. Rejects like `read`. */
   async open(range: EntryRange, { limiter = unlimited, arena }: OpenPackOptions = {}): Promise<Pack> {
-    const load = async (): Promise<Pack> => (arena === undefined ? this.#readOnce(range) : this.read(range, arena));
+    const load = async (): Promise<Pack> => (arena === undefined ? this.#readAndCache(range) : this.read(range, arena));
     return this.#cache.get(range) ?? limiter(async () => this.#cache.get(range) ?? load());
   }
 
-  async #readOnce(range: EntryRange): Promise<Pack> {
+  async #readAndCache(range: EntryRange): Promise<Pack> {
     const pendingRead = this.#pendingReads.get(range);
     if (pendingRead !== undefined) return pendingRead;
     const read = this.read(range);

@@ -1,6 +1,7 @@
 /**
- * Checks that a pack can replace its entries (rule P2 in docs/protocol.md). All nodes run the same writer, so a bug in it
- * would otherwise destroy every copy of the data. Both ways of reading a pack are compared with the original entries:
+ * Checks that a pack can replace its entries (rule P2 in docs/protocol.md). All nodes run the same writer, so a bug in
+ * it would otherwise destroy every copy of the data. Both ways of reading a pack are compared with the original
+ * entries:
  *
  * - Reconstruction: each rebuilt entry must equal the original, apart from differences in compression. The only other
  *   exception is a summary that did not match its spans in the first place.
@@ -37,7 +38,7 @@ import {
 import { Pack } from './pack.ts';
 import { PackedBlock } from './packed-block.ts';
 
-/** Every Nth block also serves a complete lookup, which costs as much as rebuilding a small block. */
+/** A trace lookup is verified only at every Nth entry, because it costs as much as rebuilding a small block. */
 const lookupInterval = 16;
 const checksPerYield = 256;
 
@@ -55,7 +56,8 @@ export function* verifyPack(record: Uint8Array, entries: readonly Entry[], codec
       checkRows(frame);
       contentChecksum = crc32(frame.raw, contentChecksum);
     });
-    // The rebuilder needs this checksum only after zstd has changed, when the original is long gone.
+    // The rebuilder checks this checksum only if the payload hash differs, as after a zstd upgrade. Verify it now,
+    // while the original still exists.
     const tableEntry = (yield* pack.readEntryTable())[position];
     if (tableEntry !== undefined && 'block' in tableEntry && tableEntry.block.contentChecksum !== contentChecksum)
       pack.throwCorrupt(`entry ${original.index} has the wrong content checksum`);

@@ -51,7 +51,7 @@ export class PackWasm {
 
   static readonly #pool: PackWasm[] = [];
 
-  /** Returns an instance without state. An instance that fails or is abandoned does not return to the pool. */
+  /** Returns an instance that has been reset. An instance that fails or is abandoned does not return to the pool. */
   static acquire(): PackWasm {
     const instance = PackWasm.#pool.pop() ?? new PackWasm();
     instance.wasm.reset();

@@ -16,8 +16,9 @@ import { encodePack } from './pack-format.ts';
 import { PackWasm } from './pack-wasm.ts';
 
 /**
- * These streams are cut between columns once a chunk has reached the given size. Larger chunks let similar columns share
- * matches, but a query must then decompress more. Codes gain from an entropy table for each column.
+ * These streams are cut between columns once a chunk has reached the given size. Larger chunks let similar columns
+ * share matches, but a query must then decompress more. Codes use small chunks, because they compress better with an
+ * entropy table for each column.
  */
 const minChunkBytes = new Map([
   [lengthsStream, 8 * KiB],
@@ -92,7 +93,7 @@ class PackWriter {
     this.#table.add(entry, metadata, frameSpanCounts);
   }
 
-  /** Returns the number in the pack of each scope. Equal scopes of one block get different numbers, to keep their IDs. */
+  /** Returns each scope's number in the pack. Duplicates in a block get distinct numbers, to preserve their IDs. */
   #addScopes(scopes: readonly BlockScope[]): number[] {
     const usedNumbers = new Set<number>();
     return scopes.map((scope) => {

@@ -23,7 +23,7 @@ export interface FrameSlices {
   readonly ends: number[];
 }
 
-/** Most spans have between 128 bytes and 16 KiB. */
+/** The expected size of a span's varint length prefix: most spans are between 128 bytes and 16 KiB long. */
 const usualLengthBytes = 2;
 const maxScopeIdBytes = 5;
 

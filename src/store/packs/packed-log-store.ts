@@ -7,8 +7,8 @@
  * - A corrupt pack reads as unreadable entries. The first repair of one of them drops the pack, and the others are then
  *   missing until they are repaired too.
  *
- * Every move between the two stores is one synced batch in the log store, which also updates the catalog. A pack's bytes
- * are written before that batch, and erased after it.
+ * Every move between the two stores is one synced batch in the log store, which also updates the catalog. A pack's
+ * bytes are written before that batch, and erased after it.
  */
 import { limits } from '../../common/limits.ts';
 import { DiskError } from '../../platform/disk-error.ts';
@@ -190,7 +190,7 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
     this.#activeWrites.add(written);
     this.#recordWrite(written);
     try {
-      // A pack is listed before its batch is durable, so this also queues behind such a batch.
+      // `#commit` adds a pack to the catalog before its batch is durable, so an overlapping write waits for that batch.
       if (written.first > this.catalog.last) await this.unpackedStore.batch(operations, options);
       else await this.#withCatalogLock(() => this.#writeOverPacks(operations, written));
     } finally {
@@ -206,7 +206,7 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
       const remainingIndexes = listIndexes(info).filter((index) => !indexes.has(index));
       unpacking.push(await this.#prepareSalvage(info, remainingIndexes));
     }
-    // A truncation also ends the skipped ranges that it reaches.
+    // A truncation also drops the skipped ranges that it overlaps.
     const isTruncation = operations.some(({ type, key }) => type === 'del' && parseEntryKey(key) === written.last);
     const skipped = this.catalog.list(written.first, written.last).filter(({ state }) => state === 'skipped');
     await this.#drop([...packs, ...(isTruncation ? skipped : [])], [...unpacking.flat(), ...operations]);
@@ -255,8 +255,8 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
   }
 
   /**
-   * After a failed write, the pack store cannot free space or erase deleted traces until it is reopened, so the node stops
-   * (rule A5). Corruption is only reported, because it would stop the node again after every restart.
+   * After a failed write, the pack store cannot free space or erase deleted traces until it is reopened, so the node
+   * stops (rule A5). Corruption is only reported, because it would stop the node again after every restart.
    */
   readonly #rejectPackWrite = (error: unknown): never => {
     throw isCorruption(error) ? error : this.onLogWriteFailure(error);
@@ -274,6 +274,7 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
     this.#recordWrite({ first: asIndex(0), last: index });
     return this.#withCatalogLock(async () => {
       const ranges = this.catalog.list(0, index).filter(({ state, last }) => state === 'packed' || last <= index);
+      // Take fully expired ranges until their total size reaches `trimStepBytes`.
       let bytes = 0;
       const expired = ranges.filter(
         (info) => info.last <= index && (bytes += info.bytes) - info.bytes < limits.trimStepBytes,
@@ -311,7 +312,8 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
   async #eraseGarbage(): Promise<void> {
     const garbage = this.#garbage.toSorted((a, b) => a.first - b.first);
     if (garbage.length === 0) return;
-    // A record that corruption has resurrected can hide an unlisted pack from `loadCatalog`.
+    // Also erase unlisted packs in these ranges: a catalog record that corruption has resurrected can hide them from
+    // `loadCatalog`.
     const stored: EntryRange[] = [];
     for (const { first, last } of mergeAdjacent(garbage))
       stored.push(...(await this.packStore.list(first, last).catch(ignoreCorruption([]))));
@@ -342,7 +344,7 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
    */
   install(candidates: readonly PackCandidate[]): Promise<PackInfo[]> {
     return this.#withPackStoreLock(async () => {
-      // A dropped pack can have the key of a new one.
+      // Erase garbage first, because a new pack can have the same key as a dropped one.
       await this.#eraseGarbage();
       const current = candidates.filter((candidate) => !this.#isStale(candidate));
       const installed: PackInfo[] = [];
@@ -358,7 +360,8 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
         this.#watch = null;
         const abandoned = current.filter(({ info, record }) => record !== null && !installed.includes(info));
         const dropped = abandoned.map(({ info }): PackInfo => ({ ...info, state: 'dropped' }));
-        // Record them first: a commit that failed may still be on disk, and its pack is then the only copy.
+        // Persist the drop before the packs can be erased: a failed commit may still have reached the disk, and its
+        // pack is then the only copy.
         if (dropped.length > 0) await this.#writeLog(dropped.map(createCatalogPut));
         this.#garbage.push(...dropped);
       }
@@ -396,7 +399,7 @@ const ignoreUnreadable = (error: unknown): null => (error instanceof DiskError ?
 const listIndexes = ({ first, last }: EntryRange): LogIndex[] =>
   Array.from({ length: last - first + 1 }, (_, offset) => asIndex(first + offset));
 
-/** Returns the smallest range that includes all entries that the operations write or delete, or null if there are none. */
+/** Returns the smallest range that covers the written or deleted entries, or null if there are none. */
 function findEntryRange(operations: readonly KeyValueOperation[]): EntryRange | null {
   let [first, last] = [Infinity, -1];
   for (const { key } of operations) {

@@ -78,7 +78,7 @@ export class SpanAssembler {
     return this.#fields.view.getUint32(this.#fieldRanges[range] as number, true);
   }
 
-  /** Returns the position in `#fieldRanges` of the value of a column step, in the shape's row number `rank`. */
+  /** Returns the position in `#fieldRanges` of a column step's value. `rank` is the row's position in its shape. */
   #locateField(step: number, rank: number): number {
     const column = (this.#shapes.steps[step] as number) - firstColumnStep;
     const value = this.#shapes.stepValues[step] as number;

@@ -1,6 +1,6 @@
 /**
- * Groups the spans of a pack into classes that have equal values in some columns. A query then evaluates each class once,
- * on a partial span that has only those values, instead of evaluating every span.
+ * Groups the spans of a pack into classes that have equal values in some columns. A query then evaluates each class
+ * once, on a partial span that has only those values, instead of evaluating every span.
  */
 import { KiB } from '../../common/units.ts';
 import { attributesTag, eventAttributesTag, linksTag } from '../../otlp/span-fields.ts';
@@ -44,7 +44,7 @@ export class SpanClasses {
   /** The class of each slot. */
   readonly slotClasses: Int32Array;
   readonly #pack: Pack;
-  /** Class 0 has no values. Class n + 1 is pair n: another class, followed by one more value. */
+  /** Class 0 has no values. Class n + 1 is pair n: (parent class, one more value). The classes form a trie. */
   readonly #pairs = new PairTable();
   /** Per pair: the column of its value. */
   readonly #pairColumns: PackColumn[] = [];
@@ -96,7 +96,7 @@ export class SpanClasses {
 
   #extendSlots(classes: Int32Array, column: PackColumn, firstValue: number, stepValue: number): void {
     const numbers = stepValue < 0 ? null : column.numbers;
-    // Neighbors are usually equal.
+    // Adjacent slots usually have the same class and value, so reuse the previous result.
     for (let rank = 0, lastClass = -1, lastNumber = -1, extended = 0; rank < classes.length; rank += 1) {
       const number = numbers === null ? -1 - stepValue : (numbers[stepValue + rank] as number);
       if (number !== lastNumber || classes[rank] !== lastClass) {

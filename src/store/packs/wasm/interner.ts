@@ -1,6 +1,6 @@
 /**
- * Assigns dense IDs to distinct byte strings, by open addressing with linear probing. The bytes are not copied. Equal
- * bytes with different owners are distinct.
+ * Assigns dense IDs to distinct byte strings, by open addressing with linear probing. The bytes are not copied. The
+ * `owner` is a namespace: equal bytes with different owners get different IDs.
  */
 import { hashBytes, isEqual } from '../../blocks/wasm/bytes';
 import { allocateZeroed, getU32, setU32, Vector } from './vector';

@@ -1,6 +1,6 @@
 /**
- * Decodes the shapes and rows of a pack into arrays. `PackRows` in pack-rows.ts documents them. The arrays are adjacent,
- * so the host copies them at once.
+ * Decodes the shapes and rows of a pack into arrays. `PackRows` in pack-rows.ts documents them. The arrays are
+ * adjacent, so the host copies them at once.
  */
 import { cursor, readVarint } from '../../blocks/wasm/bytes';
 import {
