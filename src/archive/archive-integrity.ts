@@ -106,8 +106,7 @@ export class ArchiveIntegrity {
       if (cursor !== null && hash <= cursor) continue;
       for (const file of filesByHash.get(hash) ?? []) {
         const faults = await reader.verify(file);
-        // Refresh the list, because a file that has since expired or been rewritten is expected to be missing.
-        if (faults.length > 0) await this.#options.archive.loadFiles();
+        if (faults.length > 0) await this.#refreshFiles();
         page.faults.push(...faults.filter(({ name }) => this.#filesByKey.has(name)));
         page.files += 1;
         page.bytes += file.bytes + file.filterBytes;
@@ -187,8 +186,24 @@ export class ArchiveIntegrity {
     const backoff = new Backoff(minRecheckDelayMs, maxRecheckDelayMs);
     const recheckAtMs = platform.clock.monotonicMs() + backoff.nextDelayMs();
     this.#faults.set(name, { file, fault, backoff, recheckAtMs });
-    logger.error({ file: name, problem: fault.problem, reason: fault.reason }, 'archive file failed verification');
+    void this.#logFault(name, fault);
     if (this.#cancelRecheck === null) this.#scheduleRecheck();
+  }
+
+  async #logFault(name: string, { problem, reason }: FileFault): Promise<void> {
+    if (problem === 'missing') await this.#refreshFiles().catch(() => undefined);
+    if (this.#isClosed || !this.#filesByKey.has(name)) return;
+    this.#node.context.logger.error({ file: name, problem, reason }, 'archive file failed verification');
+  }
+
+  /**
+   * Catches up with the leader, which removes a file as soon as its expiry or rewrite is committed. To a node that lags
+   * behind, that file appears to be missing. Without a leader, this node's own list is used.
+   */
+  async #refreshFiles(): Promise<void> {
+    const { replica } = this.#node.requireGroup();
+    await replica.linearize().catch(() => undefined);
+    await this.#options.archive.loadFiles();
   }
 
   #scheduleRecheck(): void {

@@ -1,4 +1,5 @@
 /** Tests how a node tracks faulty archive files and paginates a verification. */
+import { setImmediate } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import type { ArchiveListener, FileFault } from '../../src/common/archive-faults.ts';
 import { ArchiveIntegrity } from '../../src/archive/archive-integrity.ts';
@@ -15,7 +16,11 @@ function setUp(names: readonly string[], verify: (file: ArchivedFile) => readonl
   const clock = new ManualClock();
   const logged: object[] = [];
   const log = (fields: object): void => void logged.push(fields);
-  const node = { context: { platform: { clock }, logger: { ...silentLogger, warn: log, error: log } } };
+  const replica = { linearize: async (): Promise<void> => undefined };
+  const node = {
+    context: { platform: { clock }, logger: { ...silentLogger, warn: log, error: log } },
+    requireGroup: () => ({ replica }),
+  };
   const archive = { files: names.map(createFile), loadFiles: async () => archive.files };
   const listeners: ArchiveListener[] = [];
   const integrity = new ArchiveIntegrity(node as unknown as RaftNode, {
@@ -24,18 +29,39 @@ function setUp(names: readonly string[], verify: (file: ArchivedFile) => readonl
     worker: { watch: (listener) => void listeners.push(listener) },
   });
   const report: ArchiveListener = (event) => listeners[0]?.(event);
-  return { archive, clock, integrity, logged, report };
+  return { archive, clock, integrity, logged, replica, report };
 }
 
-test('logs a fault once, and reports it until its file leaves the archive', () => {
+test('logs a fault once, and reports it until its file leaves the archive', async () => {
   const heldCopyName = `keep=hold/x-${'a'.repeat(32)}`;
   const { archive, integrity, logged, report } = setUp([heldCopyName]);
   for (const name of [heldCopyName, heldCopyName, 'expired'])
     report({ kind: 'checked', name: toParquetKey(name), fault: createFault(name) });
+  await setImmediate();
   expect(logged).toMatchObject([{ file: toParquetKey(heldCopyName) }]);
   expect(integrity.status).toMatchObject({ faultyFiles: 1, faults: [{ name: 'spans/keep=hold/x-*.parquet' }] });
   archive.files = [];
   expect(integrity.status.faultyFiles).toBe(0);
+});
+
+test.each([
+  ['the leader has removed it', 0],
+  ['the leader still lists it', 1],
+  ['there is no leader', 1],
+] as const)('on a lagging node, if a file is missing and %s, there are %i faults', async (situation, count) => {
+  const createLaggingNode = (): ReturnType<typeof setUp> => {
+    const setup = setUp(['a'], ({ name }) => [createFault(name)]);
+    setup.replica.linearize = async () => {
+      if (situation === 'there is no leader') throw new Error('no leader');
+      if (situation === 'the leader has removed it') setup.archive.files = [];
+    };
+    return setup;
+  };
+  const { integrity, logged, report } = createLaggingNode();
+  report({ kind: 'checked', name: toParquetKey('a'), fault: createFault('a') });
+  await setImmediate();
+  expect([logged.length, integrity.status.faultyFiles]).toEqual([count, count]);
+  expect((await createLaggingNode().integrity.verify(null)).faults).toHaveLength(count);
 });
 
 test('logs once that expiry cannot delete old versions, and reports it until a removal succeeds', () => {
