@@ -4,7 +4,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { getCACertificates } from 'node:tls';
-import { formatTenantHeader, tenantHeader } from '../../common/tenants.ts';
+import { formatTenantHeader, strictTenantsHeader, tenantHeader } from '../../common/tenants.ts';
 import { readCommandSettings, tenantSettings } from '../../config/command-flags.ts';
 import { type NodeCredentials, readNodeCredentials } from '../../config/node-credentials.ts';
 import { decodeTextFile } from '../../platform/text-file.ts';
@@ -14,6 +14,7 @@ import { findSession } from './sessions.ts';
 let readCredentials = (): NodeCredentials => ({ token: null, ca: null, certificate: null });
 let readTenants = (): readonly string[] | null => null;
 let cachedCredentials: Promise<NodeCredentials> | null = null;
+let strictHeaders: Readonly<Record<string, string>> = {};
 /** The URL of the first request, which is the one that the user specified. */
 let initialUrl: string | null = null;
 const sessionWithheldUrls = new Set<string>();
@@ -37,11 +38,16 @@ export async function getAuthHeaders(url: string): Promise<Readonly<Record<strin
   initialUrl ??= url;
   const { token } = await (cachedCredentials ??= configureTls(readCredentials()));
   const tenants = getSelectedTenants();
-  const selection = tenants === null ? {} : { [tenantHeader]: formatTenantHeader(tenants) };
+  const selection = tenants === null ? {} : { [tenantHeader]: formatTenantHeader(tenants), ...strictHeaders };
   const bearerToken = token ?? (findSession(url) ?? (isSecureTransport(url) ? findSession(initialUrl) : null))?.session;
   if (bearerToken !== undefined) return { ...selection, authorization: `Bearer ${bearerToken}` };
   if (findSession(initialUrl) !== null) sessionWithheldUrls.add(url);
   return selection;
+}
+
+/** Makes the server reject all later requests if it would ignore `--tenant`. */
+export function enableStrictTenants(): void {
+  strictHeaders = { [strictTenantsHeader]: '1' };
 }
 
 /** Whether the user is signed in, but the session was not sent to `url`. */

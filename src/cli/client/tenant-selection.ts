@@ -1,18 +1,19 @@
 /** Reports when `--tenant` would have no effect, in commands where that could go unnoticed and do harm. */
 import { defaultTenant, formatTenantHeader, type TenantList } from '../../common/tenants.ts';
 import { CommandError } from '../command.ts';
-import { getSelectedTenants } from './credentials.ts';
+import { enableStrictTenants, getSelectedTenants } from './credentials.ts';
 import { ApiRequestError, fetchJson } from './fetch-json.ts';
 
 /**
- * Throws CommandError if the server ignores `--tenant`, because the command would then change the default tenant. The
- * check is skipped if the client lacks the `read` role.
+ * Throws CommandError if the server ignores `--tenant`, because the command would then change the default tenant. A
+ * client without the `read` role cannot find that out in advance, so the server is told to reject its requests instead.
  */
 export async function assertTenantIsSelected(url: string): Promise<void> {
   const tenants = getSelectedTenants();
   if (tenants === null || tenants.every((tenant) => tenant === defaultTenant)) return;
-  const selected = (await fetchSelectedTenants(url)) ?? tenants;
-  if (selected.some((tenant) => !tenants.includes(tenant)))
+  const selected = await fetchSelectedTenants(url);
+  if (selected === null) enableStrictTenants();
+  else if (selected.some((tenant) => !tenants.includes(tenant)))
     throw new CommandError(
       `the server at ${url} ignores --tenant ${formatTenantHeader(tenants)} for this client, and would use the tenant "${defaultTenant}": add "tenants" to the client's entry in the --auth file, or omit --tenant`,
     );

@@ -21,10 +21,12 @@ const runAs = (client: string, args: readonly string[], environment: Record<stri
 beforeAll(async () => {
   const tokens = [
     createTokenEntry('legacy', roles),
+    createTokenEntry('admin-only', ['admin']),
     createTokenEntry('team', roles, { tenants: ['prod', 'staging'] }),
     createTokenEntry('ops', roles, { tenants: ['*'] }),
   ];
-  for (const name of ['legacy', 'team', 'ops']) writeFileSync(join(directory, name), deriveTestToken(name));
+  for (const name of ['legacy', 'admin-only', 'team', 'ops'])
+    writeFileSync(join(directory, name), deriveTestToken(name));
   node = await TestNode.start({ auth: writeAuthFile(join(directory, 'auth.json'), { tokens }) });
   const startNs = toNs(Date.now());
   for (const [client, tenant] of [
@@ -99,6 +101,18 @@ deepTest('commands that change data fail if the server would ignore --tenant', a
   ]) {
     const { code, stderr } = await runAs('legacy', [...args, '--tenant', 'prod']);
     expect([code, stderr], args.join(' ')).toEqual([1, expect.stringContaining('ignores --tenant prod')]);
+  }
+  expect((await runAs('legacy', ['trace', 'get', traceId])).stdout).toContain('in-default');
+});
+
+deepTest('a client without the read role cannot change the default tenant by selecting another', async () => {
+  for (const args of [
+    ['trace', 'delete', traceId],
+    ['trace', 'hold', traceId, '--ticket', 'case 12'],
+    ['trace', 'release', traceId],
+  ]) {
+    const { code, stderr } = await runAs('admin-only', [...args, '--tenant', 'prod']);
+    expect([code, stderr], args.join(' ')).toEqual([1, expect.stringContaining('access to tenant "prod"')]);
   }
   expect((await runAs('legacy', ['trace', 'get', traceId])).stdout).toContain('in-default');
 });
