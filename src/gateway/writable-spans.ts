@@ -34,8 +34,12 @@ export function withWritableSpans(write: WriteSpans, { executor, metrics, limits
     const rows = Array.from({ length: walked.spanCount }, (_, row) => row);
     // An empty export is sent too, because only a node can report the durability mode.
     const part = await runExportJob(executor, request, extractSpans(request, walked, rows));
-    const { mode, rejectedSpans } = await write(part, client);
+    const { mode, rejectedSpans, message } = await write(part, client);
     metrics.countSpans(0, countsByReason);
-    return { mode, rejectedSpans: rejectedSpans + count, message: firstMessage };
+    return {
+      mode,
+      rejectedSpans: rejectedSpans + count,
+      message: message === '' ? firstMessage : `${firstMessage}; ${message}`,
+    };
   };
 }
