@@ -21,7 +21,12 @@ export class FollowerLagTracker {
 
   tick(): void {
     const { commit, progress } = this.#core;
-    if (progress === null) return;
+    if (progress === null) {
+      // The followers move on under another leader.
+      this.#checkpoints.clear();
+      this.#upToDateAsOfMs.clear();
+      return;
+    }
     const current = { commit, atMs: this.#clock.monotonicMs() };
     for (const [peer, { match }] of progress) {
       const checkpoint = match >= commit ? current : (this.#checkpoints.get(peer) ?? current);
