@@ -696,7 +696,7 @@ describe('a usage error prints one message and exits with 1, or with 78 if a nod
       [['cluster', 'transfer', '--to', 'n 2'], /^--to: "n 2" is not a valid node ID\. [^\n]*\n$/],
       [
         ['cluster', 'status', '--format', 'json'],
-        /^--format is not a valid setting for this command\. Valid settings are --url, --token-file, --ca-file, --certificate\.\n$/,
+        /^--format is not a valid setting for this command\. Valid settings are --url, --token-file, --ca-file, --certificate, --tenant\.\n$/,
       ],
     ]),
   )('rejects %j', async (args, message) => {
