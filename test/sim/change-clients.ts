@@ -7,6 +7,7 @@ import { retainedMinutes } from '../../src/service/changes/call-table.ts';
 import { QuorateError } from '../../src/common/errors.ts';
 import type { DetectedChange } from '../../src/common/api-types.ts';
 import { asIndex, type Entry } from '../../src/raft/types.ts';
+import { defaultTenant } from '../../src/common/tenants.ts';
 import { minuteMs } from '../../src/common/units.ts';
 import { NotInLogError } from '../../src/store/log/block-log.ts';
 import { decodeTombstoneRecord } from '../../src/store/log/tombstone-record.ts';
@@ -37,7 +38,7 @@ export class ChangeClients {
   readonly #published = new Set<number>();
   /** Stores with a poll in progress. Each runs only one at a time. */
   readonly #polling = new WeakSet<TraceStore>();
-  /** Indexes of the entries that completed a deletion, ascending. */
+  /** Indexes of the entries that completed a deletion in the default tenant, which has all changes. Ascending. */
   readonly #deletions: number[] = [];
   #base = 0;
   readonly counts = { published: 0 };
@@ -55,7 +56,10 @@ export class ChangeClients {
   /** Called when an entry is applied for the first time on any node. */
   onCommitted({ index, kind, payload, timeMs }: Entry): void {
     if (kind === 'trim') this.#base = decodeTrim(payload).position.index;
-    if (kind === 'erase' && decodeTombstoneRecord(payload).isLast) this.#deletions.push(index);
+    if (kind === 'erase') {
+      const { isLast, tenant = defaultTenant } = decodeTombstoneRecord(payload);
+      if (isLast && tenant === defaultTenant) this.#deletions.push(index);
+    }
     if (kind !== 'notice') return;
     const { service } = JSON.parse(Buffer.from(payload).toString()) as DetectedChange;
     // A change older than the retained period may be published again. That can happen here, because clocks jump by
@@ -63,7 +67,7 @@ export class ChangeClients {
     const sinceMs = timeMs - retainedMinutes * minuteMs;
     for (const [earlierIndex, earlier] of this.#changes)
       if (earlier.service === service && earlierIndex > this.#base && earlier.timeMs > sinceMs)
-        this.#options.reportViolation(`Q7: entries ${earlierIndex} and ${index} both tell ${service}`);
+        this.#options.reportViolation(`Q7: entries ${earlierIndex} and ${index} both publish ${service}`);
     this.#changes.set(index, { service, timeMs });
   }
 
@@ -95,7 +99,7 @@ export class ChangeClients {
     const index = parseEntryIndex(eventId);
     if (!this.#changes.has(index) || this.#published.has(index))
       this.#options.reportViolation(
-        `Q7: ${node} tells ${eventId}, which is ${this.#published.has(index) ? 'told' : 'not committed'}`,
+        `Q7: ${node} published ${eventId}, which is ${this.#published.has(index) ? 'a duplicate' : 'not committed'}`,
       );
     this.#published.add(index);
     this.counts.published += 1;

@@ -88,7 +88,7 @@ export const invariants = {
   Q6: 'On every node, the count for each minute and service includes all spans that were acknowledged and have not expired. Exports without a response may be counted too, and resent ones twice.',
 
   // Change events
-  Q7: 'Each change is published once: while its `notice` entry is in the log and less than three hours old, no other entry reports it. Every node has one event, in log order, for each remaining `notice` entry that is newer than the last deletion.',
+  Q7: 'Each change is published once: while its `notice` entry is in the log and less than three hours old, no other entry reports it. Every node has one event, in log order, for each remaining `notice` entry that is newer than the last deletion in its tenant.',
 
   // AP mode
   N1: 'A node acknowledges locally only while its applied mode is AP, and its hard state records the same epoch.',
