@@ -107,11 +107,12 @@ test('counts calls without a server span by their address, like the service map'
       .filter((line) => /^traces_service_graph_request_(failed_)?total.* [1-9]/.test(line))
       .map((line) => line.replace(/^traces_service_graph_request_/, '').replaceAll('"', "'"));
 
-  storeClientSpan('gate', 1, 'shop.svc');
-  storeServerSpan(1);
   // The server span of this call is in another cell. The server of the next call is not instrumented.
   storeClientSpan('gate', 2, 'shop.svc');
   storeClientSpan('shop', 3, 'push.example', { code: 2 });
+  // Blocks are counted in order, so once this call is counted, the clock can advance.
+  storeClientSpan('gate', 1, 'shop.svc');
+  storeServerSpan(1);
   const internalEdge = "{client='gate',server='shop',connection_type=''}";
   await eventually('the call with a server span', async () => (await readCounts()).includes(`total${internalEdge} 1`));
   nowMs += 60_000;
