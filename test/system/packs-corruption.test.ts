@@ -24,10 +24,10 @@ async function prepareCluster() {
       outcome: 'ok',
     });
   const node = cluster.node('n3');
-  const { packCount } = await packLog(node);
+  const { packCount, entryBytes } = await packLog(node);
   expect(packCount).toBeGreaterThan(1);
   expect(await node.stop()).toBe('exit code 0');
-  return { node, client: cluster.client('n3'), traces };
+  return { node, client: cluster.client('n3'), traces, packedEntryBytes: entryBytes };
 }
 
 test.each([
@@ -38,7 +38,7 @@ test.each([
   },
   { damage: 'all packs lost', inflict: (data: string) => rmSync(join(data, packStoreName), { recursive: true }) },
 ])('$damage: the node repairs its entries and packs them again', async ({ inflict }) => {
-  const { node, client, traces } = await prepareCluster();
+  const { node, client, traces, packedEntryBytes } = await prepareCluster();
   inflict(node.data);
   expect(await runCli(['verify', '--data', node.data])).toMatchObject({ code: 1 });
   await node.start();
@@ -47,9 +47,10 @@ test.each([
     expect(new Set(found)).toEqual(new Set(spanIds));
   }
   await eventually('the repaired entries to be packed', async () => {
-    const { packCount, pendingBytes, error } = await fetchPackingStatus(node);
+    const { entryBytes, pendingBytes, error } = await fetchPackingStatus(node);
     expect(error).toBeNull();
-    return packCount > 0 && pendingBytes === 0;
+    // `pendingBytes` alone is not enough: it stays 0 until the packer's next poll.
+    return entryBytes >= packedEntryBytes && pendingBytes === 0;
   });
   expect(await node.stop()).toBe('exit code 0');
   expect(await runCli(['verify', '--data', node.data])).toMatchObject({ code: 0 });
