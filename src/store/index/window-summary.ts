@@ -26,7 +26,7 @@ import { filterShardCount } from '../blocks/value-filter.ts';
 import { CorruptionError, UnsupportedFormatError } from '../storage-errors.ts';
 import { setUint64, toDataView } from '../record.ts';
 import { ByteWriter, type StringColumn, VarintReader } from '../varint.ts';
-import { parseStoredService, toStoredService } from '../blocks/series-labels.ts';
+import { labelBits, parseStoredService, toStoredService } from '../blocks/series-labels.ts';
 
 /**
  * Maximum numbers of series and attribute names in a window. A block that exceeds them is treated as possibly
@@ -34,6 +34,11 @@ import { parseStoredService, toStoredService } from '../blocks/series-labels.ts'
  */
 const maxSeries = 8_192;
 const maxNames = 8_192;
+/**
+ * Tenants multiply the number of series, and the catch-all series cannot be pruned by tenant. A full window with tenants
+ * therefore merges further series into this many overflow series, which keep every label except the operation.
+ */
+const maxOverflowSeries = 24_576;
 /** Series 0 of every window, whose spans may have any labels. */
 const catchAllSeries = 0;
 const formatVersion = 1;
@@ -66,6 +71,8 @@ export class WindowSummary {
   far = emptyTimeRange;
   records = emptyTimeRange;
   #isComplete = true;
+  /** Whether an added block had a tenant other than the default. */
+  #hasTenants = false;
   /** Created when the first block is added, because a summary read from disk does not need the tables. */
   #tables: InternTables | null = null;
   /** The blocks' Bloom filters. Empty if the summary was read from disk. */
@@ -87,7 +94,7 @@ export class WindowSummary {
     return blockBytes + 200 * this.labels.length + 100 * this.names.length;
   }
 
-  /** Whether `labels` has reached its limit, so that the catch-all series may have spans of any service. */
+  /** Whether `labels` may omit operations, and the catch-all series may have spans of any service. */
   get isFull(): boolean {
     return this.labels.length >= maxSeries;
   }
@@ -145,15 +152,29 @@ export class WindowSummary {
   #mapSeries(columns: SummaryColumns, blockSeries: number, serviceIds: number[], tables: InternTables): number {
     if (blockSeries === 0) return catchAllSeries;
     const { strings, service, operation, bits } = columns;
-    const serviceId = (serviceIds[service[blockSeries] as number] ??= internString(
-      tables.services,
-      strings,
-      service[blockSeries] as number,
-    ));
+    const serviceString = service[blockSeries] as number;
+    const serviceId = (serviceIds[serviceString] ??= this.#mapService(strings, serviceString, tables));
     if (serviceId === noId) return catchAllSeries;
     const label = (serviceId << 8) | (bits[blockSeries] as number);
     const id = internString(tables.series, strings, operation[blockSeries] as number, label) + 1;
     if (id === this.labels.length) this.labels.push(getSeriesLabels(columns, blockSeries));
+    // Without tenants, the summary must equal the one that earlier releases stored, because `verify` rebuilds it.
+    if (id !== catchAllSeries || !this.#hasTenants) return id;
+    const overflowId = tables.overflowSeries.add(strings.view, 0, 0, label | (1 << labelBits.truncated));
+    if (overflowId === noId) return catchAllSeries;
+    if (maxSeries + overflowId === this.labels.length)
+      this.labels.push({
+        ...(getSeriesLabels(columns, blockSeries) as SeriesLabels),
+        operation: '',
+        isTruncated: true,
+      });
+    return maxSeries + overflowId;
+  }
+
+  #mapService(strings: StringColumn, stringId: number, { services }: InternTables): number {
+    const nextId = services.size;
+    const id = internString(services, strings, stringId);
+    if (id === nextId) this.#hasTenants ||= parseStoredService(strings.stringAt(stringId)).tenant !== undefined;
     return id;
   }
 
@@ -307,12 +328,15 @@ interface InternTables {
   readonly services: NameTable;
   /** All series except the catch-all, keyed by operation. The label packs the service ID and the label bits. */
   readonly series: NameTable;
+  /** Keyed by their label alone. Their IDs in the window start at `maxSeries`. */
+  readonly overflowSeries: NameTable;
   /** Attribute names. */
   readonly names: NameTable;
 }
 const createTables = (): InternTables => ({
-  services: new NameTable(maxSeries),
+  services: new NameTable(maxSeries + maxOverflowSeries),
   series: new NameTable(maxSeries - 1),
+  overflowSeries: new NameTable(maxOverflowSeries),
   names: new NameTable(maxNames),
 });
 

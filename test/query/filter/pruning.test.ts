@@ -2,8 +2,10 @@
 import { expect, test } from 'vitest';
 import { asIndex } from '../../../src/raft/types.ts';
 import { compilePruner } from '../../../src/query/filter/pruning.ts';
+import type { SpanCondition } from '../../../src/query/language/query.ts';
 import { runSync } from '../../../src/platform/executor.ts';
 import { limits } from '../../../src/common/limits.ts';
+import { withProvenance } from '../../../src/otlp/provenance.ts';
 import { walkExportSync } from '../../../src/otlp/walk.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
@@ -60,4 +62,37 @@ test("keeps a service's overflow series as a candidate for any operation, but no
   expect(evaluate('operation', 'none has it')).toEqual([null, 1]);
   expect(evaluate('service', 'cart')).toEqual([true, 1]);
   expect(evaluate('service', 'shop')).toEqual([false, 0]);
+});
+
+/** Returns a stored window in which block n belongs to `tenants[n - 1]`, and has 1,000 operations of its own. */
+function buildCrowdedWindow(tenants: readonly string[]): WindowSummary {
+  const window = new WindowSummary();
+  for (const [position, tenant] of tenants.entries()) {
+    const names = Array.from({ length: 1_000 }, (_, number) => `operation ${position + 1}.${number}`);
+    const spans = names.map((name) => bytesField(2, encodeSpanFields(bytesField(5, name))));
+    const resource = messageField(1, [encodeAttribute(1, 'service.name', 'cart')]);
+    const request = messageField(1, [resource, messageField(2, spans)]);
+    const walked = walkExportSync(request, limits);
+    const builder = new BlockBuilder({ codec: realCodec, bootId: 'ab'.repeat(16) });
+    builder.add(request, { ...walked, scopes: withProvenance(walked.scopes, { tenant, writer: null }) });
+    const block = new BlockReader(builder.seal(1, 0, 2).payload, realCodec);
+    window.add(asIndex(position + 1), block.getSummary(new Summarizer(), 0));
+  }
+  return WindowSummary.decode(window.encode(realCodec), realCodec);
+}
+
+test('prunes a full window by tenant and service, and keeps every operation', () => {
+  const window = buildCrowdedWindow([...'abcdefghijk', 'default']);
+  const findBlocks = (condition: SpanCondition): number[] =>
+    runSync(compilePruner(condition).findCandidates(window, null)).map(({ block }) => block.index);
+  const findTenant = (tenant: string): number[] => findBlocks({ kind: 'tenant-set', tenants: new Set([tenant]) });
+  expect(window.isFull).toBe(true);
+  expect(['a', 'i', 'k', 'default', 'z'].map(findTenant)).toEqual([[1], [9], [11], [12], []]);
+  expect(findBlocks({ kind: 'service', test: { kind: 'equals', text: 'shop' } })).toEqual([]);
+  expect(findBlocks({ kind: 'operation', test: { kind: 'equals', text: 'operation 11.999' } })).toContain(11);
+});
+
+test('a full window without tenants has no overflow series, as in earlier releases', () => {
+  const { labels, blocks } = buildCrowdedWindow(Array.from({ length: 10 }, () => 'default'));
+  expect([labels.length, new Set(blocks.at(-1)?.series)]).toEqual([8_192, new Set([0])]);
 });
