@@ -1,5 +1,5 @@
 /** Tests the real platform, using a temporary directory and the loopback interface. */
-import { mkdtemp, readdir, readFile, rm, stat, truncate, writeFile } from 'node:fs/promises';
+import { appendFile, mkdtemp, readdir, readFile, rm, stat, truncate, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { constants, deflateSync, zstdCompressSync } from 'node:zlib';
@@ -7,6 +7,7 @@ import { Level } from 'level';
 import { once } from 'node:events';
 import { createServer, type AddressInfo, type Socket } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { MiB } from '../../src/common/units.ts';
 import { allInterfaces } from '../../src/platform/hosts.ts';
 import { realClock } from '../../src/platform/real/clock.ts';
 import { realCodec } from '../../src/platform/real/codec.ts';
@@ -257,4 +258,17 @@ describe('a LevelDB store without a valid CURRENT file', () => {
     expect(await repaired.get(Uint8Array.of(0))).toEqual(value);
     await repaired.close();
   });
+});
+
+it("frees the disk space of LevelDB's info log while the store stays open", async () => {
+  const path = join(dataDir, 'long-running');
+  const store = await openLevel(path, { compression: false, writeBufferBytes: MiB, dataDir });
+  await appendFile(join(path, 'LOG'), 'Compacting 1@0 + 1@1 files\n'.repeat(100_000));
+  const value = Uint8Array.of(1);
+  for (let batch = 0; batch < 300; batch += 1) await store.batch([{ type: 'put', key: value, value }], { sync: false });
+  await store.compact({ gte: Uint8Array.of(1), lt: Uint8Array.of(2) });
+  const readAllocatedBytes = async (): Promise<number> => (await stat(join(path, 'LOG'))).blocks * 512;
+  await expect.poll(readAllocatedBytes, { timeout: hangTimeoutMs }).toBeLessThan(MiB);
+  expect(await store.get(value)).toEqual(value);
+  await store.close();
 });

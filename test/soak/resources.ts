@@ -29,7 +29,11 @@ function measureDirectoryBytes(directory: string): number {
   for (const entry of readUnlessGone(() => readdirSync(directory, { withFileTypes: true })) ?? []) {
     const path = join(directory, entry.name);
     if (entry.isDirectory()) bytes += measureDirectoryBytes(path);
-    else if (entry.name !== ballastName) bytes += statSync(path, { throwIfNoEntry: false })?.size ?? 0;
+    else if (entry.name !== ballastName) {
+      const { size, blocks } = statSync(path, { throwIfNoEntry: false }) ?? { size: 0, blocks: 0 };
+      // The holes of a sparse file take no space.
+      bytes += Math.min(size, blocks * 512);
+    }
   }
   return bytes;
 }

@@ -9,6 +9,7 @@ import { KiB } from '../../common/units.ts';
 import { DiskError } from '../disk-error.ts';
 import type { KeyValueStore, KeyValueOperation, KeyValueRange } from '../key-value.ts';
 import { recordDiskRead, recordDiskWrite } from './heap-growth.ts';
+import { truncateInfoLog } from './level-info-log.ts';
 import { toDiskError, withDiskErrors } from './system-error.ts';
 
 export interface LevelOptions {
@@ -22,6 +23,8 @@ export interface LevelOptions {
 
 /** The number of bytes that an iterator fetches per trip to the thread pool. */
 const iteratorBytes = 256 * KiB;
+/** Every flush or compaction follows a batch, so counting batches bounds how much LevelDB logs between checks. */
+const batchesPerInfoLogCheck = 256;
 
 /** The `level` typings omit this method, because the browser implementation lacks it. */
 type Store = Level<Uint8Array, Uint8Array> & { compactRange(start: Uint8Array, end: Uint8Array): Promise<void> };
@@ -66,6 +69,7 @@ class LevelKeyValueStore implements KeyValueStore {
   readonly #dataDir: string;
   readonly #readTracker = new InFlightReadTracker();
   #failure: DiskError | null = null;
+  #batchCount = 0;
 
   constructor(store: Store, dataDir: string) {
     this.#store = store;
@@ -89,6 +93,8 @@ class LevelKeyValueStore implements KeyValueStore {
     // docs/protocol.md).
     if (this.#failure !== null) throw this.#failure;
     recordDiskWrite(operations);
+    this.#batchCount += 1;
+    if (this.#batchCount % batchesPerInfoLogCheck === 0) void truncateInfoLog(this.#store.location);
     try {
       await this.#store.batch([...operations], { sync: options.sync });
     } catch (error) {
