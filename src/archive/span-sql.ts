@@ -82,7 +82,7 @@ function computeBounds(condition: SpanCondition, computeLeafBounds: (leaf: LeafC
       const { may, must } = computeBounds(condition.operands, computeLeafBounds);
       return { may: sqlNot(must), must: sqlNot(may) };
     }
-    case 'checked':
+    case 'predicate':
       return createUpperBound(computeBounds(condition.operands, computeLeafBounds).may);
     default:
       return computeLeafBounds(condition);

@@ -150,7 +150,7 @@ export const limits = {
   /** `quorate cluster transfer` fails if no new leader is elected within this time. */
   transferDeadlineMs: 3_000,
   /** Time that a leader spends trying to transfer leadership during shutdown. */
-  handOverMs: 1_000,
+  shutdownTransferMs: 1_000,
   /** Maximum time that a node in AP mode waits during shutdown for its unreplicated spans to be replicated. */
   drainPatienceMs: 5_000,
   /** Time allowed for a node to restart after `quorate cluster ok-to-stop` succeeds. No other node gets a permit until the node is back or this time expires. */
@@ -290,11 +290,11 @@ export const limits = {
   /** Replaces `heapGrowingPercent` on a node that is not ingesting spans, or is reading heavily from disk. */
   heapGrowingPercentReading: 40,
   /** For heap tuning, the number of bytes read from or written to disk after which a node counts as read-heavy or write-heavy. */
-  heapBytesNoted: 2 * MiB,
+  heapPhaseThresholdBytes: 2 * MiB,
   /** Time for which a node continues to count as read-heavy. */
-  heapReadingMs: 2_000,
+  heapReadPhaseMs: 2_000,
   /** Target size of one response to `quorate backup`, and therefore of one backup file. */
-  logPieceBytesTarget: 256 * MiB,
+  logSegmentBytesTarget: 256 * MiB,
   /** Maximum size of the log entries in one disk write. */
   logBatchBytesMax: 4 * MiB,
   /** Size of the log tail that a node verifies at startup (rule F3). */
@@ -655,8 +655,8 @@ assertOrdered(
   'admissionBytesMax must have room for the largest request, as JSON and as protobuf',
 );
 assertOrdered(
-  limits.electionTicksMin * limits.tickMs * 2 < limits.handOverMs,
-  'handOverMs must allow a stopping leader to try a second transfer target',
+  limits.electionTicksMin * limits.tickMs * 2 < limits.shutdownTransferMs,
+  'shutdownTransferMs must allow a stopping leader to try a second transfer target',
 );
 assertOrdered(
   limits.lookupReadsAtOnce + 6 <= limits.threadPoolSize,

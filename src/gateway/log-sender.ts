@@ -26,8 +26,9 @@ export interface LogSenderOptions {
   readonly executor: Pick<Executor, 'run'>;
   readonly metrics: Pick<ServerMetrics, 'countLogRecords'>;
   readonly limits: Pick<ClientLimits, 'spansPerRequestMax'>;
-  /** The records to send to the nodes, which then apply their own `--logs`. */
+  /** The gateway's `--logs` policy, which selects the records to send. The nodes then apply their own policy. */
   readonly policy: Exclude<LogPolicy, 'off'>;
+  /** The destination of exports that are not routed by trace ID. */
   readonly cells: Destination;
   readonly sender: Pick<ExportSender, 'sendLogs'>;
   /** Null if there is only one cell. */
@@ -66,7 +67,7 @@ export class LogSender {
     const sendPart = async (part: Uint8Array, destination: Destination): Promise<Acknowledgement> => {
       const restoredLogs = await runExportJob(executor, part, restoreLogs(part, { keepsDuplicates: true }));
       const acknowledgement = await sender.sendLogs(destination, restoredLogs, client);
-      // The node numbers the records of its part, so its positions would mislead the client.
+      // Record positions in the node's message refer to this part, not to the client's export, so remove them.
       return { ...acknowledgement, message: acknowledgement.message.replaceAll(/\blog record \d+/g, 'a log record') };
     };
     const rows = Array.from({ length: walked.spanCount }, (_, row) => row);
@@ -91,7 +92,7 @@ export class LogSender {
       limits: createSplitLimits(limits, client),
       deletedTraces: null,
       receivedAtMs: clock.nowMs(),
-      policyOwner: 'the gateway and the nodes',
+      hintTarget: 'the gateway and the nodes',
     });
     try {
       return await runExportJob(executor, logs, job);

@@ -27,18 +27,18 @@ export interface LogCopy {
 export async function copyLog(
   node: RaftNode,
   afterIndex: LogIndex | null,
-  targetBytes: number = limits.logPieceBytesTarget,
+  targetBytes: number = limits.logSegmentBytesTarget,
 ): Promise<LogCopy> {
   const { replica, metadata } = node.requireGroup();
   const { log, filteredLog, platform } = node.context;
   const { commit, configuration, formatLevel } = replica.status;
   const { base } = log;
   if (base === null) throw new QuorateError('not-ready', 'this node has no log yet: try another node');
-  const startIndex = afterIndex ?? base.position.index;
-  if (startIndex > commit)
+  const baseIndex = afterIndex ?? base.position.index;
+  if (baseIndex > commit)
     throw new QuorateError(
       'not-ready',
-      `this node has not committed entry ${startIndex} yet (commit index is ${commit}): retry later or try another node`,
+      `this node has not committed entry ${baseIndex} yet (commit index is ${commit}): retry later or try another node`,
     );
   const readRange = (firstIndex: LogIndex, lastIndex: LogIndex): Promise<Entry[]> =>
     filteredLog.readRange(
@@ -53,20 +53,20 @@ export async function copyLog(
     return entry;
   };
   const { clusterId } = base;
-  const startBase =
-    startIndex === base.position.index
+  const segmentBase =
+    baseIndex === base.position.index
       ? base
-      : await buildBase(startIndex, { read: readEntry, base, configuration, formatLevel }).catch((error: unknown) => {
+      : await buildBase(baseIndex, { read: readEntry, base, configuration, formatLevel }).catch((error: unknown) => {
           if (!(error instanceof NotInLogError)) throw error;
           throw new QuorateError(
             'expired',
-            `entries after ${startIndex} have expired: this node's log now starts after entry ${log.base?.position.index}`,
+            `entries after ${baseIndex} have expired: this node's log now starts after entry ${log.base?.position.index}`,
           );
         });
   async function* generateSegment(): LogCopy['segment'] {
-    yield encodeSegmentHeader({ ...startBase, clusterId, facts: toStoredMetadata(metadata.current) });
+    yield encodeSegmentHeader({ ...segmentBase, clusterId, facts: toStoredMetadata(metadata.current) });
     let bytes = 0;
-    for (let nextIndex = asIndex(startIndex + 1); nextIndex <= commit && bytes < targetBytes;) {
+    for (let nextIndex = asIndex(baseIndex + 1); nextIndex <= commit && bytes < targetBytes;) {
       const entries = await readRange(nextIndex, commit).catch((error: unknown) => {
         // These entries have expired in the meantime. The part of the segment that was already sent is valid, and the
         // next request fails with `expired`.

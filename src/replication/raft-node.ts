@@ -377,8 +377,8 @@ export class RaftNode {
   }
 
   /**
-   * Prepares for shutdown. Marks the node as not ready and, if it is the leader, spends at most `limits.handOverMs`
-   * transferring leadership. The node continues to serve requests. Never rejects.
+   * Prepares for shutdown. Marks the node as not ready and, if it is the leader, spends at most
+   * `limits.shutdownTransferMs` transferring leadership. The node continues to serve requests. Never rejects.
    */
   async prepareToStop(): Promise<void> {
     if (this.#stopped || this.group === null) return;

@@ -44,7 +44,10 @@ export class ExportQueue<Export extends QueuedExport> {
     this.#length += 1;
   }
 
-  /** Returns the export whose turn it is, without removing it. */
+  /**
+   * Returns the next export without removing it. Tenants that have no credit left first earn a quantum and move to the
+   * end of the round.
+   */
   peek(): Export | undefined {
     // A tenant that moves to the end of the map is visited again by the same loop.
     for (const [tenant, queue] of this.#queues) {

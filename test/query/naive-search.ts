@@ -208,7 +208,7 @@ export function matchesSpanCondition(span: NaiveSpan, condition: SpanCondition):
       return isRoot(span);
     case 'duration':
       return evaluateComparison(getSpanDurationNs(span), condition.operator, condition.ns);
-    case 'checked':
+    case 'predicate':
       throw new Error('this condition belongs to another language');
     default:
       return listSpanAttributes(span).some(

@@ -1,6 +1,6 @@
 /**
- * `/api/v1/cluster/archive`: skips, verifies and accepts archive files, and transfers ownership of the archive to a
- * restored cluster.
+ * `/api/v1/cluster/archive`: skips archive files that cannot be written, verifies files against the log, accepts files
+ * that differ from it, and transfers ownership of the archive to a restored cluster.
  */
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { QuorateError } from '../../common/errors.ts';
@@ -33,6 +33,7 @@ export async function archiveRoutes(
   );
 
   serve(routes.takeOverArchive, async ({ body, principal }) => {
+    // The name is stored permanently, like a ticket, and has the same length limit.
     await archive.takeOverService.takeOver({ ...body, by: principal.name.slice(0, limits.ticketCharactersMax) });
     return archive.status;
   });
@@ -46,8 +47,8 @@ async function integrityRoutes(
 ): Promise<void> {
   const serve = createRouter(server, clock);
   server.addHook('preValidation', async ({ principal, routeOptions }: FastifyRequest, reply: FastifyReply) => {
-    // Check the scope before the parameters, so that a restricted client gets `forbidden` even if it misspelled a
-    // parameter.
+    // Check access before validating the parameters, so that a restricted client gets `forbidden` even if it misspelled
+    // a parameter.
     const { declaration } = routeOptions.config;
     if (declaration !== undefined) checkRouteAccess(principal, declaration);
     reply.raw.setTimeout(socketTimeoutMs);
@@ -70,6 +71,7 @@ async function integrityRoutes(
         'conflict',
         'this cluster does not own its archive yet: run `quorate archive take-over` first',
       );
+    // The name is stored permanently, like a ticket, and has the same length limit.
     const actor = request.principal.name.slice(0, limits.ticketCharactersMax);
     request.outcome = { ...outcome, result: 'unconfirmed' };
     const replacedBy = await archive.integrity.fileAcceptor.accept({ file, sha256, ticket, by: actor });

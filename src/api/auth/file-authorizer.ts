@@ -80,7 +80,7 @@ export class FileAuthorizer implements Authorizer {
       'name',
       'quorate_client_received_bytes_total',
       'Uncompressed bytes received in export requests, by client name in the --auth file.',
-      () => this.#collectQuotaMetric(({ sentBytes }) => sentBytes),
+      () => this.#collectQuotaMetric(({ receivedBytes }) => receivedBytes),
     );
     options.metrics.registerLabeledCounter(
       'name',

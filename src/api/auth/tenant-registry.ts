@@ -16,6 +16,7 @@ export type TenantConfig = Pick<AuthFile, 'tenants' | 'tenantLimits'>;
 /** The counters of one tenant. See `counters` for their meaning. */
 export interface TenantUsage {
   readonly tenant: string;
+  /** Enforces the ingest rate limit, and counts the received bytes and rejected requests. */
   readonly quota: TokenBucket;
   readonly spans: { accepted: number; rejected: number };
   readonly records: { accepted: number; rejected: number };
@@ -28,7 +29,7 @@ export interface TenantUsage {
 const counters: Readonly<Record<string, readonly [help: string, read: (usage: TenantUsage) => number]>> = {
   quorate_tenant_received_bytes_total: [
     'Uncompressed bytes received in export requests, by tenant.',
-    ({ quota }) => quota.sentBytes,
+    ({ quota }) => quota.receivedBytes,
   ],
   quorate_tenant_stored_bytes_total: [
     'Bytes that acknowledged exports added to log blocks, before compression and replication, by tenant. Expiry and deletion do not reduce it.',

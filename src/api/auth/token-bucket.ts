@@ -14,8 +14,8 @@ export class TokenBucket {
   /** Bytes that the client may send now. Negative if it is in debt. */
   #availableBytes = 0;
   #lastRefillMs = 0;
-  /** Total uncompressed bytes that the client has sent. */
-  sentBytes = 0;
+  /** Total uncompressed bytes received from the client. */
+  receivedBytes = 0;
   /** Number of requests rejected by the limit. */
   rejectedRequestCount = 0;
 
@@ -64,7 +64,7 @@ export class TokenBucket {
     readonly declaredBytes: number;
     readonly inflatedBytes: number;
   }): void {
-    this.sentBytes += inflatedBytes;
+    this.receivedBytes += inflatedBytes;
     this.#availableBytes -= inflatedBytes - declaredBytes;
   }
 }

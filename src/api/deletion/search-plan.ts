@@ -117,7 +117,7 @@ export class DeletionSearchPlan {
         };
       case 'not':
         return { ...condition, operands: this.#planSpanCondition(condition.operands, !isNegated) };
-      case 'checked':
+      case 'predicate':
         return { ...condition, operands: this.#planSpanCondition(condition.operands, isNegated) };
       case 'span-kind':
       case 'status':

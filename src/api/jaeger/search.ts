@@ -148,7 +148,7 @@ export const withSpanPredicate = (
   predicate: (span: DecodedSpan) => boolean,
   records?: SpanCondition,
 ): SpanCondition => ({
-  kind: 'checked',
+  kind: 'predicate',
   operands: condition,
   records,
   passes: (scope, bytes, { start, end }) => predicate(decodeStoredSpan({ scope, bytes, start, end })),

@@ -22,7 +22,7 @@ export function formatAttributePage(
   startPosition: number,
 ): string {
   const allAttributes = [...attributes, ...events.flatMap((event) => event.attributes), ...resource.attributes];
-  // Every log record has the same key, so the later bodies would otherwise be unreachable.
+  // All log records of a span store their body under the same key. Join the bodies, or only the first could be read.
   const bodies =
     key === bodyKey ? events.map((event) => readRecordField(event, key)).filter((body) => body !== '') : [];
   const value = bodies.length > 0 ? bodies.join('\n\n') : allAttributes.find(([name]) => name === key)?.[1];

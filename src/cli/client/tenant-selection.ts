@@ -8,7 +8,7 @@ import { ApiRequestError, fetchJson } from './fetch-json.ts';
  * Throws CommandError if the server ignores `--tenant`, because the command would then change the default tenant. A
  * client without the `read` role cannot find that out in advance, so the server is told to reject its requests instead.
  */
-export async function assertTenantIsSelected(url: string): Promise<void> {
+export async function assertServerHonorsTenant(url: string): Promise<void> {
   const tenants = getSelectedTenants();
   if (tenants === null || tenants.every((tenant) => tenant === defaultTenant)) return;
   const selected = await fetchSelectedTenants(url);

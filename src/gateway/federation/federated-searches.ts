@@ -360,7 +360,7 @@ export function toExpressibleCondition(condition: SpanCondition): SpanCondition 
     case 'and':
     case 'or':
       return { kind: condition.kind, operands: condition.operands.map(toExpressibleCondition) };
-    case 'checked':
+    case 'predicate':
       return toExpressibleCondition(condition.operands);
     case 'not':
       return isExpressible(condition.operands) ? condition : everySpan;
@@ -370,7 +370,7 @@ export function toExpressibleCondition(condition: SpanCondition): SpanCondition 
 }
 
 function isExpressible(condition: SpanCondition): boolean {
-  if (condition.kind === 'checked') return false;
+  if (condition.kind === 'predicate') return false;
   if (condition.kind === 'not') return isExpressible(condition.operands);
   return condition.kind === 'and' || condition.kind === 'or' ? condition.operands.every(isExpressible) : true;
 }

@@ -1,6 +1,6 @@
 /**
- * Handles log records that are stored in a different cell than their span. The cell that has such a record shows it
- * under a placeholder, so an ordinary query finds its trace. A cell that runs an earlier release finds nothing.
+ * Handles log records that are stored in a different cell than their span. The cell that has such a record attaches it
+ * to a placeholder span, so an ordinary query finds its trace. Cells on earlier releases return no placeholders.
  */
 import { placeholderKey } from '../../otlp/logs/record-joiner.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';

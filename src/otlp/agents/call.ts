@@ -6,7 +6,7 @@ import { placeholderKey } from '../logs/record-joiner.ts';
 import type { AttributeValue, DecodedSpan } from '../read-trace.ts';
 import { findFirstValue, isMap, scalarToString, parseEmbeddedJson, type ValueMap } from './json-value.ts';
 import { type GenAiEvent, isMessageEvent, readChoiceEvents, readInputEvents } from './message-events.ts';
-import { identifyMessage, parseIndexedMessages, type ChatMessage, parseMessages, parseToolResult } from './messages.ts';
+import { toMessageKey, parseIndexedMessages, type ChatMessage, parseMessages, parseToolResult } from './messages.ts';
 import { type CallKind, type GenAiField, genAiKeys, callKindKeys } from './genai-keys.ts';
 
 /** The span fields from which a call is read. */
@@ -231,7 +231,7 @@ function readInputMessages({ events }: GenAiSpan, attributes: ValueMap): ChatMes
   const systemMessages = instructions.map(({ parts }) => ({ role: 'system', parts }));
   // The instructions can arrive both as an attribute and as a message.
   const isRepeated = (message: ChatMessage): boolean =>
-    message.role === 'system' && systemMessages.some((other) => identifyMessage(other) === identifyMessage(message));
+    message.role === 'system' && systemMessages.some((other) => toMessageKey(other) === toMessageKey(message));
   return [...systemMessages, ...input.filter((message) => !isRepeated(message))];
 }
 

@@ -47,8 +47,8 @@ interface AncestorContext {
   readonly conversation: string;
   /** The nearest enclosing model or tool call. Null if there is none, or if an agent span is nearer. */
   readonly enclosingStep: MutableStep | null;
-  /** The nearest enclosing tool call. */
-  readonly tool: { readonly step: MutableStep; failedDepth: number } | null;
+  /** The nearest enclosing tool call, and the depth of the deepest failed span under it (-1 if there is none). */
+  readonly tool: { readonly step: MutableStep; deepestFailureDepth: number } | null;
 }
 
 const rootContext: AncestorContext = { agents: [], conversation: '', enclosingStep: null, tool: null };
@@ -61,13 +61,13 @@ const maxAgentDepth = 16;
  * Maximum number of concurrent message histories per agent. For example, an agent may keep a separate history for
  * generating titles.
  */
-const maxThreads = 4;
+const maxHistories = 4;
 
 /**
  * The input and output messages of a call. Only hashes are kept, because each of many agents can have a history of
  * several MB.
  */
-interface MessageThread {
+interface MessageHistory {
   readonly hashes: readonly number[];
   /** The number of leading messages that were input. */
   readonly inputCount: number;
@@ -79,7 +79,7 @@ export class ConversationReader {
    * Keyed by conversation, agent path and enclosing tool call, because a sub-agent starts a new history on each
    * invocation.
    */
-  readonly #threads = new Map<string, MessageThread[]>();
+  readonly #histories = new Map<string, MessageHistory[]>();
 
   /** Yields after each span. */
   *readSteps(spans: readonly TracedSpan[]): Generator<void, TraceSteps, void> {
@@ -100,7 +100,7 @@ export class ConversationReader {
       if (step !== null) spanSteps.push({ step, startNs, requestId: readRequestId(span) ?? call?.responseId ?? null });
       for (const event of readAgentEvents(span.events))
         agentEvents.push({ event, spanId, spanStartNs: startNs, agents: context.agents });
-      // An evaluator can attach its record to any span.
+      // Evaluation events can be on any span, but evaluation attributes are read only from GenAI spans.
       const evaluations = readEvaluations(call === null ? { ...span, attributes: [] } : span);
       // Drop the messages, which can be large.
       const metadata = call && { ...call, tool: null, input: [], output: [] };
@@ -121,9 +121,9 @@ export class ConversationReader {
         step === null &&
         parent.tool !== null &&
         span.status.code === statusCode.error &&
-        depth > parent.tool.failedDepth
+        depth > parent.tool.deepestFailureDepth
       ) {
-        parent.tool.failedDepth = depth;
+        parent.tool.deepestFailureDepth = depth;
         parent.tool.step.failedBelow = span.spanId;
       }
       yield;
@@ -164,36 +164,39 @@ export class ConversationReader {
     return { ...step, ...delta, said: [...toolCalls.extractResults(delta.said), ...call.output] };
   }
 
-  /** Returns the input messages that are new since the previous call in the same thread. */
+  /**
+   * Returns the input messages that are new since the previous call with the same history (`said`), the number of
+   * omitted messages from earlier turns (`earlier`), and where the history was altered (`rewritten`).
+   */
   #diffHistory(
     { input, output }: GenAiCall,
-    threadKey: string,
+    historyKey: string,
   ): Pick<ConversationStep, 'said' | 'earlier' | 'rewritten'> {
     if (input.length === 0) return { said: [], earlier: 0, rewritten: null };
     const hashes = input.map(hashMessage);
-    const threads = this.#threads.get(threadKey) ?? [];
-    const thread = threads.toSorted(
+    const histories = this.#histories.get(historyKey) ?? [];
+    const history = histories.toSorted(
       (a, b) => commonPrefixLength(b.hashes, hashes) - commonPrefixLength(a.hashes, hashes),
     )[0];
-    const commonCount = thread === undefined ? 0 : commonPrefixLength(thread.hashes, hashes);
+    const commonCount = history === undefined ? 0 : commonPrefixLength(history.hashes, hashes);
     // Ignore the first message: system instructions can change with each call, for example to include the time.
-    const isSameThread =
-      commonCount > 0 || (thread !== undefined && commonPrefixLength(thread.hashes.slice(1), hashes.slice(1)) > 0);
-    const updatedThread = { hashes: [...hashes, ...output.map(hashMessage)], inputCount: hashes.length };
-    this.#threads.set(
-      threadKey,
-      [updatedThread, ...threads.filter((other) => other !== thread || !isSameThread)].slice(0, maxThreads),
+    const isSameHistory =
+      commonCount > 0 || (history !== undefined && commonPrefixLength(history.hashes.slice(1), hashes.slice(1)) > 0);
+    const updatedHistory = { hashes: [...hashes, ...output.map(hashMessage)], inputCount: hashes.length };
+    this.#histories.set(
+      historyKey,
+      [updatedHistory, ...histories.filter((other) => other !== history || !isSameHistory)].slice(0, maxHistories),
     );
-    if (thread === undefined || !isSameThread) return extractLastTurn(input);
+    if (history === undefined || !isSameHistory) return extractLastTurn(input);
     const newMessages = input.slice(commonCount);
-    if (commonCount >= thread.inputCount) return { said: newMessages, earlier: 0, rewritten: null };
-    const seenHashes = new Set(thread.hashes);
+    if (commonCount >= history.inputCount) return { said: newMessages, earlier: 0, rewritten: null };
+    const seenHashes = new Set(history.hashes);
     return {
       said: newMessages.filter(
         (_, index) => index === newMessages.length - 1 || !seenHashes.has(hashes[commonCount + index] as number),
       ),
       earlier: 0,
-      rewritten: { kept: commonCount, of: thread.hashes.length },
+      rewritten: { kept: commonCount, of: history.hashes.length },
     };
   }
 }
@@ -219,7 +222,11 @@ function createChildContext(
   const context = { ...parent, conversation: call.conversation ?? parent.conversation };
   if (call.kind === 'agent') return { ...context, agents: getAgentPath(parent, span, call), enclosingStep: null };
   if (step === null) return context;
-  return { ...context, enclosingStep: step, tool: step.tool === null ? parent.tool : { step, failedDepth: -1 } };
+  return {
+    ...context,
+    enclosingStep: step,
+    tool: step.tool === null ? parent.tool : { step, deepestFailureDepth: -1 },
+  };
 }
 
 /**
@@ -294,7 +301,8 @@ function attachEvaluations(visitedSpans: readonly VisitedSpan[]): void {
   const identifiedSteps = new Set(stepsByResponseId.values());
   for (const [index, { evaluations }] of visitedSpans.entries()) {
     const lastStep = evaluations.length === 0 ? null : findLastResponse(visitedSpans, index);
-    // An unknown ID names a response in another trace, unless the call did not report its ID.
+    // If an evaluation's response ID matches no step, use the last step only if that step has no response ID of its
+    // own. Otherwise the evaluation belongs to another trace.
     const stepForUnknownId = lastStep !== null && identifiedSteps.has(lastStep) ? null : lastStep;
     const evaluationsByStep = Map.groupBy(evaluations, ({ responseId }) =>
       responseId === null ? lastStep : (stepsByResponseId.get(responseId) ?? stepForUnknownId),

@@ -1,11 +1,11 @@
 /**
- * Reads the messages of a model call from one event per message, such as `gen_ai.user.message` and `gen_ai.choice`. A
+ * Reads the messages of a model call when each is a separate event, such as `gen_ai.user.message` or `gen_ai.choice`. A
  * span event has the fields of its message as attributes. A log record has them in its body.
  */
 import { bodyKey } from '../logs/stored-record.ts';
 import type { Attributes, AttributeValue } from '../read-trace.ts';
 import { isMap, parseEmbeddedJson, scalarToString, type ValueMap } from './json-value.ts';
-import { type ChatMessage, identifyMessage, parseMessages } from './messages.ts';
+import { type ChatMessage, toMessageKey, parseMessages } from './messages.ts';
 
 /** A span event, or a log record that has been joined to its span. */
 export interface GenAiEvent {
@@ -76,16 +76,16 @@ function toEventMessages(event: GenAiEvent, fields: ValueMap, messages: readonly
 function removeDuplicates(messages: readonly EventMessage[]): readonly EventMessage[] {
   const records = messages.filter(({ isRecord }) => isRecord);
   if (records.length === 0 || records.length === messages.length) return messages;
-  const unmatchedRecords = Map.groupBy(records, ({ message }) => identifyMessage(message));
+  const unmatchedRecords = Map.groupBy(records, ({ message }) => toMessageKey(message));
   return messages.filter(
-    ({ message, isRecord }) => isRecord || unmatchedRecords.get(identifyMessage(message))?.pop() === undefined,
+    ({ message, isRecord }) => isRecord || unmatchedRecords.get(toMessageKey(message))?.pop() === undefined,
   );
 }
 
 /**
- * Records that have the same time may be in any order. If a prompt starts with such records, the system instructions
- * are moved to the front, followed by the first user message. Nothing else is moved, because the order of observation
- * has usually been preserved.
+ * The order of records with equal timestamps is not guaranteed. Among those that share the first message's timestamp,
+ * moves the system messages to the front, followed by the first user message. The rest stay in place, because they are
+ * usually already in the order in which they were emitted.
  */
 function breakTimestampTies(messages: readonly EventMessage[]): ChatMessage[] {
   const earliestMessages = messages.filter(({ timeNs }) => timeNs === messages[0]?.timeNs);

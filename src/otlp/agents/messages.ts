@@ -24,7 +24,7 @@ export type MessagePart<Value = AttributeValue> =
   | { readonly kind: 'other'; readonly value: Value };
 
 /** Returns a string that is equal for equal messages. */
-export const identifyMessage = ({ role, parts }: ChatMessage): string =>
+export const toMessageKey = ({ role, parts }: ChatMessage): string =>
   formatValueAsJson([role, ...parts.map((part) => Object.values(part) as AttributeValue[])]);
 
 const roleAliases: ReadonlyMap<string, string> = new Map([

@@ -15,13 +15,15 @@ import {
 
 /**
  * Returns the records of a TracesData message as a LogsData message, which is also an ExportLogsServiceRequest. Spans
- * are omitted. With `keepsDuplicates`, the result has exactly one record for each stored one. Yields periodically.
+ * are omitted. Identical records within a scope are returned once, unless `keepsDuplicates` is set. Yields
+ * periodically.
  */
 export function* restoreLogs(traces: Uint8Array, { keepsDuplicates = false } = {}): Generator<void, Uint8Array, void> {
   const groups: ScopedSpans[] = [];
   for (const { scope, spans } of splitByScope(traces)) {
     if (!isRecordScope(scope)) continue;
-    // Copies of a record without a time differ in their time of receipt, which is not restored.
+    // Deduplicate by the restored bytes. A record without a timestamp is stored with its time of receipt, so its stored
+    // copies differ.
     const records = new Map<string | number, Uint8Array>();
     for (const storedRecord of spans) {
       const record = restoreLogRecord(storedRecord);

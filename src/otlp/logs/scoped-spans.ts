@@ -1,6 +1,6 @@
 /**
- * Splits a stored TracesData message into its scopes, and assembles such a message. Unlike the walker, it validates
- * nothing. The web UI shares this file, so it must not use Node.js APIs.
+ * Splits a stored TracesData message into its scopes, and assembles such a message. Unlike ../walk.ts, it checks only
+ * the protobuf framing, not the spans. The web UI shares this file, so it must not use Node.js APIs.
  */
 import type { Scope } from '../walk.ts';
 import { concatBytes, encodeBytesField, makeTag, WireReader, wireTypes } from '../wire.ts';
@@ -12,6 +12,7 @@ export interface ScopedSpans {
   readonly spans: readonly Uint8Array[];
 }
 
+/** TracesData.resource_spans is field 1. ResourceSpans.scope_spans and ScopeSpans.spans are both field 2. */
 const [resourceField, childField] = [1, 2];
 
 /** Throws WireError if the message is malformed. */

@@ -1,9 +1,10 @@
 /**
- * Tunes how far V8's heap grows between collections. V8 counts external buffers toward its small heap, so ingest needs
- * generous headroom, or V8 would mark the whole heap several times per second. Data read from disk, however, quickly
- * becomes garbage, and statistics queries read hundreds of megabytes. Read-heavy phases therefore get little headroom
- * and frequent minor collections: the young generation holds most of that garbage, and V8 does not account for the size
- * of its buffers. With this tuning, running all statistics over 60 million spans peaks at 215 MiB instead of 370 MiB.
+ * Tunes how far V8's heap grows between collections. The heap is small, and external buffers count toward the limit
+ * that triggers a full collection, so ingest needs generous headroom, or V8 would mark the whole heap several times per
+ * second. Data read from disk, however, quickly becomes garbage, and statistics queries read hundreds of megabytes.
+ * Read-heavy phases therefore get little headroom and frequent minor collections: most of that garbage is in the young
+ * generation, where the size of buffers does not trigger a collection. With this tuning, running all statistics over 60
+ * million spans peaks at 215 MiB instead of 370 MiB.
  */
 import { setFlagsFromString } from 'node:v8';
 import { limits } from '../../common/limits.ts';
@@ -37,7 +38,7 @@ export function enableAdaptiveHeapTuning(): void {
   setHeapGrowthPercent(limits.heapGrowingPercentReading);
   const readPhaseTimer = setTimeout(() => {
     if (heapState !== null) [heapState.isReadHeavy, heapState.bytesWritten] = [false, 0];
-  }, limits.heapReadingMs).unref();
+  }, limits.heapReadPhaseMs).unref();
   heapState = { readPhaseTimer, isReadHeavy: false, hasHeadroom: false, bytesRead: 0, bytesWritten: 0 };
 }
 
@@ -45,7 +46,7 @@ export function enableAdaptiveHeapTuning(): void {
 export function recordDiskWrite(operations: readonly KeyValueOperation[]): void {
   if (heapState === null || heapState.hasHeadroom || heapState.isReadHeavy) return;
   for (const operation of operations) if (operation.type === 'put') heapState.bytesWritten += operation.value.length;
-  if (heapState.bytesWritten < limits.heapBytesNoted) return;
+  if (heapState.bytesWritten < limits.heapPhaseThresholdBytes) return;
   heapState.hasHeadroom = true;
   setHeapGrowthPercent(limits.heapGrowingPercent);
 }
@@ -54,7 +55,7 @@ export function recordDiskWrite(operations: readonly KeyValueOperation[]): void 
 export function recordDiskRead(bytes: number): void {
   if (heapState === null) return;
   heapState.bytesRead += bytes;
-  if (heapState.bytesRead < limits.heapBytesNoted) return;
+  if (heapState.bytesRead < limits.heapPhaseThresholdBytes) return;
   heapState.bytesRead = 0;
   if (heapState.hasHeadroom) setHeapGrowthPercent(limits.heapGrowingPercentReading);
   heapState.hasHeadroom = false;

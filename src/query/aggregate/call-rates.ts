@@ -22,7 +22,7 @@ import type { ReadView } from '../read-view.ts';
 import { findStepIndex, type TimeSteps } from '../scan/time-steps.ts';
 import { aggregate, type Aggregated, type Aggregator } from './aggregate.ts';
 import {
-  addBucketCounts,
+  addHistogramsByStep,
   addCounts,
   compareStrings,
   mergeByKey,
@@ -303,7 +303,7 @@ export function mergeRates(results: readonly CellRates[]): CellRates {
       ...a,
       calls: addCounts(a.calls, b.calls),
       errors: addCounts(a.errors, b.errors),
-      durations: addBucketCounts(a.durations, b.durations),
+      durations: addHistogramsByStep(a.durations, b.durations),
       fineDurations: a.fineDurations.map((durations, step) => {
         const other = b.fineDurations[step] ?? null;
         return durations === null || other === null ? (durations ?? other) : mergeDurations([durations, other]);

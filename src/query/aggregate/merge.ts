@@ -37,6 +37,7 @@ export function mergeSummarisedFrom(results: readonly RollupCoverage[]): number 
 export const mergeProgress = (searchedToNs: readonly (bigint | null)[]): bigint | null =>
   searchedToNs.reduce((a, b) => (a === null || (b !== null && b > a) ? b : a), null);
 
+/** Sums the numbers of blocks that were read (`blocks`) and of all blocks in the time range (`of`). */
 export const mergeSamples = (results: readonly SampleCoverage[]): Sample => ({
   blocks: sumCounts(results.map(({ sample }) => sample.blocks)),
   of: sumCounts(results.map(({ sample }) => sample.of)),
@@ -54,7 +55,7 @@ export function addCounts(a: readonly number[], b: readonly number[]): number[] 
   return sum;
 }
 
-export const addBucketCounts = (a: readonly (readonly number[])[], b: readonly (readonly number[])[]): number[][] =>
+export const addHistogramsByStep = (a: readonly (readonly number[])[], b: readonly (readonly number[])[]): number[][] =>
   a.map((buckets, step) => addCounts(buckets, b[step] ?? []));
 
 /** Combines the items that have the same key, in order of first appearance. */

@@ -18,7 +18,7 @@ import type { Sample } from '../scan/sample.ts';
 import { findStepIndex, type TimeSteps } from '../scan/time-steps.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 import { aggregate, type Aggregated, type Aggregator } from './aggregate.ts';
-import { addBucketCounts, addCounts, mergeCountAccuracy, mergeOptionalSamples, mergeProgress } from './merge.ts';
+import { addHistogramsByStep, addCounts, mergeCountAccuracy, mergeOptionalSamples, mergeProgress } from './merge.ts';
 import { isRecordScope } from '../../otlp/logs/stored-record.ts';
 
 export interface HistogramCounts {
@@ -114,8 +114,8 @@ export function mergeSpanHistograms(results: readonly HistogramResult[]): Omit<H
   return {
     counts: results.map(({ counts }) => counts).reduce((a, b) => addCounts(a, b)),
     errors: results.map(({ errors }) => errors).reduce((a, b) => addCounts(a, b)),
-    durations: results.map(({ durations }) => durations).reduce((a, b) => addBucketCounts(a, b)),
-    errorDurations: results.map(({ errorDurations }) => errorDurations).reduce((a, b) => addBucketCounts(a, b)),
+    durations: results.map(({ durations }) => durations).reduce((a, b) => addHistogramsByStep(a, b)),
+    errorDurations: results.map(({ errorDurations }) => errorDurations).reduce((a, b) => addHistogramsByStep(a, b)),
     counted: mergeCountAccuracy(results),
     searchedTo: searchedToNs === null ? null : String(searchedToNs),
     ...mergeOptionalSamples(results),

@@ -45,8 +45,8 @@ export function compilePackSelector(condition: SpanCondition): PackSelector {
         return negateVerdicts(yield* select(pack));
       };
     }
-    case 'checked':
-      return compileChecked(condition);
+    case 'predicate':
+      return compilePredicate(condition);
     default:
       return compileLeaf(condition);
   }
@@ -54,7 +54,8 @@ export function compilePackSelector(condition: SpanCondition): PackSelector {
 
 /** Whether the columns decide the condition for all spans that are not stored verbatim. */
 export function isDecidedByColumns(condition: SpanCondition): boolean {
-  if (condition.kind === 'checked') return condition.projection !== undefined && isDecidedByColumns(condition.operands);
+  if (condition.kind === 'predicate')
+    return condition.projection !== undefined && isDecidedByColumns(condition.operands);
   if (condition.kind === 'not') return isDecidedByColumns(condition.operands);
   if ('operands' in condition) return condition.operands.every(isDecidedByColumns);
   return condition.kind !== 'text' && !hasPrefixLimit(condition);
@@ -74,7 +75,11 @@ function compileOperands(selectors: readonly PackSelector[], operator: 'and' | '
   };
 }
 
-function compileChecked({ operands, passes, projection }: SpanCondition & { readonly kind: 'checked' }): PackSelector {
+function compilePredicate({
+  operands,
+  passes,
+  projection,
+}: SpanCondition & { readonly kind: 'predicate' }): PackSelector {
   const selectCandidates = compilePackSelector(operands);
   return function* (pack) {
     const candidates = yield* selectCandidates(pack);

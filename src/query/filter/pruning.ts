@@ -188,7 +188,7 @@ function compile(condition: SpanCondition, shards: Set<number>): SummaryPredicat
         return (stats) => (yes - predicate(stats)) as Ternary;
       };
     }
-    case 'checked': {
+    case 'predicate': {
       const compiledPredicate = compile(condition.operands, shards);
       return (names, filters) => {
         const predicate = compiledPredicate(names, filters);

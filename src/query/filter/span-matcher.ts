@@ -77,7 +77,7 @@ export function compileSpanCondition(condition: SpanCondition): SpanMatcher {
 function mayReadProvenance(condition: SpanCondition): boolean {
   if (condition.kind === 'not') return mayReadProvenance(condition.operands);
   if (condition.kind === 'and' || condition.kind === 'or') return condition.operands.some(mayReadProvenance);
-  return ['tenant', 'tenant-set', 'writer', 'checked'].includes(condition.kind);
+  return ['tenant', 'tenant-set', 'writer', 'predicate'].includes(condition.kind);
 }
 
 /** Tests a record without its resource and scope, which its span does not inherit. */
@@ -124,7 +124,7 @@ function compile(condition: SpanCondition): ScopePredicate {
         return { requiredSubstring: null, matches: (bytes, fields) => !result.matches(bytes, fields) };
       };
     }
-    case 'checked': {
+    case 'predicate': {
       const compiled = compile(condition.operands);
       return (scope) => {
         const result = compiled(scope);
@@ -149,7 +149,7 @@ function findSpanSubstring(substring: Buffer | null, { resourceBytes, scopeBytes
 }
 
 function findRequiredSubstring(condition: SpanCondition): Buffer | null {
-  if (condition.kind === 'checked') return condition.requiredSubstring ?? findRequiredSubstring(condition.operands);
+  if (condition.kind === 'predicate') return condition.requiredSubstring ?? findRequiredSubstring(condition.operands);
   if (!('operands' in condition)) return getConditionHandler(condition).requiredSubstring ?? null;
   const substrings = condition.kind === 'and' ? condition.operands.map(findRequiredSubstring) : [];
   return substrings.reduce<Buffer | null>(
@@ -188,10 +188,8 @@ function combinePredicates(compiled: readonly ScopePredicate[], shortCircuit: bo
   };
 }
 
-/**
- * Returns the relative cost of a condition. Patterns cost more than other leaves, and `checked` predicates more still.
- */
+/** Returns the relative cost of a condition. Patterns cost more than other leaves, and predicates more still. */
 function estimateCost(condition: SpanCondition): number {
-  if ('operands' in condition) return condition.kind === 'checked' ? 4 : 2;
+  if ('operands' in condition) return condition.kind === 'predicate' ? 4 : 2;
   return 'test' in condition && condition.test.kind === 'pattern' ? 3 : getConditionHandler(condition).cost;
 }

@@ -54,7 +54,7 @@ function formatSpanCondition(condition: SpanCondition, parent: ParentOperator): 
       return parent === 'not'
         ? `(-${formatSpanCondition(condition.operands, 'not')})`
         : `-${formatSpanCondition(condition.operands, 'not')}`;
-    case 'checked':
+    case 'predicate':
       return formatSpanCondition(condition.operands, parent);
     default:
       return getConditionHandler(condition).format();

@@ -10,7 +10,7 @@ const minLongNameCharacters = Math.ceil((maxNameBytes + 1) / maxBytesPerCharacte
 export const isLongService = (name: string): boolean => Buffer.byteLength(name) > maxNameBytes;
 
 export const longServiceCondition: SpanCondition = {
-  kind: 'checked',
+  kind: 'predicate',
   operands: { kind: 'service', test: { kind: 'pattern', pattern: `(?s).{${minLongNameCharacters}}` } },
   passes: ({ resourceBytes }) => readServiceName(resourceBytes).length > maxNameBytes,
 };

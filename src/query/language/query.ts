@@ -40,7 +40,7 @@ export type SpanCondition =
    * returns true. Represents conditions that only another language, such as TraceQL, can express.
    */
   | {
-      readonly kind: 'checked';
+      readonly kind: 'predicate';
       readonly operands: SpanCondition;
       readonly passes: SpanPredicate;
       /** A byte sequence that every span accepted by `passes` contains, either itself or in its resource or scope. */

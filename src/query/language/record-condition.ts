@@ -6,16 +6,16 @@ import { placeholderKey } from '../../otlp/logs/record-joiner.ts';
 import { everySpan, type SpanCondition, type TraceCondition } from './query.ts';
 import { splitByTraceIds } from './trace-id-conditions.ts';
 
-/** Selects all records. Unlike `everySpan`, it counts as a test of their content. */
-export const everyRecord: SpanCondition = { kind: 'checked', operands: everySpan, passes: () => true };
+/** Matches every record. `toRecordCondition` preserves it, whereas it returns null for `everySpan`. */
+export const everyRecord: SpanCondition = { kind: 'predicate', operands: everySpan, passes: () => true };
 
 export const hasAttribute = (key: string): SpanCondition => ({ kind: 'attribute', key, test: { kind: 'exists' } });
 
 /**
- * Returns a condition on log records: if a span meets `condition` only because of its records, at least one of them
- * meets the result. With `includesNegated`, the same holds if a span fails `condition` only because of its records.
- * Returns null if no record can have that effect. With `ignoresScope`, the result does not depend on a record's
- * resource and scope.
+ * Returns a condition that selects the log records that can make a span match `condition`, or null if none can. It may
+ * select too many: the guarantee is that a span that matches only because of its records has at least one selected
+ * record. With `includesNegated`, the same holds for records that make a span fail `condition`. With `ignoresScope`,
+ * the result does not depend on a record's resource and scope.
  */
 export function toRecordCondition(
   condition: SpanCondition | TraceCondition,
@@ -31,7 +31,7 @@ export function toRecordCondition(
       case 'some':
       case 'none':
         return listTests(operand.spans, isNegated !== (operand.kind === 'none'));
-      case 'checked':
+      case 'predicate':
         if (operand.includesPlaceholders === true)
           return ignoresScope
             ? [everyRecord]
@@ -47,7 +47,7 @@ export function toRecordCondition(
       case 'attribute':
         return isNegated && !includesNegated ? [] : [operand];
       case 'text':
-        // The speaker of a message can depend on the span.
+        // Drop the `speaker` filter: who sent a GenAI message can depend on the span, and the record is tested alone.
         return isNegated && !includesNegated ? [] : [{ kind: 'text', text: operand.text }];
       default:
         return [];
@@ -98,12 +98,15 @@ function extendToPlaceholders(condition: SpanCondition): SpanCondition {
   if (condition.kind === 'or' && (ids.length > 0 || !isKnown))
     return { kind: 'or', operands: condition.operands.map(extendToPlaceholders) };
   if (!isKnown) return condition;
-  // Trace IDs must stay outside `checked`, so that the traces are still found through the index.
+  // Trace IDs must stay outside the `predicate` condition, so that the traces are still found through the index.
   if (residual === null) return { kind: 'and', operands: [condition, everyRecord] };
-  return { kind: 'checked', operands: condition, passes: () => true, projection: {}, includesPlaceholders: true };
+  return { kind: 'predicate', operands: condition, passes: () => true, projection: {}, includesPlaceholders: true };
 }
 
-/** The name, status and duration of a missing span are unknown, and so is the absence of an attribute. */
+/**
+ * Whether `condition` can be decided from the records of a missing span. They do not reveal its name, status or
+ * duration, and cannot prove that it lacked an attribute.
+ */
 const isKnownForPlaceholders = (condition: SpanCondition): boolean =>
   condition.kind === 'and' || condition.kind === 'or'
     ? condition.operands.every(isKnownForPlaceholders)

@@ -20,8 +20,8 @@ export interface StoredSpan {
 const spansPerYield = 16;
 
 /**
- * Calls `visit` for each visible span. Its argument is overwritten after the call, and so are the span's bytes if
- * `scratch` is given. Throws a `CorruptionError` or a `WireError`.
+ * Calls `visit` for each visible span. `visit` must not retain the span: its `fields` are reused for later spans, and
+ * so are its `bytes` if `scratch` is given. Throws a `CorruptionError` or a `WireError`.
  */
 export function visitBlockSpans(
   block: SpanBlock,
@@ -92,7 +92,10 @@ function* visitSlices(
   }
 }
 
-/** Hashes a trace ID and a span ID into 53 bits. About one sample in a million contains a collision. */
+/**
+ * Hashes a trace ID and a span ID into 53 bits. Among 130,000 spans, the probability of a collision is about one in a
+ * million.
+ */
 export function computeSpanKey(bytes: Uint8Array, traceIdOffset: number, spanIdOffset: number): number {
   const high = computeKeyHigh(readWord(bytes, spanIdOffset), readWord(bytes, traceIdOffset + 8));
   return high * 2 ** 32 + (computeKeyLow(readWord(bytes, spanIdOffset + 4), readWord(bytes, traceIdOffset + 12)) >>> 0);

@@ -186,7 +186,7 @@ async function chooseDrivingPredicate(
 function requiresAttribute(condition: SpanCondition): boolean {
   if (condition.kind === 'and') return condition.operands.some(requiresAttribute);
   if (condition.kind === 'or') return condition.operands.every(requiresAttribute);
-  if (condition.kind === 'checked') return requiresAttribute(condition.operands);
+  if (condition.kind === 'predicate') return requiresAttribute(condition.operands);
   return condition.kind === 'attribute';
 }
 

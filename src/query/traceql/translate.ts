@@ -80,7 +80,7 @@ function withResidualPredicate(pruningCondition: SpanCondition, expression: Expr
     predicate(decodeStoredSpan({ scope, bytes, start: fields.start, end: fields.end }), null);
   const projection = toProjection(listFields(expression));
   return {
-    kind: 'checked',
+    kind: 'predicate',
     ...(projection && { projection }),
     operands: pruningCondition,
     records: selectRecords(listFields(expression)),

@@ -51,7 +51,7 @@ export class LeaderHealthMonitor {
   get canAcceptBlocks(): boolean {
     const { leadership, diskMonitor, expiry } = this.#options;
     if (diskMonitor.level !== 'ample' || !expiry.hasTrustedClock) return false;
-    const { candidates } = leadership;
+    const candidates = leadership.transferCandidates;
     const fullVoterCount = candidates.filter(({ connected, disk }) => connected && disk?.space === 'reserve').length;
     return candidates.length + 1 - fullVoterCount >= getQuorumSize(candidates.length + 1);
   }
@@ -78,7 +78,7 @@ export class LeaderHealthMonitor {
     const { clock, leadership, replica } = this.#options;
     const nowMs = clock.monotonicMs();
     const { leaderTerm } = leadership;
-    const candidates = leadership.candidates.filter(({ voter }) => !this.#failedTargets.has(voter));
+    const candidates = leadership.transferCandidates.filter(({ voter }) => !this.#failedTargets.has(voter));
     const decision =
       leaderTerm === null ? null : chooseHealthTransfer(this.#localDisk, candidates, replica.status.commit);
     if (decision === null || leaderTerm === null) {

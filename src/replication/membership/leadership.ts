@@ -151,12 +151,12 @@ export class LeadershipManager {
 
   /** Returns the best candidate for leadership, or null if no voter is eligible. */
   #chooseSuccessor(excludedVoters: ReadonlySet<ReplicaId>): ReplicaId | null {
-    const candidates = this.candidates.filter(({ voter }) => !excludedVoters.has(voter));
+    const candidates = this.transferCandidates.filter(({ voter }) => !excludedVoters.has(voter));
     return chooseSuccessor(candidates, this.#options.replica.status.commit);
   }
 
   /** The other voters, with their state as known to this node. */
-  get candidates(): readonly TransferCandidate[] {
+  get transferCandidates(): readonly TransferCandidate[] {
     const { self, peers, replica } = this.#options;
     const { followers } = replica;
     const otherVoters = this.#voters.filter((voter) => voter !== self);
@@ -212,11 +212,11 @@ export class LeadershipManager {
 
   /**
    * If this node is the leader, transfers leadership so that the cluster does not have to wait for an election timeout.
-   * Tries the voters one by one for at most `limits.handOverMs`. Never rejects.
+   * Tries the voters one by one for at most `limits.shutdownTransferMs`. Never rejects.
    */
   async transferIfLeader(): Promise<void> {
     const { clock, logger } = this.#options;
-    const deadlineMs = clock.monotonicMs() + limits.handOverMs;
+    const deadlineMs = clock.monotonicMs() + limits.shutdownTransferMs;
     const triedVoters = new Set<ReplicaId>();
     for (;;) {
       const remainingMs = deadlineMs - clock.monotonicMs();

@@ -66,7 +66,7 @@ export class AppendSender {
     if (remainingRange === null) return;
     try {
       do {
-        const last: LogPosition | null = await this.#sendStartOf(remainingRange);
+        const last: LogPosition | null = await this.#sendNextMessage(remainingRange);
         if (last === null) return;
         remainingRange = { ...remainingRange, previousIndex: last.index, previousTerm: last.term };
       } while (remainingRange.previousIndex < remainingRange.lastIndex);
@@ -84,7 +84,7 @@ export class AppendSender {
   }
 
   /** Sends one message. Resolves with its last entry, or with null if it has none or the term has ended. */
-  async #sendStartOf(range: AppendRange): Promise<LogPosition | null> {
+  async #sendNextMessage(range: AppendRange): Promise<LogPosition | null> {
     const { packSender, logReader } = this.#options;
     if (!this.#isLeaderOf(range.term)) return null;
     const first = asIndex(range.previousIndex + 1);
@@ -92,7 +92,7 @@ export class AppendSender {
     if (packSender !== undefined && pack !== null && pack.first <= first) {
       const record = await packSender.read(pack);
       if (!this.#isLeaderOf(range.term)) return null;
-      // If the pack is corrupt, reading its entries starts their repair.
+      // `record` is null if the pack is corrupt. Fall through to reading its entries, which starts their repair.
       if (record !== null) {
         packSender.send(range, pack, record);
         return pack.end;

@@ -11,7 +11,7 @@ import type { PackedLogStore } from '../../store/packs/packed-log-store.ts';
 import type { PeerLink } from '../transport/peer-link.ts';
 
 export interface PackSenderOptions {
-  readonly packs: Pick<PackedLogStore, 'catalog' | 'readIntactRecord'>;
+  readonly packs: Pick<PackedLogStore, 'catalog' | 'readIntactPack'>;
   readonly link: PeerLink;
   /** Returns the highest format level that both this node and the peer support. */
   readonly getCommonFormatLevel: (peer: NodeId) => number;
@@ -69,7 +69,7 @@ export class PackSender {
 
   /** Resolves with null if the pack is corrupt or has been dropped. */
   read(info: PackInfo): Promise<Uint8Array | null> {
-    return this.#options.packs.readIntactRecord(info);
+    return this.#options.packs.readIntactPack(info);
   }
 
   /** The pack must hold the entry after `range.previousIndex`. */

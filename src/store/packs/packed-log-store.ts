@@ -101,7 +101,7 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
   }
 
   /** Returns the bytes of a pack after verifying their checksum, or null if they cannot be read. */
-  async readIntactRecord(info: PackInfo): Promise<Uint8Array | null> {
+  async readIntactPack(info: PackInfo): Promise<Uint8Array | null> {
     return this.packStore.readVerifiedRecord(info).catch(ignoreUnreadable);
   }
 

@@ -36,7 +36,7 @@ test('allows a burst and then limits to the rate, however often the client retri
     if (send(MB / 10) === 'accepted') acceptedBytes += MB / 10;
   }
   expect(acceptedBytes).toBe(60 * MB);
-  expect(quota.sentBytes).toBe(62 * MB);
+  expect(quota.receivedBytes).toBe(62 * MB);
   advanceClock(3_600_000);
   expect([send(2 * MB), send(1)]).toEqual(['accepted', 1]);
 });

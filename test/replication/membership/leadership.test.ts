@@ -248,14 +248,14 @@ describe('shutdown', () => {
     isolate(fixture, leader);
     const startMs = cluster.scheduler.nowMs;
     await cluster.scheduler.complete(leader.runningStore.close());
-    expect(cluster.scheduler.nowMs - startMs).toBeLessThan(limits.handOverMs + limits.tickMs);
+    expect(cluster.scheduler.nowMs - startMs).toBeLessThan(limits.shutdownTransferMs + limits.tickMs);
   });
 
   test('all nodes can close concurrently within about a second', async () => {
     const { cluster } = await startCluster();
     const startMs = cluster.scheduler.nowMs;
     await cluster.scheduler.complete(Promise.all(cluster.nodes.map(async (node) => node.runningStore.close())));
-    expect(cluster.scheduler.nowMs - startMs).toBeLessThan(2 * limits.handOverMs);
+    expect(cluster.scheduler.nowMs - startMs).toBeLessThan(2 * limits.shutdownTransferMs);
     expect(cluster.nodes.map(({ failure }) => failure)).toEqual([null, null, null]);
   });
 });

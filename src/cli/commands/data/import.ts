@@ -11,7 +11,7 @@ import { ApiRequestError } from '../../client/fetch-json.ts';
 import { maxOutageMs, type InputFile, ImportRun } from '../../import/import-run.ts';
 import { SourceReader } from '../../import/source-reader.ts';
 import { readHeadersFile, SourceClient } from '../../import/source-client.ts';
-import { assertTenantIsSelected, fetchSelectedTenants } from '../../client/tenant-selection.ts';
+import { assertServerHonorsTenant, fetchSelectedTenants } from '../../client/tenant-selection.ts';
 
 export const importTraces = defineCommand({
   command: 'import [file..]',
@@ -35,7 +35,7 @@ export const importTraces = defineCommand({
       throw new CommandError('files and --from cannot be combined: run the command once for each');
     const files = [...new Map(paths.flatMap(listInputFiles).map((file) => [resolve(file.path), file])).values()];
     const headers = readHeadersFile(fromHeaders);
-    await assertTenantIsSelected(url);
+    await assertServerHonorsTenant(url);
     const clusterId = await fetchClusterId(url);
     const [tenant = null, secondTenant] = selectedTenants ?? (await fetchSelectedTenants(url)) ?? [];
     const importRun = new ImportRun(url, clusterId, {

@@ -21,7 +21,7 @@ import { ProgressBar } from '../../output/progress-bar.ts';
 import { reportQueryError } from './query-error.ts';
 import { sanitizeForTerminal } from '../../output/terminal-text.ts';
 import { formatQueryString } from '../../client/trace-pages.ts';
-import { assertTenantIsSelected } from '../../client/tenant-selection.ts';
+import { assertServerHonorsTenant } from '../../client/tenant-selection.ts';
 
 type DeleteSettings = ResolvedSettings<typeof deleteSettings>;
 
@@ -44,7 +44,7 @@ export const traceDelete = defineCommand({
     const { where: condition } = settings;
     if ((traceIdArgument === null) === (condition === null))
       throw new ConfigError('specify either a trace ID or --where CONDITION');
-    await assertTenantIsSelected(settings.url);
+    await assertServerHonorsTenant(settings.url);
     if (condition !== null) return deleteWhere(condition, settings);
     if (settings.from !== null || settings.to !== null || settings.confirm !== null)
       throw new ConfigError(

@@ -11,7 +11,7 @@ import { formatShortTime } from '../../output/local-time.ts';
 import { printAll } from '../../output/print.ts';
 import { formatTable } from '../../output/table.ts';
 import { sanitizeForTerminal } from '../../output/terminal-text.ts';
-import { assertTenantIsSelected } from '../../client/tenant-selection.ts';
+import { assertServerHonorsTenant } from '../../client/tenant-selection.ts';
 
 interface HoldsResponse {
   /** Only a gateway with --cells reports `cells`. */
@@ -28,7 +28,7 @@ export const traceHold = defineCommand({
   settings: holdSettings,
   run: async ({ url, ticket }, argv) => {
     const traceId = parseTraceIdArgument(argv);
-    await assertTenantIsSelected(url);
+    await assertServerHonorsTenant(url);
     const notFoundMessage = formatTraceNotFound(traceId);
     const holds = await requestHolds(url, holdsPath, { body: { traceId, ticket }, notFoundMessage });
     process.stdout.write(`Trace ${traceId}${describeTenant(holds)} is held for ${formatTickets(holds)}.\n`);
@@ -42,7 +42,7 @@ export const traceRelease = defineCommand({
   settings: releaseSettings,
   run: async ({ url, ticket }, argv) => {
     const traceId = parseTraceIdArgument(argv);
-    await assertTenantIsSelected(url);
+    await assertServerHonorsTenant(url);
     const query = ticket === null ? '' : `?ticket=${encodeURIComponent(ticket)}`;
     const remainingHolds = await requestHolds(url, `${holdsPath}/${traceId}${query}`, {
       method: 'DELETE',
