@@ -120,7 +120,7 @@ async function main(): Promise<void> {
         default: '4317',
         requiresArg: true,
         description:
-          'First port. Node n1 uses it for gRPC, and the next two for HTTP and peer traffic. Each additional node adds 10 to these ports',
+          'First port. Node n1 uses it for gRPC, and the next two for HTTP and peer traffic. The ports increase by 10 for each subsequent node',
       },
       cells: {
         type: 'string',

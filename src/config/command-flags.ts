@@ -35,7 +35,8 @@ function registerTable<const Table extends Settings>(settings: Table): Table {
 export const tenantSettings = {
   tenant: {
     placeholder: 'NAME',
-    description: 'Tenant to use, sent as the X-Scope-OrgID header. Reads accept several, as in "prod|staging".',
+    description:
+      'Tenant to use, sent as the X-Scope-OrgID header. Read requests accept several tenants, as in "prod|staging".',
     parse: (text) => {
       const names = [...new Set(text.split('|').map((name) => name.trim()))];
       return names.every(isTenantName)
@@ -175,11 +176,11 @@ export const deleteSettings = registerTable({
   },
   from: {
     ...searchSettings.from,
-    description: 'With --where, deletes only traces after this time: an age such as 1h, or a timestamp.',
+    description: 'With --where, matches only spans that started after this time: an age such as 1h, or a timestamp.',
   },
   to: {
     ...searchSettings.to,
-    description: 'With --where, deletes only traces before this time: an age such as 1h, or a timestamp.',
+    description: 'With --where, matches only spans that started before this time: an age such as 1h, or a timestamp.',
   },
   ...connectionSettings,
 });
@@ -296,7 +297,7 @@ export const exportSettings = registerTable({
   url: { ...connectionSettings.url, description: 'URL of the node to send the spans to.' },
   tenant: {
     ...tenantSettings.tenant,
-    description: 'Send only the spans of these tenants, as in "prod|staging". Spans always keep their tenant.',
+    description: 'Sends only the spans of these tenants, as in "prod|staging". Spans always keep their tenant.',
     default: '<all>',
   },
 });

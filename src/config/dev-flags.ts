@@ -35,7 +35,8 @@ export const devSettings = {
   },
   'base-port': {
     placeholder: 'PORT',
-    description: 'gRPC port of the first node. HTTP uses the next port. Each additional node adds 10 to these ports.',
+    description:
+      'gRPC port of the first node. HTTP uses the next port. The ports increase by 10 for each subsequent node.',
     parse: (text) => parseCount(text, { min: 1, max: maxBasePort }),
     default: '4317',
   },

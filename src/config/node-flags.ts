@@ -245,7 +245,7 @@ const redactionSettings = {
   logs: {
     placeholder: logPolicies.join('|'),
     description:
-      'Which OTLP log records to store with their traces: the exceptions and events of spans, all records that have a trace ID, or none. Records can contain prompts. See logs.md.',
+      'Which OTLP log records to store with their traces: exception and event records that belong to a span, all records that have a trace ID, or none. Records can contain prompts. See logs.md.',
     parse: (text) => parseChoice(text, logPolicies),
     default: 'events',
   },

@@ -327,7 +327,10 @@ export class IngestBatcher {
           ? walkExportSync(request, spanLimits, tombstones)
           : await this.#options.executor.run(walkExport(request, spanLimits, tombstones));
       if (walked.scopes.some(isRecordScope))
-        throw new QuorateError('bad-request', 'the request contains stored log records: send logs to /v1/logs');
+        throw new QuorateError(
+          'bad-request',
+          'the trace export contains log records in the internal storage format: send logs to /v1/logs',
+        );
       return { request, walked };
     } catch (error) {
       if (error instanceof WireError)

@@ -64,7 +64,7 @@ export async function tempoTraceRoutes(
   server.get<CompatibilityRequest>('/api/search', readRoute, async ({ query, principal }, reply) => {
     const text = getStringParameter(query, 'q');
     if (text !== null && getStringParameter(query, 'tags') !== null)
-      throw badRequest('tags and q cannot be combined: use only one of them');
+      throw badRequest('the tags and q parameters cannot be combined: use only one of them');
     const traceql = parseTraceqlParameter(text ?? translateLegacySearch(query) ?? '');
     if (traceql.metric !== null) throw badRequest('this is a metrics query: use /api/metrics/query_range');
     const search = {

@@ -175,7 +175,8 @@ const isSampled = (counted: CountAccuracy): boolean =>
   typeof counted === 'object' && 'share' in counted && counted.share < 1;
 
 function splitRange({ start, end }: MinuteRange): readonly [MinuteRange, MinuteRange] {
-  if (end - start < 2) throw new QuorateError('unavailable', 'one minute has too many spans to count exactly');
+  if (end - start < 2)
+    throw new QuorateError('unavailable', 'cannot compute exact counts: too many spans in a one-minute interval');
   const middle = Math.floor((start + end) / 2);
   return [
     { start, end: middle },

@@ -17,7 +17,7 @@ export const tokenCreate = defineCommand({
   examples: {
     '$0 token create shop --roles write > shop.token': 'Writes the token to stdout and its config entry to stderr',
     '$0 token create shop --roles write --tenants production --writes cart,pay':
-      'Creates a token that can write two services of one tenant',
+      'Creates a token that can write spans for two services in one tenant',
   },
   run: ({ roles, tenants, writes }, argv) => {
     const name = String(argv['name']);

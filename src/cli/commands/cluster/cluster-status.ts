@@ -24,10 +24,11 @@ const columnLegend = `Columns:
   EXPORTS   exports waiting to be stored
   BLOCKS    blocks waiting for a quorum
   PACKING   age at which the node packs its spans (--pack-after), or why it does not
+  PACKS     number of packs on the node
   SIZE      size of the node's packs
   ORIGINAL  size of the same data before it was packed
-  PENDING   data that is old enough, but is not packed yet
-  DONE      share of the data that is old enough and has been packed
+  PENDING   size of the data that is eligible for packing but not yet packed
+  DONE      percentage of the eligible data that has been packed
 See ${getManualPagePath('health')} for details.`;
 
 export const clusterStatusCommand = defineCommand({

@@ -32,7 +32,7 @@ export const importTraces = defineCommand({
         'a file or --from is required: run `quorate import FILE...` or `quorate import --from URL`',
       );
     if (paths.length > 0 && sourceUrl !== null)
-      throw new CommandError('files and --from cannot be combined: run the command once for each');
+      throw new CommandError('file arguments cannot be combined with --from: run a separate import for --from');
     const files = [...new Map(paths.flatMap(listInputFiles).map((file) => [resolve(file.path), file])).values()];
     const headers = readHeadersFile(fromHeaders);
     await assertServerHonorsTenant(url);

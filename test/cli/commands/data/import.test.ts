@@ -154,6 +154,6 @@ deepTest('reports a usage error before sending anything', async () => {
     (await runCli(['import', ...args, '--url', url])).stderr;
   expect(await getStderr(file, 'none.json')).toBe('file none.json not found; nothing was imported\n');
   expect(await getStderr()).toMatch(/^a file or --from is required/);
-  expect(await getStderr(file, '--from', url)).toMatch(/^files and --from cannot be combined/);
+  expect(await getStderr(file, '--from', url)).toMatch(/^file arguments cannot be combined with --from/);
   expect(exports).toEqual([]);
 });
