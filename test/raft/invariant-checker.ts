@@ -212,7 +212,7 @@ export class InvariantChecker implements Checker {
         current.transferTarget === null ||
           before.transferTarget !== current.transferTarget ||
           before.last === current.last,
-        () => `${replica.id} hands over to ${current.transferTarget} and appends entry ${current.last}`,
+        () => `${replica.id} appended entry ${current.last} while transferring leadership to ${current.transferTarget}`,
       );
       if (before.isRecovering && !current.isRecovering) this.#coverage.recovered += 1;
     }

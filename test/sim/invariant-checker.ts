@@ -1,7 +1,8 @@
 /**
- * Checks the invariants that must hold after every step (rules A1, A2 and I2; invariants.ts). The checker observes
- * every message as it is sent, every entry as it is applied, and every node's status. It inspects the disks directly,
- * and never trusts what the code under test reports about durability.
+ * Checks the invariants that must hold after every step (see invariants.ts, and rules A1, A2 and I2 in
+ * docs/protocol.md). The checker observes every message as it is sent, every entry as it is applied, and every node's
+ * status. It inspects the disks directly, and never trusts what the code under test reports about durability. A *boot*
+ * is one run of a node's process.
  */
 import { getVoterSets } from '../../src/raft/configuration.ts';
 import {
@@ -35,6 +36,8 @@ export class Violation extends Error {
 
 export const createViolation = (message: ViolationMessage): Violation => new Violation(message);
 
+const formatPosition = ({ index, term }: { index: LogIndex; term: number }): string => `${index}@${term}`;
+
 const spanIdBytes = 8;
 const spanIdPrefix = Buffer.of(0x12, spanIdBytes);
 
@@ -42,7 +45,7 @@ const spanIdPrefix = Buffer.of(0x12, spanIdBytes);
 interface PersistedState {
   /** The hard state last checked by `#checkNoRegression`. */
   hardState: HardState | null;
-  /** The commit index last checked by `#checkPersistedCommit`. */
+  /** The commit index last checked by `#checkHardState`. */
   commit: LogIndex | null;
 }
 
@@ -71,8 +74,8 @@ export class InvariantChecker {
     LogIndex,
     { readonly hash: string; readonly term: number; readonly leaderTerm: number }
   >();
-  readonly #applied = new Map<string, LogIndex>();
-  readonly #terms = new Map<string, number>();
+  readonly #lastAppliedByBoot = new Map<string, LogIndex>();
+  readonly #lastTermByBoot = new Map<string, number>();
   /** By incarnation. */
   readonly #persisted = new Map<string, PersistedState>();
   /** Every entry that was ever durable, by index and term. */
@@ -82,13 +85,13 @@ export class InvariantChecker {
   /** The timeout-now messages that were sent, as `target term lastIndex`. */
   readonly #timeoutNowSent = new Set<string>();
   /** Leadership transfers in progress, by the leader's boot. */
-  readonly #transfers = new Map<string, { readonly snapshot: ReplicaStatus; readonly sinceMs: number }>();
+  readonly #transfers = new Map<string, { readonly status: ReplicaStatus; readonly sinceMs: number }>();
   /** IDs of all committed blocks. */
   readonly #blockIds = new Set<string>();
   readonly #blocks: { readonly index: LogIndex; readonly hash: string }[] = [];
   /** The first committed block that holds each span or log record. */
   readonly #firstBlocks = new Map<string, LogIndex>();
-  /** The base of each committed trim, by its index. */
+  /** The base that each committed trim sets, keyed by the index of the base. */
   readonly #trims = new Map<number, LogBase>();
   /** When each entry was first observed, by hash. */
   readonly #firstSeenMs = new Map<string, number>();
@@ -186,7 +189,7 @@ export class InvariantChecker {
     if (stored?.term !== term) return;
     assertInvariant(
       JSON.stringify(stored.configuration?.voters) === JSON.stringify(configuration.voters),
-      () => `M1: ${id} goes by the configuration of entry ${index}, but another entry stands there`,
+      () => `M1: ${id} uses the configuration of entry ${index}, but its log has a different entry at that index`,
     );
   }
 
@@ -227,18 +230,19 @@ export class InvariantChecker {
   /**
    * Called when `from` sends a message. The state that the message depends on must already be durable (rules A1, C7).
    */
-  message(from: NodeId, peerMessage: PeerMessage): void {
+  onMessageSent(from: NodeId, peerMessage: PeerMessage): void {
     if (peerMessage.kind === 'forward') this.#recordForward(peerMessage.term, peerMessage.payload);
     if (peerMessage.kind !== 'raft') return;
     const disk = this.#disks.get(from);
     const hardState = disk?.hardState();
-    if (disk === undefined || hardState == null) throw createViolation(`W2: ${from} speaks without a hard state`);
+    if (disk === undefined || hardState == null)
+      throw createViolation(`W2: ${from} sent a Raft message without a durable hard state`);
     const raft = peerMessage.message;
     if (raft.type === 'append') for (const { hash } of raft.entries) this.#recordFirstSeen(hash);
     const describeMessage = (): string => `${raft.type} of ${from} in term ${raft.term}`;
     assertInvariant(
       hardState.term >= raft.term,
-      () => `Z1: ${describeMessage()} left before the term was durable (${hardState.term})`,
+      () => `Z1: ${describeMessage()} was sent before the term was durable (${hardState.term})`,
     );
     if (raft.type === 'heartbeat') {
       const rounds = this.#getSentRounds(raft.from, raft.term);
@@ -251,7 +255,7 @@ export class InvariantChecker {
       assertInvariant(
         this.#timeoutNowSent.has(`${raft.from} ${raft.term - 1} ${raft.lastIndex}`),
         () =>
-          `T2: ${describeMessage()} says that the leader before asked for it, with a log up to ${raft.lastIndex}, but it did not`,
+          `T2: ${describeMessage()} claims a transfer, but no timeout-now with last index ${raft.lastIndex} was sent`,
       );
     }
     if (raft.type === 'heartbeat-reply') {
@@ -265,10 +269,13 @@ export class InvariantChecker {
     if (raft.type === 'vote')
       assertInvariant(
         hardState.vote === raft.from,
-        () => `Z1: ${describeMessage()} left before its own vote was durable`,
+        () => `Z1: ${describeMessage()} was sent before its own vote was durable`,
       );
     if (raft.type === 'vote-reply' && raft.granted) {
-      assertInvariant(hardState.vote === raft.to, () => `Z1: ${describeMessage()} left before the vote was durable`);
+      assertInvariant(
+        hardState.vote === raft.to,
+        () => `Z1: ${describeMessage()} was sent before the vote was durable`,
+      );
       this.#checkVote(describeMessage(), `${raft.to} ${raft.term}`, raft.term, hardState.promised);
     }
     if (raft.type === 'append-reply' && raft.result.accepted && raft.result.match > 0) {
@@ -279,7 +286,7 @@ export class InvariantChecker {
       );
       assertInvariant(
         hardState.promised.index >= match || hardState.promised.term > (disk.entry(match)?.term ?? 0),
-        () => `Z2: ${describeMessage()} acknowledged entry ${match}, which it had not promised`,
+        () => `Z2: ${describeMessage()} acknowledged entry ${match}, which is beyond its durable tail`,
       );
     }
   }
@@ -302,7 +309,7 @@ export class InvariantChecker {
       this.#damaged.has(target) ||
         this.#disks.get(target)?.base === lastIndex ||
         this.#disks.get(target)?.entry(lastIndex)?.term === term,
-      () => `T1: ${description} hands over to ${target}, which does not have entry ${lastIndex} on its disk`,
+      () => `T1: ${description} transfers leadership to ${target}, whose disk lacks entry ${lastIndex}`,
     );
   }
 
@@ -317,18 +324,18 @@ export class InvariantChecker {
     const { transferTarget, term, last } = replicaStatus;
     if (transferTarget === null) return;
     const { nowMs } = process.scheduler;
-    const isSameTransfer = previous?.snapshot.transferTarget === transferTarget && previous.snapshot.term === term;
+    const isSameTransfer = previous?.status.transferTarget === transferTarget && previous.status.term === term;
     const sinceMs = isSameTransfer ? previous.sinceMs : nowMs;
-    this.#transfers.set(boot, { snapshot: replicaStatus, sinceMs });
+    this.#transfers.set(boot, { status: replicaStatus, sinceMs });
     if (!isSameTransfer) return;
     assertInvariant(
-      previous.snapshot.last === last,
-      () => `T3: ${id} hands over to ${transferTarget} and appends entry ${last}`,
+      previous.status.last === last,
+      () => `T3: ${id} appended entry ${last} while transferring leadership to ${transferTarget}`,
     );
     const isOverdue = nowMs - sinceMs > 2 * limits.electionTicksMin * limits.tickMs && process.hasRunSince(sinceMs);
     assertInvariant(
       !isOverdue,
-      () => `T3: ${id} has been handing over to ${transferTarget} since ${Math.round(sinceMs)} ms`,
+      () => `T3: ${id} has been transferring leadership to ${transferTarget} since ${Math.round(sinceMs)} ms`,
     );
   }
 
@@ -347,7 +354,7 @@ export class InvariantChecker {
     assertInvariant(
       last.term > durableTail.term || (last.term === durableTail.term && last.index >= durableTail.index),
       () =>
-        `Z4: ${description} is for a log that ends at ${last.index}@${last.term}, below its promise ${durableTail.index}@${durableTail.term}`,
+        `Z4: ${description} is for a log up to ${formatPosition(last)}, below the durable tail ${formatPosition(durableTail)}`,
     );
   }
 
@@ -361,20 +368,23 @@ export class InvariantChecker {
   /** Called whenever a node applies an entry. */
   onApplied(node: NodeId, boot: string, entry: Entry): void {
     const { index, hash, term } = entry;
-    const previous = this.#applied.get(boot);
+    const previous = this.#lastAppliedByBoot.get(boot);
     const isInOrder =
       previous === undefined || index === previous + 1 || (index > previous && this.#trims.has(index - 1));
     assertInvariant(isInOrder, () => `O3: ${node} applied entry ${index} after entry ${previous}`);
     if (previous !== undefined && index !== previous + 1) this.sawBaseInstall = true;
-    this.#applied.set(boot, index);
+    this.#lastAppliedByBoot.set(boot, index);
     const existing = this.#committed.get(index);
     if (existing !== undefined) {
-      assertInvariant(existing.hash === hash, () => `O4: ${node} applied another entry ${index} than somebody before`);
+      assertInvariant(
+        existing.hash === hash,
+        () => `O4: ${node} applied an entry at index ${index} that differs from the one applied there earlier`,
+      );
       return;
     }
     assertInvariant(
       index === this.#highestApplied + 1,
-      () => `O3: entry ${index} is applied first, before entry ${this.#highestApplied + 1}`,
+      () => `O3: entry ${index} was applied before any node had applied entry ${this.#highestApplied + 1}`,
     );
     this.#highestApplied = index;
     this.#committed.set(index, { hash, term, leaderTerm: Math.max(0, ...this.#leaders.keys()) });
@@ -433,36 +443,36 @@ export class InvariantChecker {
   }
 
   /** Checks one running node after a step. */
-  checkStatus(id: NodeId, boot: string, replica: ReplicaStatus, process: SimProcess): void {
-    const { role, term, commit, applied: appliedIndex, last } = replica;
-    this.#configurations.onBootstrapped(replica.configuration.configuration);
+  checkStatus(id: NodeId, boot: string, status: ReplicaStatus, process: SimProcess): void {
+    const { role, term, commit, applied: appliedIndex, last } = status;
+    this.#configurations.onBootstrapped(status.configuration.configuration);
     assertInvariant(
       appliedIndex <= commit && commit <= last,
       () => `O1: ${id} has applied ${appliedIndex}, commit ${commit}, last ${last}`,
     );
-    assertInvariant(term >= (this.#terms.get(boot) ?? 0), () => `O1: the term of ${id} went back to ${term}`);
-    this.#terms.set(boot, term);
+    assertInvariant(term >= (this.#lastTermByBoot.get(boot) ?? 0), () => `O1: the term of ${id} went back to ${term}`);
+    this.#lastTermByBoot.set(boot, term);
     assertInvariant(
-      replica.lostTail === null || role === 'follower',
-      () => `Z4: ${id} is a ${role} while it lacks what it promised`,
+      status.lostTail === null || role === 'follower',
+      () => `Z4: ${id} is a ${role} while its log ends before its durable tail`,
     );
-    this.#checkCurrentConfiguration(id, replica);
-    this.#checkDurableTail(id, replica);
-    this.#checkPersistedCommit(id);
+    this.#checkCurrentConfiguration(id, status);
+    this.#checkDurableTail(id, status);
+    this.#checkHardState(id);
     this.#checkBase(id);
     this.#checkCommitQuorum(id, commit);
-    this.#checkCommitRule(id, boot, replica);
-    this.#checkTransfer(id, boot, replica, process);
-    if (role !== 'leader' || replica.leader === null) return;
+    this.#checkCommitRule(id, boot, status);
+    this.#checkTransfer(id, boot, status, process);
+    if (role !== 'leader' || status.leader === null) return;
     const existing = this.#leaders.get(term);
     assertInvariant(
-      existing === undefined || existing === replica.leader,
-      () => `O2: ${existing} and ${replica.leader} both lead term ${term}`,
+      existing === undefined || existing === status.leader,
+      () => `O2: ${existing} and ${status.leader} both lead term ${term}`,
     );
     if (existing !== undefined) return;
-    this.#leaders.set(term, replica.leader);
-    // An entry of an earlier term may have been committed in a later one, so a candidate that was paused need not have
-    // it.
+    this.#leaders.set(term, status.leader);
+    // A paused candidate can become leader after a later term has begun, so require only the entries that were applied
+    // before any leader of this term or a later one existed.
     const committedBefore = [...this.#committed].findLast(([, entry]) => entry.leaderTerm < term)?.[0] ?? 0;
     assertInvariant(
       last > committedBefore,
@@ -472,7 +482,7 @@ export class InvariantChecker {
     const stored = this.#disks.get(id)?.entry(asIndex(committedBefore));
     assertInvariant(
       stored == null || stored.hash === this.#committed.get(asIndex(committedBefore))?.hash,
-      () => `O6: ${id} leads term ${term} with another entry ${committedBefore} than was committed`,
+      () => `O6: ${id} leads term ${term}, but its entry ${committedBefore} differs from the committed one`,
     );
   }
 
@@ -480,10 +490,11 @@ export class InvariantChecker {
   #checkCommitQuorum(id: NodeId, commit: LogIndex): void {
     for (let index = this.#highestCommitSeen + 1; index <= commit; index += 1) {
       const hashes = [...this.#disks.values()].map((disk) => disk.entry(asIndex(index))?.hash);
-      const candidates = [...new Set(hashes)].filter((hash) => hash !== undefined);
+      const distinctHashes = [...new Set(hashes)].filter((hash) => hash !== undefined);
+      // The empty hash covers a majority that consists only of damaged disks and disks that have trimmed the entry.
       assertInvariant(
-        [...candidates, ''].some((hash) => this.#isHeldByQuorum(asIndex(index), hash)),
-        () => `O5: ${id} takes entry ${index} for committed, but no majority of disks agrees on it`,
+        [...distinctHashes, ''].some((hash) => this.#isHeldByQuorum(asIndex(index), hash)),
+        () => `O5: ${id} considers entry ${index} committed, but no majority of disks agrees on it`,
       );
       this.#highestCommitSeen = index;
     }
@@ -532,7 +543,7 @@ export class InvariantChecker {
     if (index === 0) return;
     assertInvariant(
       this.#trims.get(index)?.position.hash === hash,
-      () => `K3: the log of ${id} begins after ${index}, up to which nobody trimmed it`,
+      () => `K3: the log of ${id} has its base at ${index}, which matches no committed trim`,
     );
     this.#checkBaseConfiguration(base, `the base of ${id}`);
   }
@@ -570,7 +581,7 @@ export class InvariantChecker {
     assertInvariant(
       !isReady || appliedIndex >= contact.committed,
       () =>
-        `R5: ${id} is ready with ${appliedIndex} applied, but ${contact.committed} was committed when it met ${leader} in term ${term}`,
+        `R5: ${id} is ready with ${appliedIndex} applied, but ${contact.committed} was committed when it first saw leader ${leader} in term ${term}`,
     );
   }
 
@@ -584,14 +595,15 @@ export class InvariantChecker {
     assertInvariant(
       coversLostTail,
       () =>
-        `Z3: ${id} is recovering entry ${lostTail.index} of term ${lostTail.term}, but its hard state promises only ${durableTail?.index}`,
+        `Z3: ${id} is recovering entry ${formatPosition(lostTail)}, but its durable tail is only at ${durableTail?.index}`,
     );
   }
 
   /**
-   * The entry at the hard state's commit index must be the committed one, or a restart would apply a different entry.
+   * Checks that the hard state has not regressed, and that the entry at its commit index is the committed one.
+   * Otherwise a restart would apply a different entry.
    */
-  #checkPersistedCommit(id: NodeId): void {
+  #checkHardState(id: NodeId): void {
     const disk = this.#disks.get(id);
     const hardState = disk?.hardState();
     const commit = hardState?.commit;
@@ -630,7 +642,7 @@ export class InvariantChecker {
     const [oldTail, newTail] = [previous.promised, hardState.promised];
     assertInvariant(
       newTail.term > oldTail.term || newTail.index >= oldTail.index,
-      () => `Z3: ${id} had promised ${oldTail.index}@${oldTail.term}, and now only ${newTail.index}@${newTail.term}`,
+      () => `Z3: the durable tail of ${id} regressed from ${formatPosition(oldTail)} to ${formatPosition(newTail)}`,
     );
   }
 

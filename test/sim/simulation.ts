@@ -416,7 +416,7 @@ class Simulation {
         needsSendTimes: this.#options.keepEvents === true,
         onSend: (from, _to, message) =>
           this.#captureViolation(() => {
-            this.#checker.message(from, message);
+            this.#checker.onMessageSent(from, message);
             this.#purgeChecker.onMessageSent(from, message);
           }),
         onDeliver: (from, to, message, sentMs) => {
