@@ -354,7 +354,7 @@ export class InvariantChecker {
     assertInvariant(
       last.term > durableTail.term || (last.term === durableTail.term && last.index >= durableTail.index),
       () =>
-        `Z4: ${description} is for a log up to ${formatPosition(last)}, below the durable tail ${formatPosition(durableTail)}`,
+        `Z4: ${description} is for a log at ${formatPosition(last)}, below durable tail ${formatPosition(durableTail)}`,
     );
   }
 
@@ -594,8 +594,7 @@ export class InvariantChecker {
       (durableTail.term > lostTail.term || (durableTail.term === lostTail.term && durableTail.index >= lostTail.index));
     assertInvariant(
       coversLostTail,
-      () =>
-        `Z3: ${id} is recovering entry ${formatPosition(lostTail)}, but its durable tail is only at ${durableTail?.index}`,
+      () => `Z3: ${id} is recovering ${formatPosition(lostTail)}, but its durable tail is at ${durableTail?.index}`,
     );
   }
 
