@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import type { Stage } from './figures.ts';
 
 export interface RunState {
-  /** The sizes that were asked for. `stages` has the sizes that fit on the disk. */
+  /** The span count of each stage, as given by `--spans`. `stages` has these counts, capped to fit on the disk. */
   readonly requestedSpans: readonly number[];
   readonly stages: readonly Stage[];
   /** The start time of the oldest span. */

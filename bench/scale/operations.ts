@@ -1,4 +1,4 @@
-/** Measures the load, resource usage, and the operations of an administrator. */
+/** Loads the data set, and measures resource usage, restarts, backup, reindexing, deletion and node replacement. */
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -39,7 +39,7 @@ export async function loadSpans({ cluster, dataset, stage }: StepContext): Promi
   return { ingestMemoryMiB };
 }
 
-/** Restarts every node, so the later steps start with empty caches at each size. */
+/** Restarts every node, so that, for each data set size, the later steps start with empty caches. */
 export async function measureRestarts({ cluster }: StepContext): Promise<Figures> {
   const [crashed, clean]: [number[], number[]] = [[], []];
   for (const node of cluster.nodes) {
@@ -89,7 +89,7 @@ export async function measureReindex({ cluster }: StepContext): Promise<Figures>
   return { reindexSeconds: reindexMs / 1_000, reindexCpuSeconds };
 }
 
-/** Deletes traces from all over the store, so that each is in another pack. */
+/** Deletes traces that are spread across the store, so that each is in a different pack. */
 export async function measureDeletion({ cluster, dataset }: StepContext): Promise<Figures> {
   const { api, http } = cluster.getClients(cluster.pickNode(0));
   const deletionSearchMs = await timeMs(async () => {
@@ -145,13 +145,13 @@ export async function measureReplacement(context: StepContext): Promise<Figures>
     return percentile(latenciesMs, 0.99);
   };
   const random = new SeededRandom(term);
-  const replace = async (): Promise<void> => {
+  const waitForReplacement = async (): Promise<void> => {
     await follower.waitUntilReady();
     await eventually('the first pack', async () => (await fetchPackingStatus(follower)).packCount > 0, longWait);
     await cluster.settle();
   };
   const [replacementMs, exportP99Ms, busyLookupP99Ms] = await Promise.all([
-    timeMs(replace).finally(() => (isDone = true)),
+    timeMs(waitForReplacement).finally(() => (isDone = true)),
     // These spans are older than the data set, so they do not affect the results of its queries.
     probe(async () => {
       const { outcome, detail } = await cluster

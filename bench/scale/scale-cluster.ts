@@ -31,7 +31,10 @@ export class ScaleCluster {
     );
   }
 
-  /** Also waits for a reindex or a replacement that an earlier process left unfinished. */
+  /**
+   * Starts the nodes and waits until they are ready, which includes finishing any reindex or node replacement from an
+   * interrupted benchmark run.
+   */
   static async start(directory: string): Promise<ScaleCluster> {
     const local = await LocalCluster.start({
       data: directory,

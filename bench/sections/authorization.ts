@@ -1,7 +1,7 @@
 /**
- * The `door` section: measures the cost of authorizing a request with a static token, a cached token signed by an
- * identity provider, and a signed token seen for the first time. The authorizer is called directly, because network
- * overhead would hide the differences.
+ * The authorization section (`--only door`): measures the cost of authorizing a request with a static token, a cached
+ * token signed by an identity provider, and a signed token seen for the first time. The authorizer is called directly,
+ * because network overhead would hide the differences.
  */
 import { rmSync } from 'node:fs';
 import { openAuth } from '../../src/api/auth/auth-files.ts';
@@ -33,7 +33,7 @@ export async function measureAuthorization(rounds: number): Promise<Authorizatio
   const files = writeOidcFiles(provider.url, provider.url);
   const warnings = { warn: () => undefined };
   const { authorizer } = await openAuth(files, { clock, logger, metrics: new ServerMetrics(), warnings });
-  if (authorizer === null) throw new Error('there is no door');
+  if (authorizer === null) throw new Error('authorization is not configured');
   const createRequest = (token: string) => {
     const authorization = `Bearer ${token}`;
     return { headers: { authorization }, rawHeaders: ['authorization', authorization], socket: undefined };
@@ -77,13 +77,13 @@ export function renderAuthorization({ token, signed, first: uncachedUs }: Author
     formatFigure(summarizeRatios(us, token).median),
   ];
   return [
-    'the door alone, us a request:',
+    'authorization only, microseconds per request:',
     ...formatTable(
       ['', 'us', 'ratio'],
       [
-        formatRow('a token of Quorate', token),
-        formatRow('a signed token', signed),
-        formatRow('a signed token, first seen', uncachedUs),
+        formatRow('static token', token),
+        formatRow('signed token, cached', signed),
+        formatRow('signed token, uncached', uncachedUs),
       ],
     ),
   ];

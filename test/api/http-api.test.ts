@@ -162,19 +162,23 @@ describe('POST /v1/traces', () => {
   test.each([
     ['TLS', '\u0016\u0003\u0001\u0002', 'malformed HTTP/1.1', 'TLS connection on the plaintext HTTP port'],
     ['arbitrary bytes', 'hello\r\n\r\n', 'malformed HTTP/1.1', null],
-  ])('responds to %s with a readable error, and logs it at most once', async (_, bytes, expectedText, line) => {
-    const port = String(node.node.grpc.port);
-    const warningsBefore = warnings.length;
-    for (let n = 0; n < 2; n += 1) {
-      const socket = connect(node.node.http.port, '127.0.0.1');
-      socket.write(bytes, 'latin1');
-      const text = Buffer.concat(await socket.toArray()).toString();
-      expect(text).toMatch(/^HTTP\/1\.1 400 /);
-      expect(text).toContain(expectedText.replace('GRPC', port));
-    }
-    const lines = line === null ? [] : [expect.stringContaining(line.replace('GRPC', port))];
-    expect(warnings.slice(warningsBefore)).toEqual(lines);
-  });
+  ])(
+    'responds to %s with a readable error, and logs it at most once',
+    async (_, bytes, expectedText, expectedWarning) => {
+      const port = String(node.node.grpc.port);
+      const warningsBefore = warnings.length;
+      for (let n = 0; n < 2; n += 1) {
+        const socket = connect(node.node.http.port, '127.0.0.1');
+        socket.write(bytes, 'latin1');
+        const text = Buffer.concat(await socket.toArray()).toString();
+        expect(text).toMatch(/^HTTP\/1\.1 400 /);
+        expect(text).toContain(expectedText.replace('GRPC', port));
+      }
+      const expectedWarnings =
+        expectedWarning === null ? [] : [expect.stringContaining(expectedWarning.replace('GRPC', port))];
+      expect(warnings.slice(warningsBefore)).toEqual(expectedWarnings);
+    },
+  );
 });
 
 describe('GET /api/v1/traces/:traceId', () => {
@@ -438,7 +442,7 @@ describe('cross-origin requests', () => {
 
   // A 409 means that the request passed the origin check: there is no other node to transfer leadership to.
   test.each([
-    ['a program', 409, {}],
+    ['a non-browser client', 409, {}],
     ['an allowed origin', 409, { origin: shopOrigin, 'sec-fetch-site': 'cross-site' }],
     ['a page served by this node', 409, { origin: 'http://127.0.0.1:9', host: '127.0.0.1:9' }],
     [

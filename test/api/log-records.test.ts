@@ -32,7 +32,7 @@ const orphan: JsonLogRecord = {
 };
 
 let node: TestNode;
-let nativeLookup: string;
+let traceBeforeRecords: string;
 const lookUp = async (path: string): Promise<string> => (await fetch(`${node.url}${path}`)).text();
 
 interface FoundTrace {
@@ -55,7 +55,7 @@ beforeAll(async () => {
     { trace: 'pay', id: 'charge', parent: 'checkout', startNs: at(1), endNs: at(9) },
     { trace: 'other', id: 'charge', startNs: at(2), endNs: at(9) },
   ]);
-  nativeLookup = await lookUp(`/api/v1/traces/${deriveTraceId('pay')}`);
+  traceBeforeRecords = await lookUp(`/api/v1/traces/${deriveTraceId('pay')}`);
   // The second export is a retry.
   for (let attempt = 0; attempt < 2; attempt += 1)
     expect(await sendLogs(node.url, [exception, score, orphan])).toEqual({});
@@ -64,7 +64,7 @@ afterAll(() => node.stop());
 
 describe('lookups', () => {
   test('the native lookup does not change, and does not find a trace that has only records', async () => {
-    expect(await lookUp(`/api/v1/traces/${deriveTraceId('pay')}`)).toBe(nativeLookup);
+    expect(await lookUp(`/api/v1/traces/${deriveTraceId('pay')}`)).toBe(traceBeforeRecords);
     expect((await fetch(`${node.url}/api/v1/traces/${deriveTraceId('crash')}`)).status).toBe(404);
   });
 

@@ -106,7 +106,7 @@ test('applies the selected tenant to every request and link, and keeps nothing o
   await page.close();
 });
 
-test('shows all tenants of a user who has selected none', async () => {
+test("shows the spans of all the user's tenants if no tenant is selected", async () => {
   const page = await openAs('team', '/ui/?q=quorate.writer:collector');
   await getSwitcher(page).locator('summary', { hasText: 'All tenants' }).waitFor();
   await page.goto(`${node.url}/ui/trace/${traceId}`);

@@ -8,7 +8,7 @@ import { basename } from 'node:path';
 import { defaultTenant, formatTenantHeader } from '../../src/common/tenants.ts';
 import { findStoredKeywords } from '../support/stored-bytes.ts';
 import { toTraceKey } from '../support/trace-keys.ts';
-import { hasTenants } from './configurations.ts';
+import { hasMultipleTenants } from './configurations.ts';
 import { check, type Context, formatResponse, waitUntil } from './context.ts';
 import { type Cell, isRunning } from './deployment.ts';
 import type { ModelSpan } from './model.ts';
@@ -96,7 +96,7 @@ async function compareTrace(
   const isAffected = corruption?.affects(traceId) === true;
   if (response.status !== 200 && response.status !== 404) {
     // For a restricted client, the trace ID is masked in the file name of a held copy.
-    const masked = service === undefined && !hasTenants(configuration) ? /\.\w+$/ : /(?:[\da-f]{32})?\.\w+$/;
+    const masked = service === undefined && !hasMultipleTenants(configuration) ? /\.\w+$/ : /(?:[\da-f]{32})?\.\w+$/;
     const mentionsCorruptFile = isAffected && response.text.includes(basename(corruption.path).replace(masked, ''));
     if (mentionsCorruptFile) context.cover('lookup names a corrupt file');
     return mentionsCorruptFile ? null : `${lookup} fails with ${formatResponse(response)}`;
@@ -227,7 +227,7 @@ export async function compareReads(context: Context): Promise<string | null> {
   const { tenants } = configuration;
   // A tenant also looks up the IDs that only other tenants use.
   const readers: Reader[] = tenants.map((tenant) => ({ tenants: [tenant] }));
-  if (hasTenants(configuration)) readers.push({ tenants: tenants.slice(0, 2) });
+  if (hasMultipleTenants(configuration)) readers.push({ tenants: tenants.slice(0, 2) });
   if (configuration.hasAuth) readers.push({ tenants, service: 'payment' });
   for (const reader of readers)
     for (const traceId of model.listTraceIds())

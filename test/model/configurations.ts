@@ -1,4 +1,7 @@
-/** The configurations of the model-based test. A sequence draws one option from each dimension. */
+/**
+ * The configurations of the model-based test. Each generated sequence of operations runs with one randomly drawn option
+ * from each dimension.
+ */
 import { defaultTenant } from '../../src/common/tenants.ts';
 import type { SeededRandom } from '../support/seeded-random.ts';
 import { pickWeighted } from './weighted.ts';
@@ -21,7 +24,10 @@ export interface Configuration {
   readonly redactsAttributes: boolean;
   readonly redactsPrompts: boolean;
   readonly hasAuth: boolean;
-  /** The tenants in use. If there are several, the `--auth` file assigns them, or else nodes have `--tenant-header`. */
+  /**
+   * The tenants in use. If there are several, a request's tenant comes from the `--auth` file if `hasAuth` is set, and
+   * from `--tenant-header` otherwise.
+   */
   readonly tenants: readonly string[];
   /** `--pack-after`. With `1s`, preload.ts also makes packs tiny. */
   readonly packAfter: '1s' | '5m' | 'off';
@@ -50,17 +56,15 @@ const defaults: Configuration = {
 };
 
 const hasArchive = (configuration: Configuration): boolean => configuration.hasArchive;
-export const hasTenants = ({ tenants }: Configuration): boolean => tenants.length > 1;
+export const hasMultipleTenants = ({ tenants }: Configuration): boolean => tenants.length > 1;
 
-/**
- * The clock advances in whole hours, so the age of a span is never close to a retention period (see `clockStepsHours`).
- */
+/** The weighted options of each dimension, in the order in which they are drawn. */
 export const dimensions: Readonly<Record<string, Readonly<Record<string, Option>>>> = {
   topology: {
     'one-node': { weight: 10, overrides: {} },
     'three-nodes': { weight: 4, overrides: { cells: [3] } },
     'two-cells': { weight: 5, overrides: { cells: [1, 1] } },
-    'three-nodes-and-a-cell': { weight: 1, overrides: { cells: [3, 1] } },
+    'two-cells-of-3-and-1': { weight: 1, overrides: { cells: [3, 1] } },
   },
   mode: {
     cp: { weight: 3, overrides: {} },
@@ -71,6 +75,8 @@ export const dimensions: Readonly<Record<string, Readonly<Record<string, Option>
     plain: { weight: 3, overrides: { hasArchive: true } },
     proofs: { weight: 2, overrides: { hasArchive: true, hasProofs: true } },
   },
+  // The clock advances in whole hours, so the age of a span is never close to a retention period (see
+  // `clockStepsHours`).
   retention: {
     forever: { weight: 1, overrides: {} },
     '150m': { weight: 6, overrides: { retentionHours: 2.5 } },
@@ -105,7 +111,7 @@ export const dimensions: Readonly<Record<string, Readonly<Record<string, Option>
     staging: {
       weight: 1,
       overrides: { keepDaysByTenant: { staging: { cart: 400, '*': 10 } } },
-      requires: (configuration) => hasArchive(configuration) && hasTenants(configuration),
+      requires: (configuration) => hasArchive(configuration) && hasMultipleTenants(configuration),
     },
   },
 };
@@ -154,6 +160,6 @@ export function toEnvironment(configuration: Configuration, paths: NodePaths): R
     }),
     ...(configuration.redactsPrompts && { QUORATE_REDACT_PROMPTS: 'true' }),
     ...(configuration.hasAuth && { QUORATE_AUTH: paths.auth }),
-    ...(!configuration.hasAuth && hasTenants(configuration) && { QUORATE_TENANT_HEADER: 'true' }),
+    ...(!configuration.hasAuth && hasMultipleTenants(configuration) && { QUORATE_TENANT_HEADER: 'true' }),
   };
 }

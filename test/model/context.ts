@@ -2,7 +2,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { SeededRandom } from '../support/seeded-random.ts';
 import { hangTimeoutMs } from '../support/timeouts.ts';
-import { type Configuration, hasTenants } from './configurations.ts';
+import { type Configuration, hasMultipleTenants } from './configurations.ts';
 import type { Client, CommandResult, Deployment, HttpResponse } from './deployment.ts';
 import type { Model, Snapshot } from './model.ts';
 
@@ -47,7 +47,7 @@ export function drawCaller(
   tenant: string,
   client: 'admin' | 'writer' = 'admin',
 ): { readonly client: Client; readonly tenant: string } {
-  const isOwner = configuration.hasAuth && hasTenants(configuration) && random.below(2) === 0;
+  const isOwner = configuration.hasAuth && hasMultipleTenants(configuration) && random.below(2) === 0;
   return { client: isOwner ? `owner-${tenant}` : client, tenant };
 }
 

@@ -12,7 +12,7 @@ import { type BufferedResponse, HttpClient } from '../support/http.ts';
 import { testHashKey, deriveTestToken, createTokenEntry, writeAuthFile } from '../support/secrets.ts';
 import { hangTimeoutMs } from '../support/timeouts.ts';
 import { ArchiveDirectory } from './archive-files.ts';
-import { type Configuration, hasTenants, toEnvironment } from './configurations.ts';
+import { type Configuration, hasMultipleTenants, toEnvironment } from './configurations.ts';
 
 export interface Programs {
   readonly quorate: string;
@@ -37,7 +37,7 @@ const clients = {
 export type Client = keyof typeof clients | `owner-${string}` | 'anonymous';
 
 function createTokenEntries(configuration: Configuration): object[] {
-  const tenants = hasTenants(configuration) ? configuration.tenants : [];
+  const tenants = hasMultipleTenants(configuration) ? configuration.tenants : [];
   const grant = tenants.length > 0 && { tenants: [anyTenant] };
   return [
     ...Object.entries(clients).map(([name, { roles, ...fields }]) =>
@@ -165,7 +165,7 @@ export class Deployment {
     const cells = this.cells.map(({ name, nodes }) => ({ name, state: 'write', urls: nodes.map(({ http }) => http) }));
     writeFileSync(path('cells.json'), JSON.stringify({ cells }));
     const auth = ['--auth', path('auth.json'), '--token-file', path('gateway.token')];
-    const noAuth = hasTenants(this.#configuration) ? ['--tenant-header'] : [];
+    const noAuth = hasMultipleTenants(this.#configuration) ? ['--tenant-header'] : [];
     this.#gateway = new LocalGateway({
       ...this.#createListeners('gateway'),
       id: 'gateway',
@@ -228,7 +228,8 @@ export class Deployment {
   async request(path: string, request: HttpRequest = {}): Promise<HttpResponse> {
     const { url = this.url, body, method = body === undefined ? 'GET' : 'POST', accept, client = 'admin' } = request;
     const { tenant } = request;
-    const selectsTenant = hasTenants(this.#configuration) && tenant !== undefined && client !== `owner-${tenant}`;
+    const selectsTenant =
+      hasMultipleTenants(this.#configuration) && tenant !== undefined && client !== `owner-${tenant}`;
     const headers = {
       ...(selectsTenant && { [tenantHeader]: tenant }),
       ...(body !== undefined && { 'content-type': 'application/json' }),
@@ -252,7 +253,7 @@ export class Deployment {
 
   /** Like `run`, for a command that applies to one tenant. */
   runInTenant(tenant: string, ...args: readonly string[]): Promise<CommandResult> {
-    return this.run(...args, ...(hasTenants(this.#configuration) ? ['--tenant', tenant] : []));
+    return this.run(...args, ...(hasMultipleTenants(this.#configuration) ? ['--tenant', tenant] : []));
   }
 
   /** Runs `quorate` as the administrator. */

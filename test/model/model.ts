@@ -57,7 +57,7 @@ export class Model {
   }
 
   /** Returns the traces of other tenants that have the same ID. */
-  listSameId(trace: string): string[] {
+  listTracesWithSameId(trace: string): string[] {
     const { traceId } = parseTraceKey(trace);
     return this.listTraces((span) => span.trace !== trace && span.trace.startsWith(traceId));
   }

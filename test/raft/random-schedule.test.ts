@@ -8,24 +8,27 @@ import { hangTimeoutMs } from '../support/timeouts.ts';
 import { createCoverage } from './invariant-checker.ts';
 import { RandomCluster, arbitrarySchedule } from './random-cluster.ts';
 
-/** Bounds the shrinking of a failure. A passing run that reaches this limit fails, instead of passing with fewer schedules. */
-const shrinkLimit = { interruptAfterTimeLimit: hangTimeoutMs, markInterruptAsFailure: true };
+/**
+ * Limits the duration of a run, including shrinking. A run that times out fails, instead of passing with fewer
+ * schedules.
+ */
+const timeLimit = { interruptAfterTimeLimit: hangTimeoutMs, markInterruptAsFailure: true };
 
 describe('random schedules', () => {
   test.each([
-    { size: 3, runs: 200, mean: 1000 },
-    { size: 5, runs: 80, mean: 2000 },
-    { size: 4, runs: 60, mean: 1000 },
-    { size: 1, runs: 40, mean: 300 },
-  ])('$size voters maintain all invariants, and converge once faults end', ({ size, runs, mean }) => {
+    { size: 3, runs: 200, meanLength: 1000 },
+    { size: 5, runs: 80, meanLength: 2000 },
+    { size: 4, runs: 60, meanLength: 1000 },
+    { size: 1, runs: 40, meanLength: 300 },
+  ])('$size voters maintain all invariants, and converge once faults end', ({ size, runs, meanLength }) => {
     const coverage = createCoverage();
     fc.assert(
-      fc.property(arbitrarySchedule(mean), (choices) => {
+      fc.property(arbitrarySchedule(meanLength), (choices) => {
         const cluster = new RandomCluster(size, false, coverage);
         for (const choice of choices) cluster.step(choice);
         cluster.heal();
       }),
-      { numRuns: runs, ...shrinkLimit },
+      { numRuns: runs, ...timeLimit },
     );
     // Guard against schedules that pass because nothing happens.
     const { steps, leaders, committed, readsConfirmed, truncations, transfers, trims, installs } = coverage;
@@ -41,16 +44,16 @@ describe('random schedules', () => {
   });
 
   test.each([
-    { size: 3, runs: 200, mean: 1000 },
-    { size: 5, runs: 80, mean: 2000 },
-  ])('$size voters whose disks lose acknowledged entries lose no committed entry', ({ size, runs, mean }) => {
+    { size: 3, runs: 200, meanLength: 1000 },
+    { size: 5, runs: 80, meanLength: 2000 },
+  ])('$size voters whose disks lose acknowledged entries lose no committed entry', ({ size, runs, meanLength }) => {
     const coverage = createCoverage();
     fc.assert(
-      fc.property(arbitrarySchedule(mean), (choices) => {
+      fc.property(arbitrarySchedule(meanLength), (choices) => {
         const cluster = new RandomCluster(size, true, coverage);
         for (const choice of choices) cluster.step(choice);
       }),
-      { numRuns: runs, ...shrinkLimit },
+      { numRuns: runs, ...timeLimit },
     );
     const { steps, committed, entryLosses, recovered } = coverage;
     expect(committed).toBeGreaterThan(steps / 200);

@@ -5,7 +5,10 @@ import { LookupPacks } from '../../src/service/lookup-packs.ts';
 import type { Arena } from '../../src/store/packs/arena.ts';
 import type { Pack } from '../../src/store/packs/pack.ts';
 
-/** Entries below 100 are in packs of ten. Resolves with the arena of each pack that was opened. */
+/**
+ * Runs a lookup on a log in which entries 0 to 99 are packed, ten per pack. Resolves with the arena (pooled buffer) of
+ * each opened pack, or undefined for a pack that got none.
+ */
 async function lookUp(packs: LookupPacks, indexes: readonly number[], finish: () => Promise<unknown> = nextTurn) {
   const arenas: (Arena | undefined)[] = [];
   const openPack = async (index: LogIndex, arena?: Arena): Promise<Pack | null> => {
@@ -24,7 +27,7 @@ test('a lookup opens each pack once', async () => {
   expect(await lookUp(new LookupPacks(), [1, 2, 9, 10, 15, 100])).toHaveLength(2);
 });
 
-test('concurrent lookups never share an arena, and do without one once all are in use', async () => {
+test('concurrent lookups never share an arena, and fall back to the heap when the pool is empty', async () => {
   const packs = new LookupPacks();
   const arenas = (await Promise.all([1, 2, 3].map(() => lookUp(packs, [1, 11, 21])))).flat();
   const borrowed = arenas.filter((arena) => arena !== undefined);

@@ -71,14 +71,14 @@ export class SimTenants {
   }
 
   /** Returns the traces of other tenants that have the same ID. */
-  listSameId(trace: string): readonly string[] {
+  listTracesWithSameId(trace: string): readonly string[] {
     const { traceId } = parseTraceKey(trace);
     return this.#traces.filter((key) => key !== trace && key.startsWith(traceId));
   }
 
   /** Returns whether the ID of this trace is in use only in other tenants. */
   isForeign(trace: string): boolean {
-    return !this.#traces.includes(trace) && this.listSameId(trace).length > 0;
+    return !this.#traces.includes(trace) && this.listTracesWithSameId(trace).length > 0;
   }
 
   /** Creates an export of new spans. Each has its ID in the attribute `span`. */

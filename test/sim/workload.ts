@@ -389,7 +389,7 @@ export class SimWorkload {
           `R14: a lookup of ${trace} on ${target.id} returns ${id}, which was sent to the tenant ${sentTenant}, as ${JSON.stringify(provenance)}`,
         );
     }
-    const sameIdTraces = items.length > 0 ? this.tenants.listSameId(trace) : [];
+    const sameIdTraces = items.length > 0 ? this.tenants.listTracesWithSameId(trace) : [];
     if (sameIdTraces.length > 0) this.counts.sharedIdReads += 1;
     if (this.deletions.deletedKeys.some((key) => sameIdTraces.includes(key))) this.counts.deletedIdReads += 1;
   }
@@ -414,7 +414,10 @@ export class SimWorkload {
     // The index lists blocks by trace ID alone, so the flag also covers other tenants (docs/security.md).
     const listSentIds = (key: string): readonly string[] =>
       [this.#spanIds.get(key), this.#recordIds.get(key), this.deletions.listSentIds(key)].flatMap((ids) => ids ?? []);
-    if (expired && filterExpired([trace, ...this.tenants.listSameId(trace)].flatMap(listSentIds), base).length === 0)
+    if (
+      expired &&
+      filterExpired([trace, ...this.tenants.listTracesWithSameId(trace)].flatMap(listSentIds), base).length === 0
+    )
       reportViolation(`R6: ${target.id} says that part of ${trace} has expired, but none of it has`);
     return [...visibleIds, ...expiredIds.filter((spanId) => !visibleIds.includes(spanId))];
   }

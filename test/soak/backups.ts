@@ -19,7 +19,8 @@ export async function backUpUntilEnd(run: SoakRun): Promise<void> {
   const directory = run.deployment.getPath('backup');
   for (let isRunning = true; isRunning;) {
     await backUp(run, directory);
-    // The first backup starts at the oldest entry in the log, so the series contains at least these rounds.
+    // The first backup starts at the oldest entry in the log, so the series covers every workload round (`roundMs` of
+    // traffic) from now on.
     const firstRound = Math.ceil(run.elapsedMs / roundMs);
     let expected: ExpectedTrace[] = [];
     for (let count = 1; count < backupsPerSeries && isRunning; count += 1) {

@@ -8,7 +8,10 @@ const calmMs = { min: 10_000, max: 25_000 };
 const outageMs = { min: 500, max: 8_000 };
 
 interface Scenario {
-  /** Leadership is transferred before the calm period, so that the survivor spends time in both roles. */
+  /**
+   * Becomes the leader before the fault-free interval, so that the survivor (the one node that is never killed) spends
+   * time as both leader and follower.
+   */
   readonly leader: LocalNode;
   readonly action: 'kill' | 'pause' | 'kill NATS';
   readonly targets: readonly LocalNode[];

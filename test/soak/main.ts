@@ -25,6 +25,7 @@ const { values } = parseArgs({
 const minutes = parsePositiveInteger(values, 'minutes');
 const seed = parsePositiveInteger(values, 'seed');
 if (minutes > maxMinutes) exitWithUsageError(`--minutes must be at most ${maxMinutes}, got ${minutes}`);
+/** `--plant` injects the loss of a span or log record, to check that the soak test detects it. */
 const plantedLoss =
   values.plant === undefined || values.plant === 'spans' || values.plant === 'records'
     ? (values.plant ?? null)

@@ -43,7 +43,8 @@ export async function runSoak(
 
   console.log('\nWaiting for the archive and the purges, and then auditing the archive.');
   await waitForEventsAndArchive(run, nats);
-  // A deletion also removes any unlisted files that a killed leader has left in the archive.
+  // Delete one more trace before the audit, because its purge also removes the orphaned archive files that a killed
+  // leader wrote but never recorded in the log.
   await traffic.deleteRandomTrace(Infinity);
   await waitForPurges(run);
   await checkAccessControl(run);
@@ -103,7 +104,8 @@ async function waitForEventsAndArchive(run: SoakRun, nats: NatsClient): Promise<
       .listTraces('acknowledged')
       .find((candidate) => !oracle.has(candidate, 'announced') && !oracle.has(candidate, 'deleted'));
     if (trace !== undefined) throw new TransientError(`no NATS event lists ${oracle.formatTrace(trace)}`);
-    // Records are exported before their spans, so the last event is later than every record.
+    // Log records are exported before their spans, so an archive that reaches the log index of the last NATS event also
+    // contains every record.
     const { archive } = await deployment.fetchStatus();
     if ((archive?.archivedTo ?? 0) < nats.lastEventIndex)
       throw new TransientError(`the archive ends before entry ${nats.lastEventIndex}: ${JSON.stringify(archive)}`);
@@ -111,10 +113,10 @@ async function waitForEventsAndArchive(run: SoakRun, nats: NatsClient): Promise<
 }
 
 async function waitForPurges(run: SoakRun): Promise<void> {
-  for (const client of tenants)
+  for (const tenant of tenants)
     await retry('the purge of deleted traces', async () => {
       const { deletions } = await run.deployment.sendForJson<{ deletions: Deletion[] }>('/api/v1/deletions', {
-        client,
+        client: tenant,
       });
       const pending = deletions.find(
         ({ nodes, archive }) => nodes.some(({ state }) => state !== 'clean') || archive?.sinceMs === null,

@@ -18,7 +18,7 @@ const location = join(directory, 'archive');
 const archive = { location, everyMs: 1_000, keep: [], duckdb: null, proofs: true };
 const startMs = Date.now() - 3_600_000;
 const [pay, other, crash] = ['pay', 'other', 'crash'].map(deriveTraceId) as [string, string, string];
-/** Includes the spans, but not the late score. */
+/** The search range. It includes the spans, but not the `score` log record, whose timestamp is 30 minutes later. */
 const time = { from: new Date(startMs - 1_000).toISOString(), to: new Date(startMs + 1_000).toISOString() };
 
 let node: TestNode;

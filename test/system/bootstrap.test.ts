@@ -135,7 +135,7 @@ describe('cluster/bootstrap with real nodes, after data loss', () => {
     (await fetch(`http://127.0.0.1:${port}/api/v1/traces/${traceId}?consistency=${consistency}`)).status;
 
   it('rebuilds a lost data directory; after losing a majority, waits, suggests recovery and serves stale reads', async () => {
-    const data = mkdtempSync(join(tmpdir(), 'quorate-left-'));
+    const data = mkdtempSync(join(tmpdir(), 'quorate-data-loss-'));
     const base = await findFreeBasePort();
     const args = ['--data', data, '--base-port', String(base)];
     const run = (...extraArgs: string[]): BootstrapProcess =>

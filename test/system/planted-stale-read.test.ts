@@ -20,7 +20,7 @@ test('ordinary traffic detects nodes that serve reads without consulting the lea
   await traffic.waitForAcks(300);
   await traffic.stop();
   const verdict = checkHistory(traffic.recorder.history());
-  if (verdict.ok) throw new Error(`the stale reads of ${verdict.linearizableReads} were not noticed`);
+  if (verdict.ok) throw new Error(`no stale read was detected among ${verdict.linearizableReads} linearizable reads`);
   expect(verdict.fault).toMatch(/^(stale read|lost ack|read went backwards)$/);
 });
 
@@ -49,12 +49,12 @@ test('detects a stale read from a lagging node that is recorded as linearizable'
     await eventually('a stale read', async () => lagging.fetchSpanIds(first.traceId, 'stale').catch(() => undefined)),
   );
 
-  const planted = recorder.history();
-  const verdict = checkHistory(planted);
+  const history = recorder.history();
+  const verdict = checkHistory(history);
   expect(verdict).toMatchObject({ ok: false, fault: 'lost ack' });
   if (!verdict.ok) expect(verdict.explanation).toMatch(/reader of n\d .* lacks .*, acked to writer/);
   // The same response is legal when it is recorded as a stale read.
   assertLinearizable(
-    planted.map((operation) => (operation.kind === 'read' ? { ...operation, consistency: 'stale' } : operation)),
+    history.map((operation) => (operation.kind === 'read' ? { ...operation, consistency: 'stale' } : operation)),
   );
 });

@@ -1,4 +1,6 @@
-/** Starts the soak test with a planted loss. A passing run takes too long for this tier: see `make soak`. */
+/**
+ * Checks that the soak test detects an injected span loss. A passing run is too slow for this tier: see `make soak`.
+ */
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -48,7 +48,7 @@ async function authorize(anonymous: string[], groups: string, role: GrantedRole,
   return authorizer.authorize({ headers, rawHeaders: [], socket: undefined }, role);
 }
 
-/** Returns the error code, or the selected tenants followed by the services of the role if they are restricted. */
+/** Returns the error code, or the selected tenants and then any allowed services: `prod|staging` or `prod cart`. */
 const describeAccess = (anonymous: string[], groups: string, role: GrantedRole, header: string): Promise<string> =>
   authorize(anonymous, groups, role, header).then(
     ({ tenants = [], services, writableServices }) =>

@@ -29,6 +29,7 @@ const tokens = [
   createTokenEntry('legacy-reader', ['read']),
   createTokenEntry('global-reader', ['read'], { tenants: ['*'] }),
   createTokenEntry('prod', roles, { tenants: ['prod'] }),
+  // A second writer in `prod`, whose name sorts before that of the first.
   createTokenEntry('a-prod', roles, { tenants: ['prod'] }),
   createTokenEntry('both', roles, { tenants: ['prod', 'staging'] }),
   createTokenEntry('proxy', roles, { tenants: ['*'] }),
@@ -72,7 +73,7 @@ test.each([
   ['global-reader', 200],
   ['legacy-reader', 403],
   ['prod', 403],
-])('a digest, which covers the trace IDs of all tenants, returns to %s status %i', async (client, status) => {
+])('a digest request by %s gets status %i, because digests cover all tenants', async (client, status) => {
   const response = await fetch(`${node.url}/api/v1/cluster/digest?index=1`, { headers: asClient(client) });
   expect(response.status).toBe(status);
 });
@@ -108,12 +109,12 @@ describe('selection', () => {
     expect((await postSpans(node.url, [createSpan('denied', 'pay')], headers)).status).toBe(403);
   });
 
-  describe.each(['read', 'write', 'admin'] as const)('a client with tenants that has %s only in default', (role) => {
+  describe.each(['read', 'write', 'admin'] as const)('a prod client with the %s role only in default', (role) => {
     const inProd: Permissions = { roles: new Set(['metrics']), services: null, tenants: new Set(['prod']) };
     test.each([
       ['an entry without tenants', [inProd, { roles: new Set([role]), services: null }]],
       ['anonymous access', [inProd]],
-    ])('through %s is rejected in its other tenant', (_, grants) => {
+    ])('is rejected in prod if the role comes from %s', (_, grants) => {
       const select = (tenant: string) => {
         const request = { headers: { 'x-scope-orgid': tenant }, rawHeaders: [], socket: undefined };
         return selectTenants({ name: 'ada', services: null, quota: null }, grants, role, request).tenants;
@@ -141,13 +142,16 @@ describe('selection', () => {
   test.each([
     [true, ['pay'], []],
     [false, ['pay'], ['pay']],
-  ])('without --auth, and with --tenant-header=%s', async (trustsTenantHeader, inTenant, inDefault) => {
-    const openNode = await TestNode.start({ trustsTenantHeader });
-    onTestFinished(() => openNode.stop());
-    await sendSpans(openNode.url, [createSpan('open', 'pay')], { 'X-Scope-OrgID': 'prod' });
-    expect(await listServices({ 'X-Scope-OrgID': 'prod' }, openNode)).toEqual(inTenant);
-    expect(await listServices({}, openNode)).toEqual(inDefault);
-  });
+  ])(
+    'without --auth and with --tenant-header=%s, prod sees %j and default sees %j',
+    async (trustsTenantHeader, inTenant, inDefault) => {
+      const openNode = await TestNode.start({ trustsTenantHeader });
+      onTestFinished(() => openNode.stop());
+      await sendSpans(openNode.url, [createSpan('open', 'pay')], { 'X-Scope-OrgID': 'prod' });
+      expect(await listServices({ 'X-Scope-OrgID': 'prod' }, openNode)).toEqual(inTenant);
+      expect(await listServices({}, openNode)).toEqual(inDefault);
+    },
+  );
 });
 
 describe('provenance', () => {
@@ -163,7 +167,7 @@ describe('provenance', () => {
     expect(await search('quorate.writer:legacy', asClient('prod'))).toEqual([]);
   });
 
-  test('attributes change neither', async () => {
+  test('span attributes cannot forge the tenant or writer', async () => {
     const forged = { 'quorate.tenant': 'prod', 'quorate.writer': 'forged' };
     await sendSpans(node.url, [createSpan('forged', '\u0001prod\u0001pay', forged)], asClient('proxy', 'forger'));
     expect(await listProvenance('forged', asClient('proxy', 'forger'))).toEqual([
@@ -178,7 +182,7 @@ describe('provenance', () => {
     expect(await listServices(asClient('legacy'))).toContain('\u0001victim\u0001pay');
   });
 
-  test('the fields of a span that is exported again are replaced', async () => {
+  test('exporting a stored span again replaces its tenant and writer', async () => {
     const response = await fetch(`${node.url}/v1/traces`, {
       method: 'POST',
       headers: { ...asClient('proxy', 'copy'), 'content-type': 'application/x-protobuf' },

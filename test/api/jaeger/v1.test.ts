@@ -113,6 +113,7 @@ describe('matches the responses recorded from Jaeger', () => {
   test.each(cases)('%s', async (name, { request, answer: recorded, stores, badger, memory }) => {
     const response = await fetch(`${node.url}/jaeger${request.path}`, { method: request.method });
     const body = (await response.json()) as JsonMap;
+    // Where Jaeger's Badger and in-memory backends responded differently, the corpus may allow either response.
     const alternative = stores === 'either will do' ? (badger ?? memory) : undefined;
     if (alternative !== undefined && deliberateDifferences[name] === undefined)
       expect([recorded, alternative]).toSatisfy((candidates: readonly RecordedResponse[]) =>
@@ -160,8 +161,8 @@ test('returns a trace in full even if it spans several lookup pages', async () =
 });
 
 /**
- * Newer Jaeger versions still serve these v1 requests for their UI. The attributes case is excluded, because they keep
- * only the last of two attributes with the same key.
+ * Newer Jaeger versions still serve these v1 requests for their UI. The attributes case is excluded, because those
+ * versions keep only the last of two attributes with the same key.
  */
 const legacyTraceExchanges = readCorpus<Exchange>('jaeger-v3', timeShift).filter(({ name }) =>
   /old-trace(?!-attributes)/.test(name),

@@ -57,7 +57,7 @@ test('joins records from earlier and later pages once, in the order of their tim
   ]);
 });
 
-test('an exception that arrives in both forms appears once, with the body of the record', async () => {
+test('an exception sent as both a span event and a log record appears once, with the body of the record', async () => {
   const declined = { 'exception.type': 'Declined', 'exception.message': 'no funds' };
   const timeout = { 'exception.type': 'Timeout' };
   const { spans } = await readJoined([

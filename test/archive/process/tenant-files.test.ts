@@ -78,7 +78,7 @@ function createArchive() {
 }
 
 describe('columns', () => {
-  const [anonymous, prod, written] = [
+  const [anonymous, prod, withWriter] = [
     encodeSpan('a'),
     encodeSpan('b', { tenant: 'prod' }),
     encodeSpan('c', { writer: 'é' }),
@@ -87,9 +87,9 @@ describe('columns', () => {
   test.each([
     ['no row has a tenant or writer', [anonymous], ['a - -']],
     ['a row has a tenant', [prod], ['b prod']],
-    ['a row has a writer', [written], ['c default é']],
+    ['a row has a writer', [withWriter], ['c default é']],
     ['only the first row group needs them', [prod, anonymous], ['b prod', 'a default']],
-    ['only later row groups need them', [anonymous, prod, written], ['a default', 'b prod', 'c default é']],
+    ['only later row groups need them', [anonymous, prod, withWriter], ['a default', 'b prod', 'c default é']],
   ])('are consistent in all row groups, and survive a rewrite, if %s', async (_, spans, expectedRows) => {
     const directory = createTestDirectory('tenant-columns');
     const [path, copyPath] = [join(directory, 'file'), join(directory, 'copy')];
@@ -124,7 +124,7 @@ test.each([
   ['default', ['a prod shop']],
   ['prod', ['a - -']],
 ])(
-  'deleting a trace in %s keeps the rows of the other tenant, and the columns if they need them',
+  "deleting a trace in %s keeps the other tenant's rows, and drops the Tenant and Writer columns if they are unused",
   async (tenant, rows) => {
     const { verifyingReader, reader, write, getPath } = createArchive();
     const [file] = (await write([encodeSpan('a'), encodeSpan('a', { tenant: 'prod', writer: 'shop' })])) as [
@@ -186,7 +186,8 @@ describe('verification', () => {
   ])('reports an adopted file that was rewritten with SELECT %s', async (selectList, column) => {
     const { directory, store, events, reader, write, getPath } = createArchive();
     const [original] = (await write([encodeSpan('a', { tenant: 'prod', writer: 'shop' })])) as [ArchivedFile];
-    // The query runs inside a COPY statement, so the edit is appended to it.
+    // `runDuckDbQuery` wraps the SQL in `COPY (...)`. This SQL closes that statement early to overwrite the file, and
+    // opens a dummy one for the rest of the wrapper.
     const source = `read_parquet('${getPath(original)}', hive_partitioning = false)`;
     const sql = `SELECT ${selectList} FROM ${source}) TO '${getPath(original)}' (FORMAT parquet, COMPRESSION zstd); COPY (SELECT 1`;
     await runDuckDbQuery({ executablePath: null, sql, directory, signal: new AbortController().signal });
@@ -229,7 +230,7 @@ describe('retention', () => {
   });
 
   test.each(['range', 'adjacent blocks'])(
-    'a span in the %s extends only the trace of its own tenant',
+    'a span in the %s extends the retention of its trace only in its own tenant',
     async (place) => {
       const spans = ['prod', 'test'].map((tenant) => encodeSpan('a', { tenant }));
       const payment = encodeSpan('a', { tenant: 'prod', service: 'payment' });
@@ -241,7 +242,7 @@ describe('retention', () => {
     },
   );
 
-  test("a held trace is copied out of the file of its tenant's rule, with its tenant and writer", async () => {
+  test('a held trace is copied out of an expiring file with its tenant and writer', async () => {
     const { verifyingReader, write, getPath } = createArchive();
     const spans = ['prod', 'test', 'dev'].map((tenant) => encodeSpan('a', { tenant, writer: 'w' }));
     const files = await write(spans, parseKeepRules('*=7d@test,*=7d@dev') as KeepRule[]);

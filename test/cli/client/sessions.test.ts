@@ -1,4 +1,6 @@
-/** Tests where commands send the session from `quorate login`. Requests go only to this test's own server. */
+/**
+ * Tests which URLs receive the session token that `quorate login` saved. Requests go only to this test's own server.
+ */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';

@@ -34,7 +34,9 @@ async function filterDeleted({ deployment }: Context, tenant: string, traces: re
 
 function applyDeletion(context: Context, traces: readonly string[]): void {
   const { model } = context;
-  const spared = traces.flatMap((trace) => model.listSameId(trace)).filter((trace) => !model.deleted.has(trace));
+  const spared = traces
+    .flatMap((trace) => model.listTracesWithSameId(trace))
+    .filter((trace) => !model.deleted.has(trace));
   if (spared.length > 0) context.cover('deletion of a trace ID that another tenant uses');
   if (spared.some((trace) => model.holds.has(trace))) context.cover('deletion of a trace ID that another tenant holds');
   model.delete(traces);
@@ -47,7 +49,7 @@ export async function deleteById(context: Context, target?: string): Promise<voi
     model.listTraces(),
     model.listTraces(({ state }) => state !== 'deleted'),
     [...model.holds],
-    [...model.holds].flatMap((held) => model.listSameId(held)),
+    [...model.holds].flatMap((held) => model.listTracesWithSameId(held)),
   ];
   const trace = target ?? random.pick(random.pick(targets.filter(({ length }) => length > 0)));
   context.describe(formatTrace(trace));

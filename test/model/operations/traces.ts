@@ -55,7 +55,8 @@ async function sendToTenant(context: Context, tenant: string, spans: readonly Sp
   if (deleted > 0) context.cover(`export of ${isLogs ? 'records' : 'spans'} to a deleted trace`);
   if (
     spans.some(
-      ({ trace }) => !model.deleted.has(trace) && model.listSameId(trace).some((other) => model.deleted.has(other)),
+      ({ trace }) =>
+        !model.deleted.has(trace) && model.listTracesWithSameId(trace).some((other) => model.deleted.has(other)),
     )
   )
     context.cover('export with a trace ID that another tenant has deleted');

@@ -63,7 +63,8 @@ test.each(['', 'root', 'service:checkout', 'service:checkout kind:client', 'erro
     for (const baseline of operations) {
       const operationSpans = spans.filter(belongsTo(baseline));
       expect(baseline.calls).toBe(operationSpans.length);
-      // The count of shorter calls is never an overestimate. Its error is at most one bucket, which is 1/16 wide.
+      // The count of shorter calls is never an overestimate. Its error is at most one bucket, whose width is at most
+      // 1/16 of its lower bound.
       for (const span of operationSpans.slice(0, 5)) {
         const ns = Number(getSpanDurationNs(span));
         const shorter = countShorterThan(baseline.fineDurations, ns);
@@ -108,7 +109,7 @@ test('uses a separate threshold per called address, so that calls to a slow serv
   });
   const formatSlowCondition = (...operations: readonly OperationBaseline[]): string =>
     formatQuery({ traces: { kind: 'some', spans: buildSlowCallCondition(operations) }, lastMs: null });
-  const kind = 'service:loans operation:GET kind:client';
+  const operationFilter = 'service:loans operation:GET kind:client';
   expect(
     formatSlowCondition(
       createBaseline('bureau.example', 900),
@@ -117,11 +118,11 @@ test('uses a separate threshold per called address, so that calls to a slow serv
     ),
   ).toMatch(
     new RegExp(
-      `^${kind} to:bureau.example >\\d+ns or ${kind} to:customers >\\d+ns or ` +
-        `${kind} -to:bureau.example -to:customers >\\d+ns$`,
+      `^${operationFilter} to:bureau.example >\\d+ns or ${operationFilter} to:customers >\\d+ns or ` +
+        `${operationFilter} -to:bureau.example -to:customers >\\d+ns$`,
     ),
   );
-  expect(formatSlowCondition(createBaseline('customers', 5))).toMatch(new RegExp(`^${kind} >\\d+ns$`));
+  expect(formatSlowCondition(createBaseline('customers', 5))).toMatch(new RegExp(`^${operationFilter} >\\d+ns$`));
 });
 
 test('counts spans of unknown operations in the total, unless the client may not see them', async () => {

@@ -39,7 +39,7 @@ test('does not read resent exports that are outside the time range or cannot mat
     },
   };
   const time = { fromNs: msToNs(nowMs - hourMs), toNs: msToNs(nowMs + hourMs) };
-  const options = createReadView({
+  const view = createReadView({
     ...node.machine.platform,
     visibility: Visibility.all,
     logs: [log],
@@ -47,7 +47,7 @@ test('does not read resent exports that are outside the time range or cannot mat
   });
   const count = (operation: string): Promise<number> =>
     node.machine.wait(
-      countResentSpans({ condition: { kind: 'operation', test: { kind: 'equals', text: operation } }, time }, options),
+      countResentSpans({ condition: { kind: 'operation', test: { kind: 'equals', text: operation } }, time }, view),
     );
   expect([await count('job 2'), blocksRead]).toEqual([1, [4]]);
   expect([await count('job 1'), blocksRead]).toEqual([0, [4]]);

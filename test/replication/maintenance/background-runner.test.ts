@@ -18,11 +18,11 @@ class SkippingClock extends ManualClock {
 
 test.each([
   { isContended: true, hasWrites: true, isUrgent: false, sleeps: quantumCount },
-  // The log counts as growing for the first 250 ms.
+  // The runner treats its first reading of the log index as a write, and backs off for 250 ms: three sleeps of 100 ms.
   { isContended: true, hasWrites: false, isUrgent: false, sleeps: 3 },
   { isContended: false, hasWrites: true, isUrgent: false, sleeps: 0 },
   { isContended: true, hasWrites: true, isUrgent: true, sleeps: 0 },
-])('contended: $isContended, writes: $hasWrites, urgent: $isUrgent', async (row) => {
+])('a job sleeps $sleeps times if contended: $isContended, writes: $hasWrites, urgent: $isUrgent', async (row) => {
   const clock = new SkippingClock();
   const runner = new BackgroundRunner({
     platform: { clock, executor: synchronousExecutor },

@@ -9,7 +9,10 @@ import {
   RatioSeries,
 } from '../../../src/service/changes/episodes.ts';
 
-/** Consecutive minutes with the same counts. */
+/**
+ * Consecutive minutes with the same counts: failed or slow calls among all calls or, for the kind `calls`, calls and
+ * requests.
+ */
 type Phase = readonly [minutes: number, affected: number, total: number];
 
 function toSeries(phases: readonly Phase[]): RatioSeries {
@@ -158,7 +161,7 @@ test.each<[string, readonly Phase[], number]>([
     42,
   ],
   ['have stopped', [silent(20)], 40],
-])('a change without an end is reported as far as it is seen if later calls %s', (_, later, end) => {
+])('a change without an end is reported only as far as the evidence reaches if later calls %s', (_, later, end) => {
   const request = createRequest(toSeries([healthy(30), failing(10), ...later]));
   const episodes = findEpisodes(request)?.episodes ?? [];
   expect(episodes.map((episode) => ({ ...getReportedRange(request, episode), endRange: episode.endRange }))).toEqual([
@@ -169,19 +172,22 @@ test.each<[string, readonly Phase[], number]>([
 test.each([
   ['all tenants', 15, true],
   ['that tenant alone', 3, false],
-])('compares a rare tenant with the others during an incident of %s, not after it', (_, failedCalls, isShared) => {
-  const request = createRequest(
-    toSeries([
-      [30, 0, 2],
-      [6, 3, 5],
-      [15, 0, 1],
-    ]),
-    toSeries([
-      [30, 0, 20],
-      [6, failedCalls, 30],
-      [15, 0, 30],
-    ]),
-  );
-  const episodes = findEpisodes(request)?.episodes ?? [];
-  expect(episodes.map((episode) => isSharedByOtherValues(request, episode))).toEqual([isShared]);
-});
+])(
+  'compares a low-traffic tenant with the others only during an incident that affects %s',
+  (_, failedCalls, isShared) => {
+    const request = createRequest(
+      toSeries([
+        [30, 0, 2],
+        [6, 3, 5],
+        [15, 0, 1],
+      ]),
+      toSeries([
+        [30, 0, 20],
+        [6, failedCalls, 30],
+        [15, 0, 30],
+      ]),
+    );
+    const episodes = findEpisodes(request)?.episodes ?? [];
+    expect(episodes.map((episode) => isSharedByOtherValues(request, episode))).toEqual([isShared]);
+  },
+);

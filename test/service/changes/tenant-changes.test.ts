@@ -1,4 +1,7 @@
-/** Changes are detected, confirmed and published per tenant, although the tenants use the same services and IDs. */
+/**
+ * Changes in errors, latency and call volume are detected, confirmed and published per tenant, although the tenants use
+ * the same services and IDs.
+ */
 import { beforeAll, expect, test } from 'vitest';
 import type { ChangesResponse, DetectedChange } from '../../../src/common/api-types.ts';
 import { limits } from '../../../src/common/limits.ts';
@@ -15,7 +18,7 @@ import { toJsonExport } from './span-export.ts';
 const [minutes, changeMinute, callsPerMinute] = [30, 20, 10];
 const shop = { service: 'shop', attributes: new Map<string, string>() };
 
-/** If `isFaulty`, half of the requests fail from `changeMinute` on, and each one repeats its query. */
+/** If `isFaulty`, then from `changeMinute` on, every request runs its query three times and half of them fail. */
 const createTraces = (isFaulty: boolean): WatchedSpan[][] =>
   Array.from({ length: minutes * callsPerMinute }, (_, index) => {
     const startMs = epochMs - minutes * minuteMs + (index * minuteMs) / callsPerMinute;
@@ -49,13 +52,14 @@ async function readChanges(access: ReadAccess | null, { cluster, leader } = shar
   for (let attempt = 0; attempt < 100; attempt += 1) {
     await cluster.runFor(500);
     const response = await cluster.scheduler.complete(leader.runningStore.changes.read(access));
+    // `looked` is the time range that has been analyzed.
     if (!response.isReading && response.looked?.toMs === epochMs) return response;
   }
   throw new Error('the node did not catch up with the log');
 }
 
 const listTenants = (changes: readonly DetectedChange[]): string[] =>
-  [...new Set(changes.map(({ tenant = 'none' }) => tenant))].toSorted();
+  [...new Set(changes.map(({ tenant = 'default (implicit)' }) => tenant))].toSorted();
 
 beforeAll(async () => {
   shared = await startCluster(['healthy', ...faultyTenants]);
@@ -70,9 +74,9 @@ test.each(faultyTenants)('%s gets the changes that a cluster without other tenan
 test.each<[string, ReadAccess | null, string[]]>([
   ['a healthy tenant', select('healthy'), []],
   ['a tenant without spans', select('unused'), []],
-  ['a client of a node without tenants', { services: null }, ['none']],
+  ['a client of a node without tenants', { services: null }, ['default (implicit)']],
   ['a client with several tenants', select('healthy', 'prod'), ['prod']],
-  ['the publisher', null, ['none', 'prod']],
+  ['the publisher', null, ['default (implicit)', 'prod']],
 ])('%s gets the changes of the tenants that it reads', async (_, access, tenants) => {
   expect(listTenants((await readChanges(access)).changes)).toEqual(tenants);
 });
@@ -81,7 +85,8 @@ test('the queries of a change match only its own tenant if the client reads seve
   const access = select('healthy', ...faultyTenants);
   const { searches } = shared.leader.runningStore.getScopedReadApi(access);
   const { changes } = await readChanges(access);
-  expect(listTenants(changes)).toEqual(['none', 'prod']);
+  expect(listTenants(changes)).toEqual(['default (implicit)', 'prod']);
+  // `qOf` is the query for the denominator of the change's ratio.
   for (const { tenant = 'default', q, qOf, time } of changes) {
     for (const query of [q, qOf]) expect(query).toContain(`quorate.tenant:${tenant}`);
     const range = { fromNs: BigInt(time.from), toNs: BigInt(time.to) };
@@ -129,7 +134,7 @@ test("a deletion withdraws its own tenant's change events, but not those of othe
     const changeEvents = page.events.filter(({ json }) => json.includes('io.quorate.change.found'));
     return listTenants(changeEvents.map(({ json }) => (JSON.parse(json) as { data: DetectedChange }).data));
   };
-  expect(await readEventTenants(store.getScopedReadApi(select('default')))).toEqual(['none']);
+  expect(await readEventTenants(store.getScopedReadApi(select('default')))).toEqual(['default (implicit)']);
   expect(await readEventTenants(store.getScopedReadApi(select('prod')))).toEqual([]);
-  expect(await readEventTenants(store)).toEqual(['none']);
+  expect(await readEventTenants(store)).toEqual(['default (implicit)']);
 });

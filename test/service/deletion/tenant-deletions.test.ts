@@ -27,7 +27,7 @@ import { startPackingCluster, verifyNode, waitUntilPacked } from '../packing-clu
 import { type ClusterNode, StoreCluster } from '../store-cluster.ts';
 
 const tenants = ['a', 'b', 'default'];
-const traceIds = makeTraceId(1);
+const traceId = makeTraceId(1);
 
 const createExport = (tenant: string): Uint8Array =>
   encodeTestExport([{ trace: 1, resource: 'r', scope: 's', text: `span of ${tenant}`, startNs: 1, endNs: 2 }]);
@@ -40,7 +40,9 @@ async function writeTrace({ scheduler }: StoreCluster, { runningStore }: Cluster
 }
 
 const deleteTrace = ({ scheduler }: StoreCluster, { runningStore }: ClusterNode, tenant: string): Promise<number> =>
-  scheduler.complete(runningStore.deletions.deleteTraces({ tenant, traceIds, spans: 1, ticket: null, by: null }));
+  scheduler.complete(
+    runningStore.deletions.deleteTraces({ tenant, traceIds: traceId, spans: 1, ticket: null, by: null }),
+  );
 
 const waitUntilPurged = (cluster: StoreCluster, { runningStore }: ClusterNode, deletion: number): Promise<void> =>
   cluster.runUntil(() => runningStore.deletions.getNodeStatuses(deletion).every(({ state }) => state === 'clean'));
@@ -54,7 +56,7 @@ async function expectRemaining({ scheduler }: StoreCluster, node: ClusterNode, r
   for (const selection of [...tenants.map((tenant) => [tenant]), ['a', 'default'], tenants, null]) {
     const api = selection === null ? node.runningStore : getReadApi(node, selection);
     const expected = remaining.filter((tenant) => selection?.includes(tenant) ?? true);
-    const { trace } = await scheduler.complete(api.read(traceIds, null));
+    const { trace } = await scheduler.complete(api.read(traceId, null));
     const { traces } = await scheduler.complete(api.searches.readPage(searchRequest, null));
     expect({
       selection,
@@ -135,7 +137,7 @@ test('a running search discards a trace only if one of its tenants deletes it', 
   const checks = [['a'], ['b'], ['a', 'b']].map((selection) =>
     getReadApi(node, selection).searches.withSearchView(1_000, null, async ({ isDeleted }) => {
       await finished.promise;
-      return { isDeleted: isDeleted(toHex(traceIds)) };
+      return { isDeleted: isDeleted(toHex(traceId)) };
     }),
   );
   await cluster.runFor(100);
@@ -188,7 +190,16 @@ test.for(['a', 'default'])(
   },
 );
 
-const record = { previous: emptyLog, deletion: 1, isLast: true, ticket: null, by: null, atMs: 1, spans: 1, traceIds };
+const record = {
+  previous: emptyLog,
+  deletion: 1,
+  isLast: true,
+  ticket: null,
+  by: null,
+  atMs: 1,
+  spans: 1,
+  traceIds: traceId,
+};
 const createList = (tenant: string): DeletionList => ({
   clusterId: 'c',
   atMs: 1,
@@ -208,9 +219,9 @@ describe('deletion lists', () => {
   });
 });
 
-describe('an inherited deletion', () => {
+describe('a deletion that a recovered or restored cluster inherits from the original cluster', () => {
   const holds = [{ tenant: 'a' }, { tenant: 'b' }, {}].map((fields) => ({
-    traceId: toHex(traceIds),
+    traceId: toHex(traceId),
     ticket: 'case 12',
     sinceMs: 5,
     by: 'ada',
@@ -231,7 +242,7 @@ describe('an inherited deletion', () => {
       holds: currentHolds,
       abandonedHolds: [],
       newFileNames: [],
-      tombstones: toTraceSet([{ traceIds }]),
+      tombstones: toTraceSet([{ traceIds: traceId }]),
       inheritedLogEnds: [],
       inheritedAtMs,
       nowMs: 30,

@@ -18,7 +18,7 @@ const bootId = '0123456789abcdef'.repeat(2);
 const walkLimits = { ...limits, spanBytesMax: 1 << 20 };
 const targets = { blockRawBytesTarget: 3_000, frameRawBytesTarget: 600 };
 
-/** Packs the exports into blocks, starting a new block whenever the current one is full. */
+/** Builds blocks from the exports, starting a new block whenever the current one is full. */
 function buildBlocks(exports: readonly (readonly TestSpan[])[], options = targets): SealedBlock[] {
   const blocks: SealedBlock[] = [];
   let current = new BlockBuilder({ codec: realCodec, bootId, ...options });
@@ -158,11 +158,11 @@ describe('block', () => {
         return realCodec.decompress(frame, rawBytes);
       },
     };
-    const job = new BlockReader(payload, countingCodec).traceSlices(computeFingerprint(makeTraceId(1)));
+    const sliceIterator = new BlockReader(payload, countingCodec).traceSlices(computeFingerprint(makeTraceId(1)));
     for (
-      let before = decompressedFrames, step = job.next();
+      let before = decompressedFrames, step = sliceIterator.next();
       step.done !== true;
-      before = decompressedFrames, step = job.next()
+      before = decompressedFrames, step = sliceIterator.next()
     ) {
       // The first step also decompresses the frame that holds the resources and scopes.
       expect(decompressedFrames - before).toBeLessThanOrEqual(before === 0 ? 2 : 1);
@@ -191,7 +191,7 @@ describe('block', () => {
     expect(decompressedFrames).toBe(2);
   });
 
-  test('distinguishes the scopes of a resource without comparing the resource for each', () => {
+  test('deduplicates scopes that share a large resource, without copying the resource', () => {
     const scopes = 2_000;
     const resource = Buffer.alloc(500_000, 7);
     const groups = Array.from({ length: scopes }, (_, n) => ({

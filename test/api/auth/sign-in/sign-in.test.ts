@@ -1,4 +1,4 @@
-/** OIDC authentication of users and programs, against a real identity provider that runs on loopback. */
+/** OIDC authentication of users and machine clients, against a real identity provider that runs on loopback. */
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { importJWK, type JWTPayload, SignJWT, UnsecuredJWT } from 'jose';
@@ -112,7 +112,7 @@ describe('a user with a browser', () => {
   });
 });
 
-test('a program exports spans with an access token, over HTTP and gRPC', async () => {
+test('a machine client exports spans with an access token, over HTTP and gRPC', async () => {
   const headers = bearer(await provider.fetchClientToken());
   const exportResponse = await fetch(`${node.url}/v1/traces`, {
     method: 'POST',
@@ -140,10 +140,11 @@ describe('an invalid token', () => {
       .sign(await importJWK(key as never, 'ES256'));
 
   test('is rejected with the reason', async () => {
+    // 403, not 401: the token is authenticated, but has only the write role.
     expect((await getCluster(bearer(await signToken({})))).status).toBe(403);
     const unlistedResponse = await getCluster(bearer(await signToken({ sub: 'guest', groups: ['visitors'] })));
     expect(await readErrorMessage(unlistedResponse)).toContain('ask your administrator for access');
-    // This provider is running, so a node that fetched its keys would succeed.
+    // This provider is running, so its token would verify if the node wrongly fetched keys from an unknown issuer.
     const unknownProvider = await IdentityProvider.start();
     onTestFinished(() => unknownProvider.stop());
     const claims = { iss: provider.url, aud: audience, sub: 'collector', exp: nowS() + hourS };
@@ -232,7 +233,7 @@ test('never redirects outside the web UI after sign-in', async () => {
   // The test only inspects the final URL, and does not request it.
   const isFinalUrl = (location: string): boolean =>
     !location.startsWith(provider.url) && !location.startsWith(`${node.url}/sign-in`);
-  for (const query of [
+  for (const target of [
     'https://evil.example/ui/',
     '//evil.example',
     '/\\evil.example',
@@ -241,10 +242,10 @@ test('never redirects outside the web UI after sign-in', async () => {
     '\t//evil.example',
   ]) {
     const { url } = await new UserAgent('ada').followRedirects(
-      `${node.url}/sign-in?to=${encodeURIComponent(query)}`,
+      `${node.url}/sign-in?to=${encodeURIComponent(target)}`,
       isFinalUrl,
     );
-    expect([query, url.startsWith(`${node.url}/ui/`)]).toEqual([query, true]);
+    expect([target, url.startsWith(`${node.url}/ui/`)]).toEqual([target, true]);
   }
 });
 
@@ -303,13 +304,14 @@ test('a command-line client signs in through the device flow', async () => {
 
 test('while the provider is down, sessions and static tokens keep working, but new sign-ins fail', async () => {
   const { visitor } = await signIn('ada');
-  const programHeaders = bearer(await provider.fetchClientToken());
+  const machineClientHeaders = bearer(await provider.fetchClientToken());
   provider.isDown = true;
   onTestFinished(() => {
     provider.isDown = false;
   });
   expect((await visitor.request(`${node.url}/api/v1/cluster`)).status).toBe(200);
-  expect((await getCluster(programHeaders)).status).toBe(403);
+  // 403, not 401: the token is authenticated, but has only the write role.
+  expect((await getCluster(machineClientHeaders)).status).toBe(403);
   expect((await getCluster(bearer(deriveTestToken('ops')))).status).toBe(200);
   const { response } = await visitor.followRedirects(`${node.url}/sign-in`, (location) =>
     location.startsWith(provider.url),
@@ -328,7 +330,7 @@ test('while the provider is down, sessions and static tokens keep working, but n
     503,
     expect.stringContaining('The identity provider is unavailable'),
   ]);
-  const rejected = await fetch(`${lateNode.url}/api/v1/cluster`, { headers: programHeaders });
+  const rejected = await fetch(`${lateNode.url}/api/v1/cluster`, { headers: machineClientHeaders });
   expect(rejected.status).toBe(503);
   // All nodes share the session key, so this node accepts a session that the other one created.
   expect((await visitor.request(`${lateNode.url}/api/v1/cluster`)).status).toBe(200);
