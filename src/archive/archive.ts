@@ -10,7 +10,6 @@ import { Sleeper, withTimeout } from '../platform/timers.ts';
 import { minFormatLevelForTenants } from '../raft/format-level.ts';
 import { type ArchiveState, emptyLog, type LogIndex } from '../raft/types.ts';
 import type { ArchivedFile, ArchiveSettings, Hold } from '../store/log/archive-record.ts';
-import type { JournalEntry } from '../store/log/archive-journal.ts';
 import { getArchiveState } from '../store/log/log-metadata.ts';
 import type { ArchiveChange, ArchiveChangeResult } from '../replication/transport/transport.ts';
 import {
@@ -60,10 +59,6 @@ export class Archive {
   readonly #settings: ArchiveSettings | null;
   readonly #pollSleeper: Sleeper;
   #isStopped = false;
-  #filesCache: { readonly entries: readonly JournalEntry[]; readonly files: readonly ArchivedFile[] } = {
-    entries: [],
-    files: [],
-  };
 
   /** `options` is null without --archive. */
   constructor(node: RaftNode, options: ArchiveOptions | null) {
@@ -98,9 +93,7 @@ export class Archive {
    * `loadFiles`.
    */
   get files(): readonly ArchivedFile[] {
-    const { entries } = this.#node.context.archiveJournal;
-    if (this.#filesCache.entries !== entries) this.#filesCache = { entries, files: listLiveFiles(entries) };
-    return this.#filesCache.files;
+    return listLiveFiles(this.#node.context.archiveJournal.entries);
   }
 
   /**

@@ -8,6 +8,7 @@ import type { ArchivedFile } from '../store/log/archive-record.ts';
 import type { ArchiveJournal, JournalEntry } from '../store/log/archive-journal.ts';
 import { formatHeldTraceKey } from '../store/log/hold-list.ts';
 import { type FileNameRange, parseHeldTrace, parseHeldTraceId } from './file-name.ts';
+import { memoizeByJournal } from './journal-memo.ts';
 
 export function getAddedFiles(entry: JournalEntry): readonly ArchivedFile[] {
   if (entry.what === 'expire') return entry.held;
@@ -19,7 +20,7 @@ const getRemovedNames = (entry: JournalEntry): readonly string[] =>
   entry.what === 'expire' || entry.what === 'clean' ? entry.names : [];
 
 /** Returns the files that are currently part of the archive, oldest first. */
-export function listLiveFiles(entries: readonly JournalEntry[]): readonly ArchivedFile[] {
+export const listLiveFiles = memoizeByJournal((entries): readonly ArchivedFile[] => {
   // Replay in journal order, because a removed name can be added again.
   const liveFiles = new Map<string, ArchivedFile>();
   for (const entry of entries) {
@@ -27,7 +28,7 @@ export function listLiveFiles(entries: readonly JournalEntry[]): readonly Archiv
     for (const file of getAddedFiles(entry)) liveFiles.set(file.name, file);
   }
   return [...liveFiles.values()].toSorted((a, b) => a.first - b.first);
-}
+});
 
 export interface UnpurgedFile {
   readonly file: ArchivedFile;
@@ -36,25 +37,27 @@ export interface UnpurgedFile {
 }
 
 /** Returns the highest index up to which a `clean` entry declared all earlier files purged. */
-export const getPurgeWatermark = (entries: readonly JournalEntry[]): LogIndex =>
-  asIndex(entries.reduce((max, entry) => (entry.what === 'clean' ? Math.max(max, entry.cleanTo) : max), 0));
+export const getPurgeWatermark = memoizeByJournal((entries): LogIndex =>
+  asIndex(entries.reduce((max, entry) => (entry.what === 'clean' ? Math.max(max, entry.cleanTo) : max), 0)),
+);
 
-/** Returns the live files that may still contain traces deleted up to `deletionIndex`. */
-export function listUnpurgedFiles(entries: readonly JournalEntry[], deletionIndex: LogIndex): readonly UnpurgedFile[] {
+/** Returns every live file with its effective purge watermark, starting with the newest entry. */
+const listFileWatermarks = memoizeByJournal((entries): readonly UnpurgedFile[] => {
   const liveFiles = new Set(listLiveFiles(entries));
-  const unpurgedFiles: UnpurgedFile[] = [];
+  const fileWatermarks: UnpurgedFile[] = [];
   // The watermark of a `clean` entry applies to all files that were added before it.
   let watermark = asIndex(0);
   for (const entry of entries.toReversed()) {
     if (entry.what === 'clean') watermark = asIndex(Math.max(watermark, entry.cleanTo));
-    if (watermark >= deletionIndex) break;
-    for (const file of getAddedFiles(entry)) {
-      const cleanTo = asIndex(Math.max(watermark, file.cleanTo));
-      if (cleanTo < deletionIndex && liveFiles.has(file)) unpurgedFiles.push({ file, cleanTo });
-    }
+    for (const file of getAddedFiles(entry))
+      if (liveFiles.has(file)) fileWatermarks.push({ file, cleanTo: asIndex(Math.max(watermark, file.cleanTo)) });
   }
-  return unpurgedFiles;
-}
+  return fileWatermarks;
+});
+
+/** Returns the live files that may still contain traces deleted up to `deletionIndex`. */
+export const listUnpurgedFiles = (entries: readonly JournalEntry[], deletionIndex: LogIndex): readonly UnpurgedFile[] =>
+  listFileWatermarks(entries).filter(({ cleanTo }) => cleanTo < deletionIndex);
 
 /** The progress of one deletion in the archive. These fields are part of the HTTP API. */
 export interface ArchivePurgeProgress {

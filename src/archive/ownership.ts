@@ -5,6 +5,7 @@
 import { getClusterEpoch } from '../store/epoch.ts';
 import type { JournalEntry } from '../store/log/archive-journal.ts';
 import { parseFileRange, toStem } from './file-name.ts';
+import { memoizeByJournal } from './journal-memo.ts';
 import { getAddedFiles, listLiveFiles } from './live-files.ts';
 import type { OwnerClaim } from './location-control.ts';
 import type { AdoptedFiles } from './sweep.ts';
@@ -12,13 +13,13 @@ import type { AdoptedFiles } from './sweep.ts';
 /** A cluster changes the archive only while it is `owned`, apart from the take-over itself. */
 export type Ownership = 'owned' | 'inherited' | 'taking-over';
 
-export function getOwnership(entries: readonly JournalEntry[]): Ownership {
+export const getOwnership = memoizeByJournal((entries): Ownership => {
   const latestEntry = entries.findLast(
     ({ what }) => what === 'inherit' || what === 'take-over' || what === 'taken-over',
   );
   if (latestEntry?.what === 'inherit') return 'inherited';
   return latestEntry?.what === 'take-over' ? 'taking-over' : 'owned';
-}
+});
 
 export const hasEverListedFiles = (entries: readonly JournalEntry[]): boolean =>
   entries.some((entry) => getAddedFiles(entry).length > 0);
@@ -28,17 +29,17 @@ export const listEpochs = (names: readonly string[]): readonly string[] => [
   ...new Set(names.flatMap((name) => parseFileRange(name)?.epoch ?? [])),
 ];
 
+const collectClaimEvidence = memoizeByJournal((entries): Omit<OwnerClaim, 'cluster'> => {
+  const names = entries.flatMap(getAddedFiles).map(({ name }) => name);
+  const [newestFile] = listLiveFiles(entries).toSorted((a, b) => b.lastMs - a.lastMs);
+  return { isNew: names.length === 0, newestFileName: newestFile?.name ?? null, epochs: listEpochs(names) };
+});
+
 export function buildClaim(entries: readonly JournalEntry[], clusterId: string): OwnerClaim {
   // Only the owner may write a missing marker, so return a claim that gives no evidence of ownership.
   if (getOwnership(entries) !== 'owned') return { cluster: clusterId, isNew: false, newestFileName: null, epochs: [] };
-  const names = entries.flatMap(getAddedFiles).map(({ name }) => name);
-  const [newestFile] = listLiveFiles(entries).toSorted((a, b) => b.lastMs - a.lastMs);
-  return {
-    cluster: clusterId,
-    isNew: names.length === 0,
-    newestFileName: newestFile?.name ?? null,
-    epochs: [getClusterEpoch(clusterId), ...listEpochs(names)],
-  };
+  const { isNew, newestFileName, epochs } = collectClaimEvidence(entries);
+  return { cluster: clusterId, isNew, newestFileName, epochs: [getClusterEpoch(clusterId), ...epochs] };
 }
 
 /** Classifies the files that came from other clusters, for the sweep. `epoch` is that of this cluster. */

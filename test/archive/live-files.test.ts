@@ -2,10 +2,12 @@
 import { expect, test } from 'vitest';
 import {
   computePurgeProgress,
+  getPurgeWatermark,
   listFilesToDelete,
   listLiveFiles,
   listUnpurgedFiles,
 } from '../../src/archive/live-files.ts';
+import { buildClaim } from '../../src/archive/ownership.ts';
 import { asIndex, zeroHash } from '../../src/raft/types.ts';
 import type { ArchivedFile } from '../../src/store/log/archive-record.ts';
 import type { JournalEntry } from '../../src/store/log/archive-journal.ts';
@@ -52,4 +54,24 @@ test('a purge entry completes a deletion, and a file that was being written mean
   // The next deletion checks every file, starting from its own purge watermark.
   expect(listUnpurged(late, 65)).toEqual(['d 35', 'e 40', 'b-c45 45', 'c 40', 'a 40']);
   expect(computePurgeProgress([], asIndex(40))).toBeNull();
+});
+
+test('the purger and the writer replay each version of the journal only once', () => {
+  let readCount = 0;
+  const entries = new Proxy([createFilesEntry(20, createFile('a', 1)), createPurgeEntry(50, 40)], {
+    get(target, key): unknown {
+      if (key !== 'length') readCount += 1;
+      return Reflect.get(target, key);
+    },
+  });
+  const poll = (journal: readonly JournalEntry[]): unknown[] => [
+    getPurgeWatermark(journal),
+    listUnpurged(journal, 60),
+    buildClaim(journal, 'c1').newestFileName,
+  ];
+  expect(poll(entries)).toEqual([40, ['a 40'], 'a']);
+  readCount = 0;
+  expect(poll(entries)).toEqual([40, ['a 40'], 'a']);
+  expect(readCount).toBe(0);
+  expect(poll([...entries, createPurgeEntry(70, 60, ['a'], createFile('b', 1, 60))])).toEqual([60, [], 'b']);
 });
