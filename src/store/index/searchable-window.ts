@@ -86,35 +86,63 @@ interface StoredWindowReader {
 }
 
 /**
- * A week of data has tens of thousands of windows, and every query visits all of them, so keep the allocations per
- * window small.
+ * A week of data has tens of thousands of windows, and every query lists all of them, so queries share the objects of
+ * stored windows. An object is checked against its window each time it is reused, so updates need not invalidate it.
  */
-export function toSearchableStoredWindows(
-  windows: readonly StoredWindow[],
-  { summaries, readIfPresent }: StoredWindowReader,
-): SearchableWindow[] {
-  let hour: SearchableHour | null = null;
-  return windows.map((window) => {
-    const { hour: ref } = window;
-    if (ref === null) hour = null;
-    else if (ref !== hour?.ref)
-      hour = { ref, rollups: (limiter) => readIfPresent(window, () => summaries.readHourlyRollups(ref, limiter)) };
-    const { first, last, times, stats, hasRollups: hasAllRollups, resentSpans } = window;
-    const rollups = async (limiter: Limiter): Promise<WindowRollups | null> =>
-      hasAllRollups ? readIfPresent(window, () => summaries.readRollups(window, limiter)) : null;
-    if (times === null) return { ...toUnsummarizedWindow(window), rollups, hour };
-    const summary = (limiter: Limiter): Promise<WindowSummary | null> =>
-      readIfPresent(window, () => summaries.readSummary(window, limiter));
-    const filterShard = (shard: number, limiter: Limiter): Promise<Uint8Array | null> =>
-      readIfPresent(window, async () => {
-        const filters = await summaries.readFilterShard(window, shard, limiter);
-        // The window has been replaced. The search may already have read the old summary, which does not match the new
-        // Bloom filters, so return filters that match everything.
-        return window.replacement === null ? filters : new Uint8Array(window.replacement.shardBytes).fill(0xff);
-      });
-    return { first, last, stats, times, summary, filterShard, rollups, hour, resentSpans, hasAllRollups };
-  });
+export class SearchableWindowCache {
+  readonly #windows = new WeakMap<StoredWindow, SearchableWindow>();
+  /** Keyed by the first window of the hour. */
+  readonly #hours = new WeakMap<StoredWindow, SearchableHour>();
+
+  /** For any one window, every call must pass an equivalent reader. */
+  list(windows: readonly StoredWindow[], reader: StoredWindowReader): SearchableWindow[] {
+    const { summaries, readIfPresent } = reader;
+    const createWindow = (window: StoredWindow, hour: SearchableHour | null): SearchableWindow => {
+      const { first, last, times, stats, hasRollups: hasAllRollups, resentSpans } = window;
+      const rollups = async (limiter: Limiter): Promise<WindowRollups | null> =>
+        hasAllRollups ? readIfPresent(window, () => summaries.readRollups(window, limiter)) : null;
+      if (times === null) return { ...toUnsummarizedWindow(window), rollups, hour };
+      const summary = (limiter: Limiter): Promise<WindowSummary | null> =>
+        readIfPresent(window, () => summaries.readSummary(window, limiter));
+      const filterShard = (shard: number, limiter: Limiter): Promise<Uint8Array | null> =>
+        readIfPresent(window, async () => {
+          const filters = await summaries.readFilterShard(window, shard, limiter);
+          // The window has been replaced. The search may already have read the old summary, which does not match the
+          // new Bloom filters, so return filters that match everything.
+          return window.replacement === null ? filters : new Uint8Array(window.replacement.shardBytes).fill(0xff);
+        });
+      return { first, last, stats, times, summary, filterShard, rollups, hour, resentSpans, hasAllRollups };
+    };
+    let hour: SearchableHour | null = null;
+    return windows.map((window) => {
+      if (window.hour === null) hour = null;
+      else if (window.hour !== hour?.ref) hour = this.#getHour(window, window.hour, reader);
+      const cached = this.#windows.get(window);
+      if (cached?.hour === hour && isUpToDate(cached, window)) return cached;
+      const created = createWindow(window, hour);
+      this.#windows.set(window, created);
+      return created;
+    });
+  }
+
+  #getHour(
+    window: StoredWindow,
+    ref: HourlyRollupRef,
+    { summaries, readIfPresent }: StoredWindowReader,
+  ): SearchableHour {
+    const cached = this.#hours.get(window);
+    if (cached?.ref === ref) return cached;
+    const rollups = (limiter: Limiter): Promise<WindowRollups | null> =>
+      readIfPresent(window, () => summaries.readHourlyRollups(ref, limiter));
+    const hour = { ref, rollups };
+    this.#hours.set(window, hour);
+    return hour;
+  }
 }
+
+/** Compares the copies of the window's mutable fields. Always false until the window has been summarized. */
+const isUpToDate = ({ times, hasAllRollups, resentSpans }: SearchableWindow, window: StoredWindow): boolean =>
+  times === window.times && hasAllRollups === window.hasRollups && resentSpans === window.resentSpans;
 
 function toUnsummarizedWindow(window: StoredWindow): Omit<SearchableWindow, 'rollups' | 'hour'> {
   const { first, last, stats, resentSpans, hasRollups: hasAllRollups } = window;

@@ -45,8 +45,8 @@ import {
   createPutRecord,
   createRollupsRecord,
   toSearchableMemoryWindow,
-  toSearchableStoredWindows,
   type SearchableWindow,
+  SearchableWindowCache,
   createSummaryRecords,
 } from './searchable-window.ts';
 import { invariant } from '../../raft/invariant.ts';
@@ -97,6 +97,8 @@ export class TraceIndex {
   readonly #options: Required<TraceIndexOptions>;
   readonly #store: IndexStore;
   readonly #windows = new WindowList();
+  /** Keyed by guard, because the cached windows read through it. */
+  readonly #searchableWindowCaches = new WeakMap<ReadGuard, SearchableWindowCache>();
   #firstWindow = 0;
   /** The first window according to the newest flush record. */
   #durableFirstWindow = 0;
@@ -315,10 +317,12 @@ export class TraceIndex {
     return this.getSearchableWindows((read) => read());
   }
 
-  /** Like `searchableWindows`, but every read goes through `guard`. */
+  /** Like `searchableWindows`, but every read goes through `guard`. Calls with the same guard share their objects. */
   getSearchableWindows(guard: ReadGuard): readonly SearchableWindow[] {
     this.#store.assertIntact();
-    const storedWindows = toSearchableStoredWindows(this.#windows.stored, {
+    const cache = this.#searchableWindowCaches.get(guard) ?? new SearchableWindowCache();
+    this.#searchableWindowCaches.set(guard, cache);
+    const storedWindows = cache.list(this.#windows.stored, {
       summaries: this.#store.summaryReader,
       readIfPresent: (window, read) =>
         guard(() => this.#store.protect(async () => (this.#windows.isReadable(window) ? read() : null))),

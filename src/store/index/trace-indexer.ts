@@ -29,7 +29,7 @@ import { rebuildWindow } from './window-rebuild.ts';
 import { SummaryBackfill } from './summary-backfill.ts';
 import type { IndexDigest } from './index-digest.ts';
 import type { RecentExportTracker } from './recent-exports.ts';
-import type { SearchableWindow } from './searchable-window.ts';
+import type { ReadGuard, SearchableWindow } from './searchable-window.ts';
 import type { WindowRollups } from './window-rollups.ts';
 import { TraceIndex, type TraceIndexOptions } from './trace-index.ts';
 import type { WindowInfo } from './window-list.ts';
@@ -73,6 +73,7 @@ export class TraceIndexer {
   #installedBase: LogPosition = emptyLog;
   #activeRebuild: Promise<void> | null = null;
   #resetCount = 0;
+  #readGuard = this.#createReadGuard();
   #isStopped = false;
 
   private constructor(options: TraceIndexerOptions, index: TraceIndex, applied: LogIndex) {
@@ -210,29 +211,31 @@ export class TraceIndexer {
    */
   getSearchableWindowsAfter(afterIndex: LogIndex): readonly SearchableWindow[] {
     if (this.#activeRebuild !== null) throw this.#createNotReadyError();
-    // After a reset, a window from the old index would appear to have expired, so reject its reads instead.
-    const resetCount = this.#resetCount;
     const lastExcludedIndex = asIndex(Math.max(afterIndex, this.#base.index));
-    return this.#index
-      .getSearchableWindows((read) => this.#runGuarded(read, resetCount))
-      .map((window) => {
-        const isFullyIncluded = window.first > lastExcludedIndex;
-        const hour = window.hour !== null && window.hour.ref.first > lastExcludedIndex ? window.hour : null;
-        // Fast path: nearly all windows need no adjustment.
-        if (isFullyIncluded && hour === window.hour && window.resentSpans.length === 0) return window;
-        const readPartialRollups = (): Promise<WindowRollups | null> =>
-          window.last > lastExcludedIndex
-            ? this.#partialRollups.getRange(asIndex(lastExcludedIndex + 1), window.last)
-            : Promise.resolve(null);
-        return {
-          ...window,
-          rollups: isFullyIncluded ? window.rollups : readPartialRollups,
-          hasAllRollups: window.hasAllRollups || !isFullyIncluded,
-          hour,
-          // Spans whose earlier copy has expired are no longer duplicates.
-          resentSpans: window.resentSpans.filter(({ original }) => original > lastExcludedIndex),
-        };
-      });
+    return this.#index.getSearchableWindows(this.#readGuard).map((window) => {
+      const isFullyIncluded = window.first > lastExcludedIndex;
+      const hour = window.hour !== null && window.hour.ref.first > lastExcludedIndex ? window.hour : null;
+      // Fast path: nearly all windows need no adjustment.
+      if (isFullyIncluded && hour === window.hour && window.resentSpans.length === 0) return window;
+      const readPartialRollups = (): Promise<WindowRollups | null> =>
+        window.last > lastExcludedIndex
+          ? this.#partialRollups.getRange(asIndex(lastExcludedIndex + 1), window.last)
+          : Promise.resolve(null);
+      return {
+        ...window,
+        rollups: isFullyIncluded ? window.rollups : readPartialRollups,
+        hasAllRollups: window.hasAllRollups || !isFullyIncluded,
+        hour,
+        // Spans whose earlier copy has expired are no longer duplicates.
+        resentSpans: window.resentSpans.filter(({ original }) => original > lastExcludedIndex),
+      };
+    });
+  }
+
+  /** After a reset, a window from the old index would appear to have expired, so the guard rejects its reads instead. */
+  #createReadGuard(): ReadGuard {
+    const resetCount = this.#resetCount;
+    return (read) => this.#runGuarded(read, resetCount);
   }
 
   get exports(): RecentExportTracker {
@@ -396,6 +399,7 @@ export class TraceIndexer {
   async #resetToBase(): Promise<void> {
     const { index, hash } = this.#base;
     this.#resetCount += 1;
+    this.#readGuard = this.#createReadGuard();
     this.#index.trimTo(index);
     await this.#index.reset({ applied: index, hash });
   }

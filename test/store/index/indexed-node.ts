@@ -162,6 +162,23 @@ export class IndexedNode {
     );
   }
 
+  /** Appends and flushes `count` entries. With `flushEntries: 1`, each of them gets its own window. */
+  async appendAndFlush(count: number): Promise<void> {
+    for (let i = 0; i < count; i += 1) {
+      await this.append();
+      await this.machine.wait(this.indexer.maybeFlush());
+    }
+  }
+
+  /** Polls the index as an idle node does, and gives its background work time to finish. */
+  async runBackgroundWork(): Promise<void> {
+    const { scheduler } = this.machine;
+    for (let round = 0; round < 4; round += 1) {
+      void this.indexer.maybeFlush();
+      await scheduler.run({ untilMs: scheduler.nowMs + 1_000, afterEvent: () => false });
+    }
+  }
+
   /** Trims the log up to and including `index`. */
   async trimTo(index: number): Promise<void> {
     const { base } = this.log;

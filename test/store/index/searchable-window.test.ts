@@ -1,5 +1,6 @@
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { getStartUpperBound } from '../../../src/query/time-range.ts';
+import { asIndex } from '../../../src/raft/types.ts';
 import { timesKey } from '../../../src/store/index/index-records.ts';
 import { unlimited } from '../../../src/platform/semaphore.ts';
 import { toByteKey } from '../../sim/platform/ordered-bytes.ts';
@@ -20,4 +21,48 @@ test('a window that lost its time record still matches spans from a clock that i
   const inAnHour = { fromNs, toNs: fromNs + 1n };
   const bounds = [window?.times, summary?.blocks[0]].map((times) => times && getStartUpperBound(times, inAnHour));
   expect(bounds).toEqual([inAnHour.toNs, inAnHour.toNs]);
+});
+
+describe('views share the objects of stored windows', () => {
+  async function startNode(windowCount: number): Promise<IndexedNode> {
+    const node = new IndexedNode(1, { flushEntries: 1, expiredWindows: 0 });
+    node.entryIntervalMs = 1_200_000;
+    await node.start();
+    await node.appendAndFlush(windowCount);
+    await node.runBackgroundWork();
+    return node;
+  }
+
+  /** Returns the first entry of each window that needs a new object after `change`. */
+  async function listRecreatedWindows(node: IndexedNode, change: () => Promise<unknown>): Promise<number[]> {
+    const before = node.indexer.getSearchableWindowsAfter(node.base);
+    await change();
+    const after = node.indexer.getSearchableWindowsAfter(node.base);
+    return after.filter((window) => !before.includes(window)).map(({ first }) => first);
+  }
+
+  test('across flushes and trims', async () => {
+    const node = await startNode(7);
+    expect(await listRecreatedWindows(node, () => node.appendAndFlush(1))).toEqual([8]);
+    const trimFirstHour = async (): Promise<void> => {
+      await node.trimTo(3);
+      await node.runBackgroundWork();
+    };
+    expect(await listRecreatedWindows(node, trimFirstHour)).toEqual([]);
+  });
+
+  test('until their hour is rolled up', async () => {
+    const node = await startNode(3);
+    await node.appendAndFlush(1);
+    expect(await listRecreatedWindows(node, () => node.runBackgroundWork())).toEqual([1, 2, 3]);
+    const [first, second] = node.indexer.getSearchableWindowsAfter(node.base);
+    expect(first?.hour?.ref.first).toBe(1);
+    expect(second?.hour).toBe(first?.hour);
+  });
+
+  test('until a purge replaces them', async () => {
+    const node = await startNode(3);
+    const purge = (): Promise<unknown> => node.machine.wait(node.indexer.purgeTraces([asIndex(2)]));
+    expect(await listRecreatedWindows(node, purge)).toEqual([2]);
+  });
 });

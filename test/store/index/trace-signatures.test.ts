@@ -63,20 +63,12 @@ async function listSignatureGroups({ machine }: IndexedNode): Promise<number[]> 
   return lastWindows;
 }
 
-async function runBackgroundWork(node: IndexedNode): Promise<void> {
-  const { scheduler } = node.machine;
-  for (let round = 0; round < 4; round += 1) {
-    void node.indexer.maybeFlush();
-    await scheduler.run({ untilMs: scheduler.nowMs + 1_000, afterEvent: () => false });
-  }
-}
-
 test('finds every trace after restarts, trims and further writes', async () => {
   for (let seed = 1; seed <= (isDeep ? 20 : 1); seed += 1) {
     const node = new IndexedNode(seed, uncachedWindows);
     await node.start();
     for (let i = 0; i < 2 * windowsPerGroup + 10; i += 1) await node.append();
-    await runBackgroundWork(node);
+    await node.runBackgroundWork();
     await expectAllTracesFound(node, `seed ${seed}`);
     // Lookups of absent traces rarely return a block.
     const ids = Array.from({ length: 20 }, (_, i) => i.toString(16).padStart(32, 'f'));
@@ -90,7 +82,7 @@ test('finds every trace after restarts, trims and further writes', async () => {
     await expectAllTracesFound(node, `seed ${seed}, after a restart`);
     await node.trimTo(10 + node.random.below(windowsPerGroup));
     for (let i = 0; i < 5; i += 1) await node.append();
-    await runBackgroundWork(node);
+    await node.runBackgroundWork();
     await expectAllTracesFound(node, `seed ${seed}, after a trim`);
   }
 });
