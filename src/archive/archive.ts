@@ -159,10 +159,14 @@ export class Archive {
    * contain its traces.
    */
   getPurgeProgress(deletionIndex: LogIndex): (ArchivePurgeProgress & { readonly failure: string | null }) | null {
+    const { group, context } = this.#node;
+    const { entries } = context.archiveJournal;
+    // This runs for every listed deletion, so it avoids `status`, which visits every file.
+    const archive = group && getArchiveState(group.metadata.current, context.log.clusterId);
     // While archiving is active, the object store may contain a file that the log does not list yet.
-    const pendingSweep = this.status?.holdsBack === true ? { files: 0, left: 0, sinceMs: null } : null;
-    const progress = computePurgeProgress(this.#node.context.archiveJournal.entries, deletionIndex) ?? pendingSweep;
-    const isInherited = getOwnership(this.#node.context.archiveJournal.entries) === 'inherited';
+    const pendingSweep = archive?.holdsBack === true ? { files: 0, left: 0, sinceMs: null } : null;
+    const progress = computePurgeProgress(entries, deletionIndex) ?? pendingSweep;
+    const isInherited = getOwnership(entries) === 'inherited';
     const failure = isInherited ? notTakenOverMessage : (this.#archiver?.purgeFailure ?? null);
     return progress && { ...progress, failure: progress.sinceMs === null ? failure : null };
   }

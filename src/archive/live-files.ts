@@ -7,6 +7,7 @@ import { asIndex, type LogIndex } from '../raft/types.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';
 import type { ArchiveJournal, JournalEntry } from '../store/log/archive-journal.ts';
 import { formatHeldTraceKey } from '../store/log/hold-list.ts';
+import { countIndexesBelow } from '../store/log/sorted-indexes.ts';
 import { type FileNameRange, parseHeldTrace, parseHeldTraceId } from './file-name.ts';
 import { memoizeByJournal } from './journal-memo.ts';
 
@@ -69,21 +70,47 @@ export interface ArchivePurgeProgress {
   readonly sinceMs: number | null;
 }
 
+/** Sorted lists in which the progress of any deletion is found by binary search. */
+const buildPurgeHistory = memoizeByJournal((entries) => {
+  const purgeEntries = entries.filter((entry) => entry.what === 'clean');
+  /** For each purge entry, the newest deletion that it or an earlier entry completed. */
+  const completedThrough: LogIndex[] = [];
+  /** Element `n` is the number of files that the first `n` purge entries removed. */
+  const purgedFileTotals = [0];
+  for (const { index, cleanTo, names } of purgeEntries) {
+    // An entry completes only the deletions that precede it.
+    completedThrough.push(asIndex(Math.max(completedThrough.at(-1) ?? 0, Math.min(cleanTo, index - 1))));
+    purgedFileTotals.push((purgedFileTotals.at(-1) ?? 0) + names.length);
+  }
+  return {
+    purgeEntries,
+    purgeIndexes: purgeEntries.map(({ index }) => index),
+    completedThrough,
+    purgedFileTotals,
+    fileWatermarks: listFileWatermarks(entries)
+      .map(({ cleanTo }) => cleanTo)
+      .toSorted((a, b) => a - b),
+  };
+});
+
 /** `deletionIndex` is the last tombstone entry of the deletion. Returns null if no file is affected. */
 export function computePurgeProgress(
   entries: readonly JournalEntry[],
   deletionIndex: LogIndex,
 ): ArchivePurgeProgress | null {
-  const remainingFileCount = listUnpurgedFiles(entries, deletionIndex).length;
-  const purgeEntries = entries.filter((entry) => entry.what === 'clean').filter(({ index }) => index > deletionIndex);
-  const completionPosition = purgeEntries.findIndex(({ cleanTo }) => cleanTo >= deletionIndex);
-  const relevantEntries = completionPosition < 0 ? purgeEntries : purgeEntries.slice(0, completionPosition + 1);
-  const purgedFileCount = relevantEntries.reduce((sum, { names }) => sum + names.length, 0);
-  if (purgedFileCount === 0 && completionPosition < 0 && remainingFileCount === 0) return null;
+  const { purgeEntries, purgeIndexes, completedThrough, purgedFileTotals, fileWatermarks } = buildPurgeHistory(entries);
+  const remainingFileCount = countIndexesBelow(fileWatermarks, deletionIndex);
+  // The deletion's purge entries start after it, and end with the entry that completed it, if there is one.
+  const start = countIndexesBelow(purgeIndexes, asIndex(deletionIndex + 1));
+  const completionPosition = countIndexesBelow(completedThrough, deletionIndex);
+  const end = Math.min(completionPosition + 1, purgeEntries.length);
+  const completion = purgeEntries[completionPosition];
+  const purgedFileCount = (purgedFileTotals[end] ?? 0) - (purgedFileTotals[start] ?? 0);
+  if (purgedFileCount === 0 && completion === undefined && remainingFileCount === 0) return null;
   return {
     files: purgedFileCount,
     left: remainingFileCount,
-    sinceMs: remainingFileCount > 0 ? null : (purgeEntries[completionPosition]?.atMs ?? null),
+    sinceMs: remainingFileCount > 0 ? null : (completion?.atMs ?? null),
   };
 }
 

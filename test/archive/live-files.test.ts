@@ -1,6 +1,8 @@
 /** Tests which files may still contain a deleted trace, according to the journal. */
+import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import {
+  type ArchivePurgeProgress,
   computePurgeProgress,
   getPurgeWatermark,
   listFilesToDelete,
@@ -74,4 +76,67 @@ test('the purger and the writer replay each version of the journal only once', (
   expect(poll(entries)).toEqual([40, ['a 40'], 'a']);
   expect(readCount).toBe(0);
   expect(poll([...entries, createPurgeEntry(70, 60, ['a'], createFile('b', 1, 60))])).toEqual([60, [], 'b']);
+});
+
+/** The definition of a deletion's progress, as a scan of the journal. */
+function scanPurgeProgress(entries: readonly JournalEntry[], deletionIndex: number): ArchivePurgeProgress | null {
+  const purges = entries.filter((entry) => entry.what === 'clean');
+  const left = listLiveFiles(entries).filter((file) => {
+    const addedAt = entries.find((entry) => 'files' in entry && entry.files.includes(file))?.index ?? 0;
+    const laterPurges = purges.filter(({ index }) => index >= addedAt);
+    return [file, ...laterPurges].every(({ cleanTo }) => cleanTo < deletionIndex);
+  }).length;
+  const completion = purges.find(({ index, cleanTo }) => index > deletionIndex && cleanTo >= deletionIndex);
+  const files = purges
+    .filter(({ index }) => index > deletionIndex && index <= (completion?.index ?? Infinity))
+    .flatMap(({ names }) => names).length;
+  if (files === 0 && left === 0 && completion === undefined) return null;
+  return { files, left, sinceMs: left > 0 ? null : (completion?.atMs ?? null) };
+}
+
+test('the progress of every deletion matches a scan of the journal', () => {
+  const names = fc.subarray(['a', 'b', 'c']);
+  const watermark = fc.nat(25);
+  const step = fc.record({
+    isPurge: fc.boolean(),
+    removed: names,
+    added: names,
+    cleanTo: watermark,
+    fileCleanTo: watermark,
+  });
+  fc.assert(
+    fc.property(fc.array(step, { maxLength: 10 }), (steps) => {
+      const entries = steps.map(({ isPurge, removed, added, cleanTo, fileCleanTo }, n) => {
+        const files = added.map((name) => createFile(name, n, fileCleanTo));
+        return isPurge
+          ? createPurgeEntry(2 * n + 2, cleanTo, removed, ...files)
+          : createFilesEntry(2 * n + 2, ...files);
+      });
+      for (let index = 1; index <= 26; index += 1)
+        expect(computePurgeProgress(entries, asIndex(index))).toEqual(scanPurgeProgress(entries, index));
+    }),
+  );
+});
+
+test('the progress of 10,000 deletions takes a few reads of each of 20,000 journal entries', () => {
+  const deletionCount = 10_000;
+  let readCount = 0;
+  const countReads: ProxyHandler<JournalEntry> = {
+    get(target, key): unknown {
+      readCount += 1;
+      if (readCount > 100 * deletionCount) throw new Error('the journal was read too often');
+      return Reflect.get(target, key);
+    },
+  };
+  // Each deletion is between the entry that adds a file and the entry that rewrites it.
+  const deletionIndexes = Array.from({ length: deletionCount }, (_, n) => asIndex(3 * n + 2));
+  const entries = deletionIndexes
+    .flatMap((index) => [
+      createFilesEntry(index - 1, createFile(`${index}`, index)),
+      createPurgeEntry(index + 1, index, [`${index}`], createFile(`${index}-c`, index, index)),
+    ])
+    .map((entry) => new Proxy(entry, countReads));
+  expect(deletionIndexes.map((index) => computePurgeProgress(entries, index))).toEqual(
+    deletionIndexes.map((index) => ({ files: 1, left: 0, sinceMs: 1_000 * (index + 1) })),
+  );
 });

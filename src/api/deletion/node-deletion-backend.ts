@@ -10,6 +10,7 @@ import { includePlaceholders } from '../../query/language/record-condition.ts';
 import type { TimeRangeNs } from '../../query/time-range.ts';
 import { Visibility } from '../../query/visibility.ts';
 import type { SearchService } from '../../service/searches.ts';
+import type { CompletedDeletion } from '../../service/deletion/deletions.ts';
 import { findTracesToDelete } from '../../service/deletion/traces-to-delete.ts';
 import { getDeletionTenant } from '../../store/log/tombstone-record.ts';
 import type { ApiOptions } from '../api-options.ts';
@@ -29,15 +30,13 @@ import { DeletionSearchPlan } from './search-plan.ts';
 type Options = Pick<ApiOptions, 'archive' | 'cluster' | 'deletions' | 'redaction' | 'store'>;
 
 export function createNodeDeletionBackend({ archive, cluster, store, deletions, redaction }: Options): DeletionBackend {
-  const listDeletions = (client: Principal): Deletion[] =>
-    deletions.completedDeletions
-      .filter((deletion) => getDeletionTenant(deletion) === requireOneTenant(client))
-      .map(({ index, ...deletion }) => ({
-        ...deletion,
-        nodes: deletions.getNodeStatuses(deletion.deletion),
-        archive: maskFailure(archive.getPurgeProgress(index), client),
-      }))
-      .toReversed();
+  const listTenantDeletions = (client: Principal): CompletedDeletion[] =>
+    deletions.completedDeletions.filter((deletion) => getDeletionTenant(deletion) === requireOneTenant(client));
+  const addProgress = ({ index, ...deletion }: CompletedDeletion, client: Principal): Deletion => ({
+    ...deletion,
+    nodes: deletions.getNodeStatuses(deletion.deletion),
+    archive: maskFailure(archive.getPurgeProgress(index), client),
+  });
   /**
    * A search reads only the archive files whose log entries have expired. Returns the faults of the remaining files,
    * which a deletion must rewrite too.
@@ -83,21 +82,23 @@ export function createNodeDeletionBackend({ archive, cluster, store, deletions, 
     },
     deleteTraces: async (request, client) => {
       const deletionNumber = await deletions.deleteTraces({ ...request, tenant: requireOneTenant(client) });
-      const index = deletions.completedDeletions.find(({ deletion }) => deletion === deletionNumber)?.index;
-      const recordedDeletion = listDeletions(client).find(({ deletion }) => deletion === deletionNumber);
-      if (recordedDeletion === undefined || index === undefined)
-        throw createBugError(`deletion ${deletionNumber} is not in the log`);
+      const completedDeletion = listTenantDeletions(client).findLast(({ deletion }) => deletion === deletionNumber);
+      if (completedDeletion === undefined) throw createBugError(`deletion ${deletionNumber} is not in the log`);
+      const recordedDeletion = addProgress(completedDeletion, client);
       // The operator may have just restored a file, and be repeating the deletion as its result advised.
       await archive.integrity.recheckNow(listUnsearchedFaults());
       const gaps = [
-        ...findNodeGaps(recordedDeletion.nodes, deletions.listLaggingNodes(index)),
+        ...findNodeGaps(recordedDeletion.nodes, deletions.listLaggingNodes(completedDeletion.index)),
         ...findArchiveGaps(archive.status),
         ...findFileGaps(Visibility.forClient(client).maskFaults(listUnsearchedFaults())),
         backupsGap,
       ];
       return { ...recordedDeletion, gaps };
     },
-    list: async (client) => listDeletions(client),
+    list: async (client) =>
+      listTenantDeletions(client)
+        .map((deletion) => addProgress(deletion, client))
+        .toReversed(),
   };
 }
 

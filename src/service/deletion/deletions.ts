@@ -70,6 +70,13 @@ export interface NodeDeletionStatus {
   readonly sinceMs: number | null;
 }
 
+/** The completed deletions in one version of the tombstone journal. */
+interface IndexedDeletions {
+  readonly parts: readonly TombstonePart[];
+  readonly deletions: readonly CompletedDeletion[];
+  readonly indexByNumber: ReadonlyMap<number, LogIndex>;
+}
+
 type UnlinkedRecord = Omit<TombstoneRecord, 'previous' | 'deletion'>;
 
 const pollIntervalMs = 20;
@@ -79,10 +86,7 @@ export class DeletionService {
   readonly #node: RaftNode;
   /** Serializes deletions, because a concurrent one would only have to restart. */
   #queueTail: Promise<unknown> = Promise.resolve();
-  #listCache: { readonly parts: readonly TombstonePart[]; readonly deletions: readonly CompletedDeletion[] } = {
-    parts: [],
-    deletions: [],
-  };
+  #listCache = indexDeletions([]);
 
   constructor(node: RaftNode) {
     this.#node = node;
@@ -284,14 +288,18 @@ export class DeletionService {
 
   /** The completed deletions known to this node, oldest first. */
   get completedDeletions(): readonly CompletedDeletion[] {
+    return this.#indexedDeletions.deletions;
+  }
+
+  get #indexedDeletions(): IndexedDeletions {
     const parts = this.#node.context.tombstoneJournal.entries;
-    if (this.#listCache.parts !== parts) this.#listCache = { parts, deletions: listCompletedDeletions(parts) };
-    return this.#listCache.deletions;
+    if (this.#listCache.parts !== parts) this.#listCache = indexDeletions(parts);
+    return this.#listCache;
   }
 
   /** Returns the purge progress of each member. Throws `not-found` if the deletion is unknown to this node. */
   getNodeStatuses(deletionNumber: number): readonly NodeDeletionStatus[] {
-    const index = this.completedDeletions.find((candidate) => candidate.deletion === deletionNumber)?.index;
+    const index = this.#indexedDeletions.indexByNumber.get(deletionNumber);
     if (index === undefined) throw new QuorateError('not-found', `deletion ${deletionNumber} not found`);
     const group = this.#node.requireGroup();
     const { peers, self } = this.#node.context;
@@ -365,6 +373,11 @@ function sortTraceIds(traceIds: Uint8Array): Uint8Array {
   for (let offset = 0; offset < traceIds.length; offset += traceIdBytes)
     ids.push(traceIds.subarray(offset, offset + traceIdBytes));
   return Buffer.concat(ids.toSorted((a, b) => Buffer.compare(a, b)));
+}
+
+function indexDeletions(parts: readonly TombstonePart[]): IndexedDeletions {
+  const deletions = listCompletedDeletions(parts);
+  return { parts, deletions, indexByNumber: new Map(deletions.map(({ deletion, index }) => [deletion, index])) };
 }
 
 /** Omits abandoned deletions, which lack their last part. */

@@ -1,8 +1,10 @@
 /** Deletion on a real node: it requires an admin, and the audit log never contains the value that was searched for. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, test, vi } from 'vitest';
+import { Archive } from '../../../src/archive/archive.ts';
 import type { Deletion } from '../../../src/common/api-types.ts';
+import { DeletionService } from '../../../src/service/deletion/deletions.ts';
 import { createTestDirectory } from '../../support/fixtures.ts';
 import { deriveTestToken, createTokenEntry } from '../../support/secrets.ts';
 import { TestNode } from '../test-node.ts';
@@ -86,4 +88,34 @@ test('the audit log records who deleted how many traces, but not the condition',
   expect(lines.filter(({ audit: kind, status }) => kind === 'change' && status === 200)).toEqual([
     expect.objectContaining({ client: 'ada', asked: { ticket: 'DSR-812' }, deletion: 1, traces: 3, spans: 3 }),
   ]);
+});
+
+test('a deletion computes only its own progress, and does so without the archive status', async ({
+  onTestFinished,
+}) => {
+  const otherNode = await TestNode.start();
+  onTestFinished(async () => {
+    vi.restoreAllMocks();
+    await otherNode.stop();
+  });
+  const deleteTrace = (id: number): Promise<Response> =>
+    fetch(`${otherNode.url}/api/v1/deletions`, {
+      method: 'POST',
+      headers: { 'content-type': 'application/octet-stream' },
+      body: new Uint8Array(16).fill(id),
+    });
+  for (const id of [1, 2]) await deleteTrace(id);
+  const getNodeStatuses = vi.spyOn(DeletionService.prototype, 'getNodeStatuses');
+  const getPurgeProgress = vi.spyOn(Archive.prototype, 'getPurgeProgress');
+  expect(await (await deleteTrace(3)).json()).toMatchObject({ deletion: 3 });
+  expect(getNodeStatuses.mock.calls).toEqual([[3]]);
+
+  // These calls are synchronous, so background work cannot add to the counts.
+  const [archive, deletions] = [
+    getPurgeProgress.mock.contexts[0] as Archive,
+    getNodeStatuses.mock.contexts[0] as DeletionService,
+  ];
+  const getStatus = vi.spyOn(Archive.prototype, 'status', 'get');
+  for (const { index } of deletions.completedDeletions) archive.getPurgeProgress(index);
+  expect(getStatus).not.toHaveBeenCalled();
 });
