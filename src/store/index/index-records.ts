@@ -130,6 +130,8 @@ export class StoredWindow {
   readonly first: LogIndex;
   readonly last: LogIndex;
   readonly stats: EntryStats;
+  /** The same range and stats as one object, which all callers of `TraceIndex.windows` share. */
+  readonly info: EntryStats & Pick<WindowRange, 'first' | 'last'>;
   /** The ranges of its span start times. Null until the window has been summarized. */
   times: SpanTimes | null = null;
   /**
@@ -156,6 +158,7 @@ export class StoredWindow {
     this.first = fields.first;
     this.last = fields.last;
     this.stats = fields.stats;
+    this.info = { first: fields.first, last: fields.last, ...fields.stats };
     this.#bloomFilter = fields.filter;
     this.#bucketBitmap = fields.buckets;
   }

@@ -222,7 +222,9 @@ export class TraceIndex {
   /** The windows on disk and in memory, oldest first, without gaps. */
   get windows(): readonly WindowInfo[] {
     const memoryWindows = this.#windows.inMemory.filter(({ entryCount }) => entryCount > 0);
-    return [...this.#windows.stored, ...memoryWindows].map(({ first, last, stats }) => ({ first, last, ...stats }));
+    const windows: WindowInfo[] = this.#windows.stored.map(({ info }) => info);
+    for (const { first, last, stats } of memoryWindows) windows.push({ first, last, ...stats });
+    return windows;
   }
 
   /**

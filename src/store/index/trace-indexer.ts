@@ -319,8 +319,7 @@ export class TraceIndexer {
         const postings = await this.#index.scanner.readPostings(window);
         if (postings === null) continue;
         const base = this.#base.index;
-        const windowInfo = { first: window.first, last: window.last, ...window.stats };
-        const rebuiltWindow = await rebuildWindow(windowInfo, { platform, entries, base, postings }).catch(toError);
+        const rebuiltWindow = await rebuildWindow(window.info, { platform, entries, base, postings }).catch(toError);
         if (!(rebuiltWindow instanceof Error)) await this.#index.updater.replace(window, rebuiltWindow);
         else
           for (const block of blocks)

@@ -65,8 +65,7 @@ export class WindowUpdater {
 
   /** The newest window on disk that lacks a summary or rollups, or null. */
   get nextUnsummarizedWindow(): WindowInfo | null {
-    const window = this.#windows.stored.findLast(({ times, hasRollups }) => times === null || !hasRollups);
-    return window === undefined ? null : { first: window.first, last: window.last, ...window.stats };
+    return this.#windows.stored.findLast(({ times, hasRollups }) => times === null || !hasRollups)?.info ?? null;
   }
 
   /**
