@@ -132,11 +132,19 @@ export interface PackTotals {
   readonly entryBytes: number;
 }
 
+/** Entries that are neither packed nor skipped. The last gap ends at infinity. */
+interface Gap {
+  readonly first: number;
+  readonly last: number;
+}
+
 /** The packed and skipped ranges, which never overlap. */
 export class PackCatalog {
   /** In log order. */
   readonly #ranges: PackInfo[] = [];
   readonly #totals = { packCount: 0, bytes: 0, entryBytes: 0 };
+  /** Cached because the packer polls for gaps. Null after `#ranges` has changed. */
+  #gaps: readonly Gap[] | null = null;
 
   get totals(): PackTotals {
     return { ...this.#totals };
@@ -169,13 +177,20 @@ export class PackCatalog {
 
   /** Returns the parts of [first, last] that are neither packed nor skipped, in log order. */
   listGaps(first: number, last: number): EntryRange[] {
-    const gaps: EntryRange[] = [];
-    let next = first;
-    for (const info of this.list(first, last)) {
-      if (info.first > next) gaps.push({ first: asIndex(next), last: asIndex(info.first - 1) });
+    this.#gaps ??= this.#findGaps();
+    return this.#gaps
+      .filter((gap) => Math.max(first, gap.first) <= Math.min(last, gap.last))
+      .map((gap) => ({ first: asIndex(Math.max(first, gap.first)), last: asIndex(Math.min(last, gap.last)) }));
+  }
+
+  #findGaps(): Gap[] {
+    const gaps: Gap[] = [];
+    let next = 0;
+    for (const info of this.#ranges) {
+      if (info.first > next) gaps.push({ first: next, last: info.first - 1 });
       next = info.last + 1;
     }
-    if (next <= last) gaps.push({ first: asIndex(next), last: asIndex(last) });
+    gaps.push({ first: next, last: Infinity });
     return gaps;
   }
 
@@ -192,6 +207,7 @@ export class PackCatalog {
   /** The range must not overlap a listed one. */
   add(info: PackInfo): void {
     this.#ranges.splice(this.#findFirstEndingAtOrAfter(info.first), 0, info);
+    this.#gaps = null;
     this.#addToTotals(info, 1);
   }
 
@@ -199,6 +215,7 @@ export class PackCatalog {
     const position = this.#findFirstEndingAtOrAfter(info.first);
     if (this.#ranges[position] !== info) return;
     this.#ranges.splice(position, 1);
+    this.#gaps = null;
     this.#addToTotals(info, -1);
   }
 

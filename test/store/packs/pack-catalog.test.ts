@@ -72,6 +72,22 @@ test('lookups, gaps and totals match a plain list after random additions and rem
   }
 });
 
+test('listing the gaps again visits no pack until the catalog changes', () => {
+  const catalog = new PackCatalog();
+  let visitCount = 0;
+  const countVisits: ProxyHandler<PackInfo> = {
+    get(info, field: keyof PackInfo) {
+      visitCount += 1;
+      return info[field];
+    },
+  };
+  for (const index of listIndexes(3, 30)) catalog.add(new Proxy(createInfo(index, index), countVisits));
+  catalog.listGaps(1, 35);
+  visitCount = 0;
+  expect(catalog.listGaps(5, 40)).toEqual([{ first: 31, last: 40 }]);
+  expect(visitCount).toBe(0);
+});
+
 test('keys round-trip and sort in log order, even beyond 32 bits', () => {
   const ranges = [1, 255, 256, 2 ** 32 - 1, 2 ** 32, 2 ** 52].map((first) => ({ first, last: first + 300 }));
   const keys = ranges.map(packKey).toSorted((a, b) => Buffer.compare(a, b));
