@@ -53,6 +53,8 @@ export class IndexVerifier {
   readonly flushRecord: FlushRecord;
   /** The intact windows, oldest first. */
   readonly #windows: StoredWindow[];
+  /** The windows that the entries have not passed yet, with the next one last. */
+  readonly #remainingWindows: StoredWindow[];
   #rebuiltWindow: IndexWindow | null = null;
   #hasStarted = false;
   /** A block from a pack is compressed again, so its size depends on the version of zstd (rule P1). */
@@ -64,6 +66,8 @@ export class IndexVerifier {
     this.#options = options;
     this.flushRecord = flushRecord;
     this.#windows = windows;
+    // In a corrupt index, the window numbers may not follow the log order.
+    this.#remainingWindows = windows.toSorted((a, b) => a.first - b.first).toReversed();
   }
 
   /** Returns null if the index is empty, or too corrupt to compare. */
@@ -95,8 +99,9 @@ export class IndexVerifier {
    */
   async addEntry(index: LogIndex, entry: Entry | null, block: IndexedBlock | null): Promise<void> {
     this.#checkFirstEntry(index);
-    const window = this.#windows.find((candidate) => candidate.first <= index && index <= candidate.last);
-    if (window === undefined) return;
+    while ((this.#remainingWindows.at(-1)?.last ?? Infinity) < index) this.#remainingWindows.pop();
+    const window = this.#remainingWindows.at(-1);
+    if (window === undefined || window.first > index) return;
     if (this.#rebuiltWindow === null || this.#rebuiltWindow.first !== window.first) this.#startWindow(window, index);
     if (entry === null || block === null) this.#skippedIndexes.add(index);
     this.#hasRewrittenEntry ||= entry?.rewritten !== undefined;

@@ -1,11 +1,11 @@
 /** Verification of an index whose log was trimmed. */
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { crc32 } from '../../../src/platform/digest.ts';
 import { asIndex, type Entry } from '../../../src/raft/types.ts';
 import { getEntryStats } from '../../../src/store/log/entry.ts';
 import { type Fingerprint, computeFingerprint } from '../../../src/store/blocks/fingerprint.ts';
 import { IndexVerifier } from '../../../src/store/index/index-verifier.ts';
-import { windowKey } from '../../../src/store/index/index-records.ts';
+import { StoredWindow, windowKey } from '../../../src/store/index/index-records.ts';
 import { setUint64, toDataView, writeChecksum } from '../../../src/store/record.ts';
 import { TraceIndex } from '../../../src/store/index/trace-index.ts';
 import { toByteKey } from '../../sim/platform/ordered-bytes.ts';
@@ -94,4 +94,26 @@ test('checks the size of a window only if none of its entries is trimmed', async
   expect(await verifyFrom(machine, 17)).toEqual([
     expect.stringMatching(/^window 6: recorded size and time \(7 bytes, 7\) do not match/),
   ]);
+});
+
+test('does not revisit the windows that it has already compared', async () => {
+  const machine = await createTrimmedIndex(0);
+  const windows = vi.spyOn(StoredWindow, 'decode');
+  onTestFinished(() => windows.mockRestore());
+  await machine.run(async () => {
+    const { disk, codec } = machine.platform;
+    const onFinding = vi.fn<() => void>();
+    const verifier = await IndexVerifier.open({ kvStore: await disk.openKeyValue('index'), codec, onFinding });
+    const addEntries = async (added: readonly Entry[]): Promise<void> => {
+      for (const entry of added)
+        await verifier?.addEntry(entry.index, entry, { fingerprints: getFingerprints(entry), summary: null });
+    };
+    await addEntries(entries.slice(0, 6));
+    const firstWindow = windows.mock.results[0]?.value as StoredWindow;
+    const getLast = vi.fn<() => number>().mockReturnValue(firstWindow.last);
+    Object.defineProperty(firstWindow, 'last', { get: getLast });
+    await addEntries(entries.slice(6));
+    expect(getLast).toHaveBeenCalledTimes(0);
+    expect(onFinding).not.toHaveBeenCalled();
+  });
 });
