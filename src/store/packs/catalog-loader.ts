@@ -49,10 +49,8 @@ export async function loadCatalog(logStore: KeyValueStore, packStore: PackStore)
     const overlapping = catalog.list(info.first, info.last);
     if (overlapping.length > 0 && !(await isStored(info, packStore))) return drop(info);
     for (const other of overlapping) if (await isStored(other, packStore)) return drop(info);
-    for (const other of overlapping) {
-      catalog.remove(other);
-      drop(other);
-    }
+    catalog.remove(overlapping);
+    for (const other of overlapping) drop(other);
     catalog.add(info);
   };
   const records = await readRecords(logStore);

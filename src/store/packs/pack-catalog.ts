@@ -211,12 +211,16 @@ export class PackCatalog {
     this.#addToTotals(info, 1);
   }
 
-  remove(info: PackInfo): void {
-    const position = this.#findFirstEndingAtOrAfter(info.first);
-    if (this.#ranges[position] !== info) return;
-    this.#ranges.splice(position, 1);
+  /** Ignores ranges that are not listed. Removes each run of neighbors at once, because a splice shifts all later ones. */
+  remove(infos: readonly PackInfo[]): void {
+    for (let next = 0; next < infos.length;) {
+      const position = this.#findFirstEndingAtOrAfter((infos[next] as PackInfo).first);
+      let count = 0;
+      while (next + count < infos.length && this.#ranges[position + count] === infos[next + count]) count += 1;
+      for (const info of this.#ranges.splice(position, count)) this.#addToTotals(info, -1);
+      next += Math.max(1, count);
+    }
     this.#gaps = null;
-    this.#addToTotals(info, -1);
   }
 
   #addToTotals({ state, bytes, entryBytes }: PackInfo, sign: 1 | -1): void {

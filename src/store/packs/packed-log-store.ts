@@ -238,10 +238,8 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
   async #drop(ranges: readonly PackInfo[], operations: readonly KeyValueOperation[]): Promise<void> {
     const dropped = ranges.map((info): PackInfo => ({ ...info, state: 'dropped' }));
     await this.#writeLog([...dropped.map(createCatalogPut), ...operations]);
-    for (const info of ranges) {
-      this.catalog.remove(info);
-      this.packStore.evict(info);
-    }
+    this.catalog.remove(ranges);
+    for (const info of ranges) this.packStore.evict(info);
     this.#dropCount += ranges.length;
     this.#garbage.push(...dropped);
   }
@@ -322,7 +320,8 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
       .erase([...garbage, ...unlisted].toSorted((a, b) => a.first - b.first))
       .catch(this.#rejectPackWrite);
     await this.#writeLog(garbage.map((info) => ({ type: 'del', key: packKey(info) })));
-    this.#garbage = this.#garbage.filter((info) => !garbage.includes(info));
+    const erased = new Set(garbage);
+    this.#garbage = this.#garbage.filter((info) => !erased.has(info));
   }
 
   /** Call this before reading the entries to pack. `install` rejects candidates whose entries change afterward. */

@@ -35,14 +35,16 @@ test('lookups, gaps and totals match a plain list after random additions and rem
   for (let step = 0; step < (isDeep ? 5_000 : 200); step += 1) {
     const start = random.between(1, 35);
     const info = createInfo(start, start + random.below(5));
-    const [existing] = findOverlapping(info.first, info.last);
-    if (existing === undefined) {
+    const overlapping = findOverlapping(info.first, info.last);
+    if (overlapping.length === 0) {
       const added: PackInfo = random.below(4) === 0 ? { ...info, state: 'skipped' } : info;
       catalog.add(added);
       ranges = [...ranges, added].toSorted((a, b) => a.first - b.first);
     } else {
-      catalog.remove(existing);
-      ranges = ranges.filter((range) => range !== existing);
+      // `info` is not listed, and the other ranges need not be neighbors.
+      const removed = [info, ...overlapping.filter(() => random.below(4) > 0), ...ranges.slice(-1, random.below(9))];
+      catalog.remove(removed);
+      ranges = ranges.filter((range) => !removed.includes(range));
     }
     const packs = ranges.filter(({ state }) => state === 'packed');
     const packed = packs.flatMap((range) => listIndexes(range.first, range.last));

@@ -1,11 +1,11 @@
 /** The log store with packs behaves like a plain map, whatever is packed and wherever it crashes (rules P2 to P4). */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { runSync } from '../../../src/platform/executor.ts';
 import type { KeyValueOperation } from '../../../src/platform/key-value.ts';
 import { asIndex, type Entry } from '../../../src/raft/types.ts';
 import { decodeEntry, encodeEntry, withPurgedPayload } from '../../../src/store/log/entry.ts';
 import { baseKey, entriesEndKey, entryKey, journalEndKey, journalKey } from '../../../src/store/log/log-keys.ts';
-import { createPackInfo, packKey, parsePackKey } from '../../../src/store/packs/pack-catalog.ts';
+import { createPackInfo, type PackInfo, packKey, parsePackKey } from '../../../src/store/packs/pack-catalog.ts';
 import { packStoreName } from '../../../src/store/packs/pack-store.ts';
 import { verifyPack } from '../../../src/store/packs/pack-verifier.ts';
 import { type PackCandidate, PackedLogStore } from '../../../src/store/packs/packed-log-store.ts';
@@ -302,4 +302,19 @@ describe('after corruption', () => {
     await fixture.pack(5, 8);
     await fixture.expectConsistent();
   });
+});
+
+test('a trim of many packs shifts the catalog once, and does not search the garbage for each pack', async () => {
+  const fixture = await StoreFixture.create();
+  for (const index of listIndexes(1, entryCount)) await fixture.pack(index, index);
+  const { machine, store } = fixture;
+  const [splice, includes] = [vi.spyOn(Array.prototype, 'splice'), vi.spyOn(Array.prototype, 'includes')];
+  onTestFinished(() => void vi.restoreAllMocks());
+  await machine.wait(store.dropThrough(asIndex(entryCount - 1)));
+  await machine.wait(store.collectGarbage());
+  const callCounts = [splice, includes].map(
+    ({ mock }) => mock.contexts.filter((array) => (array as Partial<PackInfo>[])[0]?.termRuns !== undefined).length,
+  );
+  expect(callCounts).toEqual([1, 0]);
+  expect([fixture.listPacks(), store.hasGarbage]).toEqual([[[entryCount, entryCount]], false]);
 });
