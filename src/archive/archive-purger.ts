@@ -185,7 +185,7 @@ export class ArchivePurger {
     const atMs = platform.clock.nowMs();
     const replacements = isDone
       ? { names: [], files: [] }
-      : await this.#rewriteFiles(group, unpurgedFiles, deletionIndex);
+      : await this.#rewriteFiles(group, unpurgedFiles, listLiveFiles(entries), deletionIndex);
     // `cleanTo` is 0 rather than `watermark`. Repeating the watermark would extend it to the files added since it was
     // set, which may still contain the traces (rule J5).
     if (replacements.names.length > 0)
@@ -208,6 +208,7 @@ export class ArchivePurger {
   async #rewriteFiles(
     group: LogGroup,
     unpurgedFiles: readonly UnpurgedFile[],
+    liveFiles: readonly ArchivedFile[],
     deletionIndex: LogIndex,
   ): Promise<{ readonly names: readonly string[]; readonly files: readonly ArchivedFile[] }> {
     // This index is at or after the latest `archive` entry, as sweep.ts requires. It is read before the deletions are
@@ -217,7 +218,7 @@ export class ArchivePurger {
     const names: string[] = [];
     const files: ArchivedFile[] = [];
     let failure: Error | null = null;
-    await this.#findAffectedFiles(unpurgedFiles, deletions, deletionIndex);
+    await this.#findAffectedFiles(unpurgedFiles, liveFiles, deletions, deletionIndex);
     for (const { file, cleanTo: previousWatermark } of this.#selectCandidates(unpurgedFiles)) {
       this.#faultyFiles.delete(file.name);
       const deletedTraces = collectDeletedIds(deletions, { afterIndex: previousWatermark, lastIndex: purgedThrough });
@@ -263,6 +264,7 @@ export class ArchivePurger {
   /** Uses this node's archive trace index to determine which files may contain deleted traces. */
   async #findAffectedFiles(
     unpurgedFiles: readonly UnpurgedFile[],
+    liveFiles: readonly ArchivedFile[],
     deletions: readonly TombstonePart[],
     deletionIndex: LogIndex,
   ): Promise<void> {
@@ -282,18 +284,24 @@ export class ArchivePurger {
     // The index has no tenants. A file that has only another tenant's trace with the same ID is read, but not replaced.
     for (const { tenant = defaultTenant, traceIds } of deletedTraces) {
       const tenants = new Set([tenant]);
-      for (let offset = 0; offset < traceIds.length && affectedNames.size < files.length; offset += traceIdBytes)
-        for (const { name } of await this.#findFilesWithTrace(traceIds.subarray(offset, offset + traceIdBytes), files))
+      for (let offset = 0; offset < traceIds.length && affectedNames.size < files.length; offset += traceIdBytes) {
+        const traceId = traceIds.subarray(offset, offset + traceIdBytes);
+        for (const { name } of await this.#findFilesWithTrace(traceId, files, liveFiles))
           // A fault in another tenant's held copy must neither block the deletion nor reveal the hold.
           if (!isForeignHeldCopy(name, tenants)) affectedNames.add(name);
+      }
     }
     for (const { name } of files) this.#mayHaveDeletedTraces.set(name, affectedNames.has(name));
   }
 
   /** A file that could not be indexed because of a fault is assumed to contain every trace. */
-  async #findFilesWithTrace(traceId: Uint8Array, files: readonly ArchivedFile[]): Promise<readonly ArchivedFile[]> {
+  async #findFilesWithTrace(
+    traceId: Uint8Array,
+    files: readonly ArchivedFile[],
+    liveFiles: readonly ArchivedFile[],
+  ): Promise<readonly ArchivedFile[]> {
     try {
-      return ((await this.#options.reader?.locateTrace(traceId, files)) ?? []).map(({ file }) => file);
+      return ((await this.#options.reader?.locateTrace(traceId, files, liveFiles)) ?? []).map(({ file }) => file);
     } catch (error) {
       if (!(error instanceof UnindexedFilesError) || error.faults.length === 0) throw error;
       return [...error.locations.map(({ file }) => file), ...error.unindexedFiles];

@@ -70,8 +70,14 @@ export interface ArchiveReader {
   /**
    * Returns the files and row groups that may contain the trace. This uses the node's local trace index, so a miss
    * causes no remote request. Rejects with `UnindexedFilesError` if some files are missing from the index.
+   *
+   * If `files` is only a part of the archive, pass all of it as `liveFiles`: the index may discard any other file.
    */
-  locateTrace(traceId: Uint8Array, files: readonly ArchivedFile[]): Promise<readonly TraceLocation[]>;
+  locateTrace(
+    traceId: Uint8Array,
+    files: readonly ArchivedFile[],
+    liveFiles?: readonly ArchivedFile[],
+  ): Promise<readonly TraceLocation[]>;
   /** Returns the trace's spans in these locations, as TracesData messages. */
   readTrace(traceId: Uint8Array, locations: readonly TraceLocation[]): Promise<readonly Uint8Array[]>;
   /** Returns the leaves of the file's Merkle tree, or null if it has no tree. */

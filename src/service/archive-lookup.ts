@@ -82,7 +82,8 @@ export async function addArchivedSpans<Page extends TraceLookupPage>(
    */
   let uncheckedFiles: readonly ArchivedFile[] | null = null;
   try {
-    const files = (await archive.files()).filter(({ first }) => first <= page.base);
+    const liveFiles = await archive.files();
+    const files = liveFiles.filter(({ first }) => first <= page.base);
     if (files.length === 0) return page;
     const hasExpiredBlocks = (page.expiredBlocks ?? []).some(
       (block) => !files.some(({ first, last }) => first <= block && block <= last),
@@ -92,9 +93,8 @@ export async function addArchivedSpans<Page extends TraceLookupPage>(
     const isSelected = ({ name }: ArchivedFile): boolean =>
       [getContentKind(name), 'both'].includes(visibility.contents) && !isForeignHeldCopy(name, visibility.tenants);
     uncheckedFiles = candidateFiles.filter(isSelected);
-    // Pass the files of both kinds, because the trace index may discard the files that a call omits.
     const allLocations = await withArchiveTimeout(
-      catchUnindexedFiles(archive.reader.locateTrace(traceId, candidateFiles)),
+      catchUnindexedFiles(archive.reader.locateTrace(traceId, candidateFiles, liveFiles)),
       clock,
     );
     const traceLocations: TraceLocations = {

@@ -1,5 +1,5 @@
 /** Tests which entries the purger proposes for a given journal (rule J5). */
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { ArchiveFileError } from '../../src/common/archive-faults.ts';
 import { UnindexedFilesError } from '../../src/archive/archive-reader.ts';
 import type { PurgeTask } from '../../src/archive/archive-worker.ts';
@@ -117,4 +117,12 @@ test.each([
 
   expect((await runStep())?.cleanTo).toBe(isBlocked ? undefined : deletionIndex);
   expect(purger.failure !== null).toBe(isBlocked);
+});
+
+test('passes all live files to the trace index, even if only one is unpurged', async () => {
+  const files = [deletionIndex, 0].map((cleanTo, n) => ({ name: `file-${n}`, first: n, cleanTo }));
+  const entries = [{ what: 'files', index: 12, files }] as unknown as JournalEntry[];
+  const locateTrace = vi.fn(async () => []);
+  await createPurger(entries, { worker: new RewritingWorker(), reader: { locateTrace } }).runStep();
+  expect(locateTrace.mock.calls).toEqual([[expect.anything(), files.slice(1), files]]);
 });

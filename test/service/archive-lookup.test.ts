@@ -1,5 +1,5 @@
 /** Lookups of traces that have partly or entirely expired from the log, and are completed from the archive. */
-import { beforeEach, expect, test } from 'vitest';
+import { beforeEach, expect, test, vi } from 'vitest';
 import { ArchiveFileError } from '../../src/common/archive-faults.ts';
 import { UnindexedFilesError } from '../../src/archive/archive-reader.ts';
 import { mergeTraceSync } from '../../src/otlp/trace-merge.ts';
@@ -289,4 +289,10 @@ test('does not report a file that is rewritten during a lookup as corrupt', asyn
   const fileListings = [archive.archivedFiles, archive.archivedFiles.filter(({ name }) => name !== '10')];
   Object.assign(archive, { files: async () => fileListings.shift() });
   await expect(lookUp({ trace: null })).rejects.toMatchObject({ code: 'unavailable', details: {} });
+});
+
+test('passes all live files to the trace index, including those that the log still covers', async () => {
+  const locateTrace = vi.spyOn(archive, 'locateTrace');
+  await lookUp({ trace: null, base: 9 });
+  expect(locateTrace.mock.calls).toEqual([[traceIdA, archive.archivedFiles.slice(0, 1), archive.archivedFiles]]);
 });

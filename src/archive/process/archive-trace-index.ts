@@ -85,9 +85,14 @@ export class ArchiveTraceIndex {
     this.#getNowMs = nowMs;
   }
 
-  async locateTrace(traceId: Uint8Array, files: readonly ArchivedFile[]): Promise<readonly TraceLocation[]> {
+  /** See `ArchiveReader.locateTrace`. */
+  async locateTrace(
+    traceId: Uint8Array,
+    files: readonly ArchivedFile[],
+    liveFiles = files,
+  ): Promise<readonly TraceLocation[]> {
     for (let isRetry = false; ; isRetry = true) {
-      const { names, fileNumbers, runs, faulty, failure } = await this.#ensureIndexed(files).then(
+      const { names, fileNumbers, runs, faulty, failure } = await this.#ensureIndexed(files, liveFiles).then(
         (state) => ({ ...state, failure: null }),
         (error: unknown) => ({ ...this.#state, faulty: this.#faultyFiles, failure: toError(error) }),
       );
@@ -150,6 +155,7 @@ export class ArchiveTraceIndex {
   /** Resolves with an index state that covers all these files, except those in `faulty`. */
   async #ensureIndexed(
     files: readonly ArchivedFile[],
+    liveFiles: readonly ArchivedFile[],
   ): Promise<IndexState & { readonly faulty: ReadonlyMap<string, FaultyFile> }> {
     this.#shutdownController.signal.throwIfAborted();
     this.#openPromise ??= this.#enqueueChange(() => this.#loadManifest());
@@ -157,7 +163,7 @@ export class ArchiveTraceIndex {
     while (this.#listUnindexedFiles(files).length > 0) {
       const nowMs = this.#getNowMs();
       if (this.#failure !== null && nowMs < this.#failure.retryAtMs) throw this.#failure.error;
-      const { sinceMs, done } = (this.#activeBuild ??= { sinceMs: nowMs, done: this.#indexFiles(files) });
+      const { sinceMs, done } = (this.#activeBuild ??= { sinceMs: nowMs, done: this.#indexFiles(files, liveFiles) });
       if (nowMs - sinceMs > maxBuildWaitMs) {
         const progress = `${this.#state.names.length} of ${files.length}`;
         throw new QuorateError(
@@ -182,12 +188,12 @@ export class ArchiveTraceIndex {
     return unindexedFiles;
   }
 
-  async #indexFiles(files: readonly ArchivedFile[]): Promise<void> {
+  async #indexFiles(files: readonly ArchivedFile[], liveFiles: readonly ArchivedFile[]): Promise<void> {
     try {
       while (this.#listUnindexedFiles(files).length > 0) {
         await this.#enqueueChange(() => this.#addRun(this.#listUnindexedFiles(files)));
         // If the merge fails, for example because the disk is full, the index just has more runs until the next merge.
-        this.#enqueueChange(() => this.#mergeRuns(files)).catch(() => undefined);
+        this.#enqueueChange(() => this.#mergeRuns(liveFiles)).catch(() => undefined);
       }
       this.#failure = null;
     } catch (error) {
@@ -230,10 +236,10 @@ export class ArchiveTraceIndex {
     await this.#commitState([...names, ...filters.keys()], [...runs, newRun]);
   }
 
-  /** Merges the newest runs, and drops expired files if there are too many. `files` are the current live files. */
-  async #mergeRuns(files: readonly ArchivedFile[]): Promise<void> {
+  /** Merges the newest runs, and drops expired files if there are too many. */
+  async #mergeRuns(liveFiles: readonly ArchivedFile[]): Promise<void> {
     const { names, runs } = this.#state;
-    const needsCompaction = names.length > 2 * files.length + compactionSlackFiles;
+    const needsCompaction = names.length > 2 * liveFiles.length + compactionSlackFiles;
     let firstMergedRun = runs.length;
     for (let mergedLength = 0; firstMergedRun > 0; firstMergedRun -= 1) {
       const runLength = countEntries(runs[firstMergedRun - 1] as IndexRun);
@@ -241,7 +247,7 @@ export class ArchiveTraceIndex {
       mergedLength += runLength;
     }
     if (runs.length - firstMergedRun < 2 && !needsCompaction) return;
-    const liveNames = new Set(files.map(({ name }) => name));
+    const liveNames = new Set(liveFiles.map(({ name }) => name));
     const remainingNames = needsCompaction ? names.filter((name) => liveNames.has(name)) : names;
     const fileNumbers = needsCompaction
       ? new Map(remainingNames.map((name, fileNumber) => [this.#state.fileNumbers.get(name) ?? 0, fileNumber]))

@@ -50,8 +50,12 @@ export class ReadingProcess implements ArchiveReader {
     });
   }
 
-  locateTrace(traceId: Uint8Array, files: readonly ArchivedFile[]): Promise<readonly TraceLocation[]> {
-    return this.#index.locateTrace(traceId, files);
+  locateTrace(
+    traceId: Uint8Array,
+    files: readonly ArchivedFile[],
+    liveFiles?: readonly ArchivedFile[],
+  ): Promise<readonly TraceLocation[]> {
+    return this.#index.locateTrace(traceId, files, liveFiles);
   }
 
   readTrace(traceId: Uint8Array, locations: readonly TraceLocation[]): Promise<readonly Uint8Array[]> {

@@ -116,6 +116,16 @@ test('does not return expired files, and eventually removes them from the index'
   expect([fixture.fetched.length, reopened.fetched]).toEqual([1_101, []]);
 });
 
+test('a lookup in a few files keeps the other live files in the index', async () => {
+  const fixture = open('subset');
+  const files = createFiles(1_102);
+  await expectAllFound(fixture, files.slice(0, 1_100));
+  // The second new file is indexed after the merge that the first one has started.
+  for (const file of files.slice(1_100)) await fixture.index.locateTrace(toTraceId(0), [file], files);
+  await expectAllFound(fixture, files);
+  expect(fixture.fetched).toHaveLength(files.length);
+});
+
 test('deletes the leftovers of a crash, and keeps the previous index', async () => {
   const before = open('killed');
   await expectAllFound(before, createFiles(3));
