@@ -81,7 +81,7 @@ export class SummaryReader {
     return limiter(() => this.#readRecord(filterKey(number, shard), location));
   }
 
-  /** Call this when the window has changed on disk. */
+  /** Call this when the window has changed on disk, or has been dropped. */
   invalidate({ number }: WindowRef): void {
     for (const cache of [this.#summaries, this.#rollups, this.#hourlyRollups]) cache.invalidate(number);
   }

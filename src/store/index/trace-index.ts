@@ -280,6 +280,7 @@ export class TraceIndex {
 
   #dropExpiredWindows(): void {
     const count = this.#expiredWindowCount;
+    for (const window of this.#windows.stored.slice(0, count)) this.#store.summaryReader.invalidate(window);
     this.#windows.stored = this.#windows.stored.slice(count);
     this.#firstWindow += count;
     if (this.#options.expiredWindows > 0 || this.#flushedPosition !== null) return;

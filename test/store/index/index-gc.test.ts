@@ -1,6 +1,7 @@
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import { summaryKey, windowKey } from '../../../src/store/index/index-records.ts';
+import { SummaryReader } from '../../../src/store/index/summary-reader.ts';
 import { storeViews } from '../../sim/platform/key-value-state.ts';
 import { toByteKey } from '../../sim/platform/ordered-bytes.ts';
 import { IndexedNode } from './indexed-node.ts';
@@ -45,4 +46,12 @@ test('resumes deleting expired windows after a failed write, although nothing ne
   node.machine.disk.heal();
   await poll(node, 2 * limits.indexFlushMs);
   expect(await node.machine.wait(node.indexer.compactDroppedWindows())).toBe(true);
+});
+
+test('evicts dropped windows from the caches, and keeps the others', async () => {
+  const node = await startWithExpiredWindows();
+  const invalidate = vi.spyOn(SummaryReader.prototype, 'invalidate');
+  onTestFinished(() => invalidate.mockRestore());
+  await poll(node, 1_000);
+  expect(invalidate.mock.calls.map(([{ number }]) => number)).toEqual([0, 1]);
 });
