@@ -33,6 +33,8 @@ export const limits = {
   answerMarginMs: 500,
   /** A linearizable read that a quorum does not confirm within this time fails with 503. */
   readDeadlineMs: 5_000,
+  /** A request for a digest waits this long for the scan of the index. It then fails with 503, and the scan continues. */
+  digestWaitMs: 60_000,
   /** After this long without a leader, a node immediately rejects exports and linearizable reads with 503. Until then, they wait for a new leader. */
   leaderlessMs: 2_000,
   /** Maximum number of log blocks read for one page of a trace lookup. Larger traces are paginated (rule D4). */
@@ -552,6 +554,7 @@ export const documentedLimits = [
   'jsonBodyDepthMax',
 
   'readDeadlineMs',
+  'digestWaitMs',
   'largeLookupsAtOnce',
   'answerStallMs',
   'eventSilenceMs',
@@ -674,6 +677,10 @@ assertOrdered(
 assertOrdered(
   limits.requestTimeoutMs < limits.idleTimeoutMs,
   'a connection with a slow request must not count as idle',
+);
+assertOrdered(
+  limits.digestWaitMs < limits.idleTimeoutMs,
+  'a connection that waits for a digest must not count as idle',
 );
 assertOrdered(limits.valueBytesMax < limits.spanBytesMax, 'the largest attribute value must fit in a span');
 assertOrdered(

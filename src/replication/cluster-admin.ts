@@ -6,6 +6,7 @@ import type { HistorySnapshot } from './membership/cluster-history.ts';
 import { summarizeClusterAcks, buildMemberStatuses, type ModeStatus, type StoreStatus } from './membership/status.ts';
 import type { StopDecision } from './membership/stop-permits.ts';
 import type { LatencyHistogram } from '../platform/latency-histogram.ts';
+import { withTimeout } from '../platform/timers.ts';
 import {
   asIndex,
   type IndexedConfiguration,
@@ -65,10 +66,22 @@ export interface StoreDigest {
   readonly references: number;
 }
 
+/** A digest that is being computed. Its result is never kept, because a later request must detect newer damage. */
+interface DigestScan {
+  readonly index: LogIndex;
+  /** The monotonic time after which the scan is reported as hung. */
+  readonly deadlineMs: number;
+  readonly result: Promise<StoreDigest>;
+}
+
+/** These only detect a hung scan, such as on a failing disk. A healthy scan takes a few milliseconds per index window. */
+const minDigestTimeoutMs = 300_000;
+const digestTimeoutPerWindowMs = 1_000;
+
 export class ClusterAdmin {
   readonly #node: RaftNode;
   readonly #exportQueue: { readonly queueLength: number };
-  #isComputingDigest = false;
+  #digestScan: DigestScan | null = null;
 
   constructor(node: RaftNode, exportQueue: { readonly queueLength: number }) {
     this.#node = node;
@@ -220,8 +233,10 @@ export class ClusterAdmin {
   /**
    * Computes a digest of this node's data up to entry `index`. It consists of that entry's hash, which covers the
    * headers of all earlier entries, and a digest of the trace index. Both are equal on all healthy replicas whose logs
-   * have the same base. Only one digest is computed at a time. Rejects with `not-ready` if this node has not applied
-   * the entry yet.
+   * have the same base. Rejects with `not-ready` if this node has not applied the entry yet.
+   *
+   * Only one digest is computed at a time, and calls for the same entry share it. A call that has waited for
+   * `digestWaitMs` rejects with `not-ready` and the detail `isComputing`, or with `unavailable` if the scan has hung.
    */
   async computeDigest(index: LogIndex): Promise<StoreDigest> {
     const { replica, index: indexer, unpurgedBlocks } = this.#node.requireGroup();
@@ -233,20 +248,33 @@ export class ClusterAdmin {
         'not-ready',
         `this node has not applied entry ${index} yet (applied index is ${applied}): retry later`,
       );
-    if (this.#isComputingDigest)
+    const { clock } = this.#node.context.platform;
+    const timeoutMs = minDigestTimeoutMs + digestTimeoutPerWindowMs * indexer.windows.length;
+    const scan = (this.#digestScan ??= {
+      index,
+      deadlineMs: clock.monotonicMs() + timeoutMs,
+      result: this.#scanDigest(index).finally(() => (this.#digestScan = null)),
+    });
+    if (scan.index !== index)
       throw new QuorateError('overloaded', 'this node is already computing a digest: retry later');
-    this.#isComputingDigest = true;
-    try {
-      const { platform, log, logReader } = this.#node.context;
-      const base = log.base?.position ?? emptyLog;
-      const deadlineMs = platform.clock.monotonicMs() + limits.readDeadlineMs;
-      const logHash = index <= base.index ? base.hash : (await logReader.read(index, deadlineMs)).hash;
-      const digest = await indexer.digest(base.index, index);
-      const { pairCount: references, rollupDigest: rowsDigest } = digest;
-      return { index, begins: base.index, logHash, indexDigest: digest.toString(), rowsDigest, references };
-    } finally {
-      this.#isComputingDigest = false;
-    }
+    return withTimeout(clock, scan.result, {
+      timeoutMs: limits.digestWaitMs,
+      createError: () =>
+        clock.monotonicMs() < scan.deadlineMs
+          ? new QuorateError('not-ready', 'this node is still computing the digest', { details: { isComputing: true } })
+          : new QuorateError('unavailable', 'timed out scanning the index for a digest: check the disk of this node'),
+    });
+  }
+
+  async #scanDigest(index: LogIndex): Promise<StoreDigest> {
+    const { index: indexer } = this.#node.requireGroup();
+    const { platform, log, logReader } = this.#node.context;
+    const base = log.base?.position ?? emptyLog;
+    const deadlineMs = platform.clock.monotonicMs() + limits.readDeadlineMs;
+    const logHash = index <= base.index ? base.hash : (await logReader.read(index, deadlineMs)).hash;
+    const digest = await indexer.digest(base.index, index);
+    const { pairCount: references, rollupDigest: rowsDigest } = digest;
+    return { index, begins: base.index, logHash, indexDigest: digest.toString(), rowsDigest, references };
   }
 
   /** Resolves once this node has applied every entry that was committed before the call. Rejects without a quorum. */

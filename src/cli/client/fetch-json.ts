@@ -31,6 +31,8 @@ interface ErrorBody {
   readonly suggestion?: unknown;
   /** The archive files that could not be read, if they caused the error. */
   readonly skippedFiles?: unknown;
+  /** True if the node is still computing the requested digest. */
+  readonly isComputing?: unknown;
 }
 
 export interface FetchOptions {

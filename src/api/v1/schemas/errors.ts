@@ -19,6 +19,10 @@ const error = object({
   oldest: [string.optional(), 'For an expired event cursor, the oldest cursor that is still valid.'],
   skippedFiles: [z.array(fileFault).optional(), 'The archive files that could not be read.'],
   isStored: [boolean.optional(), 'For a rejected hold, false if no span of the trace is stored.'],
+  isComputing: [
+    boolean.optional(),
+    'For a digest, true if the node is still computing it. Repeat the request immediately.',
+  ],
   cells: [
     z.array(object({ cell: [string, 'The name of the cell.'], ...cause })).optional(),
     'On a gateway with several cells, those that failed.',

@@ -1,6 +1,7 @@
 /** Compares the nodes of a running cluster at one log index, using digests that each node computes. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { pluralize } from '../../../common/format.ts';
+import { limits } from '../../../common/limits.ts';
 import type { MemberStatus } from '../../../replication/membership/status.ts';
 import { fetchClusterStatus, fetchMemberStatus, WrongNodeError } from '../../client/cluster-api.ts';
 import { CommandError } from '../../command.ts';
@@ -33,7 +34,7 @@ export interface ClusterVerdict {
   readonly sound: boolean;
 }
 
-/** The timeout is generous, to allow for a node that is lagging or busy. */
+/** How long failures are retried, to allow for a node that is lagging or busy. It does not limit a node's index scan. */
 const defaultTimeoutMs = 20_000;
 const retryDelayMs = 500;
 
@@ -43,14 +44,16 @@ export async function compareCluster(url: string, timeoutMs = defaultTimeoutMs):
   const { appliedIndex: index, clusterId } = status;
   // A node that is listed in `--cluster` but is not a member has no data.
   const members = status.members.filter(({ voter, learner }) => voter || learner);
-  const deadlineMs = performance.now() + timeoutMs;
-  const fetchAllDigests = (): Promise<MemberDigest[]> =>
-    Promise.all(
+  const fetchAllDigests = (): Promise<MemberDigest[]> => {
+    const deadlineMs = performance.now() + timeoutMs;
+    return Promise.all(
       members.map(async (member) => ({ ...member, ...(await fetchDigest(member, { index, clusterId, deadlineMs })) })),
     );
+  };
   let responses = await fetchAllDigests();
+  const trimDeadlineMs = performance.now() + timeoutMs;
   // Nodes apply a trim at different times, so wait until all logs start at the same entry.
-  while (countDistinctLogStarts(responses) > 1 && performance.now() < deadlineMs) {
+  while (countDistinctLogStarts(responses) > 1 && performance.now() < trimDeadlineMs) {
     await delay(retryDelayMs);
     responses = await fetchAllDigests();
   }
@@ -103,7 +106,7 @@ async function fetchDigest(
   for (;;) {
     try {
       await fetchMemberStatus({ id, http }, clusterId);
-      return { digest: (await fetchJson(http, `/api/v1/cluster/digest?index=${index}`)) as NodeDigest, fault: null };
+      return { digest: await waitForDigest(http, index), fault: null };
     } catch (error) {
       if (!(error instanceof CommandError)) throw error;
       if (error instanceof WrongNodeError) return { digest: null, fault: error.message };
@@ -112,6 +115,22 @@ async function fetchDigest(
         return { digest: null, fault: `${id} could not be compared: ${error.message}` };
     }
     await delay(retryDelayMs);
+  }
+}
+
+/**
+ * Repeats the request for as long as the node reports that it is still scanning its index. Older nodes never report
+ * this, so their scan must finish within one request. Throws CommandError.
+ */
+async function waitForDigest(url: string, index: number): Promise<NodeDigest> {
+  const idleTimeoutMs = limits.digestWaitMs + 2 * limits.readDeadlineMs;
+  for (;;) {
+    try {
+      return (await fetchJson(url, `/api/v1/cluster/digest?index=${index}`, { idleTimeoutMs })) as NodeDigest;
+    } catch (error) {
+      // Retry without a delay, because the node discards a result for which no request is waiting.
+      if (!(error instanceof ApiRequestError && error.details.isComputing === true)) throw error;
+    }
   }
 }
 

@@ -1,7 +1,8 @@
 /** Tests `quorate verify --url`, which compares the digests that the nodes of a cluster report. */
 import { createServer, type Server } from 'node:http';
-import { afterEach, expect, it } from 'vitest';
+import { afterEach, expect, it, onTestFinished } from 'vitest';
 import { compareCluster, renderVerdict } from '../../../../src/cli/commands/data/verify-cluster.ts';
+import { limits } from '../../../../src/common/limits.ts';
 
 const servers: Server[] = [];
 afterEach(() => {
@@ -19,10 +20,13 @@ const nonMember = { id: 'n9', http: null, voter: false, learner: false };
 
 const digest = { index: 9, begins: 0, logHash: 'aa', indexDigest: 'bb', references: 5 };
 const forbidden = { error: { code: 'forbidden', message: 'team is restricted to specific tenants' } };
+const computing = { error: { code: 'not-ready', message: 'still computing', isComputing: true } };
+const hungScan = { error: { code: 'unavailable', message: 'timed out scanning the index' } };
 type DigestResponse =
   | (typeof digest & { readonly rowsDigest?: string | null })
   | { readonly status: number }
   | typeof forbidden
+  | 'no response'
   | null
   | 'address of n1';
 
@@ -52,7 +56,9 @@ async function startMockCluster(
         : isRejected
           ? { error: { code: 'not-ready', message: 'not yet' } }
           : scripted;
-      response.writeHead(isRejected ? 503 : body === forbidden ? 403 : 200, { 'content-type': 'application/json' });
+      if (body === 'no response') return;
+      const isUnavailable = isRejected || body === computing || body === hungScan;
+      response.writeHead(isUnavailable ? 503 : body === forbidden ? 403 : 200, { 'content-type': 'application/json' });
       response.end(JSON.stringify(body));
     });
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
@@ -144,4 +150,21 @@ it('reports a forbidden request without retrying it', async () => {
     sound: false,
     nodes: [{ fault: expect.stringContaining('specific tenants') as string }],
   });
+});
+
+it('waits beyond the timeout for a node that is still scanning its index, but not for a hung scan', async () => {
+  expect(await compareDigests([digest, [computing, computing, digest], [computing, hungScan]], 0, 0)).toEqual([
+    null,
+    null,
+    expect.stringMatching(/^n3 could not be compared: .*timed out scanning the index/),
+  ]);
+});
+
+it('reports a node that never responds to the request for its digest', async () => {
+  const { digestWaitMs, readDeadlineMs } = limits;
+  onTestFinished(() => void Object.assign(limits, { digestWaitMs, readDeadlineMs }));
+  Object.assign(limits, { digestWaitMs: 100, readDeadlineMs: 0 });
+  expect(await compareDigests(['no response'], 0, 0)).toEqual([
+    expect.stringMatching(/^n1 could not be compared: .*timed out after 0\.1s/),
+  ]);
 });

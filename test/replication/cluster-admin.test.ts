@@ -1,0 +1,52 @@
+/** Tests digests whose scan of the index outlasts a request. */
+import { afterEach, expect, test, vi } from 'vitest';
+import { limits } from '../../src/common/limits.ts';
+import { asIndex } from '../../src/raft/types.ts';
+import { IndexDigest } from '../../src/store/index/index-digest.ts';
+import { TraceIndexer } from '../../src/store/index/trace-indexer.ts';
+import { IsolatedNode } from '../service/isolated-node.ts';
+
+afterEach(() => void vi.restoreAllMocks());
+
+/** Starts a node whose first scan lasts until `finishScan` is called. */
+async function startScanningNode() {
+  const node = new IsolatedNode();
+  const store = await node.open(['n1']);
+  await node.runFor(2_000);
+  const { promise, resolve } = Promise.withResolvers<IndexDigest>();
+  const scan = vi.spyOn(TraceIndexer.prototype, 'digest').mockReturnValueOnce(promise);
+  /** Resolves with the digest or the error. */
+  const request = (index = 1): Promise<unknown> =>
+    store.cluster.computeDigest(asIndex(index)).catch((error: unknown) => error);
+  return { node, scan, request, finishScan: () => resolve(new IndexDigest()) };
+}
+
+test('a repeated request waits for the scan in progress, and a later request starts a new scan', async () => {
+  const { node, scan, request, finishScan } = await startScanningNode();
+  const first = request();
+  await node.runFor(1_000);
+  expect(await node.machine.wait(request(0))).toMatchObject({ code: 'overloaded' });
+  await node.runFor(limits.digestWaitMs);
+  const second = request();
+  await node.runFor(1_000);
+  finishScan();
+  expect(await node.machine.wait(Promise.all([first, second]))).toMatchObject([
+    { code: 'not-ready', details: { isComputing: true } },
+    { index: 1, references: 0 },
+  ]);
+  expect(scan).toHaveBeenCalledTimes(1);
+  expect(await node.machine.wait(request())).toMatchObject({ index: 1 });
+  expect(scan).toHaveBeenCalledTimes(2);
+});
+
+test('a scan that never finishes is eventually reported as a failure', async () => {
+  const { node, request } = await startScanningNode();
+  const errors: unknown[] = [];
+  for (let attempt = 0; attempt < 6; attempt += 1) {
+    void request().then((error) => errors.push(error));
+    await node.runFor(limits.digestWaitMs + 1_000);
+  }
+  expect(errors[0]).toMatchObject({ details: { isComputing: true } });
+  expect(errors[5]).toMatchObject({ code: 'unavailable' });
+  expect(errors[5]).not.toHaveProperty('details.isComputing');
+});
