@@ -5,7 +5,7 @@
 import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { parquetMetadataAsync } from 'hyparquet';
-import { MiB, nsPerUs } from '../../common/units.ts';
+import { KiB, MiB, nsPerUs } from '../../common/units.ts';
 import { BoundedCache } from '../../platform/bounded-cache.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import type {
@@ -32,6 +32,8 @@ import {
 
 /** Size of the cache of recently read row groups. Many traces of one search are in the same row group. */
 const maxCacheBytes = 48 * MiB;
+/** Limits the number of cached ranges. Otherwise, small files would stay cached for hours after they were replaced. */
+const minCacheEntryBytes = 512 * KiB;
 
 export interface FileReaderOptions {
   readonly verifyingReader: VerifyingReader;
@@ -171,7 +173,7 @@ export class FileReader implements Pick<
     if (cachedBytes !== undefined) return cachedBytes;
     // Copy the range, because a view would retain the whole blocks that surround it.
     const bytes = this.#options.verifyingReader.read(object, start, end).then((view) => new Uint8Array(view));
-    this.#cache.set(cacheKey, bytes, end - start);
+    this.#cache.set(cacheKey, bytes, Math.max(end - start, minCacheEntryBytes));
     bytes.catch(() => this.#cache.delete(cacheKey));
     return bytes;
   }

@@ -44,7 +44,7 @@ export class ReadingProcess implements ArchiveReader {
     this.#worker = new WorkerClient({
       entryPoint: archiveReaderUrl,
       getArgs: () => [location, join(directory, searchDirectoryName), duckdb ?? '', join(directory, 'digests')],
-      nodeFlags: [],
+      nodeFlags: ['--max-semi-space-size=4'],
       toRequestError: (code, message) => new QuorateError(code, message),
       toExitError: () => new QuorateError('unavailable', 'the archive reader process exited: retry'),
     });
