@@ -41,27 +41,30 @@ export interface EventPage {
 /** An event ID consists of the cluster's epoch and the log index. */
 const idPattern = /^([\da-f]{8})-(\d{1,15})$/;
 const maxPageEntries = 64;
+/** A cached block counts as at least this many traces, which bounds the number of blocks that an eviction scans. */
+const minBlockWeight = 64;
 
 /** Caches a value derived from each of the newest blocks, so that a block is decoded once for all subscribers. */
 class RecentBlockCache<Value> {
-  readonly #blocks = new Map<LogIndex, { readonly value: Promise<Value>; readonly traceCount: number }>();
-  #traceCount = 0;
+  readonly #blocks = new Map<LogIndex, { readonly value: Promise<Value>; readonly weight: number }>();
+  #weight = 0;
 
   /** Calls `load` on a cache miss. */
   getOrLoad(index: LogIndex, { header: { traceCount } }: BlockReader, load: () => Promise<Value>): Promise<Value> {
     const cached = this.#blocks.get(index);
     if (cached !== undefined) return cached.value;
     const value = load();
-    this.#blocks.set(index, { value, traceCount });
-    this.#traceCount += traceCount;
-    while (this.#traceCount > limits.eventTracesKept) this.#evictOldest();
+    const weight = Math.max(traceCount, minBlockWeight);
+    this.#blocks.set(index, { value, weight });
+    this.#weight += weight;
+    while (this.#weight > limits.eventTracesKept) this.#evictOldest();
     return value;
   }
 
   /** Evicts by log index, so that a lagging subscriber cannot push out the new blocks that others are about to read. */
   #evictOldest(): void {
     const oldestIndex = asIndex(Math.min(...this.#blocks.keys()));
-    this.#traceCount -= this.#blocks.get(oldestIndex)?.traceCount ?? 0;
+    this.#weight -= this.#blocks.get(oldestIndex)?.weight ?? 0;
     this.#blocks.delete(oldestIndex);
   }
 }
