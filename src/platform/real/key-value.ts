@@ -196,7 +196,7 @@ const createGeneration = (): ReadGeneration => ({ readCount: 0, onDrained: () =>
  */
 class InFlightReadTracker {
   #current = createGeneration();
-  #earlierGenerations: Promise<unknown> = Promise.resolve();
+  #earlierGenerations = Promise.resolve();
 
   async run<T>(read: () => Promise<T>): Promise<T> {
     const generation = this.#current;
@@ -215,7 +215,7 @@ class InFlightReadTracker {
     if (generation.readCount > 0) {
       this.#current = createGeneration();
       const drained = new Promise<void>((resolve) => (generation.onDrained = resolve));
-      this.#earlierGenerations = Promise.all([this.#earlierGenerations, drained]);
+      this.#earlierGenerations = this.#earlierGenerations.then(() => drained);
     }
     await this.#earlierGenerations;
   }
