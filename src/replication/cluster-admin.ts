@@ -255,25 +255,36 @@ export class ClusterAdmin {
       deadlineMs: clock.monotonicMs() + timeoutMs,
       result: this.#scanDigest(index).finally(() => (this.#digestScan = null)),
     });
+    const createErrorIfHung = (): QuorateError | null =>
+      clock.monotonicMs() < scan.deadlineMs
+        ? null
+        : new QuorateError('unavailable', 'timed out scanning the index for a digest: check the disk of this node');
     if (scan.index !== index)
-      throw new QuorateError('overloaded', 'this node is already computing a digest: retry later');
+      throw (
+        createErrorIfHung() ?? new QuorateError('overloaded', 'this node is already computing a digest: retry later')
+      );
     return withTimeout(clock, scan.result, {
       timeoutMs: limits.digestWaitMs,
       createError: () =>
-        clock.monotonicMs() < scan.deadlineMs
-          ? new QuorateError('not-ready', 'this node is still computing the digest', { details: { isComputing: true } })
-          : new QuorateError('unavailable', 'timed out scanning the index for a digest: check the disk of this node'),
+        createErrorIfHung() ??
+        new QuorateError('not-ready', 'this node is still computing the digest', { details: { isComputing: true } }),
     });
   }
 
   async #scanDigest(index: LogIndex): Promise<StoreDigest> {
-    const { index: indexer } = this.#node.requireGroup();
+    const { index: indexer, tombstones } = this.#node.requireGroup();
     const { platform, log, logReader } = this.#node.context;
     const base = log.base?.position ?? emptyLog;
+    const deletionIndex = tombstones.newestIndex;
     const deadlineMs = platform.clock.monotonicMs() + limits.readDeadlineMs;
     const logHash = index <= base.index ? base.hash : (await logReader.read(index, deadlineMs)).hash;
     const digest = await indexer.digest(base.index, index);
     const { pairCount: references, rollupDigest: rowsDigest } = digest;
+    // Each node purges at its own pace, so healthy nodes could have scanned different versions of a window.
+    if (tombstones.newestIndex !== deletionIndex)
+      throw new QuorateError('not-ready', 'traces were deleted while the digest was being computed: retry');
+    if (rowsDigest === null && (log.base?.position ?? emptyLog).index !== base.index)
+      throw new QuorateError('not-ready', 'log entries expired while the digest was being computed: retry');
     return { index, begins: base.index, logHash, indexDigest: digest.toString(), rowsDigest, references };
   }
 

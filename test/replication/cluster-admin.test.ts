@@ -18,7 +18,7 @@ async function startScanningNode() {
   /** Resolves with the digest or the error. */
   const request = (index = 1): Promise<unknown> =>
     store.cluster.computeDigest(asIndex(index)).catch((error: unknown) => error);
-  return { node, scan, request, finishScan: () => resolve(new IndexDigest()) };
+  return { node, store, scan, request, finishScan: () => resolve(new IndexDigest()) };
 }
 
 test('a repeated request waits for the scan in progress, and a later request starts a new scan', async () => {
@@ -49,4 +49,15 @@ test('a scan that never finishes is eventually reported as a failure', async () 
   expect(errors[0]).toMatchObject({ details: { isComputing: true } });
   expect(errors[5]).toMatchObject({ code: 'unavailable' });
   expect(errors[5]).not.toHaveProperty('details.isComputing');
+  expect(await node.machine.wait(request(0))).toMatchObject({ code: 'unavailable' });
+});
+
+test('a scan that overlaps a deletion is rejected', async () => {
+  const { node, store, request, finishScan } = await startScanningNode();
+  const digest = request();
+  await node.runFor(1_000);
+  const traceIds = new Uint8Array(16).fill(1);
+  await node.machine.wait(store.deletions.deleteTraces({ traceIds, spans: 0, ticket: null, by: null }));
+  finishScan();
+  expect(await node.machine.wait(digest)).toMatchObject({ code: 'not-ready' });
 });

@@ -44,12 +44,10 @@ export async function compareCluster(url: string, timeoutMs = defaultTimeoutMs):
   const { appliedIndex: index, clusterId } = status;
   // A node that is listed in `--cluster` but is not a member has no data.
   const members = status.members.filter(({ voter, learner }) => voter || learner);
-  const fetchAllDigests = (): Promise<MemberDigest[]> => {
-    const deadlineMs = performance.now() + timeoutMs;
-    return Promise.all(
-      members.map(async (member) => ({ ...member, ...(await fetchDigest(member, { index, clusterId, deadlineMs })) })),
+  const fetchAllDigests = (): Promise<MemberDigest[]> =>
+    Promise.all(
+      members.map(async (member) => ({ ...member, ...(await fetchDigest(member, { index, clusterId, timeoutMs })) })),
     );
-  };
   let responses = await fetchAllDigests();
   const trimDeadlineMs = performance.now() + timeoutMs;
   // Nodes apply a trim at different times, so wait until all logs start at the same entry.
@@ -95,14 +93,16 @@ async function fetchDigest(
   {
     index,
     clusterId,
-    deadlineMs,
-  }: { readonly index: number; readonly clusterId: string | null; readonly deadlineMs: number },
+    timeoutMs,
+  }: { readonly index: number; readonly clusterId: string | null; readonly timeoutMs: number },
 ): Promise<{ digest: NodeDigest | null; fault: string | null }> {
   if (http === null)
     return {
       digest: null,
       fault: `${id} could not be compared: it is not connected to the queried node; start it, or use --url to select another node`,
     };
+  // The deadline starts at the first failure, so that a long scan does not use up the time for retries.
+  let deadlineMs: number | undefined;
   for (;;) {
     try {
       await fetchMemberStatus({ id, http }, clusterId);
@@ -111,7 +111,8 @@ async function fetchDigest(
       if (!(error instanceof CommandError)) throw error;
       if (error instanceof WrongNodeError) return { digest: null, fault: error.message };
       const isForbidden = error instanceof ApiRequestError && error.details.code === 'forbidden';
-      if (isForbidden || performance.now() > deadlineMs || error.message.startsWith('failed to connect'))
+      deadlineMs ??= performance.now() + timeoutMs;
+      if (isForbidden || performance.now() >= deadlineMs || error.message.startsWith('failed to connect'))
         return { digest: null, fault: `${id} could not be compared: ${error.message}` };
     }
     await delay(retryDelayMs);
