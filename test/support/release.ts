@@ -6,7 +6,17 @@ import { join } from 'node:path';
 import { zstdDecompressSync } from 'node:zlib';
 
 /** A version number, or the commit of an unnumbered build. */
-export type Release = '0.2.0' | '862e87b' | 'a611b5d' | '0.3.1' | '0.4.0' | '0.5.0' | '0.6.0' | '0.7.0' | '0.9.0';
+export type Release =
+  | '0.2.0'
+  | '862e87b'
+  | 'a611b5d'
+  | '0.3.1'
+  | '0.4.0'
+  | '0.5.0'
+  | '0.6.0'
+  | '0.7.0'
+  | '0.9.0'
+  | '0.10.0';
 
 /** Returns the path of the release's executable, and a function that removes the unpacked files. */
 export function unpackRelease(release: Release): { readonly program: string; readonly remove: () => void } {

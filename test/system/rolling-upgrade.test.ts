@@ -13,7 +13,7 @@ import { eventually } from '../support/quorate-client.ts';
 import { type Release, unpackRelease } from '../support/release.ts';
 import { TrafficGenerator } from '../support/traffic.ts';
 
-test.each<Release>(['0.2.0', 'a611b5d', '0.3.1', '0.4.0', '0.5.0', '0.6.0', '0.7.0', '0.9.0'])(
+test.each<Release>(['0.2.0', 'a611b5d', '0.3.1', '0.4.0', '0.5.0', '0.6.0', '0.7.0', '0.9.0', '0.10.0'])(
   'upgrades from %s under load, rolls back before the last node, upgrades again, and adds a member',
   { timeout: 600_000 },
   async (release) => {
