@@ -122,7 +122,7 @@ test.each([
 test('passes all live files to the trace index, even if only one is unpurged', async () => {
   const files = [deletionIndex, 0].map((cleanTo, n) => ({ name: `file-${n}`, first: n, cleanTo }));
   const entries = [{ what: 'files', index: 12, files }] as unknown as JournalEntry[];
-  const locateTrace = vi.fn(async () => []);
+  const locateTrace = vi.fn<() => Promise<never[]>>(async () => []);
   await createPurger(entries, { worker: new RewritingWorker(), reader: { locateTrace } }).runStep();
   expect(locateTrace.mock.calls).toEqual([[expect.anything(), files.slice(1), files]]);
 });
