@@ -49,12 +49,14 @@ export class PackStore {
     if (pendingRead !== undefined) return pendingRead;
     const read = this.read(range);
     this.#pendingReads.set(range, read);
+    // After an eviction, the pending read may be a newer one.
+    const isCurrent = (): boolean => this.#pendingReads.get(range) === read;
     try {
       const pack = await read;
-      if (this.#pendingReads.get(range) === read) this.#cache.add(range, pack);
+      if (isCurrent()) this.#cache.add(range, pack);
       return pack;
     } finally {
-      this.#pendingReads.delete(range);
+      if (isCurrent()) this.#pendingReads.delete(range);
     }
   }
 
