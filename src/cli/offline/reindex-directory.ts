@@ -14,7 +14,7 @@ import { readIndexedBlock } from '../../store/blocks/indexed-block.ts';
 import { CorruptEntryError } from '../../store/storage-errors.ts';
 import { getEntryStats } from '../../store/log/entry.ts';
 import type { HardState } from '../../store/log/hard-state.ts';
-import { TraceIndex } from '../../store/index/trace-index.ts';
+import { TraceIndex, type TraceIndexOptions } from '../../store/index/trace-index.ts';
 import { openIndexStore } from '../../store/index/trace-indexer.ts';
 import { readStoredHardState } from './stored-state.ts';
 
@@ -25,6 +25,8 @@ export interface ReindexOptions {
   readonly shouldStop: () => boolean;
   /** The maximum number of entries in a batch. */
   readonly batchSize?: number;
+  /** Overrides the default limits of the index. */
+  readonly indexOptions?: Pick<TraceIndexOptions, 'windowBytes' | 'maxFilterBytes'>;
 }
 
 export interface ReindexResult {
@@ -67,12 +69,13 @@ export async function reindexDirectory(options: ReindexOptions): Promise<Reindex
 async function replayLog(
   log: BlockLog,
   { incarnation, commit }: HardState,
-  { platform, onProgress, shouldStop, batchSize = Infinity }: ReindexOptions,
+  { platform, onProgress, shouldStop, batchSize = Infinity, indexOptions }: ReindexOptions,
 ): Promise<ReindexResult> {
   const { disk, clock, executor, codec } = platform;
   if (log.base === null) throw new Error('this data directory has no log, so there is nothing to index');
   const { clusterId, position } = log.base;
   const traceIndex = await TraceIndex.open({
+    ...indexOptions,
     openStore: () => openIndexStore(disk, 'index'),
     destroyStore: () => disk.destroyKeyValue('index'),
     clock,
@@ -91,7 +94,7 @@ async function replayLog(
         const block = readIndexedBlock(entry, { codec, summarizer, alwaysSummarize: true });
         traceIndex.apply(entry.index, entry.hash, block, getEntryStats(entry));
       }
-      await traceIndex.maybeFlush();
+      if (await traceIndex.maybeFlush()) await traceIndex.updater.writeDueSignatures();
       onProgress?.(traceIndex.applied, last);
       await executor.nextTurn();
     }

@@ -376,8 +376,9 @@ export class TraceIndexer {
         limits.appendBytesMax,
       );
       for (const entry of entries) this.#indexEntry(entry);
-      // If the flush fails, the windows stay in memory and the rebuild continues.
-      if (this.#canFlush) await this.#index.maybeFlush().catch(() => false);
+      // If a write fails, the windows or their Bloom filters stay in memory and the rebuild continues.
+      const hasFlushed = this.#canFlush && (await this.#index.maybeFlush().catch(() => false));
+      if (hasFlushed) await this.#index.updater.writeDueSignatures().catch(() => undefined);
       await platform.executor.nextTurn();
     }
     // This must run in the same event loop turn as the last check of the loop condition. Otherwise an entry applied in

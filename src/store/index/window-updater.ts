@@ -213,6 +213,15 @@ export class WindowUpdater {
   }
 
   /**
+   * Calls `writeSignatures` for every group that is due. A rebuild needs this, because the backfill does not start
+   * until it ends, and the Bloom filters of all windows may not fit into memory.
+   */
+  async writeDueSignatures(): Promise<void> {
+    for (let group = this.nextSignatureGroup; group !== null; group = this.nextSignatureGroup)
+      await this.writeSignatures(group);
+  }
+
+  /**
    * Writes the windows' trace signatures and drops their Bloom filters. Rejects if the write fails, but no data is
    * lost.
    */

@@ -3,10 +3,12 @@
  * F2).
  */
 import { expect, test } from 'vitest';
+import { reindexDirectory } from '../../../src/cli/offline/reindex-directory.ts';
 import { tracesToJson } from '../../../src/otlp/json/json-encode.ts';
 import { computeFingerprint } from '../../../src/store/blocks/fingerprint.ts';
 import { asIndex } from '../../../src/raft/types.ts';
 import { signaturesKey } from '../../../src/store/index/index-records.ts';
+import { HardStateFile, hardStateSlots } from '../../../src/store/log/hard-state.ts';
 import { isDeep } from '../../support/depth.ts';
 import { parseNaiveSpans } from '../../query/naive-search.ts';
 import { IndexedNode } from './indexed-node.ts';
@@ -85,4 +87,43 @@ test('finds every trace after restarts, trims and further writes', async () => {
     await node.runBackgroundWork();
     await expectAllTracesFound(node, `seed ${seed}, after a trim`);
   }
+});
+
+async function startWithOneGroup(): Promise<IndexedNode> {
+  const node = new IndexedNode(1, uncachedWindows);
+  await node.start();
+  for (let i = 0; i < windowsPerGroup + 2; i += 1) await node.append();
+  return node;
+}
+
+const hasSignatures = ({ machine }: IndexedNode): boolean =>
+  machine.disk.peek('index', signaturesKey(windowsPerGroup - 1, 0)) !== undefined;
+
+test('a rebuild writes signatures before it ends, so that its Bloom filters do not accumulate', async () => {
+  const node = await startWithOneGroup();
+  const { indexer, machine } = node;
+  // The index lacks this trace, which starts a rebuild.
+  expect(await machine.wait(indexer.verifyBlock(asIndex(1), [fingerprintHexId('f'.repeat(32))]))).toBe(false);
+  await machine.scheduler.run({ afterEvent: () => !indexer.isRebuilding });
+  expect(hasSignatures(node)).toBe(true);
+  await expectAllTracesFound(node, 'after the rebuild');
+});
+
+test('an offline rebuild writes signatures, which the next start uses', async () => {
+  const node = await startWithOneGroup();
+  const { last } = node.log;
+  await node.machine.run(async ({ platform }) => {
+    const file = await HardStateFile.open(await platform.disk.openSlotFile('hard-state', hardStateSlots));
+    await file.write({
+      ...{ clusterId: 'c1', incarnation: 'i1', term: last.term, vote: null, promised: last, commit: last.index },
+      ...{ modeEpoch: 0, own: null, configuration: null, formatLevel: 3, formatLevelWritten: 3 },
+    });
+  });
+  node.machine.crash('process');
+  await node.machine.run(({ platform }) =>
+    reindexDirectory({ platform, shouldStop: () => false, indexOptions: uncachedWindows }),
+  );
+  await node.start();
+  expect(hasSignatures(node)).toBe(true);
+  await expectAllTracesFound(node, 'after the restart');
 });
