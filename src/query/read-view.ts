@@ -143,7 +143,7 @@ export interface RollupWindow extends ViewWindow {
 
 /** The rollups of an hour. One object is shared by all windows that they include. */
 export interface HourlyRollups {
-  /** Each row carries the first minute of its hour. Resolves with null if some of the windows have expired. */
+  /** Each row carries the first minute of its hour. Resolves with null if a window has expired or has been purged. */
   readonly readRollups: () => Promise<Rollups | null>;
 }
 

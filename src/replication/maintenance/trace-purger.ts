@@ -49,7 +49,7 @@ export interface TracePurgerOptions {
   readonly packs: Pick<PackedLogStore, 'catalog' | 'unpack' | 'collectGarbage'>;
   readonly diskMonitor: { readonly level: SpaceLevel };
   readonly packer: Pick<Packer, 'repackGaps'>;
-  readonly index: Pick<TraceIndexer, 'applied' | 'purgeTraces' | 'compactDroppedWindows'>;
+  readonly index: Pick<TraceIndexer, 'applied' | 'purgeTraces' | 'endPurge' | 'compactDroppedWindows'>;
   readonly tombstones: TombstoneSet;
   /** The local log. Its blocks are deleted once they are replicated, so they need not be rewritten. */
   readonly localLog: {
@@ -180,6 +180,7 @@ export class TracePurger {
           if (hasIndexInRange(unpurged, block, block) && !failedBlocks.has(block)) unpurgedBlocks.markPurged(block);
       if (hasPackedBlock) await packer.repackGaps();
     }
+    index.endPurge();
     const [failure] = failedBlocks.values();
     if (failure !== undefined) throw failure;
     // Truncated entries can also contain deleted traces.

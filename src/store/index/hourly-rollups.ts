@@ -7,7 +7,8 @@
  *
  * A late span goes into the rollup for the hour in which it arrived, in a row labeled with the hour in which it
  * started, so late data never changes an existing rollup. An hourly rollup is dropped when its first window expires,
- * and the remaining windows are then read individually.
+ * and the remaining windows are then read individually. A purge deletes the rollup in the same batch that replaces one
+ * of its windows, and it is built again once the purge has left that hour.
  */
 import type { LogIndex } from '../../raft/types.ts';
 import type { BlockRollups } from '../blocks/block-rollups.ts';
@@ -35,6 +36,9 @@ interface TimedWindow {
 /** The windows of one hour, oldest first. */
 export type HourWindows<Window extends TimedWindow> = readonly [Window, ...Window[]];
 
+/** Returns the hour of the window's last entry, counted from the Unix epoch. */
+export const getWindowHour = ({ stats }: TimedWindow): number => Math.floor(stats.timeMs / hourMs);
+
 export const getHourlyRollupRef = (windows: HourWindows<TimedWindow>): HourlyRollupRef => ({
   number: (windows.at(-1) as TimedWindow).number,
   first: windows[0].first,
@@ -48,7 +52,7 @@ export function groupClosedHours<Window extends TimedWindow>(windows: readonly W
   const hours: [Window, ...Window[]][] = [];
   let hour = -1;
   for (const window of windows) {
-    const windowHour = Math.floor(window.stats.timeMs / hourMs);
+    const windowHour = getWindowHour(window);
     if (windowHour === hour) hours.at(-1)?.push(window);
     else hours.push([window]);
     hour = windowHour;
@@ -61,8 +65,8 @@ export function findHourWindows<Window extends TimedWindow>(
   windows: readonly Window[],
   window: Window,
 ): HourWindows<Window> {
-  const getHour = ({ stats }: Window): number => Math.floor(stats.timeMs / hourMs);
-  const [firstWindow = window, ...otherWindows] = windows.filter((candidate) => getHour(candidate) === getHour(window));
+  const hour = getWindowHour(window);
+  const [firstWindow = window, ...otherWindows] = windows.filter((candidate) => getWindowHour(candidate) === hour);
   return [firstWindow, ...otherWindows];
 }
 

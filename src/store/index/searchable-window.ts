@@ -9,6 +9,7 @@ import type { LogIndex } from '../../raft/types.ts';
 import { type SpanTimes, nearRangeMs, emptyTimeRange } from '../blocks/block-summary.ts';
 import { filterShardCount } from '../blocks/value-filter.ts';
 import type { Limiter } from '../../platform/semaphore.ts';
+import { CorruptionError } from '../storage-errors.ts';
 import type { EntryStats } from '../log/entry.ts';
 import {
   encodeTimes,
@@ -49,7 +50,7 @@ export interface SearchableWindow {
 export interface SearchableHour {
   /** The same object for all windows of the hour. */
   readonly ref: HourlyRollupRef;
-  /** Each row's minute is the start of its hour. */
+  /** Each row's minute is the start of its hour. Also resolves with null if a purge has deleted the hourly rollup. */
   readonly rollups: (limiter: Limiter) => Promise<WindowRollups | null>;
 }
 
@@ -133,7 +134,15 @@ export class SearchableWindowCache {
     const cached = this.#hours.get(window);
     if (cached?.ref === ref) return cached;
     const rollups = (limiter: Limiter): Promise<WindowRollups | null> =>
-      readIfPresent(window, () => summaries.readHourlyRollups(ref, limiter));
+      readIfPresent(window, async () => {
+        // A purge clears `hour` before it deletes the record, which can happen during the read.
+        try {
+          return window.hour === ref ? await summaries.readHourlyRollups(ref, limiter) : null;
+        } catch (error) {
+          if (error instanceof CorruptionError && window.hour !== ref) return null;
+          throw error;
+        }
+      });
     const hour = { ref, rollups };
     this.#hours.set(window, hour);
     return hour;

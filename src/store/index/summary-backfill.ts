@@ -39,8 +39,8 @@ export class SummaryBackfill {
   #activeRun: Promise<void> | null = null;
   #isStopped = false;
   /**
-   * The most recent flush after which there was no work. Only a flush creates work for windows on disk, so remembering
-   * it avoids rescanning thousands of windows.
+   * The most recent flush after which there was no work. Only a flush or a purge creates work for windows on disk, so
+   * remembering it avoids rescanning thousands of windows.
    */
   #lastIdleFlush: TraceIndex['flushed'] | undefined;
 
@@ -57,6 +57,11 @@ export class SummaryBackfill {
     this.#activeRun = this.#run().finally(() => {
       this.#activeRun = null;
     });
+  }
+
+  /** Makes the next `wake` check the windows on disk, even if there has been no flush. */
+  requestScan(): void {
+    this.#lastIdleFlush = undefined;
   }
 
   async #run(): Promise<void> {

@@ -320,13 +320,21 @@ export class TraceIndexer {
         if (postings === null) continue;
         const base = this.#base.index;
         const rebuiltWindow = await rebuildWindow(window.info, { platform, entries, base, postings }).catch(toError);
-        if (!(rebuiltWindow instanceof Error)) await this.#index.updater.replace(window, rebuiltWindow);
-        else
+        if (rebuiltWindow instanceof Error) {
           for (const block of blocks)
             if (block >= window.first && block <= window.last) failures.set(block, rebuiltWindow);
+          continue;
+        }
+        await this.#index.updater.replace(window, rebuiltWindow);
+        this.#backfill.requestScan();
       }
       return failures;
     });
+  }
+
+  /** Call this after the last `purgeTraces` of a purge. Until then, the last purged hour has no hourly rollup. */
+  endPurge(): void {
+    if (this.#index.updater.endPurge()) this.#backfill.requestScan();
   }
 
   #createNotReadyError(): QuorateError {

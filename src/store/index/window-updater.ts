@@ -9,13 +9,14 @@ import type { Codec } from '../../platform/codec.ts';
 import type { Executor } from '../../platform/executor.ts';
 import type { KeyValueOperation } from '../../platform/key-value.ts';
 import type { LogIndex } from '../../raft/types.ts';
-import { unlimited } from '../../platform/semaphore.ts';
+import { createMutex, unlimited } from '../../platform/semaphore.ts';
 import type { Fingerprint } from '../blocks/fingerprint.ts';
 import { bucketKey, legacyTimesKey, filterKey, hourlyRollupsKey, StoredWindow, windowKey } from './index-records.ts';
 import {
   groupClosedHours,
   HourlyDownsampler,
   getHourlyRollupRef,
+  getWindowHour,
   type HourWindows,
   findHourWindows,
 } from './hourly-rollups.ts';
@@ -45,6 +46,15 @@ export class WindowUpdater {
   readonly #store: IndexStore;
   readonly #windows: WindowList;
   readonly #options: WindowUpdaterOptions;
+  /** Keeps the write of an hourly rollup from overtaking the replacement of a window that it was computed from. */
+  readonly #withHourLock = createMutex();
+  /**
+   * The hour of the last replaced window. A purge proceeds in log order, so this hour is likely to change again, and
+   * rolling it up after every replacement would be quadratic in its windows.
+   */
+  #purgingHour: number | null = null;
+  /** The windows whose replacement failed. It may still have reached the disk, so their cached rollups may be stale. */
+  readonly #unconfirmedWindows = new WeakSet<StoredWindow>();
 
   constructor(store: IndexStore, windows: WindowList, options: WindowUpdaterOptions) {
     this.#store = store;
@@ -99,11 +109,17 @@ export class WindowUpdater {
     });
   }
 
-  /** The windows of the newest closed hour that has no hourly rollup, or null. */
+  /** The windows of the newest closed hour that has no hourly rollup and is not being purged, or null. */
   get nextHourToRollUp(): HourWindows<StoredWindow> | null {
     const isReady = (windows: HourWindows<StoredWindow>): boolean =>
-      windows[0].hour === null && windows.every(({ hasRollups }) => hasRollups);
+      windows[0].hour === null && getWindowHour(windows[0]) !== this.#purgingHour && this.#canRollUp(windows);
     return groupClosedHours(this.#windows.stored).findLast(isReady) ?? null;
+  }
+
+  #canRollUp(windows: HourWindows<StoredWindow>): boolean {
+    return windows.every(
+      (window) => window.hasRollups && this.#windows.isCurrent(window) && !this.#unconfirmedWindows.has(window),
+    );
   }
 
   /** Builds and writes the hourly rollup of these windows. Rejects if the write fails, but no data is lost. */
@@ -124,12 +140,14 @@ export class WindowUpdater {
     }
     const hour = getHourlyRollupRef(windows);
     const record = createPutRecord(hourlyRollupsKey(hour.number), accumulator.snapshot()().encode(codec));
-    const store = await this.#store.kvStore;
-    // If the index has been reset in the meantime, these window numbers now belong to different windows.
-    if (!windows.every((window) => this.#windows.isCurrent(window))) return;
-    await this.#store.writeUnsynced(store, [record]);
-    summaries.invalidate(hour);
-    for (const window of windows) window.hour = hour;
+    await this.#withHourLock(async () => {
+      const store = await this.#store.kvStore;
+      // A window may have been replaced in the meantime. After a reset, these numbers belong to different windows.
+      if (!this.#canRollUp(windows)) return;
+      await this.#store.writeUnsynced(store, [record]);
+      summaries.invalidate(hour);
+      for (const window of windows) window.hour = hour;
+    });
   }
 
   /** Returns the windows that contain these entries. All of them must be on disk; see `TraceIndex.flush`. */
@@ -146,9 +164,9 @@ export class WindowUpdater {
   }
 
   /**
-   * Replaces a window on disk with `rebuiltWindow` in one synced batch, then compacts away the old records.
-   * `rebuiltWindow` must cover the same entries and have a complete summary and rollups. Lookups and searches in
-   * progress continue to work. Rejects if the write fails.
+   * Replaces a window on disk with `rebuiltWindow` and deletes its hourly rollup in one synced batch, then compacts
+   * away the old records. `rebuiltWindow` must cover the same entries and have a complete summary and rollups. Lookups
+   * and searches in progress continue to work. Rejects if the write fails.
    */
   async replace(window: StoredWindow, rebuiltWindow: IndexWindow): Promise<void> {
     const { codec, executor } = this.#options;
@@ -163,7 +181,6 @@ export class WindowUpdater {
     replacement.hasRollups = true;
     replacement.times = summary.times;
     replacement.resentSpans = window.resentSpans;
-    replacement.hour = window.hour;
     // Overwrites the old Bloom filter shards in case the new window has none. Records must not be empty.
     const placeholderShard = new Uint8Array(1);
     const encodeEmptyBucket = (bucket: number): Uint8Array =>
@@ -186,25 +203,40 @@ export class WindowUpdater {
     await this.#store.protect(async () => {
       const store = await this.#store.kvStore;
       const oldShard = await this.#store.read((kvStore) => kvStore.get(filterKey(number, 0)));
-      if (!this.#windows.isCurrent(window)) return;
-      // From here on, a search may read either the old or the new Bloom filters.
-      window.replacement = { shardBytes: Math.max(oldShard?.length ?? 0, summary.getFilterShard(0).length) };
-      try {
-        await store.batch(operations, { sync: true });
-      } catch (error) {
-        window.replacement = null;
-        this.#store.hasWriteFailed = true;
-        throw error;
-      }
-      if (!this.#windows.isCurrent(window)) return;
-      this.#windows.stored = this.#windows.stored.map((stored) => (stored === window ? replacement : stored));
-      this.#store.summaryReader.invalidate(window);
-      const hourWindows = findHourWindows(this.#windows.stored, replacement);
-      const { number: lastWindowOfHour } = getHourlyRollupRef(hourWindows);
-      if (await this.#store.has(hourlyRollupsKey(lastWindowOfHour))) await this.rollUpHour(hourWindows);
+      const shardBytes = Math.max(oldShard?.length ?? 0, summary.getFilterShard(0).length);
+      const lastWindowOfHour = await this.#withHourLock(async () => {
+        if (!this.#windows.isCurrent(window)) return null;
+        const hourWindows = findHourWindows(this.#windows.stored, window);
+        const hour = getHourlyRollupRef(hourWindows);
+        this.#purgingHour = getWindowHour(window);
+        for (const hourWindow of hourWindows) hourWindow.hour = null;
+        // From here on, a search may read either the old or the new Bloom filters.
+        window.replacement = { shardBytes };
+        try {
+          // After a restart, only the postings of this window would show that the hourly rollup has deleted traces.
+          await store.batch([...operations, { type: 'del', key: hourlyRollupsKey(hour.number) }], { sync: true });
+        } catch (error) {
+          window.replacement = null;
+          this.#unconfirmedWindows.add(window);
+          this.#store.hasWriteFailed = true;
+          throw error;
+        }
+        if (!this.#windows.isCurrent(window)) return null;
+        this.#windows.stored = this.#windows.stored.map((stored) => (stored === window ? replacement : stored));
+        this.#store.summaryReader.invalidate(window);
+        return hour.number;
+      });
+      if (lastWindowOfHour === null) return;
       for (const changedWindow of new Set([number, lastWindowOfHour]))
         await store.compact({ gte: windowKey(changedWindow), lt: windowKey(changedWindow + 1) });
     });
+  }
+
+  /** Lets the hour of the last replaced window be rolled up again. Returns false if no hour was waiting for that. */
+  endPurge(): boolean {
+    const wasPurging = this.#purgingHour !== null;
+    this.#purgingHour = null;
+    return wasPurging;
   }
 
   /** The next group of old windows whose Bloom filters should be replaced by signatures to save memory, or null. */

@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
 import { walkExportSync } from '../../../src/otlp/walk.ts';
@@ -184,6 +184,7 @@ function createPurger(
   const index = {
     applied: asIndex(100),
     compactDroppedWindows: async () => !disk.hasDroppedWindows,
+    endPurge: vi.fn<() => void>(),
     purgeTraces: async () => {
       onIndexed();
       return new Map<LogIndex, Error>();
@@ -269,10 +270,11 @@ test('does not report a deletion loaded from disk as purged until the index has 
 test('a corrupt block does not prevent purging the others, but keeps the purge incomplete', async () => {
   const machine = new SimulatedMachine(1);
   const stored = new Map(buildEntries(machine.platform, 3).map((entry) => [entry.index, entry]));
-  const { purger, addTombstone, unpurgedBlocks } = createPurger(machine, stored, { corruptIndex: asIndex(2) });
+  const { purger, addTombstone, unpurgedBlocks, index } = createPurger(machine, stored, { corruptIndex: asIndex(2) });
   addTombstone(3);
   purger.poll();
   await machine.wait(purger.idle());
+  expect(index.endPurge).toHaveBeenCalledOnce();
   expect([...stored.values()].map(({ payload }) => readSpanCount(payload))).toEqual([2, 2, 1]);
   expect([...unpurgedBlocks]).toEqual([2]);
   expect(purger.state).toEqual({ cleanTo: 0, sinceMs: null });

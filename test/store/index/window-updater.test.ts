@@ -1,0 +1,177 @@
+/** Hourly rollups during a purge. They must never count spans that have been purged from their windows. */
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { unlimited } from '../../../src/platform/semaphore.ts';
+import { asIndex, type Entry } from '../../../src/raft/types.ts';
+import type { Rollups } from '../../../src/store/blocks/rollups.ts';
+import { removeTracesSync } from '../../../src/store/blocks/trace-removal.ts';
+import type { SearchableHour } from '../../../src/store/index/searchable-window.ts';
+import { SummaryReader } from '../../../src/store/index/summary-reader.ts';
+import { WindowUpdater } from '../../../src/store/index/window-updater.ts';
+import { withPurgedPayload } from '../../../src/store/log/entry.ts';
+import { simCodec } from '../../sim/platform/codec.ts';
+import { allTraces } from '../packs/pack-fixtures.ts';
+import { IndexedNode, sumRollups } from './indexed-node.ts';
+
+/** A node with one window per entry and three windows per hour. */
+class PurgingNode extends IndexedNode {
+  readonly #purgedBlocks: Set<number>;
+
+  constructor(seed = 1) {
+    const purgedBlocks = new Set<number>();
+    const purgeEntry = (entry: Entry): Entry =>
+      purgedBlocks.has(entry.index)
+        ? withPurgedPayload(entry, removeTracesSync(entry.payload, allTraces, simCodec), entry.index)
+        : entry;
+    super(seed, {
+      flushEntries: 1,
+      entries: { readRange: async (...range) => (await this.log.readRange(...range)).map(purgeEntry) },
+    });
+    this.#purgedBlocks = purgedBlocks;
+    this.entryIntervalMs = 1_200_000;
+  }
+
+  /** Removes all traces from a block. */
+  purge(block: number): Promise<unknown> {
+    this.#purgedBlocks.add(block);
+    return this.indexer.purgeTraces([asIndex(block)]);
+  }
+
+  get hours(): SearchableHour[] {
+    return [...new Set(this.indexer.getSearchableWindowsAfter(this.base).flatMap(({ hour }) => hour ?? []))];
+  }
+
+  /** The first entry of each hour that has an hourly rollup. */
+  get hourStarts(): number[] {
+    return this.hours.map(({ ref }) => ref.first);
+  }
+
+  async expectHoursToMatchWindows(): Promise<void> {
+    const windows = this.indexer.getSearchableWindowsAfter(this.base);
+    for (const hour of this.hours) {
+      const [hourly, ...perWindow] = await this.machine.wait(
+        Promise.all(
+          [hour, ...windows.filter((window) => window.hour === hour)].map(({ rollups }) => rollups(unlimited)),
+        ),
+      );
+      expect(countSpans([hourly ?? null])).toBe(countSpans(perWindow));
+    }
+  }
+}
+
+const countSpans = (rollupsList: readonly (Rollups | null)[]): number =>
+  Object.values(sumRollups(rollupsList.filter((rollups) => rollups !== null)))
+    .flatMap(({ buckets }) => Object.values(buckets))
+    .reduce((sum, count) => sum + count, 0);
+
+/** Returns a node whose hours are closed, but not necessarily rolled up yet. */
+async function startNode(closedHours: number, seed?: number): Promise<PurgingNode> {
+  const node = new PurgingNode(seed);
+  await node.start();
+  await node.appendAndFlush(3 * closedHours + 1);
+  return node;
+}
+
+test('rolls up each hour once, after the purge has left it', async () => {
+  const node = await startNode(2);
+  await node.runBackgroundWork();
+  const rollUpHour = vi.spyOn(WindowUpdater.prototype, 'rollUpHour');
+  onTestFinished(() => rollUpHour.mockRestore());
+  const hourStarts: number[][] = [];
+  for (const block of [1, 2, 3, 4, 5]) {
+    await node.machine.wait(node.purge(block));
+    await node.runBackgroundWork();
+    await node.expectHoursToMatchWindows();
+    hourStarts.push(node.hourStarts);
+  }
+  expect(rollUpHour).toHaveBeenCalledTimes(1);
+  expect(hourStarts).toEqual([[4], [4], [4], [1], [1]]);
+  node.indexer.endPurge();
+  await node.runBackgroundWork();
+  expect(rollUpHour).toHaveBeenCalledTimes(2);
+  expect(node.hourStarts).toEqual([1, 4]);
+  await node.expectHoursToMatchWindows();
+});
+
+test('a power failure at any point of a purge leaves no hourly rollup with purged spans', async () => {
+  for (let events = 0, isDone = false; !isDone; events += 1) {
+    const node = await startNode(1, events);
+    await node.runBackgroundWork();
+    // The crash can fail the purge.
+    node.purge(2).then(
+      () => (isDone = true),
+      () => undefined,
+    );
+    await node.machine.runEvents(events);
+    await node.crash();
+    await node.expectHoursToMatchWindows();
+    await node.runBackgroundWork();
+    expect(node.hourStarts).toEqual([1]);
+    await node.expectHoursToMatchWindows();
+  }
+});
+
+test('a purge deletes an hourly rollup whose write was already in progress', async () => {
+  const node = new PurgingNode();
+  const { machine } = node;
+  const [isWriting, mayWrite] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  const { disk } = machine.platform;
+  const openKeyValue = disk.openKeyValue.bind(disk);
+  disk.openKeyValue = async (name) => {
+    const store = await openKeyValue(name);
+    const batch = store.batch.bind(store);
+    store.batch = async (operations, options) => {
+      if (name === 'index' && !options.sync) {
+        isWriting.resolve();
+        await mayWrite.promise;
+      }
+      return batch(operations, options);
+    };
+    return store;
+  };
+  await node.start();
+  await node.appendAndFlush(4);
+  void node.indexer.maybeFlush();
+  await machine.wait(isWriting.promise);
+  const purge = node.purge(2);
+  await node.runBackgroundWork();
+  mayWrite.resolve();
+  await machine.wait(purge);
+  await node.runBackgroundWork();
+  expect(node.hourStarts).toEqual([]);
+  machine.crash('process');
+  await node.start();
+  expect(node.hourStarts).toEqual([]);
+});
+
+test('an hour is not rolled up while one of its replacements may or may not be on disk', async () => {
+  const node = await startNode(1);
+  await node.runBackgroundWork();
+  node.machine.disk.fail('index', 'io');
+  await expect(node.machine.wait(node.purge(2))).rejects.toMatchObject({ code: 'io' });
+  node.machine.disk.heal();
+  await node.machine.wait(node.indexer.purgeTraces([]));
+  node.indexer.endPurge();
+  await node.runBackgroundWork();
+  expect(node.hourStarts).toEqual([]);
+  await node.machine.wait(node.purge(2));
+  node.indexer.endPurge();
+  await node.runBackgroundWork();
+  expect(node.hourStarts).toEqual([1]);
+  await node.expectHoursToMatchWindows();
+});
+
+test('a query from before the purge gets no hourly rollup, and does not cause a rebuild', async () => {
+  const node = await startNode(1);
+  await node.runBackgroundWork();
+  const [hour] = node.hours as [SearchableHour];
+  const mayRead = Promise.withResolvers<void>();
+  const queuedRead = hour.rollups((read) => mayRead.promise.then(read));
+  await node.machine.wait(node.purge(2));
+  mayRead.resolve();
+  expect(await node.machine.wait(queuedRead)).toBeNull();
+  const readHourlyRollups = vi.spyOn(SummaryReader.prototype, 'readHourlyRollups');
+  onTestFinished(() => readHourlyRollups.mockRestore());
+  expect(await node.machine.wait(hour.rollups(unlimited))).toBeNull();
+  expect(readHourlyRollups).not.toHaveBeenCalled();
+  expect(node.indexer.isRebuilding).toBe(false);
+});
