@@ -232,7 +232,7 @@ export class TraceIndexer {
     });
   }
 
-  /** After a reset, a window from the old index would appear to have expired, so the guard rejects its reads instead. */
+  /** After a reset, a window from the old index would appear to have expired, so the guard rejects its reads. */
   #createReadGuard(): ReadGuard {
     const resetCount = this.#resetCount;
     return (read) => this.#runGuarded(read, resetCount);

@@ -211,7 +211,7 @@ export class PackCatalog {
     this.#addToTotals(info, 1);
   }
 
-  /** Ignores ranges that are not listed. Removes each run of neighbors at once, because a splice shifts all later ones. */
+  /** Ignores unlisted ranges. Removes each run of neighbors at once, because a splice shifts all later ranges. */
   remove(infos: readonly PackInfo[]): void {
     for (let next = 0; next < infos.length;) {
       const position = this.#findFirstEndingAtOrAfter((infos[next] as PackInfo).first);
