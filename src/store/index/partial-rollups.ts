@@ -36,6 +36,11 @@ export class PartialRollupCache {
     return range.rollups;
   }
 
+  /** Call this when blocks have been purged. */
+  clear(): void {
+    this.#cachedRange = null;
+  }
+
   async #compute(first: LogIndex, last: LogIndex): Promise<WindowRollups | null> {
     try {
       return await computeRangeRollups(this.#source, first, last);

@@ -310,6 +310,7 @@ export class TraceIndexer {
    */
   async purgeTraces(blocks: readonly LogIndex[]): Promise<ReadonlyMap<LogIndex, Error>> {
     const { entries, platform } = this.#options;
+    this.#partialRollups.clear();
     if (!this.#canFlush) throw this.#createNotReadyError();
     return this.#runGuarded(async () => {
       const failures = new Map<LogIndex, Error>();

@@ -1,4 +1,4 @@
-/** Hourly rollups during a purge. They must never count spans that have been purged from their windows. */
+/** Hourly and partial rollups during a purge. They must never count spans that have been purged from their windows. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { unlimited } from '../../../src/platform/semaphore.ts';
 import { asIndex, type Entry } from '../../../src/raft/types.ts';
@@ -12,18 +12,18 @@ import { simCodec } from '../../sim/platform/codec.ts';
 import { allTraces } from '../packs/pack-fixtures.ts';
 import { IndexedNode, sumRollups } from './indexed-node.ts';
 
-/** A node with one window per entry and three windows per hour. */
+/** A node with three entries per hour and, by default, one window per entry. */
 class PurgingNode extends IndexedNode {
   readonly #purgedBlocks: Set<number>;
 
-  constructor(seed = 1) {
+  constructor(seed = 1, flushEntries = 1) {
     const purgedBlocks = new Set<number>();
     const purgeEntry = (entry: Entry): Entry =>
       purgedBlocks.has(entry.index)
         ? withPurgedPayload(entry, removeTracesSync(entry.payload, allTraces, simCodec), entry.index)
         : entry;
     super(seed, {
-      flushEntries: 1,
+      flushEntries,
       entries: { readRange: async (...range) => (await this.log.readRange(...range)).map(purgeEntry) },
     });
     this.#purgedBlocks = purgedBlocks;
@@ -90,6 +90,17 @@ test('rolls up each hour once, after the purge has left it', async () => {
   expect(rollUpHour).toHaveBeenCalledTimes(2);
   expect(node.hourStarts).toEqual([1, 4]);
   await node.expectHoursToMatchWindows();
+});
+
+test('a purge updates the counts of the window in which the log starts', async () => {
+  const node = new PurgingNode(1, 4);
+  await node.start();
+  await node.appendAndFlush(4);
+  await node.trimTo(1);
+  expect(await node.readCounts()).toEqual(node.expectedCounts);
+  await node.machine.wait(node.purge(3));
+  node.exports[2] = [];
+  expect(await node.readCounts()).toEqual(node.expectedCounts);
 });
 
 test('a power failure at any point of a purge leaves no hourly rollup with purged spans', async () => {
