@@ -7,7 +7,8 @@
  *   another leader has archived in the meantime is not archived again.
  * - J3: nothing expires before it is archived.
  *
- * Deleted traces are not archived, and are purged from existing files (archive-purger.ts).
+ * Deleted traces are not archived, and are purged from existing files (archive-purger.ts). Files expire when their
+ * retention period ends (file-expirer.ts).
  *
  * A cluster that has inherited the archive does not change it until it has taken it over (rule J8; see take-over.ts).
  *
@@ -34,33 +35,29 @@ import {
 import { isRecovered, isSameLineage } from '../raft/cluster-epoch.ts';
 import { minFormatLevelForProofs, minFormatLevelForTakeOver, minFormatLevelForTenants } from '../raft/format-level.ts';
 import { BlockReader } from '../store/blocks/block-reader.ts';
-import { removeTraces } from '../store/blocks/trace-removal.ts';
 import { getClusterEpoch } from '../store/epoch.ts';
-import type { TombstoneSet } from '../store/tombstone-set.ts';
 import {
   type ArchivedFile,
   type ArchiveRecord,
   type ArchiveSettings,
   hasTenantRules,
-  type Hold,
 } from '../store/log/archive-record.ts';
 import { NotInLogError } from '../store/log/block-log.ts';
-import { type HoldChange, listHeldTraces } from '../store/log/hold-list.ts';
+import type { HoldChange } from '../store/log/hold-list.ts';
 import { findArchiveSettings } from '../store/log/archive-journal.ts';
 import { getArchiveState } from '../store/log/log-metadata.ts';
 import { type ArchiverProgress, idleProgress } from './archive-status.ts';
 import type { ArchiveReader } from './archive-reader.ts';
 import type { ArchiveWorker } from './archive-worker.ts';
 import { ArchivePurger, type PurgerOptions, type PurgeStep } from './archive-purger.ts';
-import { ArchiveExpiryClock } from './expiry-clock.ts';
-import { countRows, parseHeldTraceId } from './file-name.ts';
-import { listHeldCopies, listExpiredFiles, listFilesToDelete, listLiveFiles, listSkippedRanges } from './live-files.ts';
+import { type ExpireStep, FileExpirer } from './file-expirer.ts';
+import { countRows } from './file-name.ts';
 import type { LocationControl } from './location-control.ts';
+import { RangeReader } from './range-reader.ts';
 import { type ArchiveRange, RangeSplitter } from './range-splitter.ts';
 import { buildClaim, hasEverListedFiles, getOwnership } from './ownership.ts';
 import { StatePublisher } from './state-publisher.ts';
 import { TakeOverAttempt } from './take-over.ts';
-import { readAdjacentBlocks } from './adjacent-blocks.ts';
 import { WriteDelegator } from './write-delegator.ts';
 
 export interface ArchiveOptions extends Pick<PurgerOptions, 'fileAcceptor'> {
@@ -83,12 +80,7 @@ type RecordStep<Kind> = Omit<
 /** An `archive` record without the fields that all records share (epoch, chain links and settings). */
 export type ArchiveStep =
   | { readonly what: 'begin' | 'stop'; readonly to: LogIndex }
-  | {
-      readonly what: 'expire';
-      readonly to: LogIndex;
-      readonly names: readonly string[];
-      readonly held: readonly ArchivedFile[];
-    }
+  | ExpireStep
   | ({ readonly what: 'holds'; readonly to: LogIndex; readonly holdsBack: boolean } & HoldChange)
   | { readonly what: 'skip'; readonly first: LogIndex; readonly to: LogIndex }
   | RecordStep<'inherit'>
@@ -114,16 +106,10 @@ export class Archiver {
   /** Files that are written but not yet recorded in the log, keyed by the first index of their range. */
   readonly #writtenFiles = new Map<LogIndex, readonly ArchivedFile[]>();
   readonly #delegator: WriteDelegator;
+  readonly #rangeReader: RangeReader;
   /** The write in progress, for this node or for the leader. Writes run one at a time to bound the worker's memory. */
   #activeWrite: Promise<void> | null = null;
-  /**
-   * Files that log entries through this index removed or skipped have been deleted from the object store. Null until
-   * this leader's first cleanup.
-   */
-  #cleanedUpThrough: LogIndex | null = null;
-  #nextExpiryAtMs = 0;
-  #holdsAtLastExpiry: readonly Hold[] = [];
-  #expiryClock = new ArchiveExpiryClock();
+  readonly #expirer: FileExpirer;
   /** Null unless this node is the leader. */
   #purger: ArchivePurger | null = null;
   /** Null unless this node is the leader. */
@@ -150,6 +136,8 @@ export class Archiver {
       worker: options.worker,
       onWritten: (range, files, writerId, elapsedMs) => this.#recordWritten(range, files, writerId, elapsedMs),
     });
+    this.#expirer = new FileExpirer(node, options.worker, () => this.#isStopped);
+    this.#rangeReader = new RangeReader(node);
     const { archiveJournal, log } = node.context;
     options.worker.control?.enforceOwnership(() => buildClaim(archiveJournal.entries, log.clusterId ?? ''));
   }
@@ -264,8 +252,7 @@ export class Archiver {
       this.#splitter = null;
       this.#writtenFiles.clear();
       this.#delegator.reset();
-      this.#cleanedUpThrough = null;
-      this.#expiryClock = new ArchiveExpiryClock();
+      this.#expirer.reset();
       this.#purger = null;
       this.#publisher = null;
       return;
@@ -300,7 +287,7 @@ export class Archiver {
     if (this.#didLastPollPurge) return;
     if (range === undefined) {
       this.#advanceLogTimeIfIdle(group, splitter);
-      await this.#expireFiles(group, archive);
+      await this.#expirer.expireFiles(group, archive, (step) => this.#propose(group, archive, step));
       return;
     }
     for (const first of this.#writtenFiles.keys()) if (first < range.first) this.#writtenFiles.delete(first);
@@ -476,7 +463,7 @@ export class Archiver {
     this.#splitter = splitter;
     this.#archivedThrough = archive.to;
     while (splitter.nextIndex <= appliedIndex && splitter.dueRanges.length < maxLookaheadRanges && !this.#isStopped) {
-      const batch = await this.#readEntries(splitter.nextIndex, appliedIndex).catch((error: unknown) => {
+      const batch = await this.#rangeReader.readEntries(splitter.nextIndex, appliedIndex).catch((error: unknown) => {
         if (splitter.dueRanges.length === 0) throw error;
         return null;
       });
@@ -486,61 +473,6 @@ export class Archiver {
       await platform.executor.nextTurn();
     }
     return splitter;
-  }
-
-  /**
-   * Expires whole files in two steps: the log records the expiry, and then the files are deleted. A new leader repeats
-   * the deletion, in case its predecessor crashed in between.
-   */
-  async #expireFiles(group: LogGroup, archive: ArchiveState): Promise<void> {
-    const { archiveJournal, limits: nodeLimits, platform } = this.#node.context;
-    const { entries } = archiveJournal;
-    if (this.#cleanedUpThrough !== archive.newest.index) {
-      const files = listFilesToDelete(entries, this.#cleanedUpThrough);
-      if (files.length > 0) await this.#options.worker.remove(files, listHeldCopies(archiveJournal));
-      const skippedRanges = listSkippedRanges(entries);
-      if (skippedRanges.length > 0) await this.#options.worker.removeRanges(skippedRanges);
-      this.#cleanedUpThrough = archive.newest.index;
-    }
-    const nowMs = platform.clock.monotonicMs();
-    const timeMs = this.#expiryClock.advance(nowMs, group.expiry.safeTimeMs, () => listLiveFiles(entries));
-    const { holds } = archiveJournal;
-    // A change of holds bypasses the interval, so that released traces expire immediately.
-    if (timeMs === null || (nowMs < this.#nextExpiryAtMs && this.#holdsAtLastExpiry === holds)) return;
-    const { names, held: heldCopies } = await this.#copyHeldTraces(listExpiredFiles(archiveJournal, timeMs), holds);
-    // If the journal has advanced in the meantime, the proposal fails and the next poll retries (rule J2).
-    if (names.length > 0 && !this.#propose(group, archive, { what: 'expire', to: archive.to, names, held: heldCopies }))
-      return;
-    this.#holdsAtLastExpiry = holds;
-    this.#nextExpiryAtMs = heldCopies.length < maxHeldCopiesPerEntry ? nowMs + nodeLimits.archiveExpireEveryMs : nowMs;
-  }
-
-  /**
-   * Copies held traces out of expiring files. Returns the names of the files that may now expire, which excludes
-   * unreadable ones, and the copies.
-   */
-  async #copyHeldTraces(
-    files: readonly ArchivedFile[],
-    holds: readonly Hold[],
-  ): Promise<{ readonly names: readonly string[]; readonly held: readonly ArchivedFile[] }> {
-    const traces = listHeldTraces(holds);
-    const names: string[] = [];
-    const heldCopies: ArchivedFile[] = [];
-    for (const file of files) {
-      if (heldCopies.length >= maxHeldCopiesPerEntry || this.#isStopped) break;
-      try {
-        if (traces.length > 0 && parseHeldTraceId(file.name) === null)
-          heldCopies.push(...(await this.#options.worker.copyTraces(file, traces)));
-        names.push(file.name);
-      } catch (error) {
-        const { message } = toError(error);
-        this.#node.context.logger.warn(
-          { error: message, file: file.name },
-          'cannot expire an archive file: failed to copy traces under legal hold out of it',
-        );
-      }
-    }
-    return { names, held: heldCopies };
   }
 
   /**
@@ -564,7 +496,7 @@ export class Archiver {
     // A concurrent deletion applies only to the next attempt, so that equal file names imply equal bytes.
     const tombstoneSnapshot = tombstones.asOf(tombstones.newestIndex);
     const readBlocks = (fromIndex: LogIndex): AsyncGenerator<readonly Entry[]> =>
-      this.#readBlocks(fromIndex, last, tombstoneSnapshot);
+      this.#rangeReader.readBlocks(fromIndex, last, tombstoneSnapshot);
     const { keep, proofs = false } = settings;
     const pendingFiles = this.#options.worker.write({
       cluster: this.#node.context.log.clusterId ?? '',
@@ -577,68 +509,13 @@ export class Archiver {
       proofs,
       isUrgent,
       readBlocks,
-      readAdjacentBlocks: () => this.#readAdjacentBlocks(range, tombstoneSnapshot),
+      readAdjacentBlocks: () => this.#rangeReader.readAdjacentBlocks(range, tombstoneSnapshot),
     });
     const clearActiveWrite = (): void => {
       this.#activeWrite = null;
     };
     this.#activeWrite = pendingFiles.then(clearActiveWrite, clearActiveWrite);
     return pendingFiles;
-  }
-
-  #readAdjacentBlocks(range: Omit<ArchiveRange, 'dueAtMs'>, tombstones: TombstoneSet): AsyncIterable<readonly Entry[]> {
-    const { archiveJournal, limits: nodeLimits, log } = this.#node.context;
-    const { metadata: metadataTracker, index, replica } = this.#node.requireGroup();
-    // Fail if the range is already archived: the minute before it may have expired, and without it traces could be
-    // assigned to different files. The log's base is checked too, because it can be ahead of what this node has
-    // applied.
-    const archivedIndexes = [metadataTracker.current, replica.base.facts].map(
-      (metadata) => (metadata && getArchiveState(metadata, log.clusterId)?.to) ?? 0,
-    );
-    if (Math.max(...archivedIndexes) >= range.first)
-      throw new NotInLogError(
-        `entries from ${range.first} onward were already archived by another node or skipped by an operator`,
-      );
-    return readAdjacentBlocks(range, {
-      marginMs: nodeLimits.archiveAroundMs,
-      archiveStartIndex: archiveJournal.entries.findLast(({ what }) => what === 'begin')?.to ?? emptyLog.index,
-      baseIndex: replica.base.position.index,
-      windows: index.windows,
-      readEntries: (fromIndex, last) => this.#readEntries(fromIndex, last),
-      readBlocks: (fromIndex, last) => this.#readBlocks(fromIndex, last, tombstones),
-    });
-  }
-
-  /** Waits for the repair of a corrupt entry, but only until a deadline, because no node may have a good copy. */
-  async #readEntries(first: LogIndex, last: LogIndex): Promise<readonly Entry[]> {
-    const { logReader, platform } = this.#node.context;
-    const deadlineMs = platform.clock.monotonicMs() + limits.readDeadlineMs;
-    return logReader.readRange(first, last, limits.appendBytesMax, deadlineMs).catch((error: unknown) => {
-      if (logReader.getRepairError(first) === null) throw error;
-      throw new Error(
-        `log entry ${first} is corrupt, and no peer has provided a copy: start all nodes, or run \`quorate archive skip\` to abandon the unarchived entries up to it`,
-      );
-    });
-  }
-
-  /** Yields batches of block entries, with deleted traces removed. */
-  async *#readBlocks(first: LogIndex, last: LogIndex, tombstones: TombstoneSet): AsyncGenerator<readonly Entry[]> {
-    const { codec, executor } = this.#node.context.platform;
-    for (let nextIndex = first; nextIndex <= last;) {
-      const batch = await this.#readEntries(nextIndex, last);
-      // After a new deletion, this node may have started to purge its blocks while another writer has not.
-      if (this.#node.requireGroup().tombstones.newestIndex !== tombstones.newestIndex)
-        throw new Error('traces were deleted while an archive file was being written, so it will be rewritten');
-      nextIndex = asIndex(nextIndex + batch.length);
-      const blocks: Entry[] = [];
-      for (const entry of batch.filter(({ kind }) => kind === 'block')) {
-        const payload = tombstones.isEmpty
-          ? entry.payload
-          : await executor.run(removeTraces(entry.payload, tombstones, codec));
-        blocks.push({ ...entry, payload });
-      }
-      yield blocks;
-    }
   }
 
   async close(): Promise<void> {
@@ -651,7 +528,5 @@ export class Archiver {
 
 /** Maximum number of due ranges to find in advance. The rest of a long backlog is scanned later. */
 const maxLookaheadRanges = 8;
-/** Soft limit on the copies of held traces in one `expire` entry. The remaining files expire at the next poll. */
-const maxHeldCopiesPerEntry = 1_000;
 /** The minimum time that a follower is given to write a range. */
 const minFollowerTimeoutMs = 10_000;
