@@ -53,7 +53,7 @@ export interface RunningGateway {
 
 /** Rejects with a message for the operator. */
 export async function startGateway(config: GatewayConfig, logger: Logger): Promise<RunningGateway> {
-  const { access, limits } = config;
+  const { nodeCredentials, limits } = config;
   const metrics = new ServerMetrics();
   const warnings = new ClientWarnings({ clock, logger });
   const auth = await openAuth(config, { clock, logger, metrics, warnings });
@@ -68,7 +68,7 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
     clock,
     logger,
     random,
-    access,
+    nodeCredentials,
   });
   if (config.cells !== null) {
     const loadCellsFile = (text: string): void => cells.reconfigure(parseCellsFile(text));
@@ -76,7 +76,7 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
       await WatchedFile.open(config.cells, { clock, logger, metrics, flag: 'cells', load: loadCellsFile }),
     );
   }
-  const token = auth.authorizer === null ? null : access.token;
+  const token = auth.authorizer === null ? null : nodeCredentials.token;
   const router = config.cells === null ? null : new TraceRouter({ clock, executor, metrics, limits, cells });
   const exportSender = new ExportSender({
     clock,
@@ -84,7 +84,7 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
     cells,
     ...(router === null ? {} : { resendDetector: new ResendDetector(clock), router }),
   });
-  const signalProxy = new SignalProxy(config.signals, { storesLogs: config.logs !== 'off' });
+  const signalProxy = new SignalProxy(config.signalForwarding, { storesLogs: config.logs !== 'off' });
   const logSender =
     config.logs === 'off'
       ? null
@@ -97,7 +97,7 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
           router,
           policy: config.logs,
           sender: exportSender,
-          forward: config.signals.logs === null ? null : signalProxy.forwardLogs,
+          forward: config.signalForwarding.logs === null ? null : signalProxy.forwardLogs,
         });
   const readDeps = createFederationOptions({
     clock,

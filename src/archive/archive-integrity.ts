@@ -14,11 +14,19 @@ import type { ArchiveReader, StoredContents } from './archive-reader.ts';
 import type { IntegrityStatus } from './archive-status.ts';
 import type { ArchiveWorker } from './archive-worker.ts';
 import { FileAcceptor } from './file-acceptor.ts';
-import { type ArchiveEvent, type FileFault, maskHeldTraceId, maskHeldCopyNames } from '../common/archive-faults.ts';
+import {
+  type ArchiveEvent,
+  type FileFault,
+  maskLegalHoldTraceId,
+  maskLegalHoldFileNames,
+} from '../common/archive-faults.ts';
 import { toFilterKey, toParquetKey } from './file-name.ts';
 
 export interface IntegrityOptions {
-  /** The files that the journal lists. `files` may be incomplete; `loadFiles` waits for the full journal. */
+  /**
+   * The files recorded in the archive journal (the log's `archive` entries, including trimmed ones). `files` may be
+   * incomplete; `loadFiles` waits for the full journal.
+   */
   readonly archive: { readonly files: readonly ArchivedFile[]; loadFiles(): Promise<readonly ArchivedFile[]> };
   /** `reader` and `worker` are null without --archive. */
   readonly reader: Pick<ArchiveReader, 'verify' | 'inspect' | 'watch'> | null;
@@ -26,7 +34,7 @@ export interface IntegrityOptions {
 }
 
 export interface VerificationPage {
-  /** The number of files that this page checked. `bytes` is their recorded size, including filters. */
+  /** The number of files that this page checked. `bytes` is their recorded size, including their filter files. */
   readonly files: number;
   readonly bytes: number;
   readonly faults: readonly FileFault[];
@@ -56,6 +64,7 @@ const maxRecheckDelayMs = hourMs;
 const maxListedFaults = 20;
 
 export class ArchiveIntegrity {
+  /** Handles requests from an operator to accept a modified or lost file as it is. */
   readonly fileAcceptor: FileAcceptor;
   readonly #node: RaftNode;
   readonly #options: IntegrityOptions;
@@ -65,6 +74,7 @@ export class ArchiveIntegrity {
     readonly source: readonly ArchivedFile[];
     readonly files: ReadonlyMap<string, ArchivedFile>;
   } | null = null;
+  /** Set if a versioned bucket may still hold old object versions of deleted files. */
   #versionsWarning: string | null = null;
   /** Null while no recheck is scheduled or running. */
   #cancelRecheck: (() => void) | null = null;
@@ -87,13 +97,14 @@ export class ArchiveIntegrity {
     const { faults } = this;
     return {
       faultyFiles: faults.length,
-      faults: faults.slice(0, maxListedFaults).map(maskHeldTraceId),
-      versionsWarning: this.#versionsWarning && maskHeldCopyNames(this.#versionsWarning),
+      faults: faults.slice(0, maxListedFaults).map(maskLegalHoldTraceId),
+      versionsWarning: this.#versionsWarning && maskLegalHoldFileNames(this.#versionsWarning),
     };
   }
 
   /**
-   * Verifies the files after `cursor` until the time budget of one page is spent. Rejects if the store is unavailable.
+   * Verifies the files after `cursor` until the time budget of one page is spent. Rejects if the object store is
+   * unavailable.
    */
   async verify(cursor: string | null): Promise<VerificationPage> {
     const reader = this.#requireReader();
@@ -197,8 +208,9 @@ export class ArchiveIntegrity {
   }
 
   /**
-   * Catches up with the leader, which removes a file as soon as its expiry or rewrite is committed. To a node that lags
-   * behind, that file appears to be missing. Without a leader, this node's own list is used.
+   * Brings the file list up to date with the leader. The leader deletes a file from the object store as soon as its
+   * expiry or rewrite is committed, so a lagging node would report it as missing. Without a leader, this node's own
+   * list is used.
    */
   async #refreshFiles(): Promise<void> {
     const { replica } = this.#node.requireGroup();

@@ -1,7 +1,7 @@
 /**
  * The cluster's archive, as recorded in each node's log. A node with --archive also runs the archiver (archiver.ts).
  */
-import { maskHeldCopyNames } from '../common/archive-faults.ts';
+import { maskLegalHoldFileNames } from '../common/archive-faults.ts';
 import { toError, QuorateError } from '../common/errors.ts';
 import type { LogGroup } from '../replication/log-group.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
@@ -126,7 +126,7 @@ export class Archive {
     const { files } = this;
     const { failure, ...counters } = this.#getProgress(group, archive);
     // Every reader can see the status, and a failure can name the copy of a held trace.
-    const progress = { ...counters, failure: failure && maskHeldCopyNames(failure) };
+    const progress = { ...counters, failure: failure && maskLegalHoldFileNames(failure) };
     const { entries } = context.archiveJournal;
     const ownership = getOwnership(entries);
     const isAwaitingTakeOver = ownership === 'inherited' && this.#archiver !== null;
@@ -230,7 +230,7 @@ export class Archive {
     for (
       let previousAlarm: string | null = null;
       !this.#isStopped;
-      await this.#pollSleeper.sleep(limits.archiveLookMs)
+      await this.#pollSleeper.sleep(limits.archivePollMs)
     ) {
       const alarm = this.status?.alarm ?? null;
       if (alarm !== null && previousAlarm === null) this.#node.context.logger.warn({}, alarm);

@@ -215,7 +215,7 @@ export class Archiver {
           this.#failure = null;
           this.#failingSinceMs = null;
           this.#backoff.reset();
-          return this.#node.context.limits.archiveLookMs;
+          return this.#node.context.limits.archivePollMs;
         },
         (error: unknown) => this.#handleFailure(toError(error)),
       );
@@ -227,7 +227,7 @@ export class Archiver {
   #handleFailure(error: Error): number {
     const { logger } = this.#node.context;
     // The next leader will retry.
-    if (this.#isStopped || this.#leaderGroup === null) return this.#node.context.limits.archiveLookMs;
+    if (this.#isStopped || this.#leaderGroup === null) return this.#node.context.limits.archivePollMs;
     // An operator skipped the range that was being written, and it has expired.
     if (error instanceof NotInLogError) this.#splitter = null;
     const isNewError = this.#failure?.message !== error.message;
@@ -457,7 +457,7 @@ export class Archiver {
         first: asIndex(Math.max(archive.to, replica.base.position.index) + 1),
         getSettings: (first) => findArchiveSettings(archiveJournal.entries, first) ?? this.#options.settings,
         maxRawBytes: nodeLimits.archiveRawBytesMax,
-        marginMs: nodeLimits.archiveAroundMs,
+        marginMs: nodeLimits.archiveMarginMs,
         getRawBytes: ({ payload }) => new BlockReader(payload, platform.codec).rawBytes,
       });
     this.#splitter = splitter;

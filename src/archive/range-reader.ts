@@ -31,7 +31,7 @@ export class RangeReader {
         `entries from ${range.first} onward were already archived by another node or skipped by an operator`,
       );
     return readAdjacentBlocks(range, {
-      marginMs: nodeLimits.archiveAroundMs,
+      marginMs: nodeLimits.archiveMarginMs,
       archiveStartIndex: archiveJournal.entries.findLast(({ what }) => what === 'begin')?.to ?? emptyLog.index,
       baseIndex: replica.base.position.index,
       windows: index.windows,

@@ -51,14 +51,15 @@ export const deduplicateFaults = (faults: Iterable<FileFault>): readonly FileFau
  * Masks the trace ID and tenant wherever the text names the copy of a trace under legal hold. Only clients that may
  * list that tenant's holds are allowed to see them.
  */
-export const maskHeldTraceId = (fault: FileFault): FileFault => ({
+export const maskLegalHoldTraceId = (fault: FileFault): FileFault => ({
   ...fault,
-  name: maskHeldCopyNames(fault.name),
-  reason: maskHeldCopyNames(fault.reason),
+  name: maskLegalHoldFileNames(fault.name),
+  reason: maskLegalHoldFileNames(fault.reason),
 });
 
-/** Like `maskHeldTraceId`, for any text that names files. */
-export const maskHeldCopyNames = (text: string): string => text.replaceAll(/-[\da-f]{32}(?:-t[\da-f]+)?\./g, '-*.');
+/** Like `maskLegalHoldTraceId`, for any text that names files. */
+export const maskLegalHoldFileNames = (text: string): string =>
+  text.replaceAll(/-[\da-f]{32}(?:-t[\da-f]+)?\./g, '-*.');
 
 /** An operation failed solely because of the given files. The HTTP error body lists them in `skippedFiles`. */
 export class ArchiveFileError extends QuorateError {

@@ -25,7 +25,7 @@ export const limits = {
   /** Size of the libuv thread pool, which handles file I/O, compression and LevelDB (rule F4). */
   threadPoolSize: 16,
   /** Maximum number of pool threads used by all trace lookups combined. */
-  lookupReadsAtOnce: 8,
+  concurrentLookupReadsMax: 8,
 
   /** An export that is not committed within this time fails with 503. It is shorter than the common client timeout of 5 s. The spans may still be stored, and the client should retry. */
   writeDeadlineMs: 4_000,
@@ -46,13 +46,13 @@ export const limits = {
   /** A trace lookup that returns more span data than this counts against `largeLookupsAtOnce`. */
   largeLookupBytes: 1 * MiB,
   /** Maximum number of pool threads used by all searches combined. */
-  searchReadsAtOnce: 4,
+  concurrentSearchReadsMax: 4,
   /** Maximum number of concurrent trace lookups per node that return more than 1 MiB of spans; additional ones are queued. */
   largeLookupsAtOnce: 2,
   /** A node closes the connection of a client that stops reading its response for this long. */
   answerStallMs: 10_000,
   /** Maximum number of pool threads used by all event subscribers combined to read past events. */
-  eventReadsAtOnce: 2,
+  concurrentEventReadsMax: 2,
   /** Number of traces from recent blocks that a node caches while it has event subscribers, so that it reads each block only once. */
   eventTracesKept: 65_536,
   /** Maximum wait time that a client may request when it long-polls for events. */
@@ -312,7 +312,7 @@ export const limits = {
   /** Timeout for fetching a corrupt entry from a peer, after which the next peer is tried. */
   repairRetryMs: 500,
   /** Maximum number of concurrent entry repairs, applied separately to a node's own repairs and to those it serves for peers. */
-  repairsAtOnce: 4,
+  concurrentRepairsMax: 4,
 
   /** Default age at which log entries are packed. */
   packAfterMs: 300_000,
@@ -335,7 +335,7 @@ export const limits = {
   /** Memory for open packs. */
   packCacheBytesMax: 24 * MiB,
   /** Maximum number of packs that are unpacked at once to purge deleted traces. */
-  unpackedAtOnce: 32,
+  purgeBatchPacksMax: 32,
 
   /** Read rate of the scrub, which checks the whole log for corruption in the background (rule F3). */
   scrubBytesPerSecond: 1 * MiB,
@@ -347,7 +347,7 @@ export const limits = {
   scrubRestMs: 3_600_000,
 
   /** Interval at which a node checks its free disk space (rule A5). */
-  spaceLookMs: 500,
+  spacePollMs: 500,
   /** A node rejects exports when less than this share of its disk is free; `--free-space-min` overrides it. On disks above 40 GiB, `spaceLowBytesMax` is smaller and applies instead. */
   spaceLowPercent: 5,
   spaceLowBytesMax: 2048 * MiB,
@@ -402,11 +402,11 @@ export const limits = {
   bulkSilenceMs: 10_000,
 
   /** Interval at which a gateway probes each member for its health and the member list. */
-  memberLookMs: 5_000,
+  memberProbeMs: 5_000,
   /** A gateway also probes a member when a request fails, or has had no response for this long. */
   memberSilenceMs: 500,
   /** Minimum interval between probes of one member. */
-  memberLookMsMin: 250,
+  memberProbeMsMin: 250,
   /** Probe timeout. A member that exceeds it is marked down, and its pending requests go to another member. */
   memberAnswerMs: 1_000,
   /** Initial backoff before a gateway probes a member that is down. It doubles after each failed probe. */
@@ -445,7 +445,7 @@ export const limits = {
   /** Interval at which a node checks for blocks that contain deleted traces. */
   cleaningEveryMs: 1_000,
   /** Number of blocks that are purged of deleted traces before their old versions are compacted away. */
-  cleanedAtOnce: 256,
+  purgeBatchBlocksMax: 256,
   /** Capacity of the cache of window summaries that searches read. */
   searchSummaryBytesMax: 16 * MiB,
   /** Capacity of the cache of per-minute rollups. */
@@ -471,7 +471,7 @@ export const limits = {
   /** Maximum number of index keys deleted in one batch. */
   indexCleanKeys: 256,
   /** Number of index windows into which the retention period is divided. Data expires one whole window at a time. */
-  retentionWindows: 24,
+  windowsPerRetentionLimit: 24,
   /** Minimum time span of an index window that is closed for retention. */
   retentionWindowMsMin: 1_000,
   /** Minimum amount of data in an index window that is closed for retention. */
@@ -485,14 +485,14 @@ export const limits = {
   /** Maximum uncompressed size of the spans in one archive file. */
   archiveRawBytesMax: 512 * MiB,
   /** Interval at which the leader checks whether an archive file is due. */
-  archiveLookMs: 500,
+  archivePollMs: 500,
   /** Initial and maximum backoff after an archive failure. The delay doubles after each failure. */
   archiveRetryMs: 1_000,
   archiveRetryMsMax: 60_000,
   /** An alarm is raised when an archive file is overdue by more than this. */
   archiveLagMsMax: 900_000,
   /** The rules that select a trace for the archive consider its spans in the file, and within this margin before and after the file. */
-  archiveAroundMs: 60_000,
+  archiveMarginMs: 60_000,
   /** Minimum interval between expirations of archive files. */
   archiveExpireEveryMs: 600_000,
   /** Delay after a deletion before the archive is swept for late uploads. An upload takes at most ten minutes. */
@@ -596,9 +596,9 @@ export const documentedLimits = [
 /** The limits that tests override with smaller values. */
 export type Tuning = Pick<
   Limits,
-  | 'archiveAroundMs'
+  | 'archiveMarginMs'
   | 'archiveExpireEveryMs'
-  | 'archiveLookMs'
+  | 'archivePollMs'
   | 'archiveRawBytesMax'
   | 'archiveSweepAfterMs'
   | 'blockRawBytesTarget'
@@ -662,7 +662,7 @@ assertOrdered(
   'shutdownTransferMs must allow a stopping leader to try a second transfer target',
 );
 assertOrdered(
-  limits.lookupReadsAtOnce + 6 <= limits.threadPoolSize,
+  limits.concurrentLookupReadsMax + 6 <= limits.threadPoolSize,
   'lookups must leave six pool threads for the log, hard state, scrub and index',
 );
 assertOrdered(
@@ -732,7 +732,7 @@ assertOrdered(
   'a lookup must have time to request a corrupt entry from every node',
 );
 assertOrdered(
-  limits.repairsAtOnce * limits.blockBytesMax < limits.bulkQueueBytesMax,
+  limits.concurrentRepairsMax * limits.blockBytesMax < limits.bulkQueueBytesMax,
   'in-flight repair entries must fit in a queue',
 );
 assertOrdered(limits.indexExpiredWindows > 0, 'indexExpiredWindows must be at least 1');

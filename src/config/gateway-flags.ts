@@ -25,10 +25,10 @@ export interface GatewayConfig {
   readonly members: readonly string[] | null;
   /** Path of the file that lists several clusters, or null if `members` is set. */
   readonly cells: string | null;
-  /** Which log records are sent to the nodes. With `all`, only the nodes' setting applies. */
+  /** Which log records the gateway sends to the nodes. Each node then applies its own `--logs` setting. */
   readonly logs: NodeConfig['logs'];
   /** The OTLP/HTTP endpoints to which metrics and logs are forwarded. */
-  readonly signals: {
+  readonly signalForwarding: {
     readonly metrics: string | null;
     readonly logs: string | null;
     readonly headers?: { readonly metrics: Headers; readonly logs: Headers };
@@ -44,7 +44,7 @@ export interface GatewayConfig {
   readonly oidc: string | null;
   readonly tls: ClientTlsConfig | null;
   /** The credentials with which the gateway connects to the nodes. */
-  readonly access: NodeCredentials;
+  readonly nodeCredentials: NodeCredentials;
   readonly logLevel: LogLevel;
   readonly limits: ClientLimits;
 }
@@ -96,7 +96,7 @@ export const gatewaySettings = {
   members: {
     placeholder: 'URL,...',
     description:
-      'Node URLs, for example http://10.0.0.1:4318,http://10.0.0.2:4318. Two are enough, because the gateway discovers the other members.',
+      'Node URLs, for example http://10.0.0.1:4318,http://10.0.0.2:4318. The gateway discovers the other members. List at least two, in case one is down at startup.',
     parse: parseUrls,
     default: '<required, unless --cells is given>',
   },
@@ -145,7 +145,7 @@ export const gatewaySettings = {
   'token-file': {
     ...credentialSettings['token-file'],
     description:
-      'File containing the token that the gateway presents to nodes that use --auth. It needs the write and read roles. The gateway uses it to forward exports only if --auth is also set on the gateway.',
+      'File containing the token that the gateway presents to nodes that use --auth. The token needs the `read` and `write` roles. Forwarded exports carry it only if the gateway also has --auth; otherwise the nodes authenticate the client.',
   },
   'log-level': nodeSettings['log-level'],
   'request-bytes-max': nodeSettings['request-bytes-max'],
@@ -157,7 +157,7 @@ export const gatewaySettings = {
   'spans-per-request-max': {
     ...nodeSettings['spans-per-request-max'],
     description:
-      'Maximum number of spans or log records per request when routing to cells by trace ID, or when selecting records with --logs events. The excess is rejected. Use the same value as on the nodes.',
+      'Maximum number of spans or log records per request when routing to cells by trace ID, or when selecting records with --logs events. Spans or records beyond this limit are rejected. Use the same value as on the nodes.',
   },
 } as const satisfies Record<string, Setting<unknown>>;
 
@@ -183,7 +183,7 @@ export function readGatewayConfig(sources: SettingSources): GatewayConfig {
     cells,
     ...listenAddresses,
     logs: values.logs ?? (values['logs-to'] === undefined ? 'all' : 'off'),
-    signals: {
+    signalForwarding: {
       metrics: values['metrics-to'] ?? null,
       logs: values['logs-to'] ?? null,
       headers: { metrics: values['metrics-headers'] ?? {}, logs: values['logs-headers'] ?? {} },
@@ -193,7 +193,7 @@ export function readGatewayConfig(sources: SettingSources): GatewayConfig {
     auth: values.auth ?? null,
     oidc: values.oidc ?? null,
     tls: resolveClientTls(values),
-    access: readNodeCredentials(sources),
+    nodeCredentials: readNodeCredentials(sources),
     logLevel: values['log-level'] ?? nodeSettings['log-level'].default,
     limits: resolveLimits(values),
   };

@@ -87,7 +87,7 @@ export const limitSettings = {
   'shared-ratio-max': createCountLimitSetting(
     'sharedRatioMax',
     { min: 1, max: 10_000 },
-    'Maximum total size of the resources in a request, as a multiple of the request size. A resource is stored, and counted, once for each of its scopes.',
+    'Maximum total size of the resources in a request, as a multiple of the request size. A resource is stored and counted once per scope.',
   ),
   'spans-per-request-max': createCountLimitSetting(
     'spansPerRequestMax',
@@ -107,7 +107,7 @@ export const limitSettings = {
   'scrub-bytes-per-second': createSizeLimitSetting(
     'scrubBytesPerSecond',
     { min: 0, max: 1024 * MiB },
-    'Bytes per second that the background scrub reads from the log to detect and repair corruption. 0 disables the scrub.',
+    'Rate, in bytes per second, at which the background scrub reads the log to detect and repair corruption. 0 disables the scrub.',
   ),
 } as const satisfies Settings;
 

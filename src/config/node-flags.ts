@@ -144,14 +144,14 @@ const bootstrapSettings = {
   join: {
     placeholder: 'HOST:PORT',
     description:
-      'Joins a running cluster through the peer address of any member. The new node then waits to be added with `quorate cluster add`.',
+      'Joins a running cluster through the peer address of any member. The new node then waits until you add it with `quorate cluster add`.',
     parse: parseAddress,
     default: '<none>',
   },
   mode: {
     placeholder: modes.join('|'),
     description:
-      'Replication mode of a new cluster. `cp` acknowledges spans once a quorum has them on disk, and `ap` once one node has them. An existing cluster keeps its mode. See modes.md.',
+      'Replication mode of a new cluster. In `cp` mode, spans are acknowledged once a quorum has them on disk. In `ap` mode, they are acknowledged as soon as a single node has them. An existing cluster keeps its mode. See modes.md.',
     parse: (text) => parseChoice(text, modes),
     default: 'cp',
   },
@@ -173,9 +173,9 @@ const addressSettings = {
   peer: {
     placeholder: 'HOST:PORT',
     description:
-      'Listen address for traffic from other nodes. A hostname binds all interfaces. Required with --join, where it is also the address that the other nodes connect to.',
+      'Listen address for traffic from other nodes. If you specify a hostname, the node listens on all interfaces. Required with --join, where it is also the address that the other nodes connect to.',
     parse: parseAddress,
-    default: '<the port in --cluster, on all interfaces unless --cluster gives this node a loopback address>',
+    default: "<this node's port in --cluster, bound to all interfaces unless its address there is a loopback address>",
   },
   advertise: {
     placeholder: 'HOST',
@@ -221,14 +221,14 @@ const authSettings = {
   'tenant-bytes-per-second': {
     placeholder: 'SIZE',
     description:
-      'Ingest rate limit of each tenant on this node, in decompressed bytes per second. Requires --tenant-header. With --auth, set "tenantLimits" in that file instead.',
+      'Per-tenant ingest rate limit on this node, in decompressed bytes per second. Requires --tenant-header. If you use --auth, set "tenantLimits" in the auth file instead.',
     parse: parseBytes,
     default: '<none>',
   },
   oidc: {
     placeholder: 'FILE',
     description:
-      'JSON file that configures an OpenID Connect provider, so that users can sign in to the web UI and with `quorate login`. Requires --auth. See sign-in.md.',
+      'JSON file that configures an OpenID Connect provider, so that users can sign in through the web UI or with `quorate login`. Requires --auth. See sign-in.md.',
     parse: parseFile,
     default: '<none>',
   },
@@ -279,7 +279,7 @@ const redactionSettings = {
   'redact-prompts': {
     placeholder: '',
     description:
-      'Removes all text from GenAI spans and from all log records before they are stored, including error messages and custom attributes. Numbers and the names of models, agents, tools, users and conversations are kept. See agents.md.',
+      'Removes all text from GenAI spans and from all log records before they are stored, including error messages and custom attributes. Numeric values are kept, as are the names of models, agents, tools, users and conversations. See agents.md.',
     parse: createBooleanParser('redact-prompts'),
     default: 'false',
   },
@@ -316,7 +316,7 @@ const storageSettings = {
   'pack-after': {
     placeholder: 'AGE|off',
     description:
-      'Age at which this node rewrites spans as packs, which take about a third of the space and are faster to search. With off, the node writes no new packs, but still reads existing ones.',
+      'Age at which this node rewrites spans as packs, which take about a third of the space and are faster to search. If set to `off`, the node stops writing new packs but still reads existing ones.',
     parse: parsePackAfter,
     default: '5m',
   },
@@ -337,7 +337,7 @@ const storageSettings = {
   'archive-keep': {
     placeholder: 'SERVICE=AGE,...',
     description:
-      'How long the archive keeps traces, by service and in whole days, for example payment=400d,*=30d. `*` matches all other services. A rule such as *=7d@staging applies to one tenant, and takes precedence over the rules without a tenant. A trace is kept for the longest period that applies to any of its services. Changes apply only to new files.',
+      'Archive retention period for each service, in whole days, for example payment=400d,*=30d. `*` matches all other services. A rule such as *=7d@staging applies to one tenant, and takes precedence over the rules without a tenant. A trace is kept for the longest period that applies to any of its services. Changes apply only to new files.',
     parse: parseKeepRules,
     default: '<forever>',
   },
@@ -358,7 +358,7 @@ const storageSettings = {
   'free-space-min': {
     placeholder: 'PERCENT|BYTES',
     description:
-      'Minimum free disk space, for example 5% or 2GiB. Below it, the node rejects exports. At least 64MiB is always kept free.',
+      'Minimum free disk space, for example 5% or 2GiB. The node rejects exports when free space falls below this threshold. At least 64MiB is always kept free.',
     parse: parseFreeSpace,
     default: '<5%, but at most 2GiB>',
   },
@@ -368,7 +368,7 @@ const telemetrySettings = {
   'self-traces': {
     placeholder: 'self|URL',
     description:
-      'Records spans for the lookups, searches, slow exports and cluster changes on this node, at most ten per second. `self` stores the spans in this cluster under the service name `quorate`. A URL sends them to that OTLP/HTTP endpoint.',
+      'Records up to ten spans per second for lookups, searches, slow exports and cluster changes on this node. `self` stores the spans in this cluster under the service name `quorate`. A URL sends them to that OTLP/HTTP endpoint.',
     parse: (text) => {
       const url = text === 'self' ? text : parseUrl(text);
       return url instanceof InvalidValue
@@ -380,14 +380,14 @@ const telemetrySettings = {
   'service-graph': {
     placeholder: '',
     description:
-      'Adds metrics for the Grafana service graph to /metrics: calls between services, with their failures and durations. Use the same value on all nodes. See grafana.md.',
+      'Exposes Grafana service graph metrics at /metrics, covering call counts, failures and durations between services. Use the same value on all nodes. See grafana.md.',
     parse: createBooleanParser('service-graph'),
     default: 'false',
   },
   'watch-changes': {
     placeholder: '',
     description:
-      'Checks recent traces every minute for changes, such as a rise in errors or latency, and reports each new change as an event and in /metrics. Use the same value on all nodes. See events.md.',
+      'Checks recent traces every minute for changes, such as a rise in errors or latency. Each new change is published as an event and exposed in /metrics. Use the same value on all nodes. See events.md.',
     parse: createBooleanParser('watch-changes'),
     default: 'false',
   },
@@ -441,7 +441,7 @@ export const nodeSettings = {
 /** The `--config` flag, which cannot itself be set in the config file. */
 export const configFileSetting: Setting<string> = {
   placeholder: 'FILE',
-  description: 'JSON file with settings. Its keys are these flags without the leading dashes.',
+  description: 'JSON configuration file. Keys are flag names without the leading dashes.',
   parse: parseFile,
   default: '<none>',
 };
@@ -475,7 +475,7 @@ export function readNodeConfig(sources: SettingSources): { config: NodeConfig; w
     );
   if (values['tenant-bytes-per-second'] !== undefined && values['tenant-header'] !== true)
     throw new ConfigError(
-      '--tenant-bytes-per-second requires --tenant-header. With --auth, set "tenantLimits" in that file instead.',
+      '--tenant-bytes-per-second requires --tenant-header. If you use --auth, set "tenantLimits" in the auth file instead.',
     );
   const getRequired = <Name extends 'id' | 'data'>(name: Name) => {
     const value = values[name];

@@ -49,7 +49,7 @@ export const tlsSettings = {
   'client-certificates': {
     placeholder: clientCertificateModes.join('|'),
     description:
-      'Whether clients must present a certificate signed by ca.crt. With `optional`, clients can also connect without one. With `required`, clients without one can access only the health probes and the static files of the web UI.',
+      'Whether clients must present a certificate signed by ca.crt. With `optional`, clients can also connect without one. With `required`, clients without a certificate can access only the health probes and the static files of the web UI.',
     parse: (text) => parseChoice(text, clientCertificateModes),
     default: 'none',
   },
@@ -70,7 +70,7 @@ export const tlsSettings = {
   'peer-san': {
     placeholder: 'PATTERN',
     description:
-      'Also accepts peer certificates with a name that matches this pattern instead of the node ID, for example spiffe://mesh/*/quorate. `*` matches any text. Such a certificate is valid for any node.',
+      'Accepts peer certificates whose SAN matches this pattern, for example spiffe://mesh/*/quorate, in addition to those issued for the node ID. `*` matches any text. Such a certificate is valid for any node.',
     parse: parsePattern,
     default: '<none>',
   },

@@ -29,7 +29,7 @@ export interface MemberCredentials {
 export interface MemberOptions {
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly access: MemberCredentials;
+  readonly nodeCredentials: MemberCredentials;
   /** True if the operator configured this address. A discovered address may be reachable only within the cluster. */
   readonly isConfigured: boolean;
   /** Whether another member is up, and could take over the requests that are waiting for this one. */
@@ -239,8 +239,8 @@ export class Member {
   probeSoon(): void {
     if (this.#isDown) return;
     const elapsedMs = this.#options.clock.monotonicMs() - this.#lastProbeMs;
-    if (elapsedMs >= limits.memberLookMsMin) this.probe();
-    else this.#scheduleProbe(limits.memberLookMsMin - elapsedMs);
+    if (elapsedMs >= limits.memberProbeMsMin) this.probe();
+    else this.#scheduleProbe(limits.memberProbeMsMin - elapsedMs);
   }
 
   /** Probes the member now, and then periodically until `close`. */
@@ -261,10 +261,10 @@ export class Member {
 
   /** Runs one probe. Resolves with the delay until the next. */
   async #runProbe(): Promise<number> {
-    const { access, clock, logger, onStatus } = this.#options;
+    const { nodeCredentials, clock, logger, onStatus } = this.#options;
     const controller = new AbortController();
     const cancelTimer = clock.after(limits.memberAnswerMs, () => controller.abort(new Error('health probe timed out')));
-    const authorization = access.token === null ? {} : { authorization: `Bearer ${access.token}` };
+    const authorization = nodeCredentials.token === null ? {} : { authorization: `Bearer ${nodeCredentials.token}` };
     try {
       const { statusCode, headers, body } = await this.#pools.probes.request({
         method: 'GET',
@@ -287,7 +287,7 @@ export class Member {
       this.#probeBackoff.reset();
       this.status = isDenied ? null : (JSON.parse(text) as MemberStatus);
       onStatus(this);
-      return limits.memberLookMs;
+      return limits.memberProbeMs;
     } catch (error) {
       // Fail the pending requests now, so that they are retried on another member. If this is the only member, it may
       // just be busy, so wait for a second failed probe.
@@ -317,7 +317,7 @@ export class Member {
   }
 
   #createPools(): Pools {
-    const { ca, certificate } = this.#options.access;
+    const { ca, certificate } = this.#options.nodeCredentials;
     const connectOptions = {
       timeout: limits.memberAnswerMs,
       ...(ca === null ? {} : { ca: [ca].flat() }),

@@ -7,7 +7,7 @@
  * Log records are stored as Span messages. They are hidden unless a read selects them, so that no code can mistake one
  * for a span. A record is visible to the clients that may see its own tenant and service.
  */
-import { type FileFault, maskHeldTraceId } from '../common/archive-faults.ts';
+import { type FileFault, maskLegalHoldTraceId } from '../common/archive-faults.ts';
 import { defaultTenant } from '../common/tenants.ts';
 import { nsPerMinute } from '../common/units.ts';
 import { isRecordScope } from '../otlp/logs/stored-record.ts';
@@ -191,7 +191,7 @@ export class Visibility {
 
   /** Masks the trace IDs in the names of unreadable archive files. */
   maskFaults(faults: readonly FileFault[]): readonly FileFault[] {
-    return this.isRestricted ? faults.map(maskHeldTraceId) : faults;
+    return this.isRestricted ? faults.map(maskLegalHoldTraceId) : faults;
   }
 }
 

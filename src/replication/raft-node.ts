@@ -103,7 +103,7 @@ export class RaftNode {
     link.register({
       fetch: (ref, from) => void this.#serveEntry(from.node, ref),
       fetched: ({ entry }, from) => {
-        logReader.receive(from.node, entry);
+        logReader.handleFetchResponse(from.node, entry);
         archiveJournal.receive(entry);
         tombstoneJournal.receive(entry);
       },

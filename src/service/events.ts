@@ -93,7 +93,7 @@ export class EventReader {
       unfilteredEvents: new RecentBlockCache(),
       traceCounts: new RecentBlockCache(),
     }));
-    this.#diskReadSemaphore = new DiskReadSemaphore(platform.clock, limits.eventReadsAtOnce);
+    this.#diskReadSemaphore = new DiskReadSemaphore(platform.clock, limits.concurrentEventReadsMax);
     this.#throttle = throttle;
   }
 

@@ -39,8 +39,8 @@ export class ReadResources {
   constructor(node: RaftNode, countLookups: () => number) {
     const { platform, filteredLog } = node.context;
     const { clock } = platform;
-    this.lookupReadSemaphore = new DiskReadSemaphore(clock, node.context.limits.lookupReadsAtOnce);
-    this.searchReadSemaphore = new DiskReadSemaphore(clock, limits.searchReadsAtOnce);
+    this.lookupReadSemaphore = new DiskReadSemaphore(clock, node.context.limits.concurrentLookupReadsMax);
+    this.searchReadSemaphore = new DiskReadSemaphore(clock, limits.concurrentSearchReadsMax);
     this.searchSemaphore = new Semaphore({
       clock,
       permits: limits.searchesAtOnce,
@@ -259,7 +259,7 @@ function pinLocalLog(
   const pin = localLog.pin();
   releaseCallbacks.push(() => pin.release());
   const duplicatedExports = localLog.exports.findDuplicatesIn(group.index.exports, replicatedThrough);
-  const windows = localLog.searchableAbove(replicatedThrough).map((window) => ({
+  const windows = localLog.getSearchableWindowsAfter(replicatedThrough).map((window) => ({
     ...window,
     resentSpans: [
       ...window.resentSpans,

@@ -1,33 +1,35 @@
 /**
- * The deleted traces of all tenants, built from the `erase` entries that this node has applied. A trace is identified
- * by its tenant and its ID. Fingerprints cover only the ID, so they can rule a block out, but a match may be another
- * tenant's trace.
+ * The deleted traces of all tenants, built from the `erase` entries that this node has applied. A deletion is written
+ * as one or more such entries (its parts), and leaves one tombstone for each trace.
+ *
+ * A trace is identified by its tenant and its ID. Fingerprints cover only the ID, so they can rule a block out, but a
+ * match may be another tenant's trace.
  */
 import { defaultTenant } from '../common/tenants.ts';
 import { asIndex, emptyLog, type LogIndex } from '../raft/types.ts';
 import type { Fingerprint } from './blocks/fingerprint.ts';
 import type { TraceSet } from './blocks/trace-removal.ts';
 import { getDeletionTenant, type TenantTraceIds } from './log/tombstone-record.ts';
-import { type DeletedTraceIds, type PartTraceIds, TombstoneTable } from './tombstone-table.ts';
+import { type DeletedTraceIds, type DeletionPart, TombstoneTable } from './tombstone-table.ts';
 
 export class TombstoneSet implements TraceSet {
   readonly #idsByTenant: ReadonlyMap<string, DeletedTraceIds>;
   readonly #defaultIds: DeletedTraceIds;
   /** The union over all tenants except `default`, so that the cost of a lookup does not depend on their number. */
-  readonly #otherIds: DeletedTraceIds;
+  readonly #nonDefaultIds: DeletedTraceIds;
 
   protected constructor(
     idsByTenant: ReadonlyMap<string, DeletedTraceIds>,
     defaultIds: DeletedTraceIds,
-    otherIds: DeletedTraceIds,
+    nonDefaultIds: DeletedTraceIds,
   ) {
     this.#idsByTenant = idsByTenant;
     this.#defaultIds = defaultIds;
-    this.#otherIds = otherIds;
+    this.#nonDefaultIds = nonDefaultIds;
   }
 
   get isEmpty(): boolean {
-    return this.#defaultIds.isEmpty && this.#otherIds.isEmpty;
+    return this.#defaultIds.isEmpty && this.#nonDefaultIds.isEmpty;
   }
 
   /** The number of deleted traces. An ID counts once for each tenant that has deleted it. */
@@ -37,7 +39,7 @@ export class TombstoneSet implements TraceSet {
 
   /** The index of the `erase` entry that completed the newest deletion in any tenant, or 0 if there is none. */
   get newestIndex(): LogIndex {
-    return asIndex(Math.max(this.#defaultIds.newestIndex, this.#otherIds.newestIndex));
+    return asIndex(Math.max(this.#defaultIds.newestIndex, this.#nonDefaultIds.newestIndex));
   }
 
   /** Like `newestIndex`, for these tenants. Null stands for all of them. */
@@ -59,13 +61,13 @@ export class TombstoneSet implements TraceSet {
   hasFingerprint(fingerprint: Fingerprint): boolean {
     return (
       this.#defaultIds.hasFingerprint(fingerprint) ||
-      (!this.#otherIds.isEmpty && this.#otherIds.hasFingerprint(fingerprint))
+      (!this.#nonDefaultIds.isEmpty && this.#nonDefaultIds.hasFingerprint(fingerprint))
     );
   }
 
   /** Returns the tenants that have deleted a trace with this ID. */
   listTenants(traceId: Uint8Array): string[] {
-    if (!this.#otherIds.has(traceId)) return this.#defaultIds.has(traceId) ? [defaultTenant] : [];
+    if (!this.#nonDefaultIds.has(traceId)) return this.#defaultIds.has(traceId) ? [defaultTenant] : [];
     return [...this.#idsByTenant].filter(([, ids]) => ids.has(traceId)).map(([tenant]) => tenant);
   }
 
@@ -80,23 +82,23 @@ export class TombstoneSet implements TraceSet {
    */
   asOf(index: LogIndex): TombstoneSet {
     const idsByTenant = new Map(this.#idsByTenant.entries().map(([tenant, ids]) => [tenant, ids.asOf(index)]));
-    return new TombstoneSet(idsByTenant, this.#defaultIds.asOf(index), this.#otherIds.asOf(index));
+    return new TombstoneSet(idsByTenant, this.#defaultIds.asOf(index), this.#nonDefaultIds.asOf(index));
   }
 }
 
 export class MutableTombstoneSet extends TombstoneSet {
   readonly #tables: Map<string, TombstoneTable>;
-  readonly #otherTable: TombstoneTable;
+  readonly #nonDefaultTable: TombstoneTable;
   /** The deletion whose last part has not arrived. */
-  #pendingDeletion: { readonly deletion: number; readonly tenant: string } | null = null;
+  #pendingDeletion: { readonly deletionId: number; readonly tenant: string } | null = null;
   #appliedIndex = emptyLog.index;
 
   constructor() {
-    const [defaultTable, otherTable] = [new TombstoneTable(), new TombstoneTable()];
+    const [defaultTable, nonDefaultTable] = [new TombstoneTable(), new TombstoneTable()];
     const tables = new Map([[defaultTenant, defaultTable]]);
-    super(tables, defaultTable, otherTable);
+    super(tables, defaultTable, nonDefaultTable);
     this.#tables = tables;
-    this.#otherTable = otherTable;
+    this.#nonDefaultTable = nonDefaultTable;
   }
 
   /** The index of the last applied `erase` entry, even if its deletion is incomplete. */
@@ -105,22 +107,23 @@ export class MutableTombstoneSet extends TombstoneSet {
   }
 
   /** Applies the next `erase` entry. */
-  apply(part: PartTraceIds & TenantTraceIds): void {
-    const { index, deletion, isLast } = part;
+  apply(part: DeletionPart & TenantTraceIds): void {
+    const { index, deletion: deletionId, isLast } = part;
     const tenant = getDeletionTenant(part);
     const pending = this.#pendingDeletion;
-    // A table cannot detect this itself: a restored cluster reuses numbers, so its next deletion may have the same one.
-    if (pending !== null && (pending.deletion !== deletion || pending.tenant !== tenant))
+    // Discard an unfinished deletion when another starts. A table cannot always detect that by itself: a restored
+    // cluster reuses deletion IDs, so the next deletion may have the same ID and differ only in its tenant.
+    if (pending !== null && (pending.deletionId !== deletionId || pending.tenant !== tenant))
       for (const table of this.#getTables(pending.tenant)) table.discardPendingDeletion();
     for (const table of this.#getTables(tenant)) table.apply(part);
-    this.#pendingDeletion = isLast ? null : { deletion, tenant };
+    this.#pendingDeletion = isLast ? null : { deletionId, tenant };
     this.#appliedIndex = index;
   }
 
   #getTables(tenant: string): readonly TombstoneTable[] {
     const table = this.#tables.get(tenant) ?? new TombstoneTable();
     this.#tables.set(tenant, table);
-    return tenant === defaultTenant ? [table] : [table, this.#otherTable];
+    return tenant === defaultTenant ? [table] : [table, this.#nonDefaultTable];
   }
 }
 
@@ -130,7 +133,7 @@ export function toTraceSet(groups: readonly TenantTraceIds[]): TraceSet {
   return traces;
 }
 
-/** Tests a trace in the form that legal holds use: a hex ID, and a tenant unless it is `default`. */
+/** Whether `traces` contains a trace, given as in a legal hold: a hex ID, and a tenant unless it is `default`. */
 export const hasTrace = (
   traces: Pick<TraceSet, 'has'>,
   { traceId, tenant = defaultTenant }: { readonly traceId: string; readonly tenant?: string | undefined },

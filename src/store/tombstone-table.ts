@@ -36,7 +36,7 @@ interface Checkpoint {
 
 const emptyCheckpoint: Checkpoint = { index: asIndex(0), size: 0, collisionCount: 0 };
 
-export type PartTraceIds = Pick<TombstonePart, 'index' | 'deletion' | 'isLast' | 'traceIds'>;
+export type DeletionPart = Pick<TombstonePart, 'index' | 'deletion' | 'isLast' | 'traceIds'>;
 
 export class TombstoneTable implements DeletedTraceIds {
   /** Assigns ordinals to the IDs in order of deletion. */
@@ -70,7 +70,7 @@ export class TombstoneTable implements DeletedTraceIds {
    * Applies the next `erase` entry. Parts are inserted as they arrive, because inserting a million IDs at once would
    * delay heartbeats.
    */
-  apply({ index, deletion, isLast, traceIds }: PartTraceIds): void {
+  apply({ index, deletion, isLast, traceIds }: DeletionPart): void {
     if (this.#pendingDeletion?.deletion !== deletion) {
       this.discardPendingDeletion();
       this.#pendingDeletion = { deletion, collisions: [] };

@@ -85,7 +85,7 @@ class FakeLeader {
       },
       getExpiryTimeMs: () => Infinity,
       getTrimLimit: () => archivedTo,
-      archiveAroundMs: marginMs,
+      archiveLookbackMs: marginMs,
     });
     await retention.poll();
   }

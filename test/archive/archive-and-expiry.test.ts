@@ -40,7 +40,7 @@ test('an archive whose next entries have expired resumes at the first remaining 
     logVerifyBytes: 1e6,
     archive: { location: 'memory', settings, worker },
     retention: { ageMs: 2_000, bytes: null },
-    tuning: { trimEveryMs: 500, retentionWindowBytesMin: 500, archiveAroundMs: 1_000 },
+    tuning: { trimEveryMs: 500, retentionWindowBytesMin: 500, archiveMarginMs: 1_000 },
   });
   for (const node of cluster.nodes) node.archive = null;
   await cluster.start(...cluster.nodes);
@@ -84,7 +84,7 @@ test.each([
     logVerifyBytes: 1e6,
     archive: { location: 'memory', settings: { everyMs: 5_000, keep }, worker },
     retention: { ageMs: 8_000, bytes: null },
-    tuning: { trimEveryMs: 500, retentionWindowBytesMin: 500, archiveAroundMs: 2_000 },
+    tuning: { trimEveryMs: 500, retentionWindowBytesMin: 500, archiveMarginMs: 2_000 },
   });
   await cluster.start(...cluster.nodes);
   await cluster.waitUntilCaughtUp();
@@ -116,7 +116,7 @@ test('a leader with an archive trims nothing before it has begun archiving', asy
     archive: { location: 'memory', settings, worker },
     retention: { ageMs: 2_000, bytes: null },
     // The archiver first sees a leader long after the spans are old enough to expire.
-    tuning: { trimEveryMs: 500, retentionWindowBytesMin: 500, archiveAroundMs: 1_000, archiveLookMs: 20_000 },
+    tuning: { trimEveryMs: 500, retentionWindowBytesMin: 500, archiveMarginMs: 1_000, archivePollMs: 20_000 },
   });
   await cluster.start(...cluster.nodes);
   await cluster.waitUntilCaughtUp();

@@ -16,7 +16,7 @@ import { Visibility } from '../../src/query/visibility.ts';
 
 const everyMs = 5_000;
 /** The production value is one minute. */
-const archiveAroundMs = 2_000;
+const archiveMarginMs = 2_000;
 
 class ArchivingCluster extends StoreCluster {
   readonly worker: MemoryWorker;
@@ -27,7 +27,7 @@ class ArchivingCluster extends StoreCluster {
     keep: ArchiveOptions['settings']['keep'] = [],
   ) {
     const archive: ArchiveOptions = { location: 'memory', settings: { everyMs, keep }, worker };
-    super({ logVerifyBytes: 1e6, archive, ...options, tuning: { archiveAroundMs, ...options.tuning } });
+    super({ logVerifyBytes: 1e6, archive, ...options, tuning: { archiveMarginMs, ...options.tuning } });
     this.worker = worker;
   }
 
@@ -251,10 +251,10 @@ test('with retention rules, a writer also reads the blocks adjacent to its range
     const [first, last] = [allEntries.indexOf(entries[0] as Entry), allEntries.indexOf(entries.at(-1) as Entry)];
     const before = allEntries
       .slice(0, first)
-      .filter(({ timeMs }) => timeMs > (allEntries[first - 1]?.timeMs ?? 0) - archiveAroundMs);
+      .filter(({ timeMs }) => timeMs > (allEntries[first - 1]?.timeMs ?? 0) - archiveMarginMs);
     const after = allEntries
       .slice(last + 1)
-      .filter(({ timeMs }) => timeMs < (allEntries[last + 1]?.timeMs ?? 0) + archiveAroundMs);
+      .filter(({ timeMs }) => timeMs < (allEntries[last + 1]?.timeMs ?? 0) + archiveMarginMs);
     expect(adjacentEntries.get(name)?.map(({ index }) => index)).toEqual(
       [...before, ...after].map(({ index }) => index),
     );

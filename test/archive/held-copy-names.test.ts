@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { planCompliance, unknownHoldTicket } from '../../src/archive/compliance-plan.ts';
 import * as names from '../../src/archive/file-name.ts';
-import { maskHeldCopyNames } from '../../src/common/archive-faults.ts';
+import { maskLegalHoldFileNames } from '../../src/common/archive-faults.ts';
 import { toHeldTrace } from '../../src/store/log/hold-list.ts';
 import { toTraceSet } from '../../src/store/tombstone-set.ts';
 
@@ -24,7 +24,7 @@ describe.each(['default', 'prod', 'logs-1.b', 'sixteen-letters_', 'b'.repeat(32)
     });
 
     test('masking removes the trace ID and the tenant', () => {
-      expect(maskHeldCopyNames(`${name}.parquet`)).toBe(`keep=hold/${range}-c000000000012-*.parquet`);
+      expect(maskLegalHoldFileNames(`${name}.parquet`)).toBe(`keep=hold/${range}-c000000000012-*.parquet`);
     });
 
     test('a take-over holds the trace of an unknown copy, even if another tenant holds the same ID', () => {

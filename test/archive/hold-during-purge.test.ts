@@ -11,7 +11,7 @@ test('a hold placed during a purge does not leave the deleted trace in the archi
   const cluster = new StoreCluster({
     logVerifyBytes: 1e6,
     archive: { location: 'memory', settings: { everyMs: 5_000, keep: [] }, worker },
-    tuning: { archiveAroundMs: 1_000 },
+    tuning: { archiveMarginMs: 1_000 },
   });
   await cluster.start(...cluster.nodes);
   await cluster.waitUntilCaughtUp();

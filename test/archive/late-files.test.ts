@@ -35,7 +35,7 @@ test('the entry that replaces one late file does not mark the other as purged', 
   const cluster = new StoreCluster({
     logVerifyBytes: 1e6,
     archive: { location: 'memory', settings: { everyMs: 5_000, keep: [] }, worker },
-    tuning: { archiveAroundMs: 1_000 },
+    tuning: { archiveMarginMs: 1_000 },
   });
   await cluster.start(...cluster.nodes);
   await cluster.waitUntilCaughtUp();

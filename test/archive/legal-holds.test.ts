@@ -23,7 +23,7 @@ class HoldCluster extends StoreCluster {
     super({
       ...{ logVerifyBytes: 1e6, archive: { location: 'memory', settings, worker } },
       ...options,
-      tuning: { archiveAroundMs: 1_000, ...options.tuning },
+      tuning: { archiveMarginMs: 1_000, ...options.tuning },
     });
     this.worker = worker;
   }

@@ -1,4 +1,4 @@
-/** How `cluster/bootstrap` decides which nodes to start from the existing data directories. */
+/** How `cluster/bootstrap` uses the existing data directories to decide which nodes to start. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

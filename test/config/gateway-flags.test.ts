@@ -14,7 +14,7 @@ test('member URLs may omit the scheme, and are deduplicated', () => {
 
 test('headers for forwarded signals use the format of OTEL_EXPORTER_OTLP_HEADERS', () => {
   const flags = { members: 'n1:4318', 'logs-headers': 'X-Scope-OrgID=shop, authorization=Basic%20YTpi=' };
-  expect(read(flags).signals.headers).toEqual({
+  expect(read(flags).signalForwarding.headers).toEqual({
     metrics: {},
     logs: { 'x-scope-orgid': 'shop', authorization: 'Basic YTpi=' },
   });

@@ -1,4 +1,4 @@
-/** Minimizes the input of a finding by random reduction, within a bounded number of attempts. */
+/** Minimizes a failing fuzz input by random reduction, within a bounded number of attempts. */
 import { SeededRandom } from '../support/seeded-random.ts';
 import type { Target } from './target.ts';
 

@@ -30,8 +30,8 @@ beforeAll(async () => {
   });
   const tls = { directory, mode: 'require', clientCertificates: 'optional' } as const;
   node = await TestNode.start({ auth, tls });
-  const access = { token: deriveTestToken('gateway'), ca: authority.certificate, certificate: null };
-  gateway = await TestGateway.start({ members: [node.url], auth, tls, access });
+  const nodeCredentials = { token: deriveTestToken('gateway'), ca: authority.certificate, certificate: null };
+  gateway = await TestGateway.start({ members: [node.url], auth, tls, nodeCredentials });
 });
 afterAll(async () => {
   await gateway.stop();

@@ -106,8 +106,8 @@ test.each([
     member.onRequest = (_request, response) => void response.writeHead(503, { 'quorate-busy': busy }).end('busy');
   }
   const configs = [first, second].map(({ id, url }) => ({ name: id, urls: [url], state: 'write' }) as const);
-  const access = { token: null, ca: null, certificate: null };
-  const cells = new CellPool(configs, { clock, logger: silentLogger, random: new SeededRandom(7), access });
+  const nodeCredentials = { token: null, ca: null, certificate: null };
+  const cells = new CellPool(configs, { clock, logger: silentLogger, random: new SeededRandom(7), nodeCredentials });
   const result = await cells.request({ kind: 'export', method: 'POST', path: '/', headers: {}, body: null });
   expect([result.status, await text(result.body), sum(getRequestCounts())]).toEqual([503, 'busy', count]);
   await cells.close();
@@ -135,7 +135,7 @@ test('marks an unresponsive member as down and moves its pending requests to oth
 test('keeps the pending requests of the only member until a second probe fails', async () => {
   const [only] = members;
   for (const member of members) member.members = [{ id: only.id, http: only.url }];
-  clock.advance(limits.memberLookMs);
+  clock.advance(limits.memberProbeMs);
   await waitForHealthy('n1');
   const { onProbe } = only;
   for (const isBusy of [true, false]) {
@@ -167,7 +167,7 @@ test('keeps the pending requests of the only member until a second probe fails',
 test('fails with a retryable error if all members are down, and keeps trying them', async () => {
   await Promise.all(members.map(async (member) => member.stop()));
   await expect(send()).rejects.toMatchObject({ code: 'unavailable' });
-  clock.advance(limits.memberLookMs);
+  clock.advance(limits.memberProbeMs);
   await waitForHealthy();
   await expect(send()).rejects.toMatchObject({ code: 'unavailable' });
 });
@@ -176,7 +176,7 @@ test('a member that is down recovers as soon as it serves a request, without wai
   const [recovering] = members;
   const { onProbe } = recovering;
   for (const member of members) member.onRequest = member.onProbe = (request) => void request.socket.destroy();
-  clock.advance(limits.memberLookMs);
+  clock.advance(limits.memberProbeMs);
   await waitForHealthy();
   Object.assign(recovering, {
     onProbe,
@@ -190,7 +190,7 @@ test('prefers a member that is not ready to members that are down', async () => 
   const [starting, ...down] = members;
   starting.ready = false;
   await Promise.all(down.map(async (member) => member.stop()));
-  clock.advance(limits.memberLookMs);
+  clock.advance(limits.memberProbeMs);
   await waitForHealthy('n1');
   await eventually('its status', async () => cell.members.every(({ isReady }) => !isReady));
   for (let request = 0; request < 20; request += 1) expect(await send('change')).toBe('200 ok');
@@ -199,7 +199,7 @@ test('prefers a member that is not ready to members that are down', async () => 
 test('sends requests that prefer the leader to the leader', async () => {
   const [, leader] = members;
   leader.role = 'leader';
-  clock.advance(limits.memberLookMs);
+  clock.advance(limits.memberProbeMs);
   await eventually('the new leader to be reported', async () =>
     cell.members.some(({ status }) => status?.role === 'leader'),
   );
@@ -222,7 +222,7 @@ test('follows membership changes', async () => {
   const [first, , last] = members;
   for (const member of [...members, added])
     member.members = [first, last, added].map(({ id, url }) => ({ id, http: url }));
-  clock.advance(limits.memberLookMs);
+  clock.advance(limits.memberProbeMs);
   await waitForHealthy('n1', 'n3', 'n4');
   for (let n = 0; n < 50; n += 1) await send();
   expect(added.requestCount).toBeGreaterThan(0);
@@ -267,7 +267,7 @@ test('aborts a request that is waiting for a connection when its client disconne
 
 test('fails a request to a member that is down when the next probe fails', async () => {
   for (const member of members) member.onProbe = member.onRequest = () => undefined;
-  clock.advance(limits.memberLookMs);
+  clock.advance(limits.memberProbeMs);
   await eventually('the probes', async () => members.every(({ probeCount }) => probeCount > 1));
   clock.advance(limits.memberAnswerMs);
   await waitForHealthy();

@@ -28,7 +28,11 @@ test("a client restricted to one service finds that service's spans in all cells
   const cells = join(directory, 'cells.json');
   const cellConfigs = nodes.map(({ url }, index) => ({ name: `c${index}`, state: 'write', urls: [url] }));
   writeFileSync(cells, JSON.stringify({ cells: cellConfigs }));
-  const gateway = await TestGateway.start({ cells, auth, access: { token: 'own', ca: null, certificate: null } });
+  const gateway = await TestGateway.start({
+    cells,
+    auth,
+    nodeCredentials: { token: 'own', ca: null, certificate: null },
+  });
   onTestFinished(async () => {
     await gateway.stop();
     await Promise.all(nodes.map((node) => node.stop()));

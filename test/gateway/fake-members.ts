@@ -73,5 +73,5 @@ export const createCell = (urls: readonly string[], clock: Clock): Cell =>
     clock,
     logger,
     random: new SeededRandom(7),
-    access: { token: null, ca: null, certificate: null },
+    nodeCredentials: { token: null, ca: null, certificate: null },
   });

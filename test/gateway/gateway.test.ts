@@ -167,7 +167,10 @@ describe('metrics and logs', () => {
     backend.listen(0, '127.0.0.1');
     await once(backend, 'listening');
     const url = `http://127.0.0.1:${(backend.address() as AddressInfo).port}`;
-    signalGateway = await TestGateway.start({ members: [node.url], signals: { metrics: url, logs: `${url}/otlp` } });
+    signalGateway = await TestGateway.start({
+      members: [node.url],
+      signalForwarding: { metrics: url, logs: `${url}/otlp` },
+    });
   });
   afterAll(async () => {
     await signalGateway.stop();
@@ -224,7 +227,7 @@ describe('metrics and logs', () => {
       const unreachableUrl = 'http://127.0.0.1:1';
       lokiGateway = await TestGateway.start({
         members: [node.url],
-        signals: { metrics: unreachableUrl, logs: url, headers },
+        signalForwarding: { metrics: unreachableUrl, logs: url, headers },
       });
     });
     afterAll(async () => {

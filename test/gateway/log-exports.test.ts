@@ -98,8 +98,8 @@ describe('one cluster', () => {
   });
 
   async function startGateway(member: string, logs: LogPolicy, { forwards = false } = {}): Promise<TestGateway> {
-    const signals = { metrics: null, logs: forwards ? backend.url : null };
-    const gateway = await TestGateway.start({ members: [member], logs, signals });
+    const signalForwarding = { metrics: null, logs: forwards ? backend.url : null };
+    const gateway = await TestGateway.start({ members: [member], logs, signalForwarding });
     onTestFinished(() => gateway.stop());
     return gateway;
   }

@@ -71,7 +71,7 @@ test.each([
     const gateway = await startGateway({
       members: [node.url],
       tls: { directory, mode: 'require', clientCertificates: 'optional' },
-      access: { token: deriveTestToken(token), ca: null, certificate: null },
+      nodeCredentials: { token: deriveTestToken(token), ca: null, certificate: null },
     });
     const grpc = new GrpcClient(gateway.grpcAddress, { keyPair: await authority.issueClientCertificate(client) });
     const { body, traceId } = createSmallExport(random, { spans: 1 });

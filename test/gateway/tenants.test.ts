@@ -101,7 +101,7 @@ describe.each(setups)('$cellCount cells with $nodeFlag, --auth on the gateway: $
     gateway = await TestGateway.start({
       ...(cellCount === 1 ? { members: urls } : { cells }),
       auth: hasAuth ? auth : null,
-      access: { token: deriveTestToken('proxy'), ca: null, certificate: null },
+      nodeCredentials: { token: deriveTestToken('proxy'), ca: null, certificate: null },
     });
     grpc = new GrpcClient(gateway.grpcAddress);
   });

@@ -1,7 +1,11 @@
 /**
- * Applications that use OpenTelemetry's official exporters, configured only by OTEL_* variables. Each creates SPANS
- * spans named s0, s1 and so on, one per second from START (Unix time in milliseconds). At second BURST, it adds 4 MB of
- * spans named `burst`. It then shuts down its SDK and exits.
+ * Applications that use OpenTelemetry's official exporters, which are configured only by OTEL_* variables. Three more
+ * environment variables set the workload. Each application creates $SPANS spans named s0, s1 and so on, one per second
+ * from $START (Unix time in milliseconds). After $BURST seconds, it adds 4 MB of spans named `burst`. Finally, it shuts
+ * down its SDK and exits.
+ *
+ * The number in an installation name such as `opentelemetry-go-3` is a cache revision, not an SDK version. Increment it
+ * to rebuild an application whose behavior has changed.
  */
 import { join } from 'node:path';
 import { install, type Skip } from './install.ts';
@@ -100,7 +104,7 @@ const javaSource = `
 import io.opentelemetry.sdk.autoconfigure.AutoConfiguredOpenTelemetrySdk;
 
 class App {
-  public static void main(String[] words) throws Exception {
+  public static void main(String[] args) throws Exception {
     var tracer = AutoConfiguredOpenTelemetrySdk.initialize().getOpenTelemetrySdk().getTracer("app");
     for (int second = 0; second < Integer.parseInt(System.getenv("SPANS")); second++) {
       Thread.sleep(Math.max(0, Long.parseLong(System.getenv("START")) + second * 1000 - System.currentTimeMillis()));
@@ -108,7 +112,7 @@ class App {
       for (int n = 0; String.valueOf(second).equals(System.getenv("BURST")) && n < 40; n++)
         tracer.spanBuilder("burst").setAttribute("blob", "x".repeat(100_000)).startSpan().end();
     }
-    // The SDK closes itself when the program ends. It says so if it was closed before.
+    // Rely on the SDK's shutdown hook. Closing the SDK here too would log a message about a repeated shutdown.
   }
 }
 `;
@@ -121,7 +125,7 @@ fn main() {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let is_grpc = env::var("OTEL_EXPORTER_OTLP_TRACES_PROTOCOL").as_deref() == Ok("grpc");
     let exporter = if is_grpc {
-        let _inside = runtime.enter();
+        let _runtime_guard = runtime.enter();
         opentelemetry_otlp::SpanExporter::builder().with_tonic().build().unwrap()
     } else {
         opentelemetry_otlp::SpanExporter::builder().with_http().build().unwrap()
@@ -148,7 +152,11 @@ export type Command = readonly [program: string, ...args: string[]];
 
 /** Prepares a single-file Java program. `artifacts` are its Maven dependencies, as GROUP:NAME:VERSION. */
 export async function prepareJava(
-  { name, app, artifacts }: { readonly name: string; readonly app: string; readonly artifacts: readonly string[] },
+  {
+    name,
+    source,
+    artifacts,
+  }: { readonly name: string; readonly source: string; readonly artifacts: readonly string[] },
   skip: Skip,
 ): Promise<Command> {
   const dependencies = artifacts.map((coordinates) => {
@@ -161,7 +169,10 @@ export async function prepareJava(
   <dependencies>${dependencies.join('')}</dependencies>
 </project>`;
   const args = ['-q', 'dependency:copy-dependencies', '-DoutputDirectory=jars'];
-  const directory = await install({ name, command: 'mvn', args, files: { 'App.java': app, 'pom.xml': project } }, skip);
+  const directory = await install(
+    { name, command: 'mvn', args, files: { 'App.java': source, 'pom.xml': project } },
+    skip,
+  );
   return ['java', '-cp', join(directory, 'jars/*'), join(directory, 'App.java')];
 }
 
@@ -199,7 +210,7 @@ export const exporterApps: readonly ExporterApp[] = [
     prepare: async (skip) => {
       const names = ['opentelemetry-sdk-extension-autoconfigure', 'opentelemetry-exporter-otlp'];
       const artifacts = names.map((name) => `io.opentelemetry:${name}:1.55.0`);
-      return prepareJava({ name: 'opentelemetry-java-4', app: javaSource, artifacts }, skip);
+      return prepareJava({ name: 'opentelemetry-java-4', source: javaSource, artifacts }, skip);
     },
   },
   {

@@ -139,7 +139,7 @@ import zipkin2.reporter.brave.AsyncZipkinSpanHandler;
 import zipkin2.reporter.urlconnection.URLConnectionSender;
 
 class App {
-  public static void main(String[] words) {
+  public static void main(String[] args) {
     BytesMessageSender sender = URLConnectionSender.create(System.getenv("ZIPKIN_ENDPOINT"));
     var reporter = AsyncZipkinSpanHandler.create(sender);
     var tracing = Tracing.newBuilder().localServiceName("brave").addSpanHandler(reporter).build();
@@ -158,7 +158,7 @@ test("Zipkin's Java reporter delivers a span", async ({ skip }) => {
     reporter('zipkin-reporter-brave'),
     reporter('zipkin-sender-urlconnection'),
   ];
-  const [program, ...args] = await prepareJava({ name: 'zipkin-brave', app: braveApp, artifacts }, skip);
+  const [program, ...args] = await prepareJava({ name: 'zipkin-brave', source: braveApp, artifacts }, skip);
   const env = { ...process.env, ZIPKIN_ENDPOINT: `${node.url}/zipkin/api/v2/spans` };
   expect(await run(program, args, { env })).toEqual({ stdout: '', stderr: '' });
   expect(await fetchSpanNames('brave')).toEqual(['from brave']);

@@ -30,8 +30,8 @@ export interface Context {
   backup: Backup | null;
   /** Adds a detail to the description of the current step. */
   describe(detail: string): void;
-  /** Records that the sequence reached a situation, for the coverage summary. */
-  cover(situation: string): void;
+  /** Records that the sequence reached a coverage mark, for the coverage summary. */
+  cover(mark: string): void;
 }
 
 /** The deployment violated a documented guarantee. */

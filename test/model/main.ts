@@ -4,7 +4,7 @@ import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
 import { dimensions } from './configurations.ts';
 import { operations } from './operations.ts';
-import { installDuckDb, packageBuild } from './programs.ts';
+import { installDuckDb, createTemporaryPackage } from './programs.ts';
 import { runSequence, type SequenceResult } from './sequence.ts';
 
 const { values } = parseArgs({
@@ -50,8 +50,8 @@ function printCoverage(results: readonly SequenceResult[]): void {
     Object.keys(operations),
   );
   printCounts(
-    'Sequences by situation reached',
-    collect(({ situations }) => situations),
+    'Sequences by coverage mark',
+    collect(({ coverageMarks }) => coverageMarks),
     [],
   );
 }
@@ -59,10 +59,10 @@ function printCoverage(results: readonly SequenceResult[]): void {
 const replaySeed = parseCount('seed');
 const firstSeed = replaySeed ?? parseCount('from') ?? randomInt(1, 100_000_000);
 const count = replaySeed === undefined ? (parseCount('seeds') ?? 10) : 1;
-const without = values.without?.split(',') ?? [];
-for (const name of without)
+const excludedOperations = values.without?.split(',') ?? [];
+for (const name of excludedOperations)
   if (!(name in operations)) throw new Error(`unknown operation "${name}": use ${Object.keys(operations).join(', ')}`);
-const programs = { quorate: process.env['PROGRAM'] || packageBuild(), duckdb: await installDuckDb() };
+const programs = { quorate: process.env['PROGRAM'] || createTemporaryPackage(), duckdb: await installDuckDb() };
 const results: SequenceResult[] = [];
 const failed: number[] = [];
 let nextSeed = firstSeed;
@@ -72,7 +72,7 @@ async function runWorker(): Promise<void> {
     const seed = nextSeed++;
     const result = await runSequence(seed, {
       programs,
-      without,
+      excludedOperations,
       ...(replaySeed !== undefined && { onStep: console.log }),
     });
     results.push(result);

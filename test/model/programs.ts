@@ -16,7 +16,7 @@ export const installDuckDb = (): Promise<string> =>
  * Copies the output of `make build` into a temporary package, and returns the path of its executable. The package
  * starts much faster than the sources, and changes to the checkout do not affect a run in progress.
  */
-export function packageBuild(): string {
+export function createTemporaryPackage(): string {
   const directory = mkdtempSync(join(tmpdir(), 'quorate-model-build-'));
   process.on('exit', () => rmSync(directory, { recursive: true, force: true }));
   for (const name of ['bin/quorate', 'lib', 'package.json'])

@@ -22,7 +22,7 @@ import { pickWeighted } from './weighted.ts';
 export interface SequenceOptions {
   readonly programs: Programs;
   /** The names of operations that are never drawn. */
-  readonly without?: readonly string[];
+  readonly excludedOperations?: readonly string[];
   /** Receives the configuration, and then the description of each completed step. */
   readonly onStep?: (description: string) => void;
 }
@@ -32,7 +32,7 @@ export interface SequenceResult {
   readonly labels: readonly string[];
   /** The names of the operations that completed. */
   readonly completed: readonly string[];
-  readonly situations: ReadonlySet<string>;
+  readonly coverageMarks: ReadonlySet<string>;
   /** A report that includes the replay command, or null if the sequence passed. */
   readonly failure: string | null;
 }
@@ -64,9 +64,11 @@ async function finish(context: Context): Promise<void> {
     for (const directory of [archive.path, ...nodes.map(({ data }) => data)]) await checkDirectory(context, directory);
 }
 
-function drawOperation(context: Context, without: readonly string[]): [string, Operation] {
+function drawOperation(context: Context, excludedOperations: readonly string[]): [string, Operation] {
   if (context.model.spans.length === 0) return ['export', operations.export];
-  const table = Object.fromEntries(Object.entries<Operation>(operations).filter(([name]) => !without.includes(name)));
+  const table = Object.fromEntries(
+    Object.entries<Operation>(operations).filter(([name]) => !excludedOperations.includes(name)),
+  );
   return pickWeighted(context.random, table, ({ weight, requires = [] }) =>
     requires.every((predicate) => predicate(context)) ? weight : 0,
   );
@@ -75,7 +77,7 @@ function drawOperation(context: Context, without: readonly string[]): [string, O
 /** Resolves with a failure report instead of rejecting. The directory of a failed sequence is kept. */
 export async function runSequence(
   seed: number,
-  { programs, without = [], onStep }: SequenceOptions,
+  { programs, excludedOperations = [], onStep }: SequenceOptions,
 ): Promise<SequenceResult> {
   const random = new SeededRandom(seed);
   const { configuration, labels } = drawConfiguration(random);
@@ -83,7 +85,7 @@ export async function runSequence(
   const deployment = new Deployment(directory, configuration, programs);
   const steps: string[][] = [];
   const completed: string[] = [];
-  const situations = new Set<string>();
+  const coverageMarks = new Set<string>();
   const context: Context = {
     configuration,
     deployment,
@@ -92,7 +94,7 @@ export async function runSequence(
     corruption: null,
     backup: null,
     describe: (detail) => void steps.at(-1)?.push(detail),
-    cover: (situation) => void situations.add(situation),
+    cover: (mark) => void coverageMarks.add(mark),
   };
   const startStep = (name: string): void => {
     steps.push([`${String(steps.length + 1).padStart(4)}.`, name]);
@@ -104,7 +106,7 @@ export async function runSequence(
     await deployment.start();
     while (steps.length < stepsPerSequence) {
       context.random = new SeededRandom(random.uint32());
-      const [name, { run }] = drawOperation(context, without);
+      const [name, { run }] = drawOperation(context, excludedOperations);
       startStep(name);
       await run(context);
       // The result must also be visible on a node other than the one that received the request.
@@ -117,7 +119,11 @@ export async function runSequence(
     await finish(context);
   } catch (error) {
     await deployment.stop();
-    const variables = Object.entries({ SEED: String(seed), WITHOUT: without.join(), PROGRAM: process.env['PROGRAM'] });
+    const variables = Object.entries({
+      SEED: String(seed),
+      WITHOUT: excludedOperations.join(),
+      PROGRAM: process.env['PROGRAM'],
+    });
     const report = [
       `seed ${seed} failed: ${error instanceof Violation ? error.message : inspect(error)}`,
       `configuration: ${labels.join(' ')}`,
@@ -125,8 +131,8 @@ export async function runSequence(
       `log and data: ${directory}`,
       `replay: make model ${variables.flatMap(([name, value]) => (value ? [`${name}=${value}`] : [])).join(' ')}`,
     ];
-    return { labels, completed, situations, failure: report.join('\n') };
+    return { labels, completed, coverageMarks, failure: report.join('\n') };
   }
   rmSync(directory, { recursive: true });
-  return { labels, completed, situations, failure: null };
+  return { labels, completed, coverageMarks, failure: null };
 }

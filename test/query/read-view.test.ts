@@ -8,7 +8,7 @@ import { parseQuery } from '../../src/query/language/parse-query.ts';
 import { hourMs } from '../../src/common/units.ts';
 import { computeSpanHistogram } from '../../src/query/aggregate/span-histogram.ts';
 
-test('counts each span once while a window of an hour with hourly rollups awaits its purge', async () => {
+test('counts each span once when a window that shares an hourly rollup has unpurged blocks', async () => {
   const node = new IndexedNode(1, { windowBytes: 4_000, flushWindows: 1, flushEntries: 1_000 });
   node.entryIntervalMs = 600_000;
   await node.start();

@@ -43,7 +43,7 @@ function setUp() {
     },
     getFormatLevel: () => cluster.formatLevel,
     confirmLocalAck: () => 'alone',
-    createUnavailableError: () => new QuorateError('unavailable', 'no majority'),
+    createUnavailableError: () => new QuorateError('unavailable', 'no quorum'),
     onAcknowledged: () => undefined,
   });
   return { clock, ingest, proposals, payloads, cluster, slices: () => slices };

@@ -1,5 +1,5 @@
 /**
- * The windows that an aggregation reads: those with spans that start in its time range, and no block twice in mode ap.
+ * An aggregation reads only the windows with spans that start in its time range. In AP mode, it reads each block once.
  */
 import { describe, expect, test } from 'vitest';
 import type { NodeContext } from '../../src/replication/log-group.ts';
@@ -48,7 +48,7 @@ async function readRollups({ raft, local }: Logs, range: TimeRangeNs): Promise<R
           replicatedThrough: local.getReplicatedIndex(),
           localLog: {
             pin: () => local.node.log.pin(),
-            searchableAbove: (above: LogIndex) => local.node.indexer.getSearchableWindowsAfter(above),
+            getSearchableWindowsAfter: (above: LogIndex) => local.node.indexer.getSearchableWindowsAfter(above),
             end: local.node.log.last,
             tryRead: (index: LogIndex) => local.node.log.read(index),
             exports: local.node.indexer.exports,
@@ -58,13 +58,13 @@ async function readRollups({ raft, local }: Logs, range: TimeRangeNs): Promise<R
   const { platform } = machine;
   const filteredLog = new FilteredLog({ ...noPacks, platform, logReader: log, getTombstones: () => null });
   const context = { ...noPacks, log, filteredLog, platform, limits } as unknown as NodeContext;
-  const noUnpurgedBlocks = { listBlocksForReads: async () => [] };
+  const emptyPurgeBacklog = { listBlocksForReads: async () => [] };
   const group = {
     index: indexer,
     tombstones: new MutableTombstoneSet(),
     localWrites: { readSource },
-    unpurgedBlocks: noUnpurgedBlocks,
-    unpurgedLocalBlocks: noUnpurgedBlocks,
+    unpurgedBlocks: emptyPurgeBacklog,
+    unpurgedLocalBlocks: emptyPurgeBacklog,
   };
   const readContext = {
     group,
@@ -97,7 +97,7 @@ const sumSpans = (counts: RollupCountsByKey): number =>
 /** Puts each block in its own window. */
 const tinyWindows = { windowBytes: 1 };
 
-test('finds late spans by their start time (planted bug late-window-skipped)', async () => {
+test('finds late spans by their start time (catches the planted bug late-window-skipped)', async () => {
   const raft = new IndexedNode(1, tinyWindows);
   await raft.start();
   const lateMs = nowMs - 180 * minuteMs;

@@ -1,6 +1,6 @@
 /**
  * Generates log records, and recognizes them in stored bytes independently of the product's parser. The ID of a record
- * is its event name, which is as long as a span ID, so the checkers track records as they track spans.
+ * is its event name. The name is 8 bytes, like a span ID, so the checkers can track records and spans in the same way.
  */
 import { bytesField, fixed64Field, messageField } from '../support/protobuf-writer.ts';
 import { encodeAttribute } from '../support/shop-model.ts';
@@ -12,17 +12,20 @@ import type { SimRandom } from './platform/random.ts';
 
 const idBytes = 8;
 const namePrefix = 'ev:';
-/** A stored record is a Span message in which the event name (field 5) directly follows the span ID. */
+/** Log records are stored as Span messages, with the event name in `name` (field 5), directly after the span ID. */
 const storedNameHeader = Buffer.of(0x2a, idBytes);
 const storedNamePrefix = Buffer.concat([storedNameHeader, Buffer.from(namePrefix)]);
 
 const secondNs = 1_000_000_000n;
 /** `createSmallExport` starts its spans within a second of this time. */
 const spanStartNs = 1_750_000_000n * secondNs;
-/** Before the span, during it, and much later, in a minute whose spans are counted (invariant Q6). */
+/**
+ * Record timestamps: before the span, during it, and much later, in a minute whose span counts are verified (Q6 in
+ * invariants.ts).
+ */
 const recordTimesNs = [spanStartNs - 30n * secondNs, spanStartNs + secondNs / 2n, BigInt(epochMs / 1_000) * secondNs];
 
-/** Returns the ID of the record whose span ID is at `spanIdOffset`, or null if that ID is a span's own. */
+/** Returns the ID of the record whose span ID is at `spanIdOffset`, or null if the message there is a span. */
 export function readRecordId(bytes: Buffer, spanIdOffset: number): string | null {
   const offset = spanIdOffset + idBytes;
   if (!bytes.subarray(offset, offset + storedNamePrefix.length).equals(storedNamePrefix)) return null;
@@ -46,9 +49,9 @@ export class RecordGenerator {
   }
 
   /** Creates an export of records that belong to some of the given spans. Some are too large for a single block. */
-  createExport(trace: string, spanIds: readonly string[]): ExportRequest {
+  createExport(traceKey: string, spanIds: readonly string[]): ExportRequest {
     const random = this.#random;
-    const traceId = Buffer.from(parseTraceKey(trace).traceId, 'hex');
+    const traceId = Buffer.from(parseTraceKey(traceKey).traceId, 'hex');
     const recordIds: string[] = [];
     const records = Array.from({ length: random.below(24) === 0 ? 40 : 1 + random.below(3) }, () => {
       const name = namePrefix + String(this.#spanIds.size).padStart(idBytes - namePrefix.length, '0');
@@ -63,6 +66,6 @@ export class RecordGenerator {
     });
     const resource = messageField(1, [encodeAttribute(1, 'service.name', random.pick(countedServices))]);
     const body = messageField(1, [resource, messageField(2, records)]);
-    return { trace, body, spanIds: recordIds, contents: 'records' };
+    return { trace: traceKey, body, spanIds: recordIds, contents: 'records' };
   }
 }

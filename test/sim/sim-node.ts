@@ -69,7 +69,7 @@ export const clockToleranceMs = 1_000;
 const smallLimits = {
   lookupBlocksMax: 24,
   // Short enough that the last `archive` entry is often still unapplied at the next poll (rule J2).
-  archiveLookMs: 50,
+  archivePollMs: 50,
   archiveExpireEveryMs: 1_000,
   archiveRawBytesMax: 16_384,
   // Longer than the delay of any late upload.
@@ -167,7 +167,7 @@ export class SimNode {
       ...smallTuning,
       ...packTuning,
       ...(hasLargeBlocks ? { blockRawBytesTarget: limits.blockRawBytesTarget } : {}),
-      archiveAroundMs: (archiveOptions?.settings.keep.length ?? 0) > 0 ? 500 : 0,
+      archiveMarginMs: (archiveOptions?.settings.keep.length ?? 0) > 0 ? 500 : 0,
     };
     const opened = TraceStore.open({
       platform: {

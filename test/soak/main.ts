@@ -7,7 +7,7 @@ import { parseArgs } from 'node:util';
 import { exitWithUsageError, parsePositiveInteger } from '../../bench/harness/command-line.ts';
 import { toError } from '../../src/common/errors.ts';
 import { minuteMs } from '../../src/common/units.ts';
-import { packageBuild } from '../model/programs.ts';
+import { createTemporaryPackage } from '../model/programs.ts';
 import { Deployment } from './deployment.ts';
 import { runSoak } from './soak.ts';
 
@@ -45,7 +45,7 @@ function fail(error: unknown): never {
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => fail(new Error(`received ${signal}`)));
 
 try {
-  const program = process.env['PROGRAM'] || packageBuild();
+  const program = process.env['PROGRAM'] || createTemporaryPackage();
   const deployment = await Deployment.prepare({ directory, program, seed, onFailure: fail });
   console.log(
     `Running for ${minutes} min with seed ${seed} in ${directory}. The survivor is ${deployment.survivor.id}.`,

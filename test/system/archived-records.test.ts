@@ -1,4 +1,4 @@
-/** Log records that exist only in the archive are looked up, searched, proven and deleted with their traces. */
+/** Lookups, searches, proofs and deletions of a trace include the log records that exist only in the archive. */
 import { globSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -17,9 +17,13 @@ const directory = createTestDirectory('archived-records', afterAll);
 const location = join(directory, 'archive');
 const archive = { location, everyMs: 1_000, keep: [], duckdb: null, proofs: true };
 const startMs = Date.now() - 3_600_000;
-const [pay, other, crash] = ['pay', 'other', 'crash'].map(deriveTraceId) as [string, string, string];
-/** The search range. It includes the spans, but not the `score` log record, whose timestamp is 30 minutes later. */
-const time = { from: new Date(startMs - 1_000).toISOString(), to: new Date(startMs + 1_000).toISOString() };
+const [payTraceId, otherTraceId, crashTraceId] = ['pay', 'other', 'crash'].map(deriveTraceId) as [
+  string,
+  string,
+  string,
+];
+/** Includes the spans, but not the `score` log record, whose timestamp is 30 minutes later. */
+const searchRange = { from: new Date(startMs - 1_000).toISOString(), to: new Date(startMs + 1_000).toISOString() };
 
 let node: TestNode;
 const getStatus = async (): Promise<ArchiveStatus> =>
@@ -30,7 +34,7 @@ const lookUp = (path: string): Promise<Response> => fetch(`${node.url}/api/v1/tr
 const quorate = (...args: string[]): Promise<CliResult> => runCli(args, { QUORATE_URL: node.url, TZ: 'UTC' });
 
 async function search(q: string): Promise<readonly string[]> {
-  const parameters = { q, archive: 'true', ...time };
+  const parameters = { q, archive: 'true', ...searchRange };
   const { traces } = await getJson<{ traces: { traceId: string }[] }>(`${node.url}/api/v1/traces`, parameters);
   return traces.map(({ traceId }) => traceId).toSorted();
 }
@@ -58,21 +62,22 @@ beforeAll(async () => {
 afterAll(async () => node.stop());
 
 test('lookups return records only on request, and records are not counted as spans', async () => {
-  const [spans, records] = [await lookUp(pay), await lookUp(`${pay}/logs`)];
+  const [spans, records] = [await lookUp(payTraceId), await lookUp(`${payTraceId}/logs`)];
   for (const { status, headers } of [spans, records])
     expect([status, headers.get('quorate-partial')]).toEqual([200, null]);
   expect(await spans.text()).not.toContain('hunter2');
   expect(await records.text()).toMatch(/hunter2.*verdict/s);
-  expect([(await lookUp(crash)).status, (await lookUp(`${crash}/logs`)).status]).toEqual([404, 200]);
+  expect([(await lookUp(crashTraceId)).status, (await lookUp(`${crashTraceId}/logs`)).status]).toEqual([404, 200]);
   expect((await quorate('archive')).stdout).toContain('2 spans and 3 log records');
 }, 60_000);
 
 test('searches find traces through their records, including those later than the time range', async () => {
-  expect(await search('verdict=wrong')).toEqual([pay]);
-  expect(await search('text:hunter2')).toEqual([pay]);
-  expect(await search('exception.type=OutOfMemory')).toEqual([crash]);
-  expect(await search('name:charge -verdict=wrong')).toEqual([other]);
-  // No span started in this range, but a later record could belong to one.
+  expect(await search('verdict=wrong')).toEqual([payTraceId]);
+  expect(await search('text:hunter2')).toEqual([payTraceId]);
+  expect(await search('exception.type=OutOfMemory')).toEqual([crashTraceId]);
+  expect(await search('name:charge -verdict=wrong')).toEqual([otherTraceId]);
+  // The range has no spans, but the later log file is still selected: its records could belong to spans that start in
+  // the range.
   const range = { from: new Date(startMs + 600_000).toISOString(), to: new Date(startMs + 700_000).toISOString() };
   expect(await getJson(`${node.url}/api/v1/traces/archived`, range)).toMatchObject({ files: 1 });
 }, 60_000);
@@ -84,7 +89,7 @@ test('a proof covers the records, and fails if one is changed', async () => {
     writeFileSync(proofPath, proof);
     return quorate('proof', 'verify', proofPath, '--checkpoint', checkpointPath);
   };
-  const { stdout: proof, stderr } = await quorate('trace', 'prove', pay);
+  const { stdout: proof, stderr } = await quorate('trace', 'prove', payTraceId);
   expect(stderr).toBe('');
   expect(await verify(proof)).toMatchObject({
     code: 0,
@@ -97,18 +102,18 @@ test('a proof covers the records, and fails if one is changed', async () => {
     code: 1,
     stderr: expect.stringContaining('does not match'),
   });
-  expect(await verify((await quorate('trace', 'prove', crash)).stdout)).toMatchObject({ code: 0 });
+  expect(await verify((await quorate('trace', 'prove', crashTraceId)).stdout)).toMatchObject({ code: 0 });
 }, 60_000);
 
-test('a missing file of records does not affect span lookups, and cannot cause a false match', async () => {
+test('a missing log record file does not affect span lookups or make a negated filter match', async () => {
   const path = globSync(join(location, 'logs/**/*.parquet')).toSorted().at(-1) ?? '';
   await node.stopAndKeepData();
   renameSync(path, `${path}.moved`);
   node = await TestNode.start({ archive }, node.dataDir);
-  expect((await lookUp(pay)).headers.get('quorate-partial')).toBeNull();
-  expect((await lookUp(`${pay}/logs`)).headers.get('quorate-partial')).toContain('archive');
+  expect((await lookUp(payTraceId)).headers.get('quorate-partial')).toBeNull();
+  expect((await lookUp(`${payTraceId}/logs`)).headers.get('quorate-partial')).toContain('archive');
   expect(await previewDeletion(node, { where: 'name:charge -verdict=wrong' })).toMatchObject({
-    traceIds: [other],
+    traceIds: [otherTraceId],
     complete: false,
   });
   expect((await quorate('archive', 'accept', path, '--ticket', 'INC-3', '--lost')).stdout).toContain('1 log record');
@@ -117,7 +122,7 @@ test('a missing file of records does not affect span lookups, and cannot cause a
   node = await TestNode.start({ archive }, node.dataDir);
 }, 60_000);
 
-test('a deletion by the text of a body removes the files of records that contained it', async () => {
+test('deleting by log body text removes the archive files that contained the text', async () => {
   const listFiles = (): string[] => globSync(join(location, 'logs/**/*.parquet'));
   const originalFiles = listFiles();
   const response = await postJson(node, '/api/v1/deletions', { where: 'text:hunter2', confirm: 1 });
@@ -131,7 +136,7 @@ test('a deletion by the text of a body removes the files of records that contain
     },
   );
   expect(listFiles()).toHaveLength(1);
-  expect(await (await lookUp(`${crash}/logs`)).text()).toContain('OutOfMemory');
+  expect(await (await lookUp(`${crashTraceId}/logs`)).text()).toContain('OutOfMemory');
 }, 300_000);
 
 test('reports the records that a proof does not cover', async () => {

@@ -77,7 +77,7 @@ ${Object.entries(flagGroups)
 
 ${renderSettingsTable(pickSettings(gatewaySettings, gatewayOnlyFlags))}
 
-It also accepts these \`quorate start\` flags: ${formatFlagList(nodeFlags)}.
+The gateway also accepts these \`quorate start\` flags: ${formatFlagList(nodeFlags)}.
 
 To connect to the cluster, it uses these [client flags](#other-commands): ${formatFlagList(commandFlags)}.
 

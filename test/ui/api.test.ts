@@ -4,11 +4,11 @@ import { ApiError, sendRequest } from '../../ui/api.ts';
 
 afterEach(() => vi.unstubAllGlobals());
 
-const json = JSON.stringify({ error: { code: 'busy', message: 'ask again later' } });
+const json = JSON.stringify({ error: { code: 'busy', message: 'retry later' } });
 
 test.each([
-  ['application/json', json, 'ask again later'],
-  ['text/plain; charset=utf-8', 'too many searches run: try again later', 'too many searches run: try again later'],
+  ['application/json', json, 'retry later'],
+  ['text/plain; charset=utf-8', 'too many concurrent searches', 'too many concurrent searches'],
   ['text/html', '<h1>502 Bad Gateway</h1>', 'the node returned HTTP 503'],
 ])('derives the error message from a %s response', async (type, body, message) => {
   vi.stubGlobal('fetch', async () => new Response(body, { status: 503, headers: { 'content-type': type } }));

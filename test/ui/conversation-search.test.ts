@@ -41,11 +41,12 @@ const createSearch =
   };
 const allRows = groupConversations(traces, []);
 
+// A trace without a conversation is keyed by a space followed by its ID.
 test.each([
   ['a text search', buildAgentsQuery('text:money', false), 200, ['a', 'b', ' t4']],
   ['the failure filter', buildAgentsQuery('', true), 200, ['a']],
   ['a page boundary', buildAgentsQuery('', false), 2, ['a', 'b']],
-])('%s does not change the facts about a conversation', async (_, q, pageSize, keys) => {
+])('%s does not change the summary row of a conversation', async (_, q, pageSize, keys) => {
   const loaded = await fetchConversations(q, null, createSearch(pageSize), () => undefined);
   expect(groupConversations(loaded.traces, [])).toEqual(allRows.filter(({ key }) => keys.includes(key)));
   expect(loaded.isIncomplete).toBe(false);
@@ -73,7 +74,7 @@ test.each([
   expect(parseSearchTerms(q)).toEqual(terms);
 });
 
-test('excerpts the first match with its speaker, in messages, tool results and errors', () => {
+test('returns an excerpt and its source for the first match in a message, tool result or error', () => {
   const createMessage = (role: string, text: string) => ({ role, parts: [{ kind: 'text', text }] });
   const steps = [
     {

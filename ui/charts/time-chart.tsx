@@ -54,7 +54,7 @@ export interface TimeChartProps {
   readonly marks?: readonly ChartMark[];
   readonly cursor: Signal<ChartCursor | null>;
   /** Returns the caption for a range of steps, or for the whole chart if `steps` is null. */
-  readonly describe: (steps: AxisRange | null) => string;
+  readonly describe: (range: AxisRange | null) => string;
   readonly draw: (area: PlotArea) => void;
   /**
    * Called after a click or drag. `steps` is a half-open range. If `canSelectHeight` is set, `heights` is the selected

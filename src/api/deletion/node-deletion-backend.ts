@@ -2,7 +2,7 @@
  * Deletion on a node: finds the traces in the log and the archive, and commits a tombstone that hides them on every
  * node. Any data that either step could not reach is reported as a gap (docs/deletion.md).
  */
-import { type FileFault, maskHeldCopyNames } from '../../common/archive-faults.ts';
+import { type FileFault, maskLegalHoldFileNames } from '../../common/archive-faults.ts';
 import { createBugError, QuorateError } from '../../common/errors.ts';
 import type { Deletion, DeletionGap } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
@@ -105,7 +105,7 @@ export function createNodeDeletionBackend({ archive, cluster, store, deletions, 
 /** The failure can name the copy of another tenant's held trace. */
 const maskFailure = (status: Deletion['archive'], client: Principal): Deletion['archive'] =>
   status?.failure != null && Visibility.forClient(client).isRestricted
-    ? { ...status, failure: maskHeldCopyNames(status.failure) }
+    ? { ...status, failure: maskLegalHoldFileNames(status.failure) }
     : status;
 
 /**

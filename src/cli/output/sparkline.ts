@@ -26,16 +26,16 @@ export const sparklineTitle = 'CALLS OVER TIME';
  * whose total width is `statisticsWidth`.
  */
 export function computeColumnLayout({
-  minNameColumns,
+  minNameWidth,
   statisticsWidth,
-}: Readonly<Record<'minNameColumns' | 'statisticsWidth', number>>): {
-  readonly nameColumns: number;
+}: Readonly<Record<'minNameWidth' | 'statisticsWidth', number>>): {
+  readonly nameWidth: number;
   readonly hasSparkline: boolean;
 } {
   const columns = (process.stdout.columns ?? Number.POSITIVE_INFINITY) - statisticsWidth;
   const columnsBesideSparkline = columns - sparklineTitle.length - 2;
-  const hasSparkline = columnsBesideSparkline >= minNameColumns;
-  return { nameColumns: Math.max(minNameColumns, hasSparkline ? columnsBesideSparkline : columns), hasSparkline };
+  const hasSparkline = columnsBesideSparkline >= minNameWidth;
+  return { nameWidth: Math.max(minNameWidth, hasSparkline ? columnsBesideSparkline : columns), hasSparkline };
 }
 
 export const sumNumbers = (numbers: readonly number[]): number => numbers.reduce((total, number) => total + number, 0);

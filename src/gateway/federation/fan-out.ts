@@ -33,7 +33,7 @@ export interface ReadTarget {
 export interface ClientContext {
   /** The client's credentials and tenants, which each cell checks. */
   readonly headers: Readonly<Record<string, string>>;
-  /** The tenants whose share of the gateway's semaphores the request uses. */
+  /** Identifies the tenants that are charged for this request's semaphore permits. */
   readonly permitOwner?: PermitOwner;
   /** Whether the response may omit unavailable cells. */
   readonly isPartialAllowed: boolean;
@@ -91,20 +91,22 @@ export class CellFanOut {
   readonly #client: ClientContext | undefined;
   readonly #modes = new Set<Mode>();
   readonly #consistencies = new Set<Consistency>();
+  /** The members that may hold acknowledged spans that are not yet in the Raft log (AP mode). */
   readonly #undrainedMembers = new Set<NodeId>();
   /** The permit of `largeLookupSemaphore`, or null if there has been no large response yet. */
   #permit: Promise<() => void> | null = null;
   /** Number of requests whose response has not been read yet. */
   #pendingRequestCount = 0;
-  #isReleased = false;
+  #isReleaseRequested = false;
 
   /** If `consistency` is null, each cell uses the default for its mode. */
   constructor(options: FanOutOptions, consistency: Consistency | null) {
     this.#options = options;
     this.#cells = options.cells();
     this.#client = options.client ?? clientStorage.getStore();
-    // Some routes use a stale read to fetch a trace that a search has just found on the same node. Through a gateway, a
-    // different node may respond, which could lag behind, so use the default consistency for such reads.
+    // Honor `stale` only while partial results are allowed, which means that the client requested it. Some routes use
+    // a stale read internally, to fetch a trace from the node whose search has just found it. A gateway may reach a
+    // different, lagging node, so such reads use the default consistency.
     this.#consistency = consistency === 'stale' && !this.#isPartialAllowed ? null : consistency;
   }
 
@@ -182,8 +184,8 @@ export class CellFanOut {
   }
 
   /**
-   * Sends a request to one cell, and returns the response as a stream. Rejects with the cell's error, or with an
-   * arbitrary error if there is no response.
+   * Sends a request to one cell, and returns the response as a stream. Rejects with the cell's error, or with the
+   * underlying transport error if the cell does not respond.
    */
   async openCellStream(
     cellName: string,
@@ -218,7 +220,7 @@ export class CellFanOut {
   ): Promise<CellResponse | null> {
     const client = this.#client;
     if (client?.missingCells.has(cellName) === true) return null;
-    if (this.#pendingRequestCount === 0) this.#isReleased = false;
+    if (this.#pendingRequestCount === 0) this.#isReleaseRequested = false;
     this.#pendingRequestCount += 1;
     try {
       const { headers, body } = await this.openCellStream(cellName, path, parameters, options);
@@ -259,13 +261,13 @@ export class CellFanOut {
 
   /** Call this once the responses are no longer referenced. */
   release(): void {
-    this.#isReleased = true;
+    this.#isReleaseRequested = true;
     this.#releasePermitIfIdle();
   }
 
   /** After an error, responses from other cells can still arrive and acquire the permit, so wait for all of them. */
   #releasePermitIfIdle(): void {
-    if (!this.#isReleased || this.#pendingRequestCount > 0) return;
+    if (!this.#isReleaseRequested || this.#pendingRequestCount > 0) return;
     void this.#permit?.then(
       (release) => release(),
       () => undefined,
@@ -276,6 +278,7 @@ export class CellFanOut {
   #recordFreshness(headers: IncomingHttpHeaders): void {
     const mode = headers['quorate-mode'];
     const consistency = headers['quorate-consistency'];
+    // `quorate-unsettled` is the wire name for the list of undrained members.
     const undrainedHeader = headers['quorate-unsettled'];
     if (mode === 'ap' || mode === 'cp') this.#modes.add(mode);
     if (consistency === 'stale' || consistency === 'linearizable') this.#consistencies.add(consistency);
@@ -324,5 +327,5 @@ export const createCellUnavailableError = (cell: string, { message }: Error): Qu
     `cell ${cell} is unavailable and may hold part of the result: retry, or use consistency=stale for partial results from the other cells (${message})`,
   );
 
-/** Formats a time for a query parameter. Nodes recognize nanoseconds by a length of at least 17 digits. */
+/** Formats a time for a query parameter. Pads it to 17 digits, because nodes infer the unit from the length. */
 export const formatNsParameter = (ns: bigint): string => String(ns).padStart(17, '0');

@@ -259,7 +259,7 @@ async function deleteInCell(
     } catch (error) {
       const isPermanent = error instanceof QuorateError && !errorCodes[error.code].retryable;
       if (isPermanent || clock.monotonicMs() >= deadlineMs) throw error;
-      await new Sleeper(clock).sleep(limits.memberLookMsMin);
+      await new Sleeper(clock).sleep(limits.memberProbeMsMin);
     }
   }
 }

@@ -3,7 +3,7 @@ import type { AttributeValue } from '../read-trace.ts';
 
 /** JSON that is nested more deeply is left as a string. */
 const maxDepth = 100;
-/** Prefix of a long integer that has been quoted to preserve its digits. */
+/** Prefix of a big integer that has been quoted to preserve its digits. */
 const bigIntMarker = '\0';
 
 /** Parses a string that contains JSON. Returns any other value unchanged. */
@@ -11,10 +11,10 @@ export function parseEmbeddedJson(value: AttributeValue): AttributeValue {
   if (typeof value !== 'string' || !/^\s*[[{"]/.test(value)) return value;
   try {
     const parsed: unknown = JSON.parse(value);
-    // A Number is exact only up to 15 digits. Apply the pattern only to valid JSON, because it can take seconds on
-    // other input.
-    const parsedExactly = hasLongInteger(parsed, 0)
-      ? (JSON.parse(value.replaceAll(stringOrNumberPattern, quoteLongInteger)) as unknown)
+    // A Number is exact only up to 15 digits, so parse again with the big integers quoted. The first parse also
+    // validates the input: `stringOrNumberPattern` can take seconds on malformed JSON.
+    const parsedExactly = hasBigInteger(parsed, 0)
+      ? (JSON.parse(value.replaceAll(stringOrNumberPattern, quoteBigInteger)) as unknown)
       : parsed;
     return toAttributeValue(parsedExactly);
   } catch {
@@ -24,18 +24,18 @@ export function parseEmbeddedJson(value: AttributeValue): AttributeValue {
 }
 
 /**
- * Matches every string or number in full. A pattern that matched only long integers would fail midway, and be retried
- * at each digit.
+ * Matches every string or number in full. With a pattern for big integers alone, the regex engine would rescan every
+ * other number from each of its digits.
  */
 const stringOrNumberPattern = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/gs;
-const quoteLongInteger = (token: string): string =>
+const quoteBigInteger = (token: string): string =>
   /^-?\d{16,100}$/.test(token) ? JSON.stringify(bigIntMarker + token) : token;
 
-function hasLongInteger(json: unknown, depth: number): boolean {
+function hasBigInteger(json: unknown, depth: number): boolean {
   if (depth > maxDepth) throw new RangeError('JSON value is nested too deeply');
   if (typeof json === 'number') return Number.isInteger(json) && !Number.isSafeInteger(json);
   if (typeof json !== 'object' || json === null) return false;
-  return Object.values(json).some((child) => hasLongInteger(child, depth + 1));
+  return Object.values(json).some((child) => hasBigInteger(child, depth + 1));
 }
 
 function toAttributeValue(json: unknown): AttributeValue {

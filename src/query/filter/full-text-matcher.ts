@@ -1,6 +1,6 @@
 /**
- * Full-text search in a stored message: in names, keys and values of any length, including nested maps. The text
- * matches literally, JSON-escaped, or with non-ASCII characters escaped as Python does (`\u00fc` for `ü`). Tool
+ * Full-text search in a stored message: in names, keys and values of any length, including nested maps. The search
+ * text matches literally, JSON-escaped, or with non-ASCII characters escaped as Python does (`\u00fc` for `ü`). Tool
  * arguments are often JSON inside JSON, so doubly escaped forms match too.
  */
 import type { MessageSchema } from '../../otlp/schema.ts';
@@ -31,8 +31,8 @@ export class FullTextMatcher {
   /** Whether any string in the message in bytes[start, end) contains the text. */
   matches(message: MessageSchema, bytes: Uint8Array, start: number, end: number): boolean {
     const encoded = Buffer.from(bytes.buffer, bytes.byteOffset + start, end - start);
-    // This rejects nearly all messages. A hit still needs decoding, because the bytes may be tags, lengths, IDs or a
-    // field that a later one overrides.
+    // This rejects nearly all messages. A hit still needs decoding, because it may lie in a tag, a length, an ID or a
+    // superseded duplicate of a field (in protobuf, the last value wins).
     if (!this.#forms.some((form) => encoded.includes(form.bytes))) return false;
     return this.#matchesObject(message, readObject(message, new WireReader(bytes, start, end)));
   }

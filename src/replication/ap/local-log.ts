@@ -230,7 +230,7 @@ export class LocalLog {
   }
 
   /** Returns the index windows that cover the entries after `afterIndex`. */
-  searchableAbove(afterIndex: LogIndex): readonly SearchableWindow[] {
+  getSearchableWindowsAfter(afterIndex: LogIndex): readonly SearchableWindow[] {
     return this.#index.getSearchableWindowsAfter(afterIndex);
   }
 

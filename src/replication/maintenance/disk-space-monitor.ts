@@ -94,7 +94,7 @@ export class DiskSpaceMonitor {
   }
 
   #schedulePoll(): void {
-    this.#cancelTimer = this.#options.clock.after(limits.spaceLookMs, () => {
+    this.#cancelTimer = this.#options.clock.after(limits.spacePollMs, () => {
       // Poll sequentially, or a hung disk would eventually occupy every thread in the pool.
       this.#polling = this.#poll().finally(() => {
         this.#polling = null;
@@ -169,7 +169,7 @@ async function waitForStartupSpace({ diskSpace, clock, logger, signal }: DiskSpa
       lastLoggedMs = clock.monotonicMs();
       logger.error({ freeBytes, totalBytes, neededBytes }, 'disk is full; waiting for free space before starting');
     }
-    await new Promise<void>((resolve) => clock.after(limits.spaceLookMs, resolve));
+    await new Promise<void>((resolve) => clock.after(limits.spacePollMs, resolve));
     signal?.throwIfAborted();
   }
 }

@@ -27,7 +27,7 @@ export interface ExpiryCoordinatorOptions {
   readonly index: RetentionEnforcerOptions['index'];
   readonly retention: RetentionLimits;
   readonly hasArchive: boolean;
-  readonly limits: Pick<Limits, 'archiveAroundMs' | 'trimEveryMs' | 'clockToleranceMs'>;
+  readonly limits: Pick<Limits, 'archiveMarginMs' | 'trimEveryMs' | 'clockToleranceMs'>;
   /** Provides each peer's last clock reading, or null if it has not reported one. */
   readonly peers: { getClockReading(replica: ReplicaId): ClockReading | null };
   readonly diskMonitor: { readonly level: SpaceLevel };
@@ -84,7 +84,7 @@ export class ExpiryCoordinator {
     this.#retention = new RetentionEnforcer({
       limits: retention,
       trimIntervalMs: limits.trimEveryMs,
-      archiveAroundMs: limits.archiveAroundMs,
+      archiveLookbackMs: limits.archiveMarginMs,
       clock,
       index,
       getSavedBytes: (window) => this.#options.packs.catalog.estimateSavedBytes(window),

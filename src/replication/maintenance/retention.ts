@@ -1,18 +1,21 @@
 /**
- * On the leader, finds expired entries and proposes a trim up to the last of them, X (rules E1, E3 in
- * docs/protocol.md). Only whole index windows expire, so that the index loses the same entries as the log. A trace that
- * straddles the boundary is partly removed.
+ * On the leader, finds expired entries and proposes a trim through index X, the last expired entry (rules E1, E3 in
+ * docs/protocol.md). The search index stores each run of consecutive entries as one unit, a window. Only whole windows
+ * expire, so that the search index loses the same entries as the log. A trace that straddles the boundary is partly
+ * removed.
  *
  *   base < X <= applied
- *   by age:   all entries up to X are older than the limit, measured against the clock guard's time
- *   by size:  X is the first window end above which the entries, packed or not, fit within the limit
- *   archive:  X is at most the last archived entry (rule J3), and precedes the next file's lookback (rule J1)
+ *   by age:   all entries up to X are older than the limit, measured against the trusted time from clock-guard.ts
+ *   by size:  X is the lowest window boundary such that the on-disk size of all later entries is within the limit
+ *   archive:  X is at most the last archived entry (rule J3), and precedes the entries that the next archive file must
+ *             reread (its lookback, rule J1)
  *
  * - The newest window never expires by size, so that recently acknowledged spans remain readable.
- * - A restored log is not packed, so it can be several times the size limit. Expiry by size waits until it is packed.
- * - The archived part of the newest window may expire on its own, because an idle cluster might never start a later
- *   window.
- * - Nothing expires by age unless the clock guard provides a time. Expiry by size needs no clock.
+ * - A restored log is not yet packed (rewritten as compressed columns), so it can be several times the size limit.
+ *   Expiry by size waits until it is packed.
+ * - As an exception, the archived prefix of the newest window may expire without the rest of that window, because an
+ *   idle cluster might never start a later one.
+ * - Nothing expires by age while the clock guard distrusts the wall clock. Expiry by size needs no clock.
  * - A trim that removes no block is not proposed. Otherwise an idle cluster would write trims indefinitely, each
  *   removing the previous one.
  */
@@ -52,15 +55,15 @@ export interface RetentionEnforcerOptions {
    * The length of the lookback: how far before its first entry the next archive file reads spans. See
    * archive-lookback.ts.
    */
-  readonly archiveAroundMs: number;
+  readonly archiveLookbackMs: number;
 }
 
 export class RetentionEnforcer {
   readonly #options: RetentionEnforcerOptions;
   #isPolling = false;
   #proposedAtMs = -Infinity;
-  /** The value of `getTrimLimit` for which the next archive file is already known to need a lookback. */
-  #trimLimitWithLookback = emptyLog.index;
+  /** Caches a positive result of `hasBlockWithin`: the archive file that follows this index needs a lookback. */
+  #lookbackConfirmedAtIndex = emptyLog.index;
 
   constructor(options: RetentionEnforcerOptions) {
     this.#options = options;
@@ -111,23 +114,25 @@ export class RetentionEnforcer {
    * or 0 if there is none.
    */
   async #limitToArchived(expiredThrough: number, windows: readonly WindowInfo[]): Promise<number> {
-    const { archiveAroundMs, log, replica } = this.#options;
+    const { archiveLookbackMs, log, replica } = this.#options;
     const archivedThrough = this.#options.getTrimLimit();
     const endIndex = Math.min(expiredThrough, archivedThrough);
     if (archivedThrough === noTrimLimit || endIndex <= this.#baseIndex) return endIndex;
-    if (this.#trimLimitWithLookback !== archivedThrough) {
+    if (this.#lookbackConfirmedAtIndex !== archivedThrough) {
       const read = (first: LogIndex, last: LogIndex): Promise<Entry[]> => log.readRange(first, last, lookbackReadBytes);
       const hasLookback = await hasBlockWithin(
         asIndex(archivedThrough + 1),
         replica.status.applied,
-        archiveAroundMs,
+        archiveLookbackMs,
         read,
       );
       if (hasLookback === false) return endIndex;
-      if (hasLookback === true) this.#trimLimitWithLookback = archivedThrough;
+      if (hasLookback === true) this.#lookbackConfirmedAtIndex = archivedThrough;
     }
     const newestMs = windows.findLast(({ last }) => last <= archivedThrough)?.timeMs ?? 0;
-    return windows.findLast(({ last, timeMs }) => last <= endIndex && timeMs <= newestMs - archiveAroundMs)?.last ?? 0;
+    return (
+      windows.findLast(({ last, timeMs }) => last <= endIndex && timeMs <= newestMs - archiveLookbackMs)?.last ?? 0
+    );
   }
 
   /** Returns the end of the newest window that is too old, or 0 if there is none. */
@@ -148,7 +153,7 @@ export class RetentionEnforcer {
     let totalBytes = 0;
     for (const [newerWindowCount, window] of windows.toReversed().entries()) {
       totalBytes += window.bytes - this.#options.getSavedBytes(window);
-      if (totalBytes > bytes && newerWindowCount > 0) return this.#isWaitingForPacks(windows, bytes) ? 0 : window.last;
+      if (totalBytes > bytes && newerWindowCount > 0) return this.#isPackingPending(windows, bytes) ? 0 : window.last;
     }
     return 0;
   }
@@ -157,7 +162,7 @@ export class RetentionEnforcer {
    * Whether the entries that this node started with exceed the limit by themselves, and are still being packed. The wait
    * also ends if the newer entries exceed the limit, so that slow packing cannot make the log grow without bound.
    */
-  #isWaitingForPacks(windows: readonly WindowInfo[], limitBytes: number): boolean {
+  #isPackingPending(windows: readonly WindowInfo[], limitBytes: number): boolean {
     const { getSavedBytes, initialLastIndex, hasPackingBacklog } = this.#options;
     let [initialBytes, newerBytes] = [0, 0];
     for (const window of windows) {
@@ -210,9 +215,9 @@ export function computeWindowBounds(
   { ageMs, bytes }: RetentionLimits,
   minBytes: number = limits.retentionWindowBytesMin,
 ): { readonly windowMs: number; readonly windowBytes: number } {
-  const { retentionWindows, retentionWindowMsMin } = limits;
+  const { windowsPerRetentionLimit, retentionWindowMsMin } = limits;
   return {
-    windowMs: ageMs === null ? Infinity : Math.max(retentionWindowMsMin, ageMs / retentionWindows),
-    windowBytes: bytes === null ? Infinity : Math.max(minBytes, bytes / retentionWindows),
+    windowMs: ageMs === null ? Infinity : Math.max(retentionWindowMsMin, ageMs / windowsPerRetentionLimit),
+    windowBytes: bytes === null ? Infinity : Math.max(minBytes, bytes / windowsPerRetentionLimit),
   };
 }

@@ -160,7 +160,7 @@ export class TracePurger {
       if (this.#stopped) return;
       // The record lists every block that failed in an earlier run, which can be far more than one batch.
       const recorded = record.blocks.filter((block) => !failedBlocks.has(block));
-      const oldest = unpurged.slice(0, limits.cleanedAtOnce + failedBlocks.size);
+      const oldest = unpurged.slice(0, limits.purgeBatchBlocksMax + failedBlocks.size);
       const blocks = this.#selectBatch(
         [...new Set([...recorded, ...oldest])].filter((block) => !failedBlocks.has(block)),
       );
@@ -204,12 +204,12 @@ export class TracePurger {
     this.#state = { cleanTo: record.cleanTo, sinceMs: record.sinceMs };
   }
 
-  /** Returns the first blocks, up to `cleanedAtOnce` of them in up to `unpackedAtOnce` packs. */
+  /** Returns the first blocks, up to `purgeBatchBlocksMax` of them in up to `purgeBatchPacksMax` packs. */
   #selectBatch(blocks: readonly LogIndex[]): readonly LogIndex[] {
     // Packing pauses in the reserve, so a batch that reaches it would stay unpacked.
-    const maxPackCount = this.#options.diskMonitor.level === 'low' ? 1 : limits.unpackedAtOnce;
+    const maxPackCount = this.#options.diskMonitor.level === 'low' ? 1 : limits.purgeBatchPacksMax;
     const packs = new Set<object>();
-    return blocks.slice(0, limits.cleanedAtOnce).filter((block) => {
+    return blocks.slice(0, limits.purgeBatchBlocksMax).filter((block) => {
       const pack = this.#options.packs.catalog.find(block);
       return (pack === null ? packs : packs.add(pack)).size <= maxPackCount;
     });

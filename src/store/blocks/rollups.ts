@@ -12,8 +12,8 @@ export interface RollupLabels extends SeriesLabels {
   /** The `service.version` attribute, or empty if there is none. */
   readonly version: string;
   /**
-   * The called address: the target of a call or the source of a message. Empty if there is none, or if no attribute
-   * identifies it.
+   * The remote address: the target of a call, or the source of a consumed message. Empty if there is none, or if no
+   * attribute identifies it.
    */
   readonly to: string;
   /**
@@ -31,13 +31,19 @@ export interface Rollup {
   readonly series: number;
   /** The longest duration, rounded up. */
   readonly longestUs: number;
-  /** A sparse duration histogram: fine bucket numbers in ascending order, and the span count of each. */
+  /**
+   * A sparse duration histogram. `buckets` holds the indexes of the non-empty buckets (see `toFineBucket`) in ascending
+   * order, and `counts` holds the span count of each.
+   */
   readonly buckets: Uint16Array;
   readonly counts: Uint32Array;
 }
 
 export interface Rollups {
-  /** Indexed by series ID. Null marks the catch-all series, which holds the spans of services with very long names. */
+  /**
+   * Indexed by series ID. Null marks the catch-all series, which holds the spans of services whose names are too long
+   * to store. It is distinct from an overflow series.
+   */
   readonly labels: readonly (RollupLabels | null)[];
   /** A row is valid only until the next one is read. */
   readonly rows: Iterable<Rollup>;

@@ -158,7 +158,7 @@ export class LogReader {
   /** Like `BlockLog.readRange`, but also starts the repair of a corrupt entry. For callers that retry on their own. */
   async tryReadRange(first: LogIndex, last: LogIndex, maxBytes: number): Promise<Entry[]> {
     try {
-      return await this.#dropStaleEntries(await this.#options.log.readRange(first, last, maxBytes));
+      return await this.#verifyEntryTerms(await this.#options.log.readRange(first, last, maxBytes));
     } catch (error) {
       if (error instanceof CorruptEntryError) this.reportCorruption(error.index, error.reason);
       throw error;
@@ -172,7 +172,7 @@ export class LogReader {
   async readStoredEntry(index: LogIndex): Promise<Entry | null> {
     try {
       const entry = await this.#options.log.readStoredEntry(index);
-      if (entry !== null) await this.#dropStaleEntries([entry]);
+      if (entry !== null) await this.#verifyEntryTerms([entry]);
       return entry;
     } catch (error) {
       if (error instanceof CorruptEntryError) this.reportCorruption(error.index, error.reason);
@@ -185,7 +185,7 @@ export class LogReader {
    * through disk corruption, and is recognized by its wrong term. If the first entry is stale, deletes it and rejects
    * with `CorruptEntryError`.
    */
-  async #dropStaleEntries(entries: Entry[]): Promise<Entry[]> {
+  async #verifyEntryTerms(entries: Entry[]): Promise<Entry[]> {
     const { committed, termAt } = this.#raftState;
     const getExpectedTerm = (index: LogIndex): Term | undefined => (index <= committed() ? termAt(index) : undefined);
     const staleOffset = entries.findIndex(({ index, term }) => (getExpectedTerm(index) ?? term) !== term);
@@ -285,7 +285,7 @@ export class LogReader {
       ({ index, hasCopy }) => !hasCopy && !this.#repairs.has(asIndex(index + 1)),
     );
     const dueRepairs = eligibleRepairs.filter(({ retryAtMs }) => retryAtMs <= nowMs);
-    const capacity = limits.repairsAtOnce - (eligibleRepairs.length - dueRepairs.length);
+    const capacity = limits.concurrentRepairsMax - (eligibleRepairs.length - dueRepairs.length);
     return dueRepairs.toSorted((a, b) => a.retryAtMs - b.retryAtMs).slice(0, Math.max(0, capacity));
   }
 
@@ -338,8 +338,7 @@ export class LogReader {
       this.reportCorruption(nextIndex, `expected term ${expectedTerm}, got ${sourceTerm}`);
     } catch (error) {
       if (error instanceof CorruptEntryError) this.reportCorruption(error.index, error.reason);
-      // A failed disk read is retried later; if it is fatal, other code stops the node. A trimmed entry is not an
-      // error.
+      // A failed disk read is retried later, and a trimmed entry needs no repair.
       else if (!(error instanceof DiskError || error instanceof NotInLogError)) throw error;
     }
     return null;
@@ -351,7 +350,7 @@ export class LogReader {
    */
   async handleFetch({ index, hash }: EntryRef): Promise<Entry | null> {
     // Peers also send requests to a node whose disk was replaced and is still empty.
-    if (this.#options.log.base === null || this.#fetchesInFlight >= limits.repairsAtOnce) return null;
+    if (this.#options.log.base === null || this.#fetchesInFlight >= limits.concurrentRepairsMax) return null;
     this.#fetchesInFlight += 1;
     try {
       const { base } = this.#options.log;
@@ -370,6 +369,10 @@ export class LogReader {
     }
   }
 
+  /**
+   * Reads a trimmed entry from the journals, which keep copies of `erase` and `archive` entries. The request does not
+   * include the entry's kind, so both are tried.
+   */
   async #readFromJournal({ index, hash }: EntryRef): Promise<Entry | null> {
     const { log } = this.#options;
     const entry = await log.journal.read(index, 'erase');
@@ -390,7 +393,7 @@ export class LogReader {
   }
 
   /** Handles an entry from a peer. It is ignored unless it was requested and has the expected hash. */
-  receive(peer: NodeId, entry: Entry): void {
+  handleFetchResponse(peer: NodeId, entry: Entry): void {
     const repair = this.#repairs.get(entry.index);
     if (this.#isClosed || repair === undefined || repair.hasCopy || repair.hash !== entry.hash) return;
     const expectedTerm = this.#raftState.termAt(entry.index) ?? entry.term;
@@ -425,7 +428,7 @@ export class LogReader {
       return;
     }
     try {
-      // The corrupt bytes may still contain deleted traces, which the index may never have listed for this block.
+      // The corrupt bytes may still contain deleted traces that the search index never recorded for this entry.
       // Request a compaction to remove them.
       if (await log.repair(purgedEntry, { needsCompaction: purgedEntry.rewritten !== undefined })) {
         this.#repairedCount += 1;

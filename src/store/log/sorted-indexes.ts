@@ -1,4 +1,4 @@
-/** Searches a sorted list of log indexes. A large deletion can list every block of the log. */
+/** Binary search over sorted log indexes. The lists can be long: one deletion may affect every block in the log. */
 import type { LogIndex } from '../../raft/types.ts';
 
 /** Returns how many of `indexes`, which must be in ascending order, are below `limit`. Uses binary search. */

@@ -103,7 +103,7 @@ test('sends the webhook only the events that this node publishes', async () => {
       async *publish(changes) {
         for (const { service } of isLeader ? changes : []) yield { id: '1', json: service };
         // Events that were published before this failure must still be delivered.
-        throw new QuorateError('unavailable', 'no majority');
+        throw new QuorateError('unavailable', 'no quorum');
       },
     },
     ...{ clock, logger: silentLogger, metrics },

@@ -50,7 +50,7 @@ test('after archiving is stopped, deletions succeed and report that the archive 
   expect(listBlockingReasons(await previewDeletion(node, { where: 'user.id=4711' }))).toEqual(['archive-stopped']);
 });
 
-test('at startup, deletes the temporary files with spans that killed archive workers left behind', async () => {
+test('at startup, deletes the temporary span files left by terminated archive workers', async () => {
   let node = await TestNode.start();
   onTestFinished(async () => node.stop());
   await node.stopAndKeepData();

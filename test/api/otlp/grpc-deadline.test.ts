@@ -15,7 +15,7 @@ import { realClock as clock } from '../../../src/platform/real/clock.ts';
 import type { TraceReadApi } from '../../../src/service/trace-store.ts';
 import { TenantRegistry } from '../../../src/api/auth/tenant-registry.ts';
 
-const unconfirmed = new QuorateError('unavailable', 'no majority: sending it again is safe');
+const unconfirmedWriteError = new QuorateError('unavailable', 'no quorum: the write is safe to retry');
 const exportPath = '/opentelemetry.proto.collector.trace.v1.TraceService/Export';
 let grpc: GrpcServer;
 let ingestPipeline: IngestPipeline;
@@ -39,7 +39,7 @@ beforeAll(async () => {
     tenants,
     audit: new AuditLog({ clock, logger }),
     tls: null,
-    store: { ready: true, unconfirmedWriteError: unconfirmed, getScopedReadApi: () => stalledReads },
+    store: { ready: true, unconfirmedWriteError, getScopedReadApi: () => stalledReads },
     executor: unused(),
     ingestPipeline,
     metrics,
@@ -85,7 +85,7 @@ async function sendCall(
 
 test('returns UNAVAILABLE with the reason if the write is not committed before the deadline', async () => {
   const headers = await sendCall('100m', 10);
-  expect(headers).toMatchObject({ 'grpc-status': '14', 'grpc-message': unconfirmed.message });
+  expect(headers).toMatchObject({ 'grpc-status': '14', 'grpc-message': unconfirmedWriteError.message });
   const details = Buffer.from(String(headers['grpc-status-details-bin']), 'base64');
   // There is no way to predict when a retry could succeed.
   expect(details.includes('google.rpc.RetryInfo')).toBe(false);

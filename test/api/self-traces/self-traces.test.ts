@@ -26,7 +26,7 @@ import { SeededRandom } from '../../support/seeded-random.ts';
 import { TestNode } from '../test-node.ts';
 
 const traceId = '4bf92f3577b34da6a3ce929d0e0e4736';
-const callerId = '00f067aa0ba902b7';
+const parentSpanId = '00f067aa0ba902b7';
 
 test("records a lookup as a span in the caller's trace, and puts its IDs in the error, the exemplar and the audit log", async () => {
   const directory = mkdtempSync(join(tmpdir(), 'quorate-self-'));
@@ -35,7 +35,7 @@ test("records a lookup as a span in the caller's trace, and puts its IDs in the 
   const node = await TestNode.start({ selfTraces: 'self', audit });
   onTestFinished(async () => node.stop());
   const lookUp = async (id: string, flags: string): Promise<{ status: number; text: string }> => {
-    const headers = { traceparent: `00-${traceId}-${callerId}-${flags}` };
+    const headers = { traceparent: `00-${traceId}-${parentSpanId}-${flags}` };
     const response = await fetch(`${node.url}/api/v1/traces/${id}`, { headers });
     return { status: response.status, text: await response.text() };
   };
@@ -49,9 +49,7 @@ test("records a lookup as a span in the caller's trace, and puts its IDs in the 
   });
   const { resourceSpans } = JSON.parse(text) as { resourceSpans: { scopeSpans: { spans: object[] }[] }[] };
   const spans = resourceSpans.flatMap(({ scopeSpans }) => scopeSpans.flatMap((scope) => scope.spans));
-  expect(spans).toEqual([
-    expect.objectContaining({ traceId, parentSpanId: callerId, name: 'GET /api/v1/traces/:traceId' }),
-  ]);
+  expect(spans).toEqual([expect.objectContaining({ traceId, parentSpanId, name: 'GET /api/v1/traces/:traceId' })]);
   const { spanId } = spans[0] as { spanId: string };
   const scrape = async (accept: string): Promise<string> =>
     (await fetch(`${node.url}/metrics`, { headers: { accept } })).text();
@@ -65,7 +63,7 @@ test("records a lookup as a span in the caller's trace, and puts its IDs in the 
   // In the Prometheus text format, counters keep their `_total` suffix.
   expect(await scrape('*/*')).toContain('\n# TYPE quorate_limits_met_total counter\n');
   const ids = `"trace_id":"${traceId}","span_id":"${spanId}"`;
-  await eventually('the line', async () => readFileSync(audit, 'utf8').includes(ids));
+  await eventually('the audit log line with the trace ID', async () => readFileSync(audit, 'utf8').includes(ids));
 });
 
 test('records only slow exports, at most ten per second, and writes them in one batch', () => {
@@ -78,11 +76,11 @@ test('records only slow exports, at most ten per second, and writes them in one 
   };
   const write = async (request: Uint8Array): Promise<never> => {
     written.push(walkExportSync(request, limits).spanCount);
-    throw new Error('there is no majority');
+    throw new Error('no quorum');
   };
-  const traces = new SelfTracer({ clock, metrics: new ServerMetrics(), id: asNodeId('n1'), write });
+  const tracer = new SelfTracer({ clock, metrics: new ServerMetrics(), id: asNodeId('n1'), write });
   const recordExport = (durationMs: number): void =>
-    traces.traceExport({}, { name: 'POST /v1/traces', durationMs, attributes: {}, failed: false });
+    tracer.traceExport({}, { name: 'POST /v1/traces', durationMs, attributes: {}, failed: false });
   recordExport(limits.slowExportMs - 1);
   expect(timers).toEqual([]);
   for (let count = 0; count < 30; count += 1) recordExport(limits.slowExportMs);
@@ -99,7 +97,7 @@ test('adds trace IDs only to the log lines that a request writes', async () => {
   const logger = { debug: record, info: record, warn: record, error: record };
   const node = await TestNode.start({ selfTraces: 'self' }, undefined, logger);
   onTestFinished(async () => node.stop());
-  const headers = { 'content-type': 'application/json', traceparent: `00-${traceId}-${callerId}-01` };
+  const headers = { 'content-type': 'application/json', traceparent: `00-${traceId}-${parentSpanId}-01` };
   await fetch(`${node.url}/api/v1/cluster/mode`, { method: 'POST', headers, body: '{"mode":"ap"}' });
   const [requestLines, otherLines] = [true, false].map((hasTraceId) =>
     lines.filter((line) => line.includes(traceId) === hasTraceId),
@@ -162,16 +160,16 @@ test('sends spans to an external receiver, marked so that the receiver does not 
     monotonicMs: () => 0,
     after: (_, fire) => (timers.push(fire), () => undefined),
   };
-  const traces = new SelfTracer({
+  const tracer = new SelfTracer({
     clock,
     metrics: new ServerMetrics(),
     id: asNodeId('n1'),
     write: async () => undefined,
   });
   const slow = { name: 'POST /v1/traces', durationMs: limits.slowExportMs, attributes: {} };
-  traces.traceExport(headers ?? {}, slow);
+  tracer.traceExport(headers ?? {}, slow);
   expect(timers).toHaveLength(0);
-  traces.traceExport({}, slow);
+  tracer.traceExport({}, slow);
   expect(timers).toHaveLength(1);
 });
 

@@ -34,7 +34,7 @@ class RecoveryCluster extends StoreCluster {
       logVerifyBytes: 1e6,
       archive: { location: 'memory', settings: { everyMs, keep: [{ service: '*', days: 2 }] }, worker: location },
       retention: { ageMs: 2_000, bytes: null },
-      tuning: { archiveAroundMs: 200, archiveExpireEveryMs: 1_000, trimEveryMs: 1_000, retentionWindowBytesMin: 100 },
+      tuning: { archiveMarginMs: 200, archiveExpireEveryMs: 1_000, trimEveryMs: 1_000, retentionWindowBytesMin: 100 },
     });
     this.location = location;
   }

@@ -52,8 +52,8 @@ beforeAll(async () => {
     cells,
     JSON.stringify({ cells: nodes.map(({ url }, index) => ({ name: `c${index}`, state: 'write', urls: [url] })) }),
   );
-  const access = { token: deriveTestToken('gateway'), ca: null, certificate: null };
-  gateway = await TestGateway.start({ cells, auth, access });
+  const nodeCredentials = { token: deriveTestToken('gateway'), ca: null, certificate: null };
+  gateway = await TestGateway.start({ cells, auth, nodeCredentials });
   await eventually(
     'the spans to be archived',
     async () => (await send('staging', 'GET', `proofs/${traceId}`))['unproven'] === 0,

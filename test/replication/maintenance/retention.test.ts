@@ -69,7 +69,7 @@ class FakeLeader {
       log: this,
       replica: this,
       getTrimLimit: () => this.archivedTo,
-      archiveAroundMs: 2 * second,
+      archiveLookbackMs: 2 * second,
       getExpiryTimeMs: () => this.nowMs,
     });
   }

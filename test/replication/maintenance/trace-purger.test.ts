@@ -298,11 +298,11 @@ test('does not unpack when only the reserve of the disk is left, and keeps the p
 });
 
 test.each([
-  ['ample', limits.unpackedAtOnce],
+  ['ample', limits.purgeBatchPacksMax],
   ['low', 1],
 ] as const)('a purge that a full disk interrupted resumes in small batches when space is %s', async (level, most) => {
   const machine = new SimulatedMachine(1);
-  const entries = buildEntries(machine.platform, limits.unpackedAtOnce + 2);
+  const entries = buildEntries(machine.platform, limits.purgeBatchPacksMax + 2);
   // Every block has a pack of its own, and a span of a deleted trace.
   const catalog = new PackCatalog();
   for (const entry of entries) catalog.add(createPackInfo([entry], { bytes: 1, entryBytes: 3 }));

@@ -7,7 +7,7 @@ test('dispatches a message to the last handler registered for its kind, and drop
   const link = new PeerLink({ send: () => false });
   const handled: string[] = [];
   link.register({ forward: ({ term }, from) => handled.push(`forward of term ${term} from ${from.node}`) });
-  link.register({ 'hand-over': () => handled.push('the first'), found: () => handled.push('found') });
+  link.register({ 'hand-over': () => handled.push('replaced hand-over handler'), found: () => handled.push('found') });
   link.register({ 'hand-over': ({ id }) => handled.push(`hand-over ${id}`) });
   const from = makeHello('n2');
   link.receive(from, { kind: 'forward', term: asTerm(3), payload: new Uint8Array(0) });

@@ -19,10 +19,13 @@ export const simCodec: Codec = {
     return frame;
   },
   decompress(frame, rawBytes) {
-    if (frame.length < headerBytes) throw new Error('a frame was cut');
+    if (frame.length < headerBytes) throw new Error(`truncated frame: ${frame.length} bytes`);
     const raw = copyBytes(frame.subarray(headerBytes));
-    if (getUint32(frame, 0) !== raw.length || raw.length !== rawBytes) throw new Error('a frame has another length');
-    if (getUint32(frame, 4) !== crc32(raw)) throw new Error('a frame is damaged');
+    if (getUint32(frame, 0) !== raw.length || raw.length !== rawBytes)
+      throw new Error(
+        `frame length mismatch: expected ${rawBytes}, got ${raw.length} (header: ${getUint32(frame, 0)})`,
+      );
+    if (getUint32(frame, 4) !== crc32(raw)) throw new Error('frame checksum mismatch');
     return raw;
   },
 };

@@ -19,7 +19,7 @@ export class DiskIo {
   }
 
   /** Allocates `bytes` for a write to `name`. Returns the error if the write must fail, or null. */
-  tryWrite(name: string, bytes = 0): DiskError | null {
+  admitWrite(name: string, bytes = 0): DiskError | null {
     const injected = this.#state.writeErrors.get(name) ?? this.#state.writeErrors.get('*');
     const errorCode = injected ?? (this.#state.space.tryAllocate(bytes) ? undefined : 'full');
     if (errorCode === undefined) return null;

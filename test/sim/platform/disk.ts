@@ -44,7 +44,7 @@ export class SimDisk implements Disk {
     return this.#io.after('syncMs', () => {
       if (this.#stores.has(name)) throw new DiskError('locked', lockedMessage);
       // Creating a store writes files, so it can fail.
-      const failure = this.#state.keyValues.has(name) ? null : this.#io.tryWrite(name, openBytes);
+      const failure = this.#state.keyValues.has(name) ? null : this.#io.admitWrite(name, openBytes);
       if (failure !== null) throw failure;
       const state = this.#state.keyValue(name);
       if (state.openError !== null) throw new DiskError(state.openError, formatOpenError(name));

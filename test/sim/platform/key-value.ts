@@ -91,7 +91,7 @@ export class SimKeyValue implements KeyValueStore {
     state.nextCompactionDelayMs = 0;
     if (delayMs > 0) await this.#io.sleep(delayMs);
     await this.#io.after('syncMs', () => {
-      const failure = this.#failure ?? this.#io.tryWrite(this.#name);
+      const failure = this.#failure ?? this.#io.admitWrite(this.#name);
       if (failure === null) {
         state.obsoleteValues &&= state.obsoleteValues.filter((value) => !removed.has(value));
         return;
@@ -126,7 +126,7 @@ export class SimKeyValue implements KeyValueStore {
   #completeOldest(): void {
     const batch = this.#pending.shift();
     if (batch === undefined) return;
-    const failure = this.#failure ?? this.#io.tryWrite(this.#name, sumWriteBytes(batch.writes));
+    const failure = this.#failure ?? this.#io.admitWrite(this.#name, sumWriteBytes(batch.writes));
     if (failure !== null) {
       if (this.#failure === null && failure.code === 'io') this.#indeterminate.push(batch);
       this.#failure = failure;

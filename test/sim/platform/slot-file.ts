@@ -1,5 +1,6 @@
 /**
- * One boot's handle to a simulated slot file. A write interrupted by a crash leaves each sector old, new or garbage.
+ * A handle to a simulated file of fixed-size slots, valid until the node restarts. A write interrupted by a crash
+ * leaves each sector old, new or garbage.
  */
 import type { DiskError } from '../../../src/platform/disk-error.ts';
 import type { SlotFile } from '../../../src/platform/slot-file.ts';
@@ -19,7 +20,7 @@ export class SimSlotFile implements SlotFile {
   readonly slotBytes: number;
   readonly slotCount: number;
   readonly #options: Options;
-  #writing: { readonly offset: number; readonly bytes: Uint8Array } | null = null;
+  #pendingWrite: { readonly offset: number; readonly bytes: Uint8Array } | null = null;
   /** Holds the bytes of the write in flight. */
   readonly #buffer: Uint8Array;
   #failure: DiskError | null = null;
@@ -43,19 +44,21 @@ export class SimSlotFile implements SlotFile {
   async write(firstSlot: number, bytes: Uint8Array): Promise<void> {
     const count = bytes.length / this.slotBytes;
     if (!Number.isInteger(count) || count < 1 || firstSlot < 0 || firstSlot + count > this.slotCount) {
-      throw new RangeError(`not whole slots inside the file: ${bytes.length} bytes at slot ${firstSlot}`);
+      throw new RangeError(
+        `write of ${bytes.length} bytes at slot ${firstSlot} must cover whole slots within the file`,
+      );
     }
-    if (this.#writing !== null) throw new Error('a slot file write is already in progress');
+    if (this.#pendingWrite !== null) throw new Error('a slot file write is already in progress');
     if (this.#failure !== null) throw this.#failure;
     const { name, file, disk, io } = this.#options;
     io.crashPoint(`before a write of ${name}`);
     const write = { offset: firstSlot * this.slotBytes, bytes: this.#buffer.subarray(0, bytes.length) };
     write.bytes.set(bytes);
-    this.#writing = write;
+    this.#pendingWrite = write;
     // If the process dies, this promise never settles.
     await io.after('syncMs', () => {
-      this.#writing = null;
-      this.#failure = io.tryWrite(name);
+      this.#pendingWrite = null;
+      this.#failure = io.admitWrite(name);
       if (this.#failure !== null) {
         disk.tearSlots(file, write.offset, write.bytes, false);
         throw this.#failure;
@@ -71,9 +74,9 @@ export class SimSlotFile implements SlotFile {
   }
 
   crash(kind: CrashKind): void {
-    if (this.#writing === null) return;
+    if (this.#pendingWrite === null) return;
     const { file, disk } = this.#options;
-    disk.tearSlots(file, this.#writing.offset, this.#writing.bytes, kind === 'power');
-    this.#writing = null;
+    disk.tearSlots(file, this.#pendingWrite.offset, this.#pendingWrite.bytes, kind === 'power');
+    this.#pendingWrite = null;
   }
 }

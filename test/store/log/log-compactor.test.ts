@@ -69,7 +69,7 @@ test('compaction removes a corrupt entry that was repaired with a purged copy', 
   const reader: LogReader = new LogReader({
     ...{ log, clock, logger: silentLogger, peers: () => [asNodeId('n2')] },
     sendFetch: (peer) => {
-      setImmediate(() => reader.receive(peer, copy));
+      setImmediate(() => reader.handleFetchResponse(peer, copy));
       return true;
     },
     fatal: (error) => expect.unreachable(error.message),

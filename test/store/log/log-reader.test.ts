@@ -134,11 +134,11 @@ describe('fetching a corrupt entry', () => {
     await fixture.runFor(2 * limits.repairRetryMs + settleMs);
     expect(fixture.fetches).toEqual(['n3 5 at 0', 'n2 5 at 1', 'n3 5 at 2']);
     expect([fixture.reader.corruptCount, fixture.reader.repairedCount]).toEqual([1, 0]);
-    fixture.reader.receive(n2, fixture.entry(5));
+    fixture.reader.handleFetchResponse(n2, fixture.entry(5));
     // The response is duplicated.
-    fixture.reader.receive(n2, fixture.entry(5));
+    fixture.reader.handleFetchResponse(n2, fixture.entry(5));
     await fixture.runFor(settleMs);
-    fixture.reader.receive(n3, fixture.entry(5));
+    fixture.reader.handleFetchResponse(n3, fixture.entry(5));
     await fixture.runFor(10 * limits.repairRetryMs);
     expect(pendingReads.map(({ outcome }) => outcome)).toMatchObject([
       { hash: fixture.entry(5).hash },
@@ -158,7 +158,7 @@ describe('fetching a corrupt entry', () => {
     const [corruptRead, intactRead] = [fixture.read(5, Infinity, reads), fixture.read(7, Infinity, reads)];
     await fixture.runFor(settleMs);
     expect([corruptRead.outcome, intactRead.outcome]).toMatchObject([null, { hash: fixture.entry(7).hash }]);
-    fixture.reader.receive(n3, fixture.entry(5));
+    fixture.reader.handleFetchResponse(n3, fixture.entry(5));
     await fixture.runFor(settleMs);
     expect(corruptRead.outcome).toMatchObject({ hash: fixture.entry(5).hash });
   });
@@ -194,7 +194,7 @@ describe('fetching a corrupt entry', () => {
     const pendingRead = fixture.read(5);
     await fixture.runFor(settleMs);
     expect([pendingRead.outcome, fixture.fetches]).toEqual([null, ['n3 5 at 0']]);
-    fixture.reader.receive(n3, fixture.entry(5));
+    fixture.reader.handleFetchResponse(n3, fixture.entry(5));
     await fixture.runFor(settleMs);
     expect(pendingRead.outcome).toMatchObject({ hash: fixture.entry(5).hash });
   });
@@ -225,7 +225,7 @@ describe('fetching a corrupt entry', () => {
       fixture.onLog = (line) => {
         if (line.startsWith('info')) queueMicrotask(() => reportLater(microtasks));
       };
-      fixture.reader.receive(n3, fixture.entry(5));
+      fixture.reader.handleFetchResponse(n3, fixture.entry(5));
       await fixture.runFor(settleMs);
       expect(fixture.fetches.at(-1)).toBe('n3 9 at 0');
     },
@@ -249,12 +249,14 @@ describe('fetching a corrupt entry', () => {
     fixture.corrupt(...corruptIndexes);
     const pendingReads = corruptIndexes.map((index) => fixture.read(index));
     await fixture.runFor(settleMs);
-    expect(fixture.fetches.length).toBe(limits.repairsAtOnce);
-    fixture.reader.receive(n2, fixture.entry(3));
+    expect(fixture.fetches.length).toBe(limits.concurrentRepairsMax);
+    fixture.reader.handleFetchResponse(n2, fixture.entry(3));
     await fixture.runFor(settleMs);
-    expect(fixture.fetches.slice(limits.repairsAtOnce)).toEqual([expect.stringMatching(/^n[23] (?!3)\d+ at 0$/)]);
+    expect(fixture.fetches.slice(limits.concurrentRepairsMax)).toEqual([
+      expect.stringMatching(/^n[23] (?!3)\d+ at 0$/),
+    ]);
     for (let round = 0; round < 3; round += 1) {
-      for (const index of corruptIndexes) fixture.reader.receive(n2, fixture.entry(index));
+      for (const index of corruptIndexes) fixture.reader.handleFetchResponse(n2, fixture.entry(index));
       await fixture.runFor(settleMs);
     }
     expect(pendingReads.every(({ outcome }) => outcome !== null && 'hash' in outcome)).toBe(true);
@@ -268,7 +270,7 @@ describe('fetching a corrupt entry', () => {
     await fixture.runFor(settleMs);
     expect(fixture.fetches).toEqual(['n2 6 at 0']);
     for (const index of [6, 5, 4]) {
-      fixture.reader.receive(n2, fixture.entry(index));
+      fixture.reader.handleFetchResponse(n2, fixture.entry(index));
       await fixture.runFor(settleMs);
     }
     expect(fixture.fetches).toEqual(['n2 6 at 0', 'n3 5 at 0', 'n2 4 at 0']);
@@ -281,12 +283,12 @@ describe('fetching a corrupt entry', () => {
     const pendingRead = fixture.read(5);
     await fixture.runFor(settleMs);
     fixture.corrupt(6);
-    fixture.reader.receive(n3, fixture.entry(5));
+    fixture.reader.handleFetchResponse(n3, fixture.entry(5));
     await fixture.runFor(settleMs);
     expect([fixture.failure, fixture.reader.corruptCount, pendingRead.outcome]).toEqual([null, 2, null]);
-    fixture.reader.receive(n3, fixture.entry(6));
+    fixture.reader.handleFetchResponse(n3, fixture.entry(6));
     await fixture.runFor(settleMs);
-    fixture.reader.receive(n3, fixture.entry(5));
+    fixture.reader.handleFetchResponse(n3, fixture.entry(5));
     await fixture.runFor(settleMs);
     expect(fixture.fetches.map((line) => line.split(' ')[1])).toEqual(['5', '6', '5']);
     expect([pendingRead.outcome, fixture.reader.repairedCount]).toMatchObject([{ hash: fixture.entry(5).hash }, 2]);
@@ -321,7 +323,7 @@ describe('validating a copy', () => {
   test('ignores a copy that was not requested, or has the wrong index, hash or payload', async () => {
     const fixture = await openFixture();
     fixture.corrupt(5);
-    fixture.reader.receive(n2, fixture.entry(5));
+    fixture.reader.handleFetchResponse(n2, fixture.entry(5));
     fixture.read(5);
     await fixture.runFor(settleMs);
     const before = fixture.machine.disk.entries('log');
@@ -332,7 +334,7 @@ describe('validating a copy', () => {
       { ...fixture.entry(5), payload: foreign.payload },
       fixture.entry(6),
     ];
-    for (const entry of invalidCopies) fixture.reader.receive(n2, entry);
+    for (const entry of invalidCopies) fixture.reader.handleFetchResponse(n2, entry);
     await fixture.runFor(settleMs);
     expect(fixture.machine.disk.entries('log')).toEqual(before);
     expect([fixture.reader.corruptCount, fixture.failure]).toEqual([1, null]);
@@ -344,7 +346,7 @@ describe('validating a copy', () => {
     fixture.read(5);
     await fixture.runFor(settleMs);
     fixture.termAt = () => asTerm(2);
-    fixture.reader.receive(n2, fixture.entry(5));
+    fixture.reader.handleFetchResponse(n2, fixture.entry(5));
     await fixture.runFor(settleMs);
     expect([fixture.reader.corruptCount, fixture.reader.repairedCount]).toEqual([1, 0]);
     expect(fixture.log.at(-1)).toBe('warn: peer sent an invalid copy of a corrupt log entry; will retry');
@@ -364,10 +366,10 @@ describe('validating a copy', () => {
     await fixture.runFor(settleMs);
     expect(fixture.fetches).toEqual(['n2 6 at 0']);
     expect(fixture.lastFetch?.hash).toBe(current[1]?.hash);
-    fixture.reader.receive(n2, fixture.entry(6));
+    fixture.reader.handleFetchResponse(n2, fixture.entry(6));
     await fixture.runFor(settleMs);
     expect(fixture.lastFetch).toEqual({ index: 5, hash: current[0]?.hash });
-    fixture.reader.receive(n2, fixture.entry(5));
+    fixture.reader.handleFetchResponse(n2, fixture.entry(5));
     await fixture.runFor(settleMs);
     expect(pendingRead.outcome).toMatchObject({ hash: current[0]?.hash });
   });
@@ -385,7 +387,7 @@ describe('a waiting read', () => {
       code: 'unavailable',
       message: 'log entry 5 is corrupt on this node and is being repaired: retry later or try another node',
     });
-    fixture.reader.receive(n2, fixture.entry(5));
+    fixture.reader.handleFetchResponse(n2, fixture.entry(5));
     await fixture.runFor(settleMs);
     expect(long.outcome).toMatchObject({ hash: fixture.entry(5).hash });
     expect(fixture.reader.getRepairError(asIndex(5))).toBeNull();
@@ -397,7 +399,7 @@ describe('a waiting read', () => {
     const pendingRead = fixture.read(5);
     await fixture.runFor(settleMs);
     fixture.reader.close();
-    fixture.reader.receive(n2, fixture.entry(5));
+    fixture.reader.handleFetchResponse(n2, fixture.entry(5));
     await fixture.machine.wait(fixture.reader.waitUntilIdle());
     await fixture.runFor(5 * limits.repairRetryMs);
     expect(pendingRead.outcome).toMatchObject({ message: 'the log is closed' });
@@ -412,7 +414,7 @@ describe('a waiting read', () => {
     const pendingRead = fixture.read(5);
     await fixture.runFor(settleMs);
     fixture.machine.disk.fail('log', 'io');
-    fixture.reader.receive(n2, fixture.entry(5));
+    fixture.reader.handleFetchResponse(n2, fixture.entry(5));
     await fixture.runFor(settleMs);
     expect(fixture.failure?.message).toContain('failed to write the log');
     expect(pendingRead.outcome).toMatchObject({ message: 'the log is closed' });
@@ -462,8 +464,8 @@ describe('serving a fetch', () => {
   test('returns null for requests beyond the concurrency limit', async () => {
     const fixture = await openFixture();
     const ref = { index: asIndex(5), hash: fixture.entry(5).hash };
-    const pending = Array.from({ length: limits.repairsAtOnce + 2 }, () => fixture.reader.handleFetch(ref));
+    const pending = Array.from({ length: limits.concurrentRepairsMax + 2 }, () => fixture.reader.handleFetch(ref));
     const responses = await fixture.machine.wait(Promise.all(pending));
-    expect(responses.filter((entry) => entry !== null)).toHaveLength(limits.repairsAtOnce);
+    expect(responses.filter((entry) => entry !== null)).toHaveLength(limits.concurrentRepairsMax);
   });
 });

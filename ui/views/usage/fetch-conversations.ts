@@ -13,11 +13,11 @@ export interface TracePage {
   readonly traces: readonly RankedTrace[];
   /** The cursor of the next page, or null on the last page. */
   readonly next: string | null;
-  /** Older traces have not been searched. Null if the search is complete. */
+  /** The oldest start time that the search reached, in nanoseconds, or null if it covered the whole period. */
   readonly searchedTo: string | null;
 }
 
-/** `traces` has all turns in the period of every conversation found so far, including those on earlier pages. */
+/** For each conversation found on this or an earlier page, `traces` holds all its turns within the selected period. */
 export interface LoadedConversations extends TracePage {
   /** The IDs of the traces that match the query. */
   readonly matchingIds: ReadonlySet<string>;
@@ -59,7 +59,7 @@ export async function fetchConversations(
 ): Promise<LoadedConversations> {
   const earlierTraces = previous?.traces ?? [];
   const isUnfiltered = q === buildAgentsQuery('', false);
-  // Show results as they arrive only if the missing turns are about to arrive, too.
+  // Stream partial results only for the first unfiltered page, where the same response carries the other turns.
   const page = await search(q, previous?.next ?? null, (traces) => {
     if (isUnfiltered && previous === null)
       onPartial({ traces, next: null, searchedTo: null, matchingIds: new Set(), isIncomplete: false });

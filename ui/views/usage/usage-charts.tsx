@@ -55,10 +55,10 @@ export function UsageCharts({ response: { fromMs, stepMs, overTime }, cursor, me
             axis={axis.labels}
             label={`${title} over time`}
             {...{ fromMs, stepMs, steps: values.length, cursor }}
-            describe={(steps) =>
-              steps === null
+            describe={(range) =>
+              range === null
                 ? `${formatSum()} total`
-                : `${formatClock(getStepStartMs(steps.from), zone)} to ${formatClock(getStepStartMs(steps.to), zone)}: ${formatSum(steps.from, steps.to)}`
+                : `${formatClock(getStepStartMs(range.from), zone)} to ${formatClock(getStepStartMs(range.to), zone)}: ${formatSum(range.from, range.to)}`
             }
             draw={(area) => drawBars(area, values, axis.max, metric === 'errors' ? area.colors.error : area.colors.bar)}
             onSelect={({ from, to }) =>

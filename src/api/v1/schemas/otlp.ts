@@ -1,4 +1,4 @@
-/** The OTLP JSON encoding of a trace, derived from the table that the encoder uses. */
+/** Zod schemas for OTLP/JSON traces and logs, derived from the encoder's message schemas. */
 import { z } from 'zod';
 import { resourceLogs } from '../../../otlp/logs/log-schema.ts';
 import { anyValue, type MessageSchema, resourceSpans, type ScalarType } from '../../../otlp/schema.ts';
@@ -36,10 +36,10 @@ function convertMessage({ name, fields }: MessageSchema, extraFields: z.ZodRawSh
 export const otlpAnyValue: z.ZodType = z.lazy(() => convertMessage(anyValue));
 
 const provenanceFields = object({
-  quorateTenant: [string.optional(), 'The tenant, unless it is `default`. Not part of OTLP; ignored in exports.'],
+  quorateTenant: [string.optional(), 'The tenant, unless it is `default`. Not part of OTLP; ignored on ingest.'],
   quorateWriter: [
     string.optional(),
-    'The authenticated client that sent the data, if one was recorded. Not part of OTLP; ignored in exports.',
+    'The authenticated client that sent the data, if one was recorded. Not part of OTLP; ignored on ingest.',
   ],
 }).shape;
 

@@ -54,7 +54,7 @@ interface Series {
 
 /** The width of a row, excluding the name and the sparkline. */
 const statisticsWidth = 48;
-const minNameColumns = 15;
+const minNameWidth = 15;
 
 export const servicesCommand = defineCommand({
   command: 'services [name]',
@@ -147,7 +147,7 @@ function summarizeSeries(
 }
 
 function renderRows(rows: readonly SeriesSummary[], title: string): string {
-  const { nameColumns, hasSparkline } = computeColumnLayout({ minNameColumns, statisticsWidth });
+  const { nameWidth, hasSparkline } = computeColumnLayout({ minNameWidth, statisticsWidth });
   const names = rows.map(({ name }) => name);
   /** Appends the span kind if an operation has several kinds. */
   const formatName = ({ name, kind }: SeriesSummary): string => {
@@ -157,7 +157,7 @@ function renderRows(rows: readonly SeriesSummary[], title: string): string {
   return formatTable(
     [title, 'CALLS/S', 'ERRORS', 'P50', 'P95', 'P99', ...(hasSparkline ? [sparklineTitle] : [])],
     rows.map(({ calls, errors, callsPerSecond, p50Ns, p95Ns, p99Ns, overTime }, rowIndex) => [
-      truncateToWidth(formatName(rows[rowIndex] as SeriesSummary), nameColumns),
+      truncateToWidth(formatName(rows[rowIndex] as SeriesSummary), nameWidth),
       formatRate(callsPerSecond),
       formatErrorRate(errors, calls),
       ...[p50Ns, p95Ns, p99Ns].map((ns) => (ns === null ? '-' : formatDuration(BigInt(ns)))),

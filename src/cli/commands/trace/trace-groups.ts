@@ -16,7 +16,7 @@ const maxGroups = 1_000;
 const defaultGroupLimit = 100;
 /** The width of a row, excluding the value and the sparkline. */
 const statisticsWidth = 53;
-const minNameColumns = 10;
+const minNameWidth = 10;
 
 /** Appended when the node has not yet counted the whole time range. */
 export const incompleteCountsHint = ' Older spans have not been counted yet: try a shorter time range.';
@@ -70,7 +70,7 @@ export async function showGroups(
     'P50',
     'P95',
     'LONGEST',
-    ...(computeColumnLayout({ minNameColumns, statisticsWidth }).hasSparkline ? [sparklineTitle] : []),
+    ...(computeColumnLayout({ minNameWidth, statisticsWidth }).hasSparkline ? [sparklineTitle] : []),
   ];
   await printAll([
     `${formatTable(header, rows)}\n\n${describeCoverage(response, shownGroups.length)} ${sinceText}.${fromMs > response.fromMs ? incompleteCountsHint : ''}\n`,
@@ -85,9 +85,9 @@ function summarizeGroup(group: GroupStatistics): object {
 function formatRow(title: string, group: GroupStatistics): string[] {
   const { calls, longestNs, p50Ns, p95Ns } = group;
   const [callCount, errorCount] = [sumCalls(group), sumErrors(group)];
-  const { nameColumns, hasSparkline } = computeColumnLayout({ minNameColumns, statisticsWidth });
+  const { nameWidth, hasSparkline } = computeColumnLayout({ minNameWidth, statisticsWidth });
   return [
-    truncateToWidth(title, nameColumns),
+    truncateToWidth(title, nameWidth),
     String(callCount),
     formatErrorRate(errorCount, callCount),
     ...[p50Ns, p95Ns, longestNs].map((ns) => (ns === null ? '-' : formatDuration(BigInt(ns)))),
