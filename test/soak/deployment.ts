@@ -178,6 +178,9 @@ export class Deployment {
   }
 }
 
+/** A failure ends the run, so it is delayed until the remaining lines of a stack trace have reached the log. */
+const stackTraceGraceMs = 1_000;
+
 async function prepareCluster(
   { directory, program, onFailure }: DeploymentOptions,
   nodes: readonly string[],
@@ -199,7 +202,8 @@ async function prepareCluster(
       if (line.includes('"audit":"read"')) return;
       appendFileSync(join(directory, 'log'), `${id} ${line}\n`);
       // Only the levels info (30) and warn (40) are expected. Text that is not JSON comes from Node.js itself.
-      if (!/^\{"level":[34]0,/.test(line)) onFailure(new Error(`${id} logged an error: ${line}`));
+      if (!/^\{"level":[34]0,/.test(line))
+        setTimeout(() => onFailure(new Error(`${id} logged an error: ${line}`)), stackTraceGraceMs);
     },
     onUnexpectedExit: ({ id, lastLines }, exitStatus) =>
       onFailure(new Error(`${id} crashed (${exitStatus}):\n${lastLines.join('\n')}`)),
