@@ -31,7 +31,9 @@ type MessageFromWorker<Source> =
     }
   /** Requests more input for a running request. */
   | { readonly kind: 'pull'; readonly id: number; readonly source: Source }
-  | { readonly kind: 'event'; readonly event: ArchiveEvent };
+  | { readonly kind: 'event'; readonly event: ArchiveEvent }
+  /** The worker cannot continue, and must be stopped. */
+  | { readonly kind: 'fatal'; readonly reason: string };
 
 export interface WorkerClientOptions {
   readonly entryPoint: URL;
@@ -111,6 +113,7 @@ export class WorkerClient<Request, Source = never> {
 
   #receive(child: ChildProcess, message: MessageFromWorker<Source>): void {
     if (message.kind === 'event') return this.listener?.(message.event);
+    if (message.kind === 'fatal') return void (child === this.#child && this.stop(message.reason));
     if (message.kind === 'pull') return void this.#sendInput(child, message.id, message.source);
     const request = this.#pendingRequests.remove(message.id);
     if (request === undefined) return;
@@ -189,6 +192,12 @@ export function serveRequests<Request, Source = never>(
 
 /** Passes an event from the worker to the client's listener. */
 export const emitEvent: ArchiveListener = (event) => sendToNode({ kind: 'event', event });
+
+/** Asks the node to stop this worker, and to fail its pending requests with `reason`. */
+export function reportFatalError(reason: string): void {
+  if (!process.connected) process.exit(1);
+  sendToNode({ kind: 'fatal', reason });
+}
 
 function sendToNode(message: MessageFromWorker<unknown>): void {
   // The callback swallows the error that occurs if the node exits during the send. The `disconnect` event then stops

@@ -24,7 +24,7 @@ import { publishState, readPublishedState } from './published-state.ts';
 import { type BlockEntry, writeRangeFiles } from './range-writer.ts';
 import { removeFiles } from './remove-files.ts';
 import { VerifyingReader } from './object-store/verifying-reader.ts';
-import { emitEvent, type RequestContext, serveRequests } from './worker-rpc.ts';
+import { emitEvent, reportFatalError, type RequestContext, serveRequests } from './worker-rpc.ts';
 import type { BlockStreamSelector, WriterRequest } from './writing-process.ts';
 
 const niceness = 10;
@@ -128,6 +128,16 @@ serveRequests(handleRequest, () => {
   unguardedStore.removeTempFilesSync();
   process.exit();
 });
+
+// `parquet-wasm` panics in a background task if it cannot read or decode a file, so no caller can catch the error. A
+// read fails when a new leader deletes this process's temporary files.
+process.on('uncaughtException', (error) =>
+  reportFatalError(
+    error.name === 'RuntimeError'
+      ? 'the Parquet library failed: the file is corrupt, or its temporary copy was deleted'
+      : (error.stack ?? error.message),
+  ),
+);
 
 /** `store` is not guarded, because a take-over has to write the marker before this cluster owns the location. */
 function controlLocation(store: ObjectStore, claim: OwnerClaim | null, request: LocationRequest): Promise<unknown> {

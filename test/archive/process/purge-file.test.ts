@@ -1,4 +1,5 @@
 /** Deleted traces are purged from archive files, and the leftovers of crashed writers are removed. */
+import { createHash } from 'node:crypto';
 import { existsSync, globSync, readdirSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
@@ -89,6 +90,21 @@ test('does not rewrite a corrupt or missing file', async () => {
   await expect(
     worker.purge({ file, deletedTraces: [{ traceIds: toTraceId(1) }], cleanTo: asIndex(20) }),
   ).rejects.toThrow('is missing');
+});
+
+test('an accepted file that cannot be decoded fails with its cause, and leaves no temporary file', async () => {
+  const [file] = await write(createEntry(1, 2), 13);
+  if (file === undefined) throw new Error('the block has spans');
+  const path = join(location, `spans/${file.name}.parquet`);
+  const bytes = readFileSync(path).fill(7, 4, 1_000);
+  writeFileSync(path, bytes);
+  const accepted = { sha256: createHash('sha256').update(bytes).digest('hex'), heldTraceIds: [] };
+  await expect(worker.purge({ file, deletedTraces: [], cleanTo: asIndex(20), accepted })).rejects.toThrow(
+    'the file is corrupt',
+  );
+  await expect.poll(() => readdirSync(join(location, 'unfinished')), { timeout: 30_000 }).toEqual([]);
+  expect(await worker.hasFiles([file])).toBe(false);
+  rmSync(path);
 });
 
 test('purges a manually rewritten file only after its exact contents are accepted', async () => {

@@ -112,6 +112,9 @@ async function writeRowGroups(
     const joiner = new RowGroupJoiner();
     for await (const group of groups) await append(joiner.add(await encodeParquet(tableBuilder.buildTables(group))));
     await append(joiner.finish());
+    // `parquet-wasm` ignores errors when it writes a batch.
+    if (joiner.rowCount !== tableBuilder.spanCount)
+      throw new Error(`the Parquet library wrote ${joiner.rowCount} of ${tableBuilder.spanCount} rows`);
     await file.sync();
   } catch (error) {
     await rm(path, { force: true });

@@ -36,6 +36,8 @@ interface InputFile {
 export class RowGroupJoiner {
   readonly #inputs: InputFile[] = [];
   #outputBytes = 0;
+  /** The number of rows in the joined file. Set by `finish`. */
+  rowCount = 0;
 
   /** Adds a file with one row group, and returns the next bytes of the joined file. */
   add(file: Buffer): Uint8Array {
@@ -82,8 +84,8 @@ export class RowGroupJoiner {
     }
     for (const { column, part: input } of columns) relocateColumn(column, input, append);
     for (const { column, part: input } of columns) relocateOffsetIndex(column, input, append);
-    const rowCount = groups.reduce((sum, group) => sum + getNumber(group, groupFields.rows), 0);
-    setNumber(footer, footerFields.rows, rowCount);
+    this.rowCount = groups.reduce((sum, group) => sum + getNumber(group, groupFields.rows), 0);
+    setNumber(footer, footerFields.rows, this.rowCount);
     const rowGroupsField = footer.get(footerFields.rowGroups);
     if (rowGroupsField !== undefined)
       rowGroupsField.value = { ...(rowGroupsField.value as ThriftList), values: groups };
