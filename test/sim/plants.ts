@@ -1115,6 +1115,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: 'if (this.#isStale(candidate)) return false;',
     replace: '',
     caughtBy: ['X13', 'Y2'],
+    needs: ['deletions'],
   },
   {
     id: 'dropped-pack-not-erased',
