@@ -1,9 +1,10 @@
 /** Lookups, searches, proofs and deletions of a trace include the log records that exist only in the archive. */
-import { globSync, renameSync, writeFileSync } from 'node:fs';
+import { globSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { ArchiveStatus } from '../../src/archive/archive-status.ts';
 import { decodeProof, encodeProof } from '../../src/archive/proofs/trace-proof.ts';
+import { verifyArchive } from '../../src/cli/commands/data/verify-archive.ts';
 import { postJson, previewDeletion } from '../api/deletion/deletion-client.ts';
 import { TestNode } from '../api/test-node.ts';
 import { type CliResult, runCli } from '../cli/run-quorate.ts';
@@ -103,6 +104,21 @@ test('a proof covers the records, and fails if one is changed', async () => {
     stderr: expect.stringContaining('does not match'),
   });
   expect(await verify((await quorate('trace', 'prove', crashTraceId)).stdout)).toMatchObject({ code: 0 });
+}, 60_000);
+
+test('a corrupt or missing log record file fails the verification of the archive, but not of the data directory', async () => {
+  const [name = ''] = globSync('logs/**/*.parquet', { cwd: location });
+  const path = join(location, name);
+  const bytes = readFileSync(path);
+  writeFileSync(path, bytes.toReversed());
+  expect(await verifyArchive(node.url)).toMatchObject({ sound: false, faults: [{ name, problem: 'corrupt' }] });
+  rmSync(path);
+  expect(await verifyArchive(node.url)).toMatchObject({ sound: false, faults: [{ name, problem: 'missing' }] });
+  await node.stopAndKeepData();
+  expect(await quorate('verify', '--data', node.dataDir)).toMatchObject({ code: 0 });
+  writeFileSync(path, bytes);
+  node = await TestNode.start({ archive }, node.dataDir);
+  expect(await verifyArchive(node.url)).toMatchObject({ sound: true, faults: [] });
 }, 60_000);
 
 test('a missing log record file does not affect span lookups or make a negated filter match', async () => {

@@ -16,13 +16,15 @@ import { supportedFormatLevels } from '../../src/raft/format-level.ts';
 import { createCleanEnvironment, runCli } from '../cli/run-quorate.ts';
 import type { TestCluster } from '../support/cluster.ts';
 import { startTestCluster, createTestDirectory } from '../support/fixtures.ts';
+import { sendLogs } from '../support/json-logs.ts';
+import { deriveTraceId } from '../support/json-spans.ts';
 import { eventually, type QuorateClient } from '../support/quorate-client.ts';
 import { unpackRelease } from '../support/release.ts';
 import { findStoredKeywords } from '../support/stored-bytes.ts';
 import { trimLog } from '../support/trim-log.ts';
 import { createKeywordExport } from '../support/keyword-export.ts';
 
-const toTraceId = (trace: number): string => String(trace).repeat(32);
+const toTraceId = (trace: number): string => deriveTraceId(String(trace));
 const toMarker = (trace: number): string => `Ada-Lovelace-${trace}`;
 const polling = { intervalMs: 200 };
 
@@ -41,7 +43,7 @@ function unpackOldRelease(): string {
 /** The checksum of every file in the location, by path. */
 const snapshot = (location: string): Record<string, string> =>
   Object.fromEntries(
-    globSync(['*.json', '{spans,filters}/*/*/*', '{state,fences}/*'], { cwd: location }).map((path) => [
+    globSync(['*.json', '{spans,logs,filters}/*/*/*', '{state,fences}/*'], { cwd: location }).map((path) => [
       path,
       sha256Hex(readFileSync(join(location, path))),
     ]),
@@ -96,6 +98,17 @@ class ArchivingNode {
     await eventually('an acknowledgement', async () => (await this.client.export(body)).outcome === 'ok');
   }
 
+  /** Sends one log record for each trace. */
+  async sendRecords(...traces: readonly number[]): Promise<void> {
+    const records = traces.map((trace) => ({
+      trace: String(trace),
+      span: 'work',
+      eventName: 'prompt',
+      body: toMarker(trace),
+    }));
+    expect(await sendLogs(this.client.url, records)).toEqual({});
+  }
+
   /** Sends the traces, and waits until they are in one archive file. */
   async archive(...traces: readonly number[]): Promise<void> {
     const sentMs = Date.now();
@@ -139,11 +152,16 @@ class ArchivingNode {
       if ((await this.client.lookUp(toTraceId(trace))).spanIds.length > 0) readableTraces.push(trace);
     return readableTraces;
   }
+
+  async filterWithRecords(...traces: readonly number[]): Promise<readonly number[]> {
+    const logs = await Promise.all(traces.map((trace) => this.get(`/api/v1/traces/${toTraceId(trace)}/logs`)));
+    return traces.filter((trace, index) => JSON.stringify(logs[index]).includes(toMarker(trace)));
+  }
 }
 
 async function waitUntilPurged(location: string, trace: number): Promise<void> {
   // A file can vanish while it is being read.
-  const find = (): Promise<unknown> => findStoredKeywords(join(location, 'spans'), [toMarker(trace)]).catch(() => null);
+  const find = (): Promise<unknown> => findStoredKeywords(location, [toMarker(trace)]).catch(() => null);
   await expect.poll(find, { interval: 200 }).toEqual([]);
 }
 
@@ -153,6 +171,7 @@ test('a restored cluster only reads the archive until it takes over from a clust
   const previous = await ArchivingNode.start(location);
   await previous.send(1);
   await previous.hold(1);
+  await previous.sendRecords(1, 2, 3);
   await previous.archive(2, 3);
   // The entries that record the first file and the hold have expired by the time of the first backup.
   await previous.archive(4);
@@ -160,6 +179,8 @@ test('a restored cluster only reads the archive until it takes over from a clust
   await previous.run('backup', '--to', backup);
   await quorate('backup', 'verify', backup);
 
+  // Trace 0 has no spans.
+  await previous.sendRecords(0, 5, 6);
   await previous.archive(5, 6);
   await previous.hold(5);
   await previous.delete(2);
@@ -189,11 +210,14 @@ test('a restored cluster only reads the archive until it takes over from a clust
   expect(snapshot(location)).toEqual(before);
 
   await restored.run('archive', 'take-over', '--yes');
-  expect(await restored.listHeldTraces()).toEqual([toTraceId(1), toTraceId(5)]);
+  expect(await restored.listHeldTraces()).toEqual([toTraceId(1), toTraceId(5)].toSorted());
   expect(await restored.filterReadable(1, 2, 3, 4, 5, 6, 7, 8)).toEqual([1, 3, 5, 6, 7, 8]);
-  await restored.delete(6);
-  for (const trace of [4, 6]) await waitUntilPurged(location, trace);
+  expect(await restored.filterWithRecords(0, 1, 2, 3, 5, 6)).toEqual([0, 1, 3, 5, 6]);
+  expect(await findStoredKeywords(location, [toMarker(0)])).toHaveLength(1);
+  for (const trace of [0, 6]) await restored.delete(trace);
+  for (const trace of [0, 4, 6]) await waitUntilPurged(location, trace);
   await restored.archive(9);
+  expect(await restored.filterWithRecords(0, 1, 3, 5, 6)).toEqual([1, 3, 5]);
   expect(await restored.filterReadable(1, 3, 5, 7, 8, 9)).toEqual([1, 3, 5, 7, 8, 9]);
   await restored.run('trace', 'prove', toTraceId(7));
   await restored.node.stop();
@@ -290,7 +314,7 @@ test('a cluster that 0.6.0 recovered regains its archive and its holds', async (
   const files = Object.keys(snapshot(location));
   expect(await recovered.run('archive', 'take-over', '--in-place', '--yes')).not.toContain('No checksum');
   expect(Object.keys(snapshot(location))).toEqual(expect.arrayContaining(files));
-  expect(await recovered.listHeldTraces()).toEqual([toTraceId(1), toTraceId(5)]);
+  expect(await recovered.listHeldTraces()).toEqual([toTraceId(1), toTraceId(5)].toSorted());
   await recovered.delete(2);
   await waitUntilPurged(location, 2);
   expect(await recovered.filterReadable(1, 2, 3, 4)).toEqual([1, 3, 4]);

@@ -1,12 +1,17 @@
-/** Log records are archived in their own files, which are purged, held, swept and proven like files of spans. */
+/**
+ * Log records are archived in their own files, which are purged, held, swept, verified, adopted and proven like files of
+ * spans.
+ */
 import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { zstdDecompressSync } from 'node:zlib';
 import { parquetReadObjects } from 'hyparquet';
-import { expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import * as names from '../../../src/archive/file-name.ts';
+import { inspectFile, renameFile } from '../../../src/archive/process/adopt-file.ts';
 import { FileReader } from '../../../src/archive/process/file-reader.ts';
 import { copyHeldTraces } from '../../../src/archive/process/held-copies.ts';
+import type { ObjectStore } from '../../../src/archive/process/object-store/object-store.ts';
 import { openObjectStore } from '../../../src/archive/process/object-store/store-ownership.ts';
 import { VerifyingReader } from '../../../src/archive/process/object-store/verifying-reader.ts';
 import { purgeFile } from '../../../src/archive/process/purge-file.ts';
@@ -27,6 +32,7 @@ import { createTestDirectory } from '../../support/fixtures.ts';
 import { createSmallExport } from '../../support/otlp-workload.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { buildBlock, toAsyncIterable } from './block-fixtures.ts';
+import { MockBucket } from './object-store/mock-bucket.ts';
 
 const random = new SeededRandom(6);
 const [kept, deleted] = [createSmallExport(random, { spans: 3 }), createSmallExport(random, { spans: 2 })];
@@ -62,9 +68,9 @@ const secretRecord = storeRecord(deleted.traceId, field(5, field(1, 'hunter2')))
 const bareRecord = storeRecord(deleted.traceId, attribute(6, 'log.severity', 'mine'));
 const mixedBlock = Buffer.concat([spans, keptRecord, secretRecord, bareRecord]);
 
-async function archive(body: Uint8Array, keep: readonly KeepRule[] = []) {
+async function archive(body: Uint8Array, keep: readonly KeepRule[] = [], bucketStore?: ObjectStore) {
   const directory = createTestDirectory('record-files');
-  const store = openObjectStore(directory);
+  const store = bucketStore ?? openObjectStore(directory);
   const verifyingReader = new VerifyingReader(store);
   const entries = [{ index: asIndex(1), kind: 'block', timeMs, payload: buildBlock(body) } as const];
   const range = { epoch, first: asIndex(1), last: asIndex(9), keep, cleanTo: asIndex(0), proofs: true };
@@ -154,6 +160,64 @@ test('a held trace keeps its records after their file has expired', async () => 
   );
   expect([(await readRows('spans/keep=hold')).length, (await readRows('logs')).length]).toEqual([3, 1]);
   expect(await readTrace(copies[1] as ArchivedFile, kept.traceId)).toEqual(expectedRecord);
+});
+
+describe('in a versioned bucket', () => {
+  async function archiveToBucket() {
+    const bucket = new MockBucket();
+    onTestFinished(() => bucket.close());
+    const store = await bucket.listen(createTestDirectory('record-uploads'));
+    /** Lists the key of every version and delete marker that belongs to a file of log records. */
+    const listRecordVersions = (): string[] =>
+      bucket.versions.flatMap(({ key }) => (key.includes('logs-') ? [key] : [])).toSorted();
+    return { bucket, listRecordVersions, ...(await archive(mixedBlock, [{ service: '*', days: 1 }], store)) };
+  }
+  const toKeys = (name: string): string[] => [names.toFilterKey(name), names.toParquetKey(name)];
+
+  test('the sweep after a purge leaves no version of the file that had the deleted records', async () => {
+    const { store, verifyingReader, files, recordFile, readTrace, listRecordVersions } = await archiveToBucket();
+    const deletedTraces = [{ traceIds: Buffer.from(deleted.traceId, 'hex') }];
+    const task = { file: recordFile, deletedTraces, cleanTo: asIndex(12) };
+    const [purgedFile] = (await purgeFile(verifyingReader, task)) as [ArchivedFile];
+    const liveNames = new Set([files[0]?.name ?? '', purgedFile.name]);
+    await sweepOrphans(store, { epoch, archivedThrough: asIndex(9), latestEntryIndex: asIndex(13), liveNames });
+    expect(listRecordVersions()).toEqual(toKeys(purgedFile.name));
+    expect(await readTrace(purgedFile, deleted.traceId)).toHaveLength(0);
+    expect(await readTrace(purgedFile, kept.traceId)).toEqual(expectedRecord);
+  });
+
+  test('expiry leaves only the records of a held trace, and no version of an unrecorded copy', async () => {
+    const { verifyingReader, recordFile, readTrace, listRecordVersions } = await archiveToBucket();
+    const [copy] = (await copyHeldTraces(verifyingReader, realCodec, recordFile, [kept, deleted])) as [ArchivedFile];
+    expect(await removeFiles(verifyingReader, [recordFile], [copy.name])).toBeNull();
+    expect(listRecordVersions()).toEqual(toKeys(copy.name));
+    expect(await readTrace(copy, kept.traceId)).toEqual(expectedRecord);
+  });
+
+  test('a take-over renames a file of records, and derives its metadata from its bytes', async () => {
+    const { store, recordFile, listRecordVersions } = await archiveToBucket();
+    const name = names.toAdoptedName(recordFile.name);
+    await renameFile(store, recordFile.name, name);
+    expect(listRecordVersions()).toEqual(toKeys(name));
+    const { latestNanos, ...contents } = await inspectFile(store, name);
+    expect(contents.tree).toBeDefined();
+    expect(recordFile).toMatchObject(contents);
+    expect(BigInt(latestNanos) - BigInt(recordFile.latestNanos)).toBe(999n);
+  });
+
+  test.for([
+    ['corrupt', (bytes: Buffer) => Buffer.from(bytes.toReversed())],
+    ['missing', () => null],
+  ] as const)('a %s file of records fails verification, and is not rewritten', async ([problem, damage]) => {
+    const { bucket, verifyingReader, reader, files, recordFile } = await archiveToBucket();
+    const verify = async (): Promise<unknown> => (await Promise.all(files.map((file) => reader.verify(file)))).flat();
+    expect(await verify()).toEqual([]);
+    const key = names.toParquetKey(recordFile.name);
+    bucket.put(key, damage(bucket.get(key) as Buffer));
+    expect(await verify()).toMatchObject([{ name: key, problem }]);
+    const task = { file: recordFile, deletedTraces: [], cleanTo: asIndex(12) };
+    await expect(purgeFile(verifyingReader, task)).rejects.toThrow(key);
+  });
 });
 
 test('the SQL for records selects a trace by each part of a record', async () => {
