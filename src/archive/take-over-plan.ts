@@ -4,6 +4,7 @@ import { traceIdBytes } from '../otlp/constants.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
 import { isSameLineage } from '../raft/cluster-epoch.ts';
 import {
+  minFormatLevelForLogRecords,
   minFormatLevelForTakeOver,
   minFormatLevelForTenants,
   firstReleaseByFormatLevel,
@@ -13,7 +14,7 @@ import { decodeArchiveRecord, type Hold, type SkippedFile } from '../store/log/a
 import { getArchiveState } from '../store/log/log-metadata.ts';
 import { type AdoptionPlan, planAdoption } from './adoption-plan.ts';
 import { type CompliancePlan, planCompliance } from './compliance-plan.ts';
-import { parseRevision } from './file-name.ts';
+import { parseRevision, selectFiles } from './file-name.ts';
 import { getAddedFiles, listLiveFiles } from './live-files.ts';
 import type { LocationSurvey } from './location-control.ts';
 import { formatTenantSuffix } from '../store/log/hold-list.ts';
@@ -144,6 +145,12 @@ export async function previewTakeOver(
   };
 }
 
+function getTakeOverFormatLevel({ addedHolds, adoptions }: TakeOverPlan): number {
+  if (addedHolds.some(({ tenant }) => tenant !== undefined)) return minFormatLevelForTenants;
+  // An older leader would expect a file of log records under `spans/`, so it could neither purge nor delete the file.
+  return selectFiles(adoptions, 'records').length > 0 ? minFormatLevelForLogRecords : minFormatLevelForTakeOver;
+}
+
 function findRejectionReason(
   node: RaftNode,
   { owner, names }: LocationSurvey,
@@ -151,8 +158,7 @@ function findRejectionReason(
   acceptLoss: boolean,
 ): string | null {
   const { archiveJournal, log } = node.context;
-  const hasTenants = plan.addedHolds.some(({ tenant }) => tenant !== undefined);
-  const requiredLevel = hasTenants ? minFormatLevelForTenants : minFormatLevelForTakeOver;
+  const requiredLevel = getTakeOverFormatLevel(plan);
   if (node.requireGroup().replica.status.formatLevel < requiredLevel)
     return `a take-over requires Quorate ${firstReleaseByFormatLevel[requiredLevel]} or newer on every member: upgrade them first`;
   if (owner?.writer === 'command')
