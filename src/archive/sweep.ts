@@ -155,7 +155,8 @@ async function removeMatchingFiles(
 
 /** Returns the name of the file that a Parquet or filter key belongs to, or null for any other key. */
 export function parseObjectKey(key: string): string | null {
+  // In a shared bucket, other applications may also write to `logs/`, even under names that start with `logs-`.
+  if (key.startsWith('logs/') && !key.startsWith('logs/keep=')) return null;
   const [, parquetName, filterName] = /^(?:(?:spans|logs)\/(.+)\.parquet|filters\/(.+)\.filter)$/.exec(key) ?? [];
-  // In a shared bucket, other applications may also write to `logs/`.
   return parquetName !== undefined && toParquetKey(parquetName) === key ? parquetName : (filterName ?? null);
 }

@@ -12,7 +12,7 @@ import { inspectFile, renameFile } from '../../../src/archive/process/adopt-file
 import { FileReader } from '../../../src/archive/process/file-reader.ts';
 import { copyHeldTraces } from '../../../src/archive/process/held-copies.ts';
 import type { ObjectStore } from '../../../src/archive/process/object-store/object-store.ts';
-import { openObjectStore } from '../../../src/archive/process/object-store/store-ownership.ts';
+import { listArchiveFileNames, openObjectStore } from '../../../src/archive/process/object-store/store-ownership.ts';
 import { VerifyingReader } from '../../../src/archive/process/object-store/verifying-reader.ts';
 import { purgeFile } from '../../../src/archive/process/purge-file.ts';
 import { writeRangeFiles } from '../../../src/archive/process/range-writer.ts';
@@ -203,6 +203,13 @@ describe('in a versioned bucket', () => {
     expect(contents.tree).toBeDefined();
     expect(recordFile).toMatchObject(contents);
     expect(BigInt(latestNanos) - BigInt(recordFile.latestNanos)).toBe(999n);
+  });
+
+  test("another application's objects in logs/ are not archive files", async () => {
+    const { bucket, store, files } = await archiveToBucket();
+    for (const key of ['logs/keep=1d/0001.parquet', 'logs/app/logs-0001.parquet'])
+      bucket.put(key, Buffer.from('other'));
+    expect(await listArchiveFileNames(store, names.parquetPrefixes)).toEqual(files.map(({ name }) => name));
   });
 
   test.for([
