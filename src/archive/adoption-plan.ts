@@ -38,6 +38,8 @@ export interface AdoptionPlan {
   readonly removedFiles: readonly ArchivedFile[];
   /** Files in the journal that are absent for no known reason. */
   readonly missingFiles: readonly ArchivedFile[];
+  /** Files that are not in the journal, and that are absent although the previous cluster still listed them. */
+  readonly missingNewFiles: readonly ArchivedFile[];
   readonly skippedFiles: readonly SkippedFile[];
 }
 
@@ -115,7 +117,12 @@ export function planAdoption(input: AdoptionInput): AdoptionPlan {
       .filter((name) => parseFileRange(name) === null)
       .map((name) => ({ name, reason: 'its name is not that of an archive file' })),
   ];
-  return { adoptions, removedFiles, missingFiles, skippedFiles };
+  const storedStems = new Set([...namesByStem.keys(), ...survey.namesWithoutFilter.map(toStem)]);
+  // An interrupted update of the published state can list a file twice.
+  const missingNewFiles = [...new Map(publishedFiles.map((file) => [toStem(file.name), file]))]
+    .filter(([stem, file]) => isCandidate(stem) && !storedStems.has(stem) && computeExpiryMs(file) > nowMs)
+    .map(([, file]) => file);
+  return { adoptions, removedFiles, missingFiles, missingNewFiles, skippedFiles };
 }
 
 /**

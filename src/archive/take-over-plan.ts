@@ -3,18 +3,13 @@ import { QuorateError } from '../common/errors.ts';
 import { traceIdBytes } from '../otlp/constants.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
 import { isSameLineage } from '../raft/cluster-epoch.ts';
-import {
-  minFormatLevelForLogRecords,
-  minFormatLevelForTakeOver,
-  minFormatLevelForTenants,
-  firstReleaseByFormatLevel,
-} from '../raft/format-level.ts';
+import { minFormatLevelForTenants, firstReleaseByFormatLevel } from '../raft/format-level.ts';
 import { getClusterEpoch } from '../store/epoch.ts';
 import { decodeArchiveRecord, type Hold, type SkippedFile } from '../store/log/archive-record.ts';
 import { getArchiveState } from '../store/log/log-metadata.ts';
 import { type AdoptionPlan, planAdoption } from './adoption-plan.ts';
 import { type CompliancePlan, planCompliance } from './compliance-plan.ts';
-import { parseRevision, selectFiles } from './file-name.ts';
+import { parseRevision } from './file-name.ts';
 import { getAddedFiles, listLiveFiles } from './live-files.ts';
 import type { LocationSurvey } from './location-control.ts';
 import { formatTenantSuffix } from '../store/log/hold-list.ts';
@@ -135,7 +130,7 @@ export async function previewTakeOver(
     unverifiedFiles: adoptions.filter(({ record }) => record === null).length,
     renamedFiles: adoptions.filter(({ renameTo }) => renameTo !== null).length,
     removedFiles: getNames(plan.removedFiles),
-    missingFiles: getNames(plan.missingFiles),
+    missingFiles: getNames([...plan.missingFiles, ...plan.missingNewFiles]),
     skippedFiles: plan.skippedFiles,
     addedHolds,
     endedHolds,
@@ -145,12 +140,6 @@ export async function previewTakeOver(
   };
 }
 
-function getTakeOverFormatLevel({ addedHolds, adoptions }: TakeOverPlan): number {
-  if (addedHolds.some(({ tenant }) => tenant !== undefined)) return minFormatLevelForTenants;
-  // An older leader would expect a file of log records under `spans/`, so it could neither purge nor delete the file.
-  return selectFiles(adoptions, 'records').length > 0 ? minFormatLevelForLogRecords : minFormatLevelForTakeOver;
-}
-
 function findRejectionReason(
   node: RaftNode,
   { owner, names }: LocationSurvey,
@@ -158,9 +147,10 @@ function findRejectionReason(
   acceptLoss: boolean,
 ): string | null {
   const { archiveJournal, log } = node.context;
-  const requiredLevel = getTakeOverFormatLevel(plan);
-  if (node.requireGroup().replica.status.formatLevel < requiredLevel)
-    return `a take-over requires Quorate ${firstReleaseByFormatLevel[requiredLevel]} or newer on every member: upgrade them first`;
+  // Until it is fenced, the previous cluster can add files of log records, or files with the spans of tenants. An older
+  // member could not purge the former, and would show the latter to every client.
+  if (node.requireGroup().replica.status.formatLevel < minFormatLevelForTenants)
+    return `a take-over requires Quorate ${firstReleaseByFormatLevel[minFormatLevelForTenants]} or newer on every member: upgrade them first`;
   if (owner?.writer === 'command')
     return 'this location was written by `quorate archive write` and cannot be taken over: choose another location for --archive';
   if (owner !== null && !isSameLineage(owner.cluster, log.clusterId ?? ''))

@@ -93,7 +93,10 @@ export class TakeOverAttempt {
         throw new Error('the take-over was requested again and will restart');
       return { what: 'taken-over', skipped, warnings };
     });
-    const counts = { adopted: plan.adoptions.length - this.#skippedFiles.length, missing: plan.missingFiles.length };
+    const counts = {
+      adopted: plan.adoptions.length - this.#skippedFiles.length,
+      missing: plan.missingFiles.length + plan.missingNewFiles.length,
+    };
     logger.warn(
       { from: request.from, by: request.by, ...counts, skipped: skipped.length, warnings },
       'took over the archive',

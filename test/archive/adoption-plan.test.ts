@@ -35,7 +35,7 @@ const dropped = { what: 'adopt', names: [knownName], files: [] };
 
 function plan(
   names: readonly string[],
-  { entries = createJournal(written), shouldRename = false, nowMs = dateMs } = {},
+  { entries = createJournal(written), shouldRename = false, nowMs = dateMs, published = [] as string[] } = {},
 ) {
   const owner = { cluster: 'c', writer: 'nodes' } as const;
   const survey = {
@@ -43,16 +43,16 @@ function plan(
     names,
     namesWithoutFilter: [],
     hasState: false,
-    publishedStates: [],
+    publishedStates: published.map((name) => ({ kind: 'files', files: [createFile(name)] }) as const),
     unreadableStateFiles: [],
   };
-  const { adoptions, removedFiles, missingFiles } = planAdoption({
+  const { adoptions, removedFiles, missingFiles, missingNewFiles } = planAdoption({
     ...{ entries, survey, abandonedRecords: [], epoch, hadOtherOwner: true, shouldRename, nowMs },
   });
   return {
     adopted: adoptions.map(({ name, renameTo }) => (renameTo === null ? name : `rename ${name}`)),
     removed: removedFiles.length,
-    missing: missingFiles.length,
+    missing: missingFiles.length + missingNewFiles.length,
   };
 }
 
@@ -66,6 +66,21 @@ test.each<[string, Parameters<typeof plan>, Partial<ReturnType<typeof plan>>]>([
   ],
   ['an absent file is missing', [[]], { missing: 1 }],
   ['an absent file past its retention counts as expired', [[], { nowMs: dateMs + 31 * dayMs }], { removed: 1 }],
+  [
+    'a newer file that the previous cluster listed is missing if it is absent',
+    [[knownName], { published: [knownName, newerName, withRevision(newerName, 50)] }],
+    { missing: 1 },
+  ],
+  [
+    'a newer file is not missing if another revision is present',
+    [[knownName, withRevision(newerName, 50)], { published: [knownName, newerName] }],
+    { adopted: [withRevision(newerName, 50)] },
+  ],
+  [
+    'a newer file is not missing once it is past its retention',
+    [[knownName], { published: [knownName, newerName], nowMs: dateMs + 31 * dayMs }],
+    {},
+  ],
   ["this cluster's own unrecorded upload is ignored", [[knownName, newerName.replace(previousEpoch, epoch)]], {}],
   [
     'an expired file is not adopted again',

@@ -9,7 +9,7 @@ import { planCarryOver } from '../../../src/cli/offline/compliance-state.ts';
 import { recoverDirectory } from '../../../src/cli/offline/recover-directory.ts';
 import { readRecoverySource } from '../../../src/cli/offline/recovery-source.ts';
 import { restoreBackup, type RestoreOptions } from '../../../src/cli/offline/restore-backup.ts';
-import { minFormatLevelForLogRecords, supportedFormatLevels } from '../../../src/raft/format-level.ts';
+import { minFormatLevelForTenants, supportedFormatLevels } from '../../../src/raft/format-level.ts';
 import { asIndex, asNodeId } from '../../../src/raft/types.ts';
 import { decodeJournal } from '../../../src/store/log/journal-chain.ts';
 import { journalKey } from '../../../src/store/log/log-keys.ts';
@@ -350,18 +350,17 @@ test('a take-over resumes after a crash, and reports a file that it cannot read'
   expect(listFileNames(node)).toContain(unreadable);
 });
 
-test('a take-over adopts a file of log records only once every member supports them', async () => {
+test('a take-over is rejected until every member supports log records and tenants', async () => {
   const cluster = new RecoveryCluster();
   const [node, , oldNode] = cluster.nodes;
-  oldNode.formats = { oldest: 1, newest: minFormatLevelForLogRecords - 1 };
+  oldNode.formats = { oldest: 1, newest: minFormatLevelForTenants - 1 };
   await cluster.start(...cluster.nodes);
   await cluster.waitUntilCaughtUp();
   await cluster.archiveAndTrim(node, 1);
-  await cluster.takeOver(node);
 
   const recordFileName = 'keep=always/date=2026-12-17/logs-aaaaaaaa-000000000010-000000000019';
   cluster.location.files.set(recordFileName, []);
-  await expect(cluster.takeOver(node)).rejects.toThrow('0.9.0');
+  await expect(cluster.takeOver(node)).rejects.toThrow('0.10.0');
 
   oldNode.crash();
   oldNode.formats = supportedFormatLevels;
