@@ -40,9 +40,9 @@ test.each([{ last: 'constructor' }, { last: '' }, { from: 'x', to: 'y' }])(
   (parameters) => expect(parsePeriod(parameters).label).toBe('in the last hour'),
 );
 
-test('aligns multi-day periods to the hour, and shorter ones to the minute', () => {
-  expect(['15m', '1h', '29h', '48h', '1d', '7d', '2w'].map(toAlignedRelativeTime)).toEqual(
-    ['15m/m', '1h/m', '29h/m', '48h/h', '1d/m', '7d/h', '2w/h'].map((since) => `now-${since}`),
+test('aligns periods of a day or more to the hour, and shorter ones to the minute', () => {
+  expect(['15m', '1h', '23h', '48h', '1d', '7d', '2w'].map(toAlignedRelativeTime)).toEqual(
+    ['15m/m', '1h/m', '23h/m', '48h/h', '1d/h', '7d/h', '2w/h'].map((since) => `now-${since}`),
   );
 });
 

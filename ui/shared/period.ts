@@ -39,7 +39,7 @@ export function parseDurationMs(durationText: string): number | null {
  * (src/query/scan/time-steps.ts).
  */
 export function toAlignedRelativeTime(durationText: string): string {
-  return `now-${durationText}/${(parseDurationMs(durationText) ?? 0) >= 30 * unitMs.h ? 'h' : 'm'}`;
+  return `now-${durationText}/${(parseDurationMs(durationText) ?? 0) >= unitMs.d ? 'h' : 'm'}`;
 }
 
 export interface ViewPeriod {

@@ -3,7 +3,7 @@
  * search of the same range cover the same spans. The index has counts for whole minutes. If a time range starts or ends
  * within a minute, the spans of that minute are scanned.
  */
-import { hourMs, minuteMs, nsPerMinute, nsPerMs } from '../../common/units.ts';
+import { dayMs, hourMs, minuteMs, nsPerMinute, nsPerMs } from '../../common/units.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 
 /** Consecutive steps of equal length. Each starts on a minute boundary and lasts a whole number of minutes. */
@@ -36,11 +36,14 @@ export const createStepsWithin = (
   fromMs: number = Number(time.fromNs / nsPerMs),
 ): TimeSteps => ({ ...createStepsBetween(fromMs, Number((time.toNs + nsPerMs - 1n) / nsPerMs), stepMs), time });
 
-/** Long time ranges get steps of whole hours, which are much faster to aggregate (see whole-hours.ts). */
+/**
+ * Time ranges of a day or more get steps of whole hours (see whole-hours.ts). On a busy cluster, aggregating a day of
+ * per-minute rollups would exceed the query deadline.
+ */
 export function chooseDefaultStepMs({ fromNs, toNs }: TimeRangeNs): number {
-  const targetMs = Number((toNs - fromNs) / nsPerMs) / defaultStepCount;
-  const unitMs = 2 * targetMs >= hourMs ? hourMs : minuteMs;
-  return unitMs * Math.max(1, Math.round(targetMs / unitMs));
+  const durationMs = Number((toNs - fromNs) / nsPerMs);
+  const unitMs = durationMs + minuteMs >= dayMs ? hourMs : minuteMs;
+  return unitMs * Math.max(1, Math.round(durationMs / defaultStepCount / unitMs));
 }
 
 /** Returns steps of the default length. Steps of whole hours are aligned to hour boundaries. */

@@ -3,7 +3,8 @@ import { expect, test } from 'vitest';
 import { serviceGrouping, countCalls } from '../../../src/query/aggregate/call-rates.ts';
 import type { RollupWindow } from '../../../src/query/read-view.ts';
 import { computeSpanHistogram } from '../../../src/query/aggregate/span-histogram.ts';
-import { createStepsBetween, type TimeSteps } from '../../../src/query/scan/time-steps.ts';
+import { createDefaultSteps, createStepsBetween, type TimeSteps } from '../../../src/query/scan/time-steps.ts';
+import { WholeHours } from '../../../src/query/scan/whole-hours.ts';
 import { MetricAggregator, toMinuteSteps } from '../../../src/query/traceql/metrics.ts';
 import { parseTraceql } from '../../../src/query/traceql/parse.ts';
 import type { Metric } from '../../../src/query/traceql/ast.ts';
@@ -90,4 +91,15 @@ test('matches a full scan after late spans, trims, restarts and index rebuilds',
     }
   }
   expect(readCounts.hours).toBeGreaterThan(50);
+});
+
+test.each([
+  { hours: 6, usesHourlyRollups: false },
+  { hours: 24, usesHourlyRollups: true },
+  { hours: 29, usesHourlyRollups: true },
+  { hours: 168, usesHourlyRollups: true },
+])('the default steps of $hours hours use hourly rollups: $usesHourlyRollups', ({ hours, usesHourlyRollups }) => {
+  const toNs = BigInt(nowMs + 7 * minuteMs) * 1_000_000n;
+  const steps = createDefaultSteps({ fromNs: toNs - BigInt(hours * hourMs) * 1_000_000n, toNs: toNs - 1n });
+  expect(WholeHours.forSteps(steps) !== null).toBe(usesHourlyRollups);
 });
