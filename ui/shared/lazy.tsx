@@ -1,6 +1,6 @@
 /** Wraps a component whose code is loaded on first render. */
 import type { ComponentType } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
+import { useLayoutEffect, useState } from 'preact/hooks';
 import { sendRequest } from '../api.ts';
 import { ErrorMessage } from './error-message.tsx';
 
@@ -9,7 +9,7 @@ export function lazy<Props extends object>(load: () => Promise<ComponentType<Pro
   return function Lazy(props: Props) {
     const [error, setError] = useState<unknown>(null);
     const [, setIsLoaded] = useState(false);
-    useEffect(() => {
+    useLayoutEffect(() => {
       if (loadedComponent !== null) return;
       load().then(
         (view) => {

@@ -377,6 +377,8 @@ function useChart(criteria: SearchCriteria, requestedAtMs: number | undefined): 
   const { value, ...state } = useRequest<HistogramResult>(
     `${queryKey} ${requestedAtMs}`,
     async (abortSignal, onPartial) => {
+      // The search is about to start, which changes the key. A request sent now would be aborted and repeated.
+      if (requestedAtMs === undefined) return new Promise(() => undefined);
       let latestHistogram: TraceHistogram | null = null;
       const parameters = { ...getChartPeriod({ q, from, to }) };
       for await (const line of streamJsonLines('/api/v1/traces/histogram', parameters, abortSignal)) {

@@ -1,12 +1,13 @@
 /** A hook that runs the search of the traces view. */
-import { useEffect } from 'preact/hooks';
+import { useEffect, useLayoutEffect } from 'preact/hooks';
 import { getRetryDelayMs } from '../../shared/use-request.ts';
 import { ensureSearch, currentSearch, type SearchState, startSearch, type SearchCriteria } from './search.ts';
 
 /** Returns null until the search for these criteria has started. */
 export function useSearch(criteria: SearchCriteria): SearchState | null {
   const key = JSON.stringify(criteria);
-  useEffect(() => ensureSearch(criteria), [key]);
+  // A layout effect sends the request without waiting for the first paint.
+  useLayoutEffect(() => ensureSearch(criteria), [key]);
   const latestSearch = currentSearch.value;
   const search = latestSearch !== null && JSON.stringify(latestSearch.criteria) === key ? latestSearch : null;
   const pollIntervalMs = search === null ? null : getSearchPollMs(search);
