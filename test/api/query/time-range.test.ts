@@ -110,12 +110,21 @@ describe('steps', () => {
     expect(parseSteps({ step: '3h' }, week)).toMatchObject(expected);
   });
 
-  test('of a short range are aligned to minutes', () => {
+  test('of a day are aligned to hours', () => {
     const day = { fromNs, toNs: fromNs + 86_400_000_000_000n };
     expect(parseSteps({}, day)).toMatchObject({
-      fromMs: Date.parse('2026-12-14T13:52Z'),
-      stepMs: 24 * minuteMs,
+      fromMs: Date.parse('2026-12-14T13:00Z'),
+      stepMs: 60 * minuteMs,
       time: day,
+    });
+  });
+
+  test('of a shorter range are aligned to minutes', () => {
+    const halfDay = { fromNs, toNs: fromNs + 43_200_000_000_000n };
+    expect(parseSteps({}, halfDay)).toMatchObject({
+      fromMs: Date.parse('2026-12-14T13:52Z'),
+      stepMs: 12 * minuteMs,
+      time: halfDay,
     });
   });
 
