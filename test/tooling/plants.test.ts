@@ -47,3 +47,12 @@ it('the source scan finds every plant', () => {
   const exportedPlants = [...plantedBugs, ...plantedDecoderBugs].map(({ file, find }) => `${file}: ${find}`);
   expect(plants.map(({ file, find }) => `${file}: ${find}`)).toEqual(expect.arrayContaining(exportedPlants));
 });
+
+it('the replacement of a planted bug uses only private members that exist', () => {
+  const missingMembers = [...plantedBugs, ...plantedDecoderBugs].flatMap(({ file, replace }) => {
+    const members = new Set(read(file).match(/#\w+/g));
+    const usedMembers = replace.match(/(?<=\.)#\w+/g) ?? [];
+    return usedMembers.filter((member) => !members.has(member)).map((member) => `${file}: ${member}`);
+  });
+  expect(missingMembers).toEqual([]);
+});
