@@ -42,6 +42,7 @@ export const createStepsWithin = (
  */
 export function chooseDefaultStepMs({ fromNs, toNs }: TimeRangeNs): number {
   const durationMs = Number((toNs - fromNs) / nsPerMs);
+  // Ranges are closed, so a whole day can be slightly shorter than 24 hours.
   const unitMs = durationMs + minuteMs >= dayMs ? hourMs : minuteMs;
   return unitMs * Math.max(1, Math.round(durationMs / defaultStepCount / unitMs));
 }

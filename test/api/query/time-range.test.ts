@@ -110,22 +110,14 @@ describe('steps', () => {
     expect(parseSteps({ step: '3h' }, week)).toMatchObject(expected);
   });
 
-  test('of a day are aligned to hours', () => {
-    const day = { fromNs, toNs: fromNs + 86_400_000_000_000n };
-    expect(parseSteps({}, day)).toMatchObject({
-      fromMs: Date.parse('2026-12-14T13:00Z'),
-      stepMs: 60 * minuteMs,
-      time: day,
-    });
-  });
-
-  test('of a shorter range are aligned to minutes', () => {
-    const halfDay = { fromNs, toNs: fromNs + 43_200_000_000_000n };
-    expect(parseSteps({}, halfDay)).toMatchObject({
-      fromMs: Date.parse('2026-12-14T13:52Z'),
-      stepMs: 12 * minuteMs,
-      time: halfDay,
-    });
+  test.each([
+    { length: 'a day', lengthNs: 86_400_000_000_000n, start: '13:00', stepMinutes: 60 },
+    { length: 'a day without its last nanosecond', lengthNs: 86_399_999_999_999n, start: '13:00', stepMinutes: 60 },
+    { length: 'half a day', lengthNs: 43_200_000_000_000n, start: '13:52', stepMinutes: 12 },
+  ])('of $length start at $start and last $stepMinutes minutes', ({ lengthNs, start, stepMinutes }) => {
+    const time = { fromNs, toNs: fromNs + lengthNs };
+    const expected = { fromMs: Date.parse(`2026-12-14T${start}Z`), stepMs: stepMinutes * minuteMs, time };
+    expect(parseSteps({}, time)).toMatchObject(expected);
   });
 
   test('can start less than one step before the range', () => {
