@@ -201,7 +201,6 @@ test("never shows the previous search's summary above new results", async () => 
   const page = await browser.open(`${node.url}/ui/`);
   await page.getByText('85 traces in the last hour').waitFor();
   const { promise: released, resolve: release } = Promise.withResolvers<void>();
-  // The page repeats the request once the list starts loading, so hold back every request.
   await page.route('**/traces/histogram?*', async (route) => {
     await released;
     await route.continue();
@@ -216,6 +215,21 @@ test("never shows the previous search's summary above new results", async () => 
   await page.getByText('5 traces in the last hour').waitFor();
   expect(await page.getByRole('listitem').count()).toBe(5);
   await page.getByText('more often have card=amex: 5 of 5, compared with 0 of').waitFor();
+});
+
+test('requests the histogram once for each search', async () => {
+  const page = await browser.open(`${node.url}/ui/`);
+  await page.getByText('85 traces in the last hour').waitFor();
+  const requestedQueries: (string | null)[] = [];
+  page.on('request', (request) => {
+    const url = new URL(request.url());
+    if (url.pathname === '/api/v1/traces/histogram') requestedQueries.push(url.searchParams.get('q'));
+  });
+  await page.keyboard.press('/');
+  await page.keyboard.type('trace>100ms');
+  await page.keyboard.press('Enter');
+  await page.getByText(/^5 traces in the last hour/).waitFor();
+  expect(requestedQueries).toEqual(['root trace>100ms']);
 });
 
 test('finds the attribute that contains a bare word, and suggests operations without requiring a service', async () => {

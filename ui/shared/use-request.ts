@@ -40,10 +40,11 @@ const maxBackoffMs = 30_000;
 
 /**
  * Calls `load` on mount and whenever `key` changes, and polls according to `options` while the page is visible. `load`
- * receives a signal that aborts obsolete requests, and a callback for partial results.
+ * receives a signal that aborts obsolete requests, and a callback for partial results. While `key` is null, nothing is
+ * requested, and the state remains loading.
  */
 export function useRequest<Value>(
-  key: string,
+  key: string | null,
   load: (signal: AbortSignal, onPartial: (partialValue: Value) => void) => Promise<Value>,
   options: PollOptions<Value> = {},
 ): RequestState<Value> {
@@ -52,9 +53,10 @@ export function useRequest<Value>(
   const elapsedMs = useRef(0);
   const errorCount = useRef(0);
   useEffect(() => {
+    setState(({ value }) => ({ value, error: null, isLoading: true }));
+    if (key === null) return undefined;
     const controller = new AbortController();
     const startedMs = Date.now();
-    setState(({ value }) => ({ value, error: null, isLoading: true }));
     const onPartial = (value: Value): void =>
       void (controller.signal.aborted || setState({ value, error: null, isLoading: true }));
     load(controller.signal, onPartial).then(

@@ -369,16 +369,14 @@ interface ChartState extends Omit<RequestState<HistogramResult>, 'value'> {
   readonly isStale: boolean;
 }
 
-/** Fetches the histogram again whenever the list is refreshed, as indicated by `requestedAtMs`. */
+/** Fetches the histogram each time the list is requested. `requestedAtMs` is undefined until the search starts. */
 function useChart(criteria: SearchCriteria, requestedAtMs: number | undefined): ChartState {
   const { from, to } = criteria;
   const q = getCountQuery(criteria);
   const queryKey = JSON.stringify([q, from, to]);
   const { value, ...state } = useRequest<HistogramResult>(
-    `${queryKey} ${requestedAtMs}`,
+    requestedAtMs === undefined ? null : `${queryKey} ${requestedAtMs}`,
     async (abortSignal, onPartial) => {
-      // The search is about to start, which changes the key. A request sent now would be aborted and repeated.
-      if (requestedAtMs === undefined) return new Promise(() => undefined);
       let latestHistogram: TraceHistogram | null = null;
       const parameters = { ...getChartPeriod({ q, from, to }) };
       for await (const line of streamJsonLines('/api/v1/traces/histogram', parameters, abortSignal)) {
