@@ -3,7 +3,7 @@ import { packStoreName } from './store/packs/pack-store.ts';
 import { toListenError } from './api/http/listen-errors.ts';
 import { ServiceGraph } from './api/metrics/service-graph.ts';
 import { localStoreNames } from './replication/ap/local-log.ts';
-import type { NodeConfig } from './config/node-flags.ts';
+import type { NodeConfig } from './config/node-config.ts';
 import type { Logger } from './common/logger.ts';
 import { Redactor } from './otlp/redaction/redactor.ts';
 import { type Address, formatAddress } from './platform/pipe.ts';

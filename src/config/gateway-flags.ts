@@ -8,11 +8,9 @@ import {
   resolveMaxConnectionAgeMs,
   rejectOidcWithoutAuth,
   rejectPortConflicts,
-  type LogLevel,
   type NodeConfig,
-  nodeSettings,
-  parseFile,
-} from './node-flags.ts';
+} from './node-config.ts';
+import { type LogLevel, nodeSettings, parseFile } from './node-flags.ts';
 import { assertParsed, ConfigError, toVariableName, readSettings, InvalidValue } from './settings.ts';
 import type { Setting, SettingSources } from './settings.ts';
 import { type ClientTlsConfig, resolveClientTls } from './tls-flags.ts';

@@ -1,21 +1,11 @@
 /**
- * The flags of `quorate start`. These tables define the command line, the `QUORATE_*` variables, the config file, their
- * validation, and docs/configuration.md.
+ * The flags of `quorate start`. These tables define the command line, the `QUORATE_*` variables, the config file and
+ * docs/configuration.md. node-config.ts checks the flags against each other.
  */
 import { resolve } from 'node:path';
-import {
-  type ClientLimits,
-  defaultFreeSpaceThreshold,
-  type FreeSpaceThreshold,
-  limits,
-  type RetentionLimits,
-} from '../common/limits.ts';
-import { logPolicies, type LogPolicy } from '../common/log-policy.ts';
-import type { RedactionRules } from '../otlp/redaction/redaction-rules.ts';
-import { hostsOverlap, isIpLiteral, isLoopback, isWildcard, toListenAddress } from '../platform/hosts.ts';
-import { type Address, formatAddress } from '../platform/pipe.ts';
-import { type Mode, modes } from '../raft/types.ts';
-import { type ArchiveConfig, parseKeepRules, parseArchiveLocation } from './archive-flags.ts';
+import { logPolicies } from '../common/log-policy.ts';
+import { modes } from '../raft/types.ts';
+import { parseKeepRules, parseArchiveLocation } from './archive-flags.ts';
 import {
   parseAddress,
   parseDurationMs,
@@ -31,86 +21,17 @@ import {
   parseOrigins,
   parseUrl,
 } from './flag-values.ts';
-import { type NatsConfig, resolveNatsConfig, natsSettings } from './nats-flags.ts';
-import { limitSettings, resolveLimits } from './limit-flags.ts';
-import {
-  type CamelCaseValues,
-  toCamelCaseValues,
-  assertParsed,
-  ConfigError,
-  toVariableName,
-  readSettings,
-  InvalidValue,
-  type Setting,
-  type Settings,
-  type SettingSources,
-  type SettingValues,
-} from './settings.ts';
-import {
-  type ClientTlsConfig,
-  resolveClientTls,
-  parseDirectory,
-  type PeerTlsConfig,
-  resolvePeerTls,
-  tlsSettings,
-} from './tls-flags.ts';
-import { getManualPagePath } from '../common/program-files.ts';
-
-/** The validated settings of `quorate start`. */
-export interface NodeConfig extends CamelCaseValues<typeof authSettings>, CamelCaseValues<typeof telemetrySettings> {
-  readonly id: string;
-  /** Absolute path of the data directory. */
-  readonly data: string;
-  /**
-   * The peer addresses of all members by node ID, including this node. After bootstrap, the log determines membership,
-   * and this map only supplies addresses (rule B1 in docs/protocol.md). Empty for a joining node.
-   */
-  readonly cluster: ReadonlyMap<string, Address>;
-  /** The peer address of any member if this node is joining, or null if it is in `cluster`. */
-  readonly join: Address | null;
-  /** The mode of a new cluster, or null for the default, CP. An existing cluster keeps its mode (rule H13). */
-  readonly mode: Mode | null;
-  /** The listen address of the HTTP API. */
-  readonly http: Address;
-  /** The listen address for OTLP/gRPC. */
-  readonly grpc: Address;
-  /** The listen address for peer connections. */
-  readonly peer: Address;
-  /** The origins that CORS allows. `*` allows every origin. */
-  readonly corsOrigins: readonly string[];
-  /** Whether every client may select any tenant. */
-  readonly trustsTenantHeader: boolean;
-  /** Approximate time after which clients are asked to reconnect. */
-  readonly maxConnectionAgeMs: number;
-  /** TLS for client connections, or null for plaintext. */
-  readonly tls: ClientTlsConfig | null;
-  /** Mutual TLS between nodes, or null for unauthenticated plaintext. */
-  readonly peerTls: PeerTlsConfig | null;
-  /** Null if NATS is not configured. */
-  readonly nats: NatsConfig | null;
-  /** The addresses that this node advertises to peers and to HTTP clients. */
-  readonly advertised: { readonly peer: Address; readonly http: Address };
-  readonly logs: LogPolicy;
-  /** The redaction applied to spans before they are stored, or null for none. */
-  readonly redaction: RedactionRules | null;
-  /** Additional addresses at which a compatibility API is served without its path prefix, such as `/tempo`. */
-  readonly toolPorts: Partial<Record<Tool, Address>>;
-  readonly logLevel: LogLevel;
-  readonly retention: RetentionLimits;
-  /** Null if packing is off. */
-  readonly packAfterMs: number | null;
-  /** Null if this node was started without `--archive`. */
-  readonly archive: ArchiveConfig | null;
-  readonly freeSpaceMin: FreeSpaceThreshold;
-  readonly limits: ClientLimits;
-}
+import { natsSettings } from './nats-flags.ts';
+import { limitSettings } from './limit-flags.ts';
+import { InvalidValue, type Setting, type Settings } from './settings.ts';
+import { parseDirectory, tlsSettings } from './tls-flags.ts';
 
 export const logLevels = ['trace', 'debug', 'info', 'warn', 'error', 'silent'] as const;
 export type LogLevel = (typeof logLevels)[number];
 
 /** The tools whose APIs a node serves under `/tempo`, `/jaeger` and `/zipkin`. */
-const tools = ['tempo', 'jaeger', 'zipkin'] as const;
-type Tool = (typeof tools)[number];
+export const tools = ['tempo', 'jaeger', 'zipkin'] as const;
+export type Tool = (typeof tools)[number];
 
 /** `defaultPort` is the port that the tool itself uses, and appears only in the help text. */
 function createToolPortSetting(name: string, defaultPort: number) {
@@ -203,7 +124,7 @@ const clientSettings = {
   },
 } as const satisfies Settings;
 
-const authSettings = {
+export const authSettings = {
   auth: {
     placeholder: 'FILE',
     description:
@@ -300,7 +221,7 @@ function parsePackAfter(text: string): number | 'off' | InvalidValue {
     : ageMs;
 }
 
-const storageSettings = {
+export const storageSettings = {
   retention: {
     placeholder: 'AGE',
     description: 'How long spans are kept, for example 7d or 90m. Use the same value on all nodes.',
@@ -364,7 +285,7 @@ const storageSettings = {
   },
 } as const satisfies Settings;
 
-const telemetrySettings = {
+export const telemetrySettings = {
   'self-traces': {
     placeholder: 'self|URL',
     description:
@@ -463,244 +384,4 @@ export const flagGroups: Readonly<Record<string, readonly string[]>> = {
 
 function listFlagNames(...tables: readonly Settings[]): string[] {
   return tables.flatMap((table) => Object.keys(table));
-}
-
-/** Returns the configuration of a node, and warnings about settings that are valid but risky. Throws ConfigError. */
-export function readNodeConfig(sources: SettingSources): { config: NodeConfig; warnings: string[] } {
-  const { values, origins } = readSettings(nodeSettings, sources, configFileSetting);
-  rejectOidcWithoutAuth(values);
-  if (values['tenant-header'] === true && values.auth !== undefined)
-    throw new ConfigError(
-      '--tenant-header and --auth are mutually exclusive. To let a client select any tenant, set "tenants": ["*"] in its entry in the --auth file.',
-    );
-  if (values['tenant-bytes-per-second'] !== undefined && values['tenant-header'] !== true)
-    throw new ConfigError(
-      '--tenant-bytes-per-second requires --tenant-header. If you use --auth, set "tenantLimits" in the auth file instead.',
-    );
-  const getRequired = <Name extends 'id' | 'data'>(name: Name) => {
-    const value = values[name];
-    if (value !== undefined) return value as Exclude<typeof value, undefined>;
-    const { placeholder } = nodeSettings[name];
-    throw new ConfigError(`--${name} is required. Specify --${name} ${placeholder} or set ${toVariableName(name)}.`);
-  };
-  const id = getRequired('id');
-  const data = getRequired('data');
-  const { cluster, join = null } = values;
-  if (cluster === undefined && join === null) {
-    throw new ConfigError(
-      `--cluster or --join is required. To start a new cluster, specify the same --cluster ${nodeSettings.cluster.placeholder} (or ${toVariableName('cluster')}) on every node. To add this node to a running cluster, specify --join HOST:PORT.`,
-    );
-  }
-  if (cluster !== undefined && join !== null)
-    throw new ConfigError(
-      '--cluster and --join are mutually exclusive. Use --cluster to start a new cluster, or --join to add this node to a running cluster.',
-    );
-  const selfAddress = cluster?.get(id) ?? values.peer;
-  if (cluster === undefined && selfAddress === undefined) {
-    throw new ConfigError(
-      '--join requires --peer. Specify --peer HOST:PORT, the address at which the other nodes can reach this node.',
-    );
-  }
-  if (selfAddress === undefined || (cluster !== undefined && !cluster.has(id))) {
-    throw new ConfigError(
-      `--id: ${JSON.stringify(id)}${origins['id'] ?? ''} is not in --cluster, which lists ${[...(cluster?.keys() ?? [])].join(', ')}. Specify one of these IDs, or use --join instead of --cluster to add a new node to a running cluster.`,
-    );
-  }
-  const http = values.http ?? assertParsed(parseAddress(nodeSettings.http.default));
-  const { peer: peerFlag } = values;
-  const peer =
-    peerFlag !== undefined && isIpLiteral(peerFlag.host) ? peerFlag : toListenAddress(peerFlag ?? selfAddress);
-  const grpc = values.grpc ?? assertParsed(parseAddress(nodeSettings.grpc.default));
-  const toolAddresses = tools.flatMap((tool) => {
-    const port = values[`${tool}-port`];
-    return port === undefined ? [] : [[tool, { host: http.host, port }] as const];
-  });
-  rejectPortConflicts({
-    http,
-    grpc,
-    peer,
-    ...Object.fromEntries(toolAddresses.map(([tool, address]) => [`${tool}-port`, address])),
-  });
-  const advertised = resolveAdvertisedAddresses(
-    { http, selfAddress, isJoining: cluster === undefined },
-    values.advertise,
-  );
-  const warnings: string[] = [];
-  const exposedListeners = Object.entries({ http, grpc }).filter(([, { host }]) => !isLoopback(host));
-  if (values.auth === undefined && values['client-certificates'] !== 'required' && exposedListeners.length > 0) {
-    const flags = exposedListeners.map(([name, address]) => `--${name} ${formatAddress(address)}`).join(' and ');
-    warnings.push(
-      `Anyone who can reach ${flags} can read and write all spans and reconfigure the cluster. Use --auth FILE to require authentication (${getManualPagePath('security')}).`,
-    );
-  }
-  const hasClientSecurity = values.auth !== undefined || values.tls !== undefined;
-  if (hasClientSecurity && values['peer-tls'] === undefined && !isLoopback(peer.host)) {
-    warnings.push(
-      `Anyone who can reach --peer ${formatAddress(peer)} can impersonate a node, and read and write all spans. Use --peer-tls DIR to authenticate peers (${getManualPagePath('security')}).`,
-    );
-  }
-  const clusterSize = cluster?.size ?? 0;
-  if (clusterSize !== 1 && isLoopback(http.host) && !isLoopback(advertised.http.host)) {
-    warnings.push(
-      `--http ${formatAddress(http)} accepts only local connections, so \`quorate cluster status\` and \`quorate verify\` cannot reach ${id} from other machines. Use --http 0.0.0.0:${http.port} to accept remote connections.`,
-    );
-  }
-  if (clusterSize > 0 && clusterSize % 2 === 0) {
-    warnings.push(
-      `A cluster of ${clusterSize} nodes tolerates no more failures than one of ${clusterSize - 1}. Use ${clusterSize - 1} or ${clusterSize + 1} nodes.`,
-    );
-  } else if (clusterSize === 1) {
-    warnings.push(
-      'A single-node cluster loses its spans if the disk fails. Use three nodes for data that you need to keep.',
-    );
-  }
-  const config = {
-    ...toCamelCaseValues(authSettings, values),
-    ...toCamelCaseValues(telemetrySettings, values),
-    id,
-    data,
-    cluster: cluster ?? new Map<string, Address>(),
-    join,
-    mode: values.mode ?? null,
-    http,
-    grpc,
-    peer,
-    corsOrigins: values['cors-origins'] ?? [],
-    trustsTenantHeader: values['tenant-header'] ?? false,
-    maxConnectionAgeMs: resolveMaxConnectionAgeMs(values),
-    tls: resolveClientTls(values),
-    peerTls: resolvePeerTls(values),
-    nats: resolveNatsConfig(values),
-    advertised,
-    logs: values.logs ?? 'events',
-    redaction: resolveRedactionRules(values, sources.readFile),
-    toolPorts: Object.fromEntries(toolAddresses),
-    logLevel: values['log-level'] ?? nodeSettings['log-level'].default,
-    retention: { ageMs: values.retention ?? null, bytes: values['retention-bytes'] ?? null },
-    packAfterMs: values['pack-after'] === 'off' ? null : (values['pack-after'] ?? limits.packAfterMs),
-    archive: resolveArchiveConfig(values),
-    freeSpaceMin: values['free-space-min'] ?? defaultFreeSpaceThreshold,
-    limits: resolveLimits(values),
-  };
-  return { config, warnings };
-}
-
-function resolveArchiveConfig({
-  archive: location,
-  'archive-every': everyMs,
-  'archive-keep': keep,
-  'archive-proofs': proofs,
-  duckdb,
-}: SettingValues<typeof nodeSettings>): NodeConfig['archive'] {
-  const defaultEveryMs = assertParsed(parseDurationMs(storageSettings['archive-every'].default));
-  if (location !== undefined)
-    return {
-      location,
-      everyMs: everyMs ?? defaultEveryMs,
-      keep: keep ?? [],
-      proofs: proofs ?? false,
-      duckdb: duckdb ?? null,
-    };
-  const orphanFlags = Object.entries({
-    '--archive-every': everyMs,
-    '--archive-keep': keep,
-    '--archive-proofs': proofs === true ? proofs : undefined,
-    '--duckdb': duckdb,
-  }).filter(([, value]) => value !== undefined);
-  const [[orphanFlag] = []] = orphanFlags;
-  if (orphanFlag === undefined) return null;
-  throw new ConfigError(`${orphanFlag} requires --archive. Specify --archive with a directory or an S3 bucket.`);
-}
-
-/**
- * Throws ConfigError if `--oidc` is set without `--auth`, because users who sign in get their permissions from the
- * `--auth` file.
- */
-export function rejectOidcWithoutAuth({
-  auth,
-  oidc,
-}: {
-  readonly auth?: string | undefined;
-  readonly oidc?: string | undefined;
-}): void {
-  if (oidc !== undefined && auth === undefined)
-    throw new ConfigError(
-      `--oidc requires --auth FILE, whose "people" list assigns roles to users (${getManualPagePath('sign-in')}).`,
-    );
-}
-
-export const resolveMaxConnectionAgeMs = (values: { readonly 'max-connection-age'?: number | undefined }): number =>
-  values['max-connection-age'] ?? assertParsed(parseDurationMs(nodeSettings['max-connection-age'].default));
-
-const minHashKeyLength = 32;
-
-function resolveRedactionRules(
-  values: SettingValues<typeof nodeSettings>,
-  readFile: SettingSources['readFile'],
-): RedactionRules | null {
-  const { redact: remove = [], 'redact-hash': hash = [], 'redact-keep': keep = [] } = values;
-  const { 'redact-cards': cards = false, 'redact-prompts': prompts = false } = values;
-  const file = values['redact-key-file'];
-  if (keep.length > 0 && !prompts)
-    throw new ConfigError(
-      '--redact-keep requires --redact-prompts: it lists the attributes that --redact-prompts keeps.',
-    );
-  if (remove.length + hash.length === 0 && !cards && !prompts) return null;
-  if (hash.length === 0) return { remove, hash, hashKey: new Uint8Array(0), cards, prompts, keep };
-  if (file === undefined)
-    throw new ConfigError(
-      '--redact-hash requires --redact-key-file. Specify a file containing a secret key, and use the same key on all nodes.',
-    );
-  let key: string;
-  try {
-    key = readFile(file).trim();
-  } catch (error) {
-    throw new ConfigError(
-      `--redact-key-file: failed to read ${file} (${(error as Error).message}). Check the path and its permissions.`,
-    );
-  }
-  if (key.length < minHashKeyLength || key.includes('\uFFFD'))
-    throw new ConfigError(
-      `--redact-key-file: ${file} must contain at least ${minHashKeyLength} characters of text. Generate a key with \`openssl rand -hex 32\`.`,
-    );
-  return { remove, hash, hashKey: new TextEncoder().encode(key), cards, prompts, keep };
-}
-
-/**
- * `selfAddress` is the node's address in `--cluster` or, if it is joining, its `--peer`. `host` is the value of
- * `--advertise`.
- */
-function resolveAdvertisedAddresses(
-  {
-    http,
-    selfAddress,
-    isJoining,
-  }: { readonly http: Address; readonly selfAddress: Address; readonly isJoining: boolean },
-  host: string | undefined,
-): NodeConfig['advertised'] {
-  const peer = isJoining && host !== undefined ? { host, port: selfAddress.port } : selfAddress;
-  if (isJoining && isWildcard(peer.host)) {
-    throw new ConfigError(
-      `--advertise is required because the other nodes cannot reach this node at ${peer.host}. Specify its hostname or IP address with --advertise HOST.`,
-    );
-  }
-  const isReachable = !isWildcard(http.host) && (!isLoopback(http.host) || isLoopback(peer.host));
-  const fallbackHost = isWildcard(peer.host) ? 'localhost' : peer.host;
-  return { peer, http: { host: host ?? (isReachable ? http.host : fallbackHost), port: http.port } };
-}
-
-export function rejectPortConflicts(listenAddresses: Readonly<Record<string, Address>>): void {
-  const boundAddresses: { readonly name: string; readonly address: Address }[] = [];
-  for (const [name, address] of Object.entries(listenAddresses)) {
-    const { port } = address;
-    const conflict = boundAddresses.find(
-      (entry) => entry.address.port === port && hostsOverlap(entry.address.host, address.host),
-    );
-    if (conflict !== undefined && port !== 0) {
-      throw new ConfigError(
-        `--${conflict.name} and --${name} both use port ${port}. Choose a different port for each.`,
-      );
-    }
-    boundAddresses.push({ name, address });
-  }
 }

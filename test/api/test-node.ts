@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type NodeConfig, readNodeConfig } from '../../src/config/node-flags.ts';
+import { type NodeConfig, readNodeConfig } from '../../src/config/node-config.ts';
 import { type ClientLimits, defaultFreeSpaceThreshold, limits, type RetentionLimits } from '../../src/common/limits.ts';
 import type { Logger } from '../../src/common/logger.ts';
 import { type RunningNode, startNode } from '../../src/node.ts';

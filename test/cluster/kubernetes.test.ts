@@ -5,7 +5,7 @@ import { basename, join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { listVariableWarnings } from '../../src/config/command-flags.ts';
 import { readGatewayConfig } from '../../src/config/gateway-flags.ts';
-import { readNodeConfig } from '../../src/config/node-flags.ts';
+import { readNodeConfig } from '../../src/config/node-config.ts';
 import { limits } from '../../src/common/limits.ts';
 import { manifestDirectory, parseManifests, kustomizeAllComponents } from './kustomize.ts';
 import { validateManifest } from './manifest-schema.ts';

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { readCommandSettings, restoreSettings, searchSettings } from '../../src/config/command-flags.ts';
 import { parseTime } from '../../src/config/flag-values.ts';
 import { readGatewayConfig } from '../../src/config/gateway-flags.ts';
-import { type NodeConfig, readNodeConfig } from '../../src/config/node-flags.ts';
+import { type NodeConfig, readNodeConfig } from '../../src/config/node-config.ts';
 
 const requiredFlags = { id: 'n1', data: '/data/n1', cluster: 'n1=10.0.0.1:4319,n2=10.0.0.2:4319,n3=10.0.0.3:4319' };
 const exists = (path: string): boolean => path === '"/data"';

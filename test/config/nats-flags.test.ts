@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { readNodeConfig } from '../../src/config/node-flags.ts';
+import { readNodeConfig } from '../../src/config/node-config.ts';
 
 const read = (flags: Record<string, string>) =>
   readNodeConfig({

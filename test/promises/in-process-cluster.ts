@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { readGatewayConfig } from '../../src/config/gateway-flags.ts';
-import { readNodeConfig } from '../../src/config/node-flags.ts';
+import { readNodeConfig } from '../../src/config/node-config.ts';
 import { startGateway } from '../../src/gateway.ts';
 import { startNode } from '../../src/node.ts';
 import { LeakDetector } from '../support/secrets.ts';

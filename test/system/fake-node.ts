@@ -5,7 +5,7 @@
 import { readdir, readFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import { registerHooks } from 'node:module';
-import type { NodeConfig } from '../../src/config/node-flags.ts';
+import type { NodeConfig } from '../../src/config/node-config.ts';
 import type { RunningNode } from '../../src/node.ts';
 
 registerHooks({

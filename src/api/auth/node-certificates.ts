@@ -4,7 +4,7 @@
  */
 import type { ClientTls } from '../http/tls.ts';
 import type { ServerMetrics } from '../metrics/server-metrics.ts';
-import type { NodeConfig } from '../../config/node-flags.ts';
+import type { NodeConfig } from '../../config/node-config.ts';
 import type { Logger } from '../../common/logger.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { CertificateFiles } from '../../platform/real/certificate-files.ts';

@@ -10,7 +10,7 @@ import { openWebhook, type Webhook } from '../changes/webhook.ts';
 import { type PriceList, FilePriceList } from '../prices/prices.ts';
 import { AuditLog } from '../auth/audit.ts';
 import { type AuthSetup, openAuth } from '../auth/auth-files.ts';
-import type { NodeConfig } from '../../config/node-flags.ts';
+import type { NodeConfig } from '../../config/node-config.ts';
 import type { Logger } from '../../common/logger.ts';
 import { openCertificates } from '../auth/node-certificates.ts';
 import { AuditFile } from '../../platform/real/audit-file.ts';

@@ -10,7 +10,7 @@ import { SelfTracer } from '../self-traces/self-traces.ts';
 import { createServer } from '../node-routes.ts';
 import { createSpanSender } from '../self-traces/span-sender.ts';
 import type { NatsConfig } from '../../config/nats-flags.ts';
-import type { NodeConfig } from '../../config/node-flags.ts';
+import type { NodeConfig } from '../../config/node-config.ts';
 import type { Logger } from '../../common/logger.ts';
 import type { Redactor } from '../../otlp/redaction/redactor.ts';
 import type { Address } from '../../platform/pipe.ts';

@@ -6,7 +6,7 @@ import type { AuthSetup } from '../auth/auth-files.ts';
 import { withClientCertificateCheck } from '../auth/client-certificate.ts';
 import { allowAllAuthorizer } from '../auth/authorizer.ts';
 import { tenantHeaderAuthorizer } from '../auth/tenant-access.ts';
-import type { NodeConfig } from '../../config/node-flags.ts';
+import type { NodeConfig } from '../../config/node-config.ts';
 import { limits as fixedLimits } from '../../common/limits.ts';
 import type { Address } from '../../platform/pipe.ts';
 import { addJitter } from '../../platform/random.ts';

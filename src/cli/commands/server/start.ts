@@ -1,7 +1,8 @@
 /** `quorate start`: runs one node until SIGTERM. */
 import { existsSync, readFileSync } from 'node:fs';
 import type { CommandModule } from 'yargs';
-import { flagGroups, readNodeConfig, startSettings } from '../../../config/node-flags.ts';
+import { readNodeConfig } from '../../../config/node-config.ts';
+import { flagGroups, startSettings } from '../../../config/node-flags.ts';
 import { limits } from '../../../common/limits.ts';
 import type { RunningNode } from '../../../node.ts';
 import { decodeTextFile } from '../../../platform/text-file.ts';
