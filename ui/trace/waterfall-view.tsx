@@ -1,6 +1,6 @@
 /** The waterfall view: one row per span, with names on the left and a timeline on the right. */
 import type { ComponentType } from 'preact';
-import { useEffect, useRef } from 'preact/hooks';
+import { useLayoutEffect, useRef } from 'preact/hooks';
 import { defaultSettings, updateSettings, settings } from '../settings.ts';
 import { usePointer } from './use-pointer.ts';
 import { getRowElementId } from './row-elements.ts';
@@ -31,7 +31,8 @@ export function WaterfallView({ state, onLeave, Minimap }: VisualizationProps) {
   const minimap = useRef<HTMLCanvasElement>(null);
   const waterfall = useRef<WaterfallRenderer | null>(null);
 
-  useEffect(() => {
+  // These are layout effects, so that the rows are drawn in the same frame as the rest of the page.
+  useLayoutEffect(() => {
     const refs = { scroller, spacer, names, bars, ruler };
     const elements = Object.fromEntries(Object.entries(refs).map(([name, { current }]) => [name, current]));
     const instance = new WaterfallRenderer(elements as unknown as WaterfallElements);
@@ -42,10 +43,10 @@ export function WaterfallView({ state, onLeave, Minimap }: VisualizationProps) {
 
   const scene = useScene(state);
   const { rows = null, cursor = noIndex } = scene ?? {};
-  useEffect(() => {
+  useLayoutEffect(() => {
     if (scene !== null) waterfall.current?.show(scene);
   });
-  useEffect(() => {
+  useLayoutEffect(() => {
     if (cursor !== noIndex) waterfall.current?.revealRow(cursor);
   }, [cursor, rows]);
 
