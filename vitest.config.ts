@@ -3,6 +3,7 @@
  * the files that test/tooling/deep-files.ts selects, with all their inputs. `make test-ui` runs `browser`,
  * `make test-packages` runs `packages`, `make test-containers` runs `containers`, and `make interop` runs `interop`.
  */
+import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { defineConfig } from 'vitest/config';
 import { hangTimeoutMs } from './test/support/timeouts.ts';
@@ -25,8 +26,8 @@ process.env['AWS_EC2_METADATA_DISABLED'] = 'true';
 
 export default defineConfig({
   test: {
-    // One worker per core. By default, vitest leaves one core idle, even on a two-core machine.
-    maxWorkers: '100%',
+    // One more worker than there are cores, because many tests wait for an election, a deadline or the disk.
+    maxWorkers: availableParallelism() + 1,
     // Reports show only the first line of a failure, so that line must include the actual value.
     chaiConfig: { truncateThreshold: 400 },
     projects: [
@@ -76,8 +77,7 @@ export default defineConfig({
           experimental: nativeImports,
           env: compileCache,
           ...timeouts,
-          // One more worker than there are cores on a two-core machine, because stories often wait for an election or a
-          // deadline.
+          // Each story runs several processes, so this does not grow with the number of cores.
           maxWorkers: 3,
           // Run after the other projects, because CPU starvation would look like a failure.
           sequence: { groupOrder: 1 },
