@@ -104,6 +104,9 @@ export class ArchivePurger {
     if (group.tombstoneTracker.isRebuilding) return null;
     const acceptanceStep = await this.#rewriteAcceptedFile(group, archive);
     if (acceptanceStep !== null || group.tombstones.isEmpty) return acceptanceStep;
+    // After a restart, the tombstones can be ahead of the applied index. Files are purged only through that index, so
+    // they would appear to be free of the newer deletions.
+    if (group.replica.status.applied < group.tombstones.newestIndex) return null;
     // A new deletion does not wait for the backoff that a faulty file has caused.
     const isNewDeletion = this.#faultyFiles.size > 0 && this.#checkedThrough !== group.tombstones.newestIndex;
     if (this.#nowMs < this.#retryAtMs && !isNewDeletion) return null;

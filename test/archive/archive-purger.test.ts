@@ -41,6 +41,7 @@ class RewritingWorker extends MemoryWorker {
 function createPurger(
   entries: readonly JournalEntry[],
   options: Omit<PurgerOptions, 'node'>,
+  status = { applied: asIndex(20) },
 ): { readonly purger: ArchivePurger; readonly runStep: () => Promise<PurgeStep | null> } {
   const clock = { monotonicMs: () => 0, nowMs: () => 0 };
   const tombstoneJournal = {
@@ -52,7 +53,7 @@ function createPurger(
   const group = {
     tombstones: { isEmpty: false, newestIndex: deletionIndex },
     tombstoneTracker: { isRebuilding: false },
-    replica: { status: { applied: asIndex(20) } },
+    replica: { status },
     metadata: { current: { erased: {} } },
   };
   const archive = { epoch: '687f40c2', to: asIndex(9), newest: { index: asIndex(12) } } as ArchiveState;
@@ -125,4 +126,19 @@ test('passes all live files to the trace index, even if only one is unpurged', a
   const locateTrace = vi.fn<() => Promise<never[]>>(async () => []);
   await createPurger(entries, { worker: new RewritingWorker(), reader: { locateTrace } }).runStep();
   expect(locateTrace.mock.calls).toEqual([[expect.anything(), files.slice(1), files]]);
+});
+
+test('a restarted leader does not mark files as purged before it has applied the deletion again', async () => {
+  const entries = [{ what: 'files', index: 9, files: [{ name: 'file-0', cleanTo: 0 }] }] as unknown as JournalEntry[];
+  const worker = new RewritingWorker();
+  // Like the real worker, keep the file if the task names no trace.
+  vi.spyOn(worker, 'purge').mockImplementation(async ({ file, deletedTraces }) =>
+    deletedTraces.length === 0 ? [file] : [],
+  );
+  const status = { applied: asIndex(deletionIndex - 1) };
+  const { runStep } = createPurger(entries, { worker }, status);
+
+  expect(await runStep()).toBeNull();
+  status.applied = asIndex(20);
+  expect(await runStep()).toMatchObject({ names: ['file-0'], cleanTo: 0 });
 });
