@@ -46,7 +46,7 @@ export interface TracePurgerOptions {
     >;
   };
   readonly logReader: Pick<LogReader, 'readStoredEntry' | 'rewrite'>;
-  readonly packs: Pick<PackedLogStore, 'catalog' | 'unpack' | 'collectGarbage'>;
+  readonly packs: Pick<PackedLogStore, 'catalog' | 'unpack' | 'eraseDroppedPacks'>;
   readonly diskMonitor: { readonly level: SpaceLevel };
   readonly packer: Pick<Packer, 'repackGaps'>;
   readonly index: Pick<TraceIndexer, 'applied' | 'purgeTraces' | 'endPurge' | 'compactDroppedWindows'>;
@@ -197,7 +197,7 @@ export class TracePurger {
       // A crash may have occurred between deleting the expired entries and compacting them.
       if (pendingRemoval.baseIndex > emptyLog.index)
         await log.compactor.compactRange(emptyLog.index, pendingRemoval.baseIndex);
-      await packs.collectGarbage();
+      await packs.eraseDroppedPacks();
       if (!(await localLog.compactTrimmedEntries())) return;
       record = await this.#saveRecord({ cleanTo: tombstoneIndex, sinceMs: platform.clock.nowMs(), blocks: [] });
     }

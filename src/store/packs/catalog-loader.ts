@@ -23,16 +23,16 @@ import {
   toPackKeyRange,
 } from './pack-catalog.ts';
 import type { EntryRange } from './pack-format.ts';
-import type { PackStore } from './pack-store.ts';
+import { maxIndex, type PackStore } from './pack-store.ts';
 
 export interface LoadedCatalog {
   readonly catalog: PackCatalog;
   readonly garbage: readonly PackInfo[];
   /** The records that reconciliation added or changed, which the caller must write. */
   readonly changedRecords: readonly PackInfo[];
+  /** The ranges that no pack covers, including skipped ranges. */
+  readonly gaps: readonly EntryRange[];
 }
-
-const maxIndex = Number.MAX_SAFE_INTEGER;
 
 export async function loadCatalog(logStore: KeyValueStore, packStore: PackStore): Promise<LoadedCatalog> {
   const catalog = new PackCatalog();
@@ -64,10 +64,11 @@ export async function loadCatalog(logStore: KeyValueStore, packStore: PackStore)
       else await register(info);
       if (catalog.find(info.first) === info) changedRecords.push(info);
     }
+  const gaps = catalog.listGaps(0, maxIndex);
   // Skipped ranges come last, so that they never hide a pack.
   for (const info of records)
     if (info.state === 'skipped' && !changedRecords.some((changed) => isSameRange(changed, info))) await register(info);
-  return { catalog, garbage, changedRecords };
+  return { catalog, garbage, changedRecords, gaps };
 }
 
 /** Omits corrupt records. */

@@ -5,7 +5,7 @@
 import type { KeyValueStore } from '../../platform/key-value.ts';
 import type { Platform } from '../../platform/platform.ts';
 import { type Limiter, unlimited } from '../../platform/semaphore.ts';
-import type { Entry, LogIndex } from '../../raft/types.ts';
+import { asIndex, type Entry, type LogIndex } from '../../raft/types.ts';
 import { CorruptionError } from '../storage-errors.ts';
 import type { Arena } from './arena.ts';
 import { EntryRebuilder } from './entry-rebuilder.ts';
@@ -15,6 +15,9 @@ import { describePack, type EntryRange } from './pack-format.ts';
 import { Pack } from './pack.ts';
 
 export const packStoreName = 'log-packs';
+
+/** Higher than the index of any entry. */
+export const maxIndex = asIndex(Number.MAX_SAFE_INTEGER);
 
 export interface OpenPackOptions {
   /** Limits the number of concurrent disk reads. */
@@ -121,6 +124,14 @@ export class PackStore {
     await this.#compact(ranges);
     // LevelDB may report a failed compaction only on the next write.
     await this.#kvStore.batch(operations.slice(-1), { sync: true });
+  }
+
+  /** Removes the bytes of deleted packs in `gaps` from all files. The gaps must be in log order. */
+  async compactGaps(gaps: readonly EntryRange[]): Promise<void> {
+    await this.#compact(gaps);
+    // LevelDB may report a failed compaction only on the next write. This key sorts after every pack, so the write does
+    // not make files overlap.
+    await this.#kvStore.batch([{ type: 'del', key: packKey({ first: maxIndex, last: maxIndex }) }], { sync: true });
   }
 
   /** Compacts each group of adjacent packs separately, so that the packs between the groups are not rewritten. */

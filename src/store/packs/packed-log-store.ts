@@ -43,6 +43,8 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
   onLogWriteFailure = (cause: unknown): Error => (cause instanceof Error ? cause : new Error(String(cause)));
   /** The dropped packs whose bytes may still be on disk. */
   #garbage: PackInfo[];
+  /** The ranges that no pack covered at startup, until `eraseDroppedPacks` has compacted them. */
+  #uncompactedGaps: readonly EntryRange[];
   /** Serializes the changes of the catalog, and the writes that touch packs. */
   readonly #withCatalogLock = createMutex();
   /** Serializes the writes to the pack store. It is acquired before the catalog lock. */
@@ -54,11 +56,12 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
   /** Between `beginPacking` and the end of `install`: the watched range, and its parts that were written meanwhile. */
   #watch: { readonly range: EntryRange; readonly written: EntryRange[] } | null = null;
 
-  private constructor(unpackedStore: KeyValueStore, packStore: PackStore, { catalog, garbage }: LoadedCatalog) {
+  private constructor(unpackedStore: KeyValueStore, packStore: PackStore, { catalog, garbage, gaps }: LoadedCatalog) {
     this.unpackedStore = unpackedStore;
     this.packStore = packStore;
     this.catalog = catalog;
     this.#garbage = [...garbage];
+    this.#uncompactedGaps = gaps;
   }
 
   /** Opens the log store first, because its lock keeps out a second process. Rejects with `DiskError`. */
@@ -305,6 +308,18 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
     } finally {
       this.#garbageWaiterCount -= 1;
     }
+  }
+
+  /**
+   * Like `collectGarbage`, but also covers packs that the catalog has lost track of. If a crash interrupts the
+   * compaction after a pack was deleted, and damage to the log then destroys its catalog record, the pack's bytes remain
+   * in the files although neither store lists it.
+   */
+  async eraseDroppedPacks(): Promise<void> {
+    await this.collectGarbage();
+    if (this.#uncompactedGaps.length === 0) return;
+    await this.packStore.compactGaps(this.#uncompactedGaps).catch(this.#rejectPackWrite);
+    this.#uncompactedGaps = [];
   }
 
   async #eraseGarbage(): Promise<void> {

@@ -10,6 +10,7 @@ import { packStoreName } from '../../../src/store/packs/pack-store.ts';
 import { verifyPack } from '../../../src/store/packs/pack-verifier.ts';
 import { type PackCandidate, PackedLogStore } from '../../../src/store/packs/packed-log-store.ts';
 import { toHex } from '../../../src/store/record.ts';
+import { listPackVersions } from '../../sim/pack-view.ts';
 import { simCodec } from '../../sim/platform/codec.ts';
 import { toByteKey } from '../../sim/platform/ordered-bytes.ts';
 import { isDeep } from '../../support/depth.ts';
@@ -318,3 +319,32 @@ test('a trim of many packs shifts the catalog once, and does not search the garb
   expect(callCounts).toEqual([1, 0]);
   expect([fixture.listPacks(), store.hasGarbage]).toEqual([[[entryCount, entryCount]], false]);
 });
+
+test.for([
+  { position: 'before', first: 1 },
+  { position: 'between', first: 5 },
+  { position: 'after', first: 9 },
+])(
+  'erases a deleted pack $position the others if its compaction and its catalog record were lost',
+  async ({ first }) => {
+    const fixture = await StoreFixture.create();
+    const { machine } = fixture;
+    machine.disk.keyValue(packStoreName).obsoleteValues = [];
+    for (const start of [1, 5, 9]) await fixture.pack(start, start + 3);
+    await machine.wait(fixture.store.unpack(asIndex(first)));
+    const key = packKey({ first: asIndex(first), last: asIndex(first + 3) });
+    await machine.wait(fixture.store.unpackedStore.batch([{ type: 'del', key }], { sync: true }));
+    machine.crash('process');
+    const packStore = await machine.wait(machine.platform.disk.openKeyValue(packStoreName));
+    await machine.wait(packStore.batch([{ type: 'del', key }], { sync: true }));
+    await fixture.restart();
+    const listPacksInFiles = (): number[][] =>
+      listPackVersions(machine.disk.keyValues.get(packStoreName)).map((pack) => [pack.first, pack.last]);
+    expect(listPacksInFiles()).toContainEqual([first, first + 3]);
+
+    await machine.wait(fixture.store.eraseDroppedPacks());
+
+    expect(listPacksInFiles()).toEqual(fixture.listPacks());
+    await fixture.expectConsistent();
+  },
+);
