@@ -107,10 +107,19 @@ export class SearchableWindowCache {
         readIfPresent(window, () => summaries.readSummary(window, limiter));
       const filterShard = (shard: number, limiter: Limiter): Promise<Uint8Array | null> =>
         readIfPresent(window, async () => {
+          const { blocks } = await summaries.readSummary(window, limiter);
           const filters = await summaries.readFilterShard(window, shard, limiter);
           // The window has been replaced. The search may already have read the old summary, which does not match the
           // new Bloom filters, so return filters that match everything.
-          return window.replacement === null ? filters : new Uint8Array(window.replacement.shardBytes).fill(0xff);
+          if (window.replacement !== null) return new Uint8Array(window.replacement.shardBytes).fill(0xff);
+          // A purge overwrites these records, and damage can restore an old version of one with a valid checksum. The
+          // search would then read each block's filter at the wrong offset, and miss spans.
+          if (filters.length !== blocks.reduce((sum, { shardBytes }) => sum + shardBytes, 0))
+            throw new CorruptionError(
+              `search filter shard ${shard} of index window ${window.number}`,
+              'size does not match the search summary',
+            );
+          return filters;
         });
       return { first, last, stats, times, summary, filterShard, rollups, hour, resentSpans, hasAllRollups };
     };

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { getStartUpperBound } from '../../../src/query/time-range.ts';
 import { asIndex } from '../../../src/raft/types.ts';
-import { timesKey } from '../../../src/store/index/index-records.ts';
+import { addRecordChecksum, filterKey, timesKey } from '../../../src/store/index/index-records.ts';
 import { unlimited } from '../../../src/platform/semaphore.ts';
 import { toByteKey } from '../../sim/platform/ordered-bytes.ts';
 import { IndexedNode, nowMs } from './indexed-node.ts';
@@ -21,6 +21,24 @@ test('a window that lost its time record still matches spans from a clock that i
   const inAnHour = { fromNs, toNs: fromNs + 1n };
   const bounds = [window?.times, summary?.blocks[0]].map((times) => times && getStartUpperBound(times, inAnHour));
   expect(bounds).toEqual([inAnHour.toNs, inAnHour.toNs]);
+});
+
+test.for([
+  { size: 'smaller', extraBytes: -1 },
+  { size: 'larger', extraBytes: 1 },
+])('rejects an old filter shard that is $size than the summary specifies', async ({ extraBytes }) => {
+  const node = new IndexedNode(1, { flushEntries: 1 });
+  await node.start();
+  await node.appendAndFlush(1);
+  const [window] = node.indexer.getSearchableWindowsAfter(node.base);
+  const readShard = (): Promise<Uint8Array | null> =>
+    node.machine.wait(window?.filterShard(0, unlimited) ?? Promise.resolve(null));
+  const shardBytes = (await readShard())?.length ?? 0;
+  const key = filterKey(0, 0);
+  const value = addRecordChecksum(key, new Uint8Array(shardBytes + extraBytes));
+  node.machine.disk.keyValue('index').apply([{ key: toByteKey(key), value }], true);
+
+  await expect(readShard()).rejects.toThrow('size does not match');
 });
 
 describe('views share the objects of stored windows', () => {
