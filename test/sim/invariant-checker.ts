@@ -298,7 +298,10 @@ export class InvariantChecker {
     return (terms[term] ??= new Map<ReplicaId, number>());
   }
 
-  /** A leader may send timeout-now only to a replica that has the leader's whole log on disk. */
+  /**
+   * A leader may send timeout-now only to a replica that has the leader's whole log on disk. If the leader is stale, the
+   * replica may since have trimmed its log beyond the leader's last entry.
+   */
   #checkTimeoutNow(
     description: string,
     { to, term, lastIndex }: { to: ReplicaId; term: number; lastIndex: LogIndex },
@@ -307,7 +310,7 @@ export class InvariantChecker {
     const target = toNodeId(to);
     assertInvariant(
       this.#damaged.has(target) ||
-        this.#disks.get(target)?.base === lastIndex ||
+        (this.#disks.get(target)?.base ?? -1) >= lastIndex ||
         this.#disks.get(target)?.entry(lastIndex)?.term === term,
       () => `T1: ${description} transfers leadership to ${target}, whose disk lacks entry ${lastIndex}`,
     );

@@ -225,6 +225,15 @@ export class Nemesis {
     }
   }
 
+  /**
+   * A write that failed during a fault can stop its node after the faults have ended, for example because LevelDB
+   * reports a failed compaction only on the next write. No fault will restart that node, so do it as an operator would.
+   */
+  onStoppedByWriteFailure(node: SimNode): void {
+    if (!this.#hasEnded || this.#absent.has(node.id)) return;
+    this.#options.scheduler.after(100, () => this.#startNode(node));
+  }
+
   /** Corrupts an entry after the clients have stopped, so that only the scrub can find it. */
   damageUnreadEntry(): void {
     const { random } = this.#options;

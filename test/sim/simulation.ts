@@ -871,7 +871,8 @@ class Simulation {
   /** A node may stop only after a write error, or because it is no longer a voter. Any other stop is a bug. */
   #onFatal(node: SimNode, error: Error): void {
     this.#journal.add({ kind: 'note', text: `stopped ${node.id}: ${error.message}` });
-    if (node.disk.hasWriteFailed || this.#atlas.lostVoters.has(node.id)) return;
+    if (node.disk.hasWriteFailed) return this.#nemesis.onStoppedByWriteFailure(node);
+    if (this.#atlas.lostVoters.has(node.id)) return;
     this.#failure ??= createViolation(`L5: ${node.id} stopped by itself: ${error.stack ?? error.message}`);
   }
 
