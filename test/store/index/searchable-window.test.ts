@@ -26,7 +26,7 @@ test('a window that lost its time record still matches spans from a clock that i
 test.for([
   { size: 'smaller', extraBytes: -1 },
   { size: 'larger', extraBytes: 1 },
-])('rejects an old filter shard that is $size than the summary specifies', async ({ extraBytes }) => {
+])('rebuilds the index if a filter shard is $size than the summary specifies', async ({ extraBytes }) => {
   const node = new IndexedNode(1, { flushEntries: 1 });
   await node.start();
   await node.appendAndFlush(1);
@@ -38,7 +38,7 @@ test.for([
   const value = addRecordChecksum(key, new Uint8Array(shardBytes + extraBytes));
   node.machine.disk.keyValue('index').apply([{ key: toByteKey(key), value }], true);
 
-  await expect(readShard()).rejects.toThrow('size does not match');
+  await expect(readShard()).rejects.toThrow('rebuilding its index');
 });
 
 describe('views share the objects of stored windows', () => {
