@@ -7,6 +7,7 @@ export const noPacks = {
     openPack: async (): Promise<null> => null,
     unpack: async (): Promise<void> => undefined,
     collectGarbage: async (): Promise<void> => undefined,
+    eraseDroppedPacks: async (): Promise<void> => undefined,
   },
   packer: { repackGaps: async (): Promise<void> => undefined },
 };
