@@ -103,18 +103,25 @@ export class SearchableWindowCache {
       const rollups = async (limiter: Limiter): Promise<WindowRollups | null> =>
         hasAllRollups ? readIfPresent(window, () => summaries.readRollups(window, limiter)) : null;
       if (times === null) return { ...toUnsummarizedWindow(window), rollups, hour };
+      // Remembered here because the summary may not stay in the cache until the filters are read.
+      let expectedShardBytes: number | null = null;
+      const readSummary = async (limiter: Limiter): Promise<WindowSummary> => {
+        const result = await summaries.readSummary(window, limiter);
+        expectedShardBytes = result.blocks.reduce((sum, { shardBytes }) => sum + shardBytes, 0);
+        return result;
+      };
       const summary = (limiter: Limiter): Promise<WindowSummary | null> =>
-        readIfPresent(window, () => summaries.readSummary(window, limiter));
+        readIfPresent(window, () => readSummary(limiter));
       const filterShard = (shard: number, limiter: Limiter): Promise<Uint8Array | null> =>
         readIfPresent(window, async () => {
-          const { blocks } = await summaries.readSummary(window, limiter);
+          if (expectedShardBytes === null) await readSummary(limiter);
           const filters = await summaries.readFilterShard(window, shard, limiter);
           // The window has been replaced. The search may already have read the old summary, which does not match the
           // new Bloom filters, so return filters that match everything.
           if (window.replacement !== null) return new Uint8Array(window.replacement.shardBytes).fill(0xff);
           // A purge overwrites these records, and damage can restore an old version of one with a valid checksum. The
           // search would then read each block's filter at the wrong offset, and miss spans.
-          if (filters.length !== blocks.reduce((sum, { shardBytes }) => sum + shardBytes, 0))
+          if (filters.length !== expectedShardBytes)
             throw new CorruptionError(
               `search filter shard ${shard} of index window ${window.number}`,
               'size does not match the search summary',
