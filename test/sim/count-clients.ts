@@ -52,7 +52,7 @@ export class CountClients {
     const retry = random.below(3) === 0 ? this.#pendingRetries.shift() : undefined;
     const request = retry ?? spans.createExport(random, hasLargeBlocks && random.below(8) === 0);
     const startMs = scheduler.nowMs;
-    spans.onSend(request);
+    spans.onSend(request, target.id);
     const result = await awaitResponse(target, target.store.write(request.body));
     if (result === null) this.#pendingRetries.push(request);
     else if (result.mode === 'cp' && !spans.isCommitted(request))
@@ -79,9 +79,10 @@ export class CountClients {
     const startMs = scheduler.nowMs;
     const isFinalCheck = client === 'at last';
     const consistency = apObserver === null || (!isFinalCheck && random.below(4) === 0) ? 'linearizable' : null;
+    const { replica, retention } = target.store.cluster.status;
     const snapshots = {
       all: spans.takeSnapshot(null),
-      applied: spans.takeSnapshot(target.store.cluster.replicaStatus?.applied ?? 0),
+      applied: spans.takeSnapshot({ id: target.id, applied: replica?.applied ?? 0, base: retention.trimmedTo }),
     };
     const response = await awaitResponse(
       target,

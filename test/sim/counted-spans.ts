@@ -49,13 +49,25 @@ export interface QuerySnapshot {
   /** The node had applied at least up to this index. */
   readonly applied: number;
   readonly trimmed: number;
+  /**
+   * The queried node, if it had not applied the trim that set its base. Such a node cannot determine which blocks of its
+   * local log precede the base, so it may count their spans although they have expired (rule H10).
+   */
+  readonly nodeBehindTrim: string | null;
+}
+
+/** The state of the node that serves a stale query. */
+export interface QueriedNode {
+  readonly id: string;
+  readonly applied: number;
+  readonly base: number;
 }
 
 export class CountedSpans {
   /** Indexed by span number. */
   readonly #spans: { readonly service: string; readonly startNs: bigint }[] = [];
-  /** Number of times that each span was sent. */
-  readonly #sendCounts: number[] = [];
+  /** For each span, the node that it was sent to on each attempt. */
+  readonly #recipients: string[][] = [];
   /** Every commit of a span, in log order: the span's number and the entry's index. */
   readonly #committed: { readonly span: number; readonly entry: number }[] = [];
   /** Every trim: its own index, and the last index that it expired. */
@@ -84,7 +96,7 @@ export class CountedSpans {
       spanIdPrefix.copy(id);
       id.writeUInt32BE(this.#spans.length, spanIdPrefix.length);
       this.#spans.push({ service, startNs });
-      this.#sendCounts.push(0);
+      this.#recipients.push([]);
       return messageField(2, [
         ...[bytesField(1, traceId), bytesField(2, id), bytesField(5, `name ${name}`)],
         ...[fixed64Field(7, startNs), fixed64Field(8, startNs + 1_000n)],
@@ -95,10 +107,10 @@ export class CountedSpans {
   }
 
   /** Called each time that a client sends the export. */
-  onSend({ body }: CountedExport): void {
+  onSend({ body }: CountedExport, node: string): void {
     for (let offset = body.indexOf(spanIdPrefix); offset >= 0; offset = body.indexOf(spanIdPrefix, offset + 1)) {
       const span = body.readUInt32BE(offset + spanIdPrefix.length);
-      this.#sendCounts[span] = (this.#sendCounts[span] ?? 0) + 1;
+      this.#recipients[span]?.push(node);
     }
   }
 
@@ -112,13 +124,12 @@ export class CountedSpans {
     return committedSpans.size === last - first + 1;
   }
 
-  /**
-   * Returns the snapshot for a query to a node that has applied up to `applied`. Null stands for a linearizable query.
-   */
-  takeSnapshot(applied: number | null): QuerySnapshot {
-    const upTo = applied ?? this.#highestCommitted;
+  /** Returns the snapshot for a stale query to `node`. Null stands for a linearizable query. */
+  takeSnapshot(node: QueriedNode | null): QuerySnapshot {
+    const upTo = node?.applied ?? this.#highestCommitted;
     const appliedTrims = this.#trims.filter(({ entry }) => entry <= upTo);
-    return { applied: upTo, trimmed: Math.max(0, ...appliedTrims.map((trim) => trim.upTo)) };
+    const trimmed = Math.max(0, ...appliedTrims.map((trim) => trim.upTo));
+    return { applied: upTo, trimmed, nodeBehindTrim: node !== null && node.base > trimmed ? node.id : null };
   }
 
   /**
@@ -134,13 +145,15 @@ export class CountedSpans {
       counts.set(key, (counts.get(key) ?? 0) + count);
     };
     const trimmed = Math.max(0, ...this.#trims.map(({ upTo }) => upTo));
+    const mayRemainInLocalLog = (span: number): boolean =>
+      snapshot.nodeBehindTrim !== null && this.#recipients[span]?.includes(snapshot.nodeBehindTrim) === true;
     for (const { span, entry } of this.#committed) {
       if (entry > trimmed && entry <= snapshot.applied) add(atLeast, span, 1);
       // A span can be stored once for each time that it is sent.
-      if (includesLocal && entry <= snapshot.trimmed) add(atMost, span, -1);
+      if (includesLocal && entry <= snapshot.trimmed && !mayRemainInLocalLog(span)) add(atMost, span, -1);
       if (!includesLocal && entry > snapshot.trimmed) add(atMost, span, 1);
     }
-    if (includesLocal) for (const [span, count] of this.#sendCounts.entries()) add(atMost, span, count);
+    if (includesLocal) for (const [span, nodes] of this.#recipients.entries()) add(atMost, span, nodes.length);
     return { atLeast, atMost };
   }
 }
