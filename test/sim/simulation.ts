@@ -614,34 +614,29 @@ class Simulation {
       new Set(members().map(({ store }) => store?.cluster.replicaStatus?.applied)).size === 1;
     await this.#runUntil(convergenceTimeoutMs, description, areEqual);
     const nodes = members();
-    for (const target of toTargets(nodes)) {
-      const written = this.#workload.write('at last', target, this.#workload.nextRequest());
-      if (!(await this.#complete(written)) && this.#isMember(target))
-        throw createViolation(`L1: ${target.id} takes no write though all is well`);
-    }
+    for (const node of nodes) await this.#checkFinalWrite(node);
     if (this.#apChecker !== null)
       await this.#runUntil(
         convergenceTimeoutMs,
         'every node that is there has copied what it took in mode ap',
         () => members().every(({ store }) => store?.cluster.unreplicated.blocks === 0) && areEqual(),
       );
-    const readers = toTargets(isWholeCluster ? nodes : [this.#random.pick(nodes)]);
-    for (const target of readers) {
+    for (const node of isWholeCluster ? nodes : [this.#random.pick(nodes)]) {
       const { searches, counters, changes, deletions, tenants } = this.#workload;
       // A node that is being replaced can leave the cluster now, and then rejects every page.
       const others = (): readonly ClientTarget[] => toTargets(nodes).filter((other) => this.#isMember(other));
       for (const tenant of tenants.names)
-        await this.#retryFinalCheck(target, 'search', () => searches.listAll('at last', tenant, target, others));
-      await this.#retryFinalCheck(target, 'count spans', () => counters.countAll(target));
-      await this.#retryFinalCheck(target, 'list its events', () => changes.checkEvents(target));
-      await this.#retryFinalCheck(target, 'look for deleted traces', () => deletions.checkAllHidden(target));
+        await this.#retryFinalCheck(node, 'search', (target) => searches.listAll('at last', tenant, target, others));
+      await this.#retryFinalCheck(node, 'count spans', (target) => counters.countAll(target));
+      await this.#retryFinalCheck(node, 'list its events', (target) => changes.checkEvents(target));
+      await this.#retryFinalCheck(node, 'look for deleted traces', (target) => deletions.checkAllHidden(target));
       for (const contents of this.#hasRecords ? (['spans', 'records'] as const) : (['spans'] as const))
         for (const trace of this.#workload.traces) {
           const setName = toSetName(trace, contents);
-          const read = (): Promise<ReadonlySet<string> | null> =>
+          const read = (target: ClientTarget): Promise<ReadonlySet<string> | null> =>
             this.#workload.read('at last', target, trace, contents);
-          const spanIds = await this.#retryFinalCheck(target, `read trace ${setName}`, read);
-          if (isWholeCluster && spanIds !== null) this.#apChecker?.checkFinalRead(target.id, setName, spanIds);
+          const spanIds = await this.#retryFinalCheck(node, `read trace ${setName}`, read);
+          if (isWholeCluster && spanIds !== null) this.#apChecker?.checkFinalRead(node.id, setName, spanIds);
         }
     }
     if (isWholeCluster) await this.#checkPurged(nodes);
@@ -683,7 +678,7 @@ class Simulation {
   }
 
   /** A change that was requested earlier may have removed the node in the meantime. */
-  #isMember({ id }: ClientTarget): boolean {
+  #isMember({ id }: Pick<ClientTarget, 'id'>): boolean {
     return this.#members.some((node) => node.id === id);
   }
 
@@ -739,19 +734,44 @@ class Simulation {
     if (!verdict.ok) throw createViolation(`R7: ${verdict.fault} on trace ${verdict.trace}: ${verdict.explanation}`);
   }
 
+  /**
+   * Returns the current process of a node, or null if the node is no longer a member. Waits for the restart if a delayed
+   * write failure has stopped the node (see `Nemesis.onStoppedByWriteFailure`).
+   */
+  async #awaitTarget(node: SimNode): Promise<ClientTarget | null> {
+    const isSettled = (): boolean =>
+      !this.#isMember(node) || (node.store?.ready === true && node.store.getAdmissionError() === null);
+    if (node.store === null && !isSettled())
+      await this.#runUntil(convergenceTimeoutMs, `${node.id} is ready again`, isSettled);
+    return this.#isMember(node) ? (toTargets([node])[0] ?? null) : null;
+  }
+
+  /** The write must succeed on the first attempt, unless the node stops while it is in progress. */
+  async #checkFinalWrite(node: SimNode): Promise<void> {
+    for (let attempt = 0; attempt < 2; attempt += 1) {
+      const target = await this.#awaitTarget(node);
+      if (target === null) return;
+      if (await this.#complete(this.#workload.write('at last', target, this.#workload.nextRequest()))) return;
+      if (node.store === target.store) break;
+    }
+    if (this.#isMember(node)) throw createViolation(`L1: ${node.id} takes no write though all is well`);
+  }
+
   /** Retries a final check. The first attempts may be rejected, for example when a read finds the index damaged. */
   async #retryFinalCheck<Result>(
-    target: ClientTarget,
+    node: SimNode,
     description: string,
-    operation: () => Promise<Result | null>,
+    operation: (target: ClientTarget) => Promise<Result | null>,
   ): Promise<Result | null> {
-    for (let attempt = 0; attempt < 20 && this.#isMember(target); attempt += 1) {
-      const result = await this.#complete(operation());
+    for (let attempt = 0; attempt < 20; attempt += 1) {
+      const target = await this.#awaitTarget(node);
+      if (target === null) return null;
+      const result = await this.#complete(operation(target));
       if (result !== null) return result;
       await this.#advance(100);
     }
-    if (!this.#isMember(target)) return null;
-    throw createViolation(`L1: ${target.id} cannot ${description} though all is well`);
+    if (!this.#isMember(node)) return null;
+    throw createViolation(`L1: ${node.id} cannot ${description} though all is well`);
   }
 
   /** Runs the simulation until `operation` settles. */
