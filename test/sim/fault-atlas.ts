@@ -101,6 +101,15 @@ export class FaultAtlas {
   }
 
   /**
+   * Called while `node` is recovering, with the end of its log. A corrupt old entry normally remains a hole. However, if
+   * it may hide a term boundary and the log lacks its durable tail, the node truncates its log there (rule A2).
+   */
+  onRecovering(node: SimNode, lastIndex: number): void {
+    if (!this.holes.has(`${node.id} ${lastIndex + 1}`)) return;
+    (this.isPotentialVoter(node) ? this.damaged : this.damagedNonVoters).add(node.id);
+  }
+
+  /**
    * Called when `node` reports that it has caught up. Clears its damage if its disk holds every entry up to
    * `commitIndex`.
    */

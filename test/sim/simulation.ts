@@ -854,8 +854,10 @@ class Simulation {
     // In AP mode, a node is ready without a leader.
     const isReady = boot.store?.ready === true && mode?.mode === 'cp';
     this.#checker.checkReadiness(id, boot.name, status, isReady);
-    if (status.lostTail !== null) this.#marks.add('recovering voter');
-    else if (status.applied >= this.#checker.highestCommitted)
+    if (status.lostTail !== null) {
+      this.#marks.add('recovering voter');
+      this.#atlas.onRecovering(node, status.last);
+    } else if (status.applied >= this.#checker.highestCommitted)
       this.#atlas.onCaughtUp(node, this.#checker.highestCommitted);
     if (status.last < (this.#lastIndex.get(boot.name) ?? 0)) {
       this.#marks.add('conflict truncation');
