@@ -246,7 +246,8 @@ export class DiskView {
       if (index === null) continue;
       const previous = this.#packChange?.previousEntries.get(index);
       const isUnpacked = previous !== undefined && value !== undefined && Buffer.compare(previous.record, value) === 0;
-      if (index <= base && value !== undefined && !isUnpacked) this.#indexWrittenBelowBase = index;
+      if (index <= base && value !== undefined && !isUnpacked && !this.#isUnpackedFromCache(index))
+        this.#indexWrittenBelowBase = index;
       this.#entries.delete(index);
       const entry = value === undefined ? null : this.#decode(index, value);
       if (entry === null) continue;
@@ -254,6 +255,22 @@ export class DiskView {
       if (!isUnpacked) this.#observer.onWritten(entry);
     }
     if (this.#packChange !== null) this.#onPacksChanged();
+  }
+
+  /**
+   * Whether the current batch unpacks the whole pack that holds `index`, although that pack is corrupt on disk. A node
+   * can do so if it opened the pack before the damage.
+   */
+  #isUnpackedFromCache(index: LogIndex): boolean {
+    const change = this.#packChange;
+    if (change === null || change.previousEntries.has(index)) return false;
+    return change.records.some(
+      (range) =>
+        range.state === 'dropped' &&
+        range.first <= index &&
+        index <= range.last &&
+        listIndexes(range).every((packed) => change.writtenIndexes.has(packed)),
+    );
   }
 
   #decode(index: LogIndex, record: Uint8Array): EntryOnDisk | null {
