@@ -103,8 +103,8 @@ export class Archiver {
   #splitter: RangeSplitter | null = null;
   /** The last log index that is archived. `#splitter` starts after this entry. */
   #archivedThrough = emptyLog.index;
-  /** Files that are written but not yet recorded in the log, keyed by the first index of their range. */
-  readonly #writtenFiles = new Map<LogIndex, readonly ArchivedFile[]>();
+  /** Ranges that are written but not yet recorded in the log, keyed by their first index. */
+  readonly #writtenRanges = new Map<LogIndex, { readonly last: LogIndex; readonly files: readonly ArchivedFile[] }>();
   readonly #delegator: WriteDelegator;
   readonly #rangeReader: RangeReader;
   /** The write in progress, for this node or for the leader. Writes run one at a time to bound the worker's memory. */
@@ -250,7 +250,7 @@ export class Archiver {
     const group = this.#leaderGroup;
     if (group === null) {
       this.#splitter = null;
-      this.#writtenFiles.clear();
+      this.#writtenRanges.clear();
       this.#delegator.reset();
       this.#expirer.reset();
       this.#purger = null;
@@ -290,12 +290,20 @@ export class Archiver {
       await this.#expirer.expireFiles(group, archive, (step) => this.#propose(group, archive, step));
       return;
     }
-    for (const first of this.#writtenFiles.keys()) if (first < range.first) this.#writtenFiles.delete(first);
-    if (!this.#writtenFiles.has(range.first)) await this.#writeDueRanges(splitter.dueRanges);
-    const files = this.#writtenFiles.get(range.first);
+    for (const first of this.#writtenRanges.keys()) if (first < range.first) this.#writtenRanges.delete(first);
+    if (this.#findWrittenFiles(range) === null) await this.#writeDueRanges(splitter.dueRanges);
+    const files = this.#findWrittenFiles(range);
     // The proposal fails harmlessly if another leader has recorded the same range in the meantime.
-    if (files !== undefined)
-      this.#propose(group, archive, { what: 'files', first: range.first, to: range.last, files });
+    if (files !== null) this.#propose(group, archive, { what: 'files', first: range.first, to: range.last, files });
+  }
+
+  /**
+   * Returns the files that were written for exactly this range. A purge shrinks blocks, so when the log is split again, a
+   * range that ends at the size limit can have the same start as before but a different end.
+   */
+  #findWrittenFiles({ first, last }: ArchiveRange): readonly ArchivedFile[] | null {
+    const written = this.#writtenRanges.get(first);
+    return written?.last === last ? written.files : null;
   }
 
   /**
@@ -358,7 +366,7 @@ export class Archiver {
   async #writeDueRanges(dueRanges: readonly ArchiveRange[]): Promise<void> {
     const timeoutMs = Math.max(minFollowerTimeoutMs, 2 * this.#lastWriteDurationMs);
     const [localRange, ...otherRanges] = dueRanges.filter(
-      (range) => !this.#writtenFiles.has(range.first) && !this.#delegator.isAssigned(range, timeoutMs),
+      (range) => this.#findWrittenFiles(range) === null && !this.#delegator.isAssigned(range, timeoutMs),
     );
     // The very first file is written alone, because it validates the location. While the store is failing, only the
     // leader retries.
@@ -374,8 +382,13 @@ export class Archiver {
     this.#recordWritten(localRange, files, toNodeId(self), this.#lastWriteDurationMs);
   }
 
-  #recordWritten({ first }: ArchiveRange, files: readonly ArchivedFile[], writerId: NodeId, elapsedMs: number): void {
-    this.#writtenFiles.set(first, files);
+  #recordWritten(
+    { first, last }: ArchiveRange,
+    files: readonly ArchivedFile[],
+    writerId: NodeId,
+    elapsedMs: number,
+  ): void {
+    this.#writtenRanges.set(first, { last, files });
     const stats = this.#writeStats.get(writerId) ?? { spans: 0, elapsedMs: 0 };
     const spans = stats.spans + countRows(files, 'spans');
     this.#writeStats.set(writerId, { spans, elapsedMs: stats.elapsedMs + elapsedMs });

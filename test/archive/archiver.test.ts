@@ -3,11 +3,14 @@ import { expect, test } from 'vitest';
 import type { Archive } from '../../src/archive/archive.ts';
 import type { ArchiveStatus } from '../../src/archive/archive-status.ts';
 import type { ArchiveOptions } from '../../src/archive/archiver.ts';
+import type { WriteTask } from '../../src/archive/archive-worker.ts';
 import { toError } from '../../src/common/errors.ts';
+import { limits } from '../../src/common/limits.ts';
 import { runSync } from '../../src/platform/executor.ts';
 import { asIndex, type Entry } from '../../src/raft/types.ts';
 import { visitBlockSpans } from '../../src/query/scan/block-spans.ts';
 import { BlockReader } from '../../src/store/blocks/block-reader.ts';
+import { NotInLogError } from '../../src/store/log/block-log.ts';
 import { simCodec } from '../sim/platform/codec.ts';
 import { makeTraceId } from '../store/export-fixtures.ts';
 import { type ClusterNode, StoreCluster, type StoreClusterOptions } from '../service/store-cluster.ts';
@@ -384,6 +387,48 @@ test('followers write files for a lagging archive, and a late or incorrect write
   const files = cluster.leader?.runningStore.archive.files ?? [];
   expect(files.map(({ name }) => name)).toEqual([...worker.files.keys()].toSorted());
   expect(await worker.hasFiles(files)).toBe(true);
+});
+
+test('a file that was written in advance is not recorded for a range whose end a purge has moved', async () => {
+  const worker = new MemoryWorker();
+  const cluster = new ArchivingCluster(worker, { tuning: { archiveRawBytesMax: 1_000, archiveSweepAfterMs: 20_000 } });
+  await cluster.start(...cluster.nodes);
+  await cluster.waitUntilCaughtUp();
+  await cluster.writeFor(1, 1);
+  await cluster.runFor(2 * everyMs);
+  const leader = cluster.leader as ClusterNode;
+  const { archive, deletions } = leader.runningStore;
+
+  // Build a backlog of ranges that end at the size limit.
+  worker.failureMessage = 'the bucket is down';
+  const traces = Array.from({ length: 64 }, (_, number) => 100 + number);
+  const indexByTrace = await cluster.write(leader, traces);
+  // A follower whose write has failed gets no new range until its backoff has elapsed.
+  await cluster.runFor(2 * limits.archiveRetryMsMax);
+
+  // The leader writes the first range and stalls in the second, while the followers write the next two.
+  const write = worker.write.bind(worker);
+  const stalledWrite = Promise.withResolvers<never>();
+  const tasks: WriteTask[] = [];
+  worker.write = (task) => (tasks.push(task) === 2 ? stalledWrite.promise : write(task));
+  worker.failureMessage = null;
+  await cluster.runFor(2 * limits.archiveRetryMsMax);
+  expect(worker.files.size).toBe(4);
+  const { first, last } = tasks[2] as WriteTask;
+
+  // The purge shrinks the blocks of the third range, so more of them fit when the leader splits the log again.
+  const deletedTraces = traces.filter((trace) => (indexByTrace.get(trace) ?? 0) > first).slice(0, 3);
+  const traceIds = Buffer.concat(deletedTraces.map((trace) => makeTraceId(trace)));
+  await cluster.scheduler.complete(deletions.deleteTraces({ traceIds, spans: 3, ticket: null, by: null }));
+  await cluster.runFor(30_000);
+  stalledWrite.reject(new NotInLogError('this error makes the leader split the log again'));
+  await cluster.runFor(90_000);
+
+  expect(cluster.spans).toHaveLength(1 + traces.length - deletedTraces.length);
+  expect(new Set(cluster.spans).size).toBe(cluster.spans.length);
+  const files = await cluster.scheduler.complete(archive.loadFiles());
+  expect(files.find((file) => file.first === first)?.last).toBeGreaterThan(last);
+  expect(files.map(({ name }) => name).toSorted()).toEqual([...worker.files.keys()].toSorted());
 });
 
 test('purges a deleted trace from all files, including one that a former leader uploads late', async () => {
