@@ -144,9 +144,14 @@ export class FormatLevelTracker {
 
   /** Handles a snapshot that replaced all entries. The level of a snapshot is always committed. */
   installSnapshot(level: number): void {
+    this.adopt(level);
+    this.#pendingRaises = [];
+  }
+
+  /** Records that the cluster has committed `level`. */
+  adopt(level: number): void {
     this.#level = Math.max(this.#level, level);
     this.#highestWritten = Math.max(this.#highestWritten, level);
-    this.#pendingRaises = [];
   }
 
   commitTo(commit: LogIndex): void {

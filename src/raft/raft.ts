@@ -315,6 +315,11 @@ export class Raft {
     return 'appended';
   }
 
+  /** Records a format level that the cluster has committed, according to another replica. Never lowers the level. */
+  adoptFormatLevel(level: number): void {
+    this.#log.formatLevels.adopt(level);
+  }
+
   /** Moves the base of the log. Call it after applying the trim entry that contains `base` (rule E1). */
   trimTo(base: LogBase): void {
     this.#log.trimTo(base);

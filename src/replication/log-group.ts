@@ -6,7 +6,7 @@ import { LocalWriteService } from './ap/local-writes.ts';
 import { toError } from '../common/errors.ts';
 import type { Limits, RetentionLimits } from '../common/limits.ts';
 import type { Logger } from '../common/logger.ts';
-import { raiseFormatLevel } from './membership/format-upgrade.ts';
+import { adoptLeaderFormatLevel, raiseFormatLevel } from './membership/format-upgrade.ts';
 import { ClusterHistory, type Observation } from './membership/cluster-history.ts';
 import { LeaderHealthMonitor } from './membership/leader-health.ts';
 import { LeadershipManager } from './membership/leadership.ts';
@@ -445,6 +445,7 @@ export class LogGroup {
   poll(): void {
     const { self, formats, peers, diskMonitor } = this.#context;
     raiseFormatLevel(this.replica, { ...this.#context, self: { replica: self, version, formats } });
+    adoptLeaderFormatLevel(this.replica, peers);
     this.membership.replaceLostDisks();
     this.membership.recordAddressChanges();
     for (const hello of peers.connected) {

@@ -10,7 +10,7 @@ import { makeTraceId } from '../store/export-fixtures.ts';
 import { createSmallExport } from '../support/otlp-workload.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { restartNode } from './packing-cluster.ts';
-import { StoreCluster } from './store-cluster.ts';
+import { createSingleSpanExport, StoreCluster } from './store-cluster.ts';
 
 test.each(modes)('in %s mode, only the default tenant can write until the last node is upgraded', async (mode) => {
   const cluster = new StoreCluster({ logVerifyBytes: 1e6 });
@@ -62,4 +62,27 @@ test.each(modes)('in %s mode, only the default tenant can write until the last n
   expect(await read(1)).toEqual(twice({ tenant: 'default', writer: null }));
   expect(await read(2)).toEqual(twice(inProd));
   expect(await read(3)).toEqual(twice(inDefault));
+});
+
+test('a node that has lost its hard state accepts tenants again, although its base predates the upgrade', async () => {
+  // Startup verifies only the last few entries, so it does not see the entry that raised the level.
+  const cluster = new StoreCluster({ logVerifyBytes: 500 });
+  const [node, , oldNode] = cluster.nodes;
+  oldNode.formats = { ...supportedFormatLevels, newest: minFormatLevelForTenants - 1 };
+  await cluster.start(...cluster.nodes);
+  await cluster.waitUntilCaughtUp();
+  await restartNode(cluster, oldNode, { formats: supportedFormatLevels });
+  const getLevel = (): number | undefined => node.runningStore.cluster.replicaStatus?.formatLevel;
+  await cluster.runUntil(() => node.runningStore.ready && getLevel() === supportedFormatLevels.newest);
+  await cluster.write(node, [1, 2, 3, 4, 5, 6, 7, 8, 9, 10]);
+
+  node.crash();
+  node.disk.slotFiles.delete('hard-state');
+  await cluster.start(node);
+  await cluster.runFor(10_000);
+
+  expect(node.runningStore.cluster.replicaStatus?.role).toBe('follower');
+  expect(getLevel()).toBe(supportedFormatLevels.newest);
+  const written = node.runningStore.write(createSingleSpanExport(11), { tenant: 'prod', writer: 'shop' });
+  await expect(cluster.scheduler.complete(written)).resolves.toMatchObject({ mode: 'cp' });
 });

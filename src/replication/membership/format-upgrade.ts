@@ -44,3 +44,16 @@ export function raiseFormatLevel(
   if (level === null || replica.raiseFormatLevel(level) !== 'appended') return;
   logger.info({ level }, "all members support a newer format level; raising the cluster's format level");
 }
+
+/**
+ * Adopts the leader's level if this node has caught up and is still at a lower one. Called periodically. That happens to
+ * a node that has lost its hard state but kept its log: it starts at the level of its base, and the entry that raised the
+ * level is neither in the tail that it verifies at startup nor sent to it again.
+ */
+export function adoptLeaderFormatLevel(replica: Replica, peers: PeerRegistry): void {
+  const { leader, applied, formatLevel } = replica.status;
+  const peer = leader === null ? undefined : peers.get(toNodeId(leader));
+  if (peer?.hello.replica !== leader || peer.report === null || peer.report.applied > applied) return;
+  const leaderLevel = peer.hello.formatLevel ?? 0;
+  if (leaderLevel > formatLevel) replica.adoptFormatLevel(leaderLevel);
+}

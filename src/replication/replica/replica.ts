@@ -238,6 +238,12 @@ export class Replica {
     return result;
   }
 
+  /** See `Raft.adoptFormatLevel`. */
+  adoptFormatLevel(level: number): void {
+    this.#core.adoptFormatLevel(level);
+    this.#wake();
+  }
+
   /** The replication progress of each replica, or null unless this replica is the leader. */
   get followers(): ReadonlyMap<ReplicaId, FollowerStatus> | null {
     const { progress, durable } = this.#core;
