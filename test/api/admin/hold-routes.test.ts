@@ -75,10 +75,14 @@ test('an admin places, lists and releases holds on a trace', async () => {
     status: 404,
     summary: `trace ${traceId} is not under legal hold`,
   });
-  const lines = readFileSync(join(directory, 'audit.log'), 'utf8')
-    .split('\n')
-    .filter((line) => line.includes(path));
-  expect(JSON.parse(lines[0] ?? '')).toMatchObject({
+  // Audit records are written in batches, after the response.
+  const firstLine = await eventually('the audit record of the hold', async () =>
+    readFileSync(join(directory, 'audit.log'), 'utf8')
+      .split('\n')
+      .slice(0, -1)
+      .find((line) => line.includes(path)),
+  );
+  expect(JSON.parse(firstLine)).toMatchObject({
     ...{ audit: 'change', client: 'ada', request: `POST ${path}`, asked: { traceId, ticket: 'case 12' } },
   });
 });
