@@ -4,6 +4,8 @@
  *
  *   A range ends before the first entry outside the period of its first span, or before the block that would make it too large.
  *
+ * The size is that of the stored blocks, so a purge of deleted traces can move a boundary that is set by size.
+ *
  * With --archive-keep rules, a range becomes due only after a margin of one more minute of log time
  * (adjacent-blocks.ts).
  */

@@ -754,7 +754,8 @@ class Simulation {
       if (await this.#complete(this.#workload.write('at last', target, this.#workload.nextRequest()))) return;
       if (node.store === target.store) break;
     }
-    if (this.#isMember(node)) throw createViolation(`L1: ${node.id} takes no write though all is well`);
+    if (this.#isMember(node))
+      throw createViolation(`L1: ${node.id} did not acknowledge a write after the faults had ended`);
   }
 
   /** Retries a final check. The first attempts may be rejected, for example when a read finds the index damaged. */
@@ -771,7 +772,7 @@ class Simulation {
       await this.#advance(100);
     }
     if (!this.#isMember(node)) return null;
-    throw createViolation(`L1: ${node.id} cannot ${description} though all is well`);
+    throw createViolation(`L1: ${node.id} cannot ${description} after the faults have ended`);
   }
 
   /** Runs the simulation until `operation` settles. */

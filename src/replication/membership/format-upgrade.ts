@@ -46,9 +46,10 @@ export function raiseFormatLevel(
 }
 
 /**
- * Adopts the leader's level if this node has caught up and is still at a lower one. Called periodically. That happens to
- * a node that has lost its hard state but kept its log: it starts at the level of its base, and the entry that raised the
- * level is neither in the tail that it verifies at startup nor sent to it again.
+ * Adopts the leader's level if this node has caught up but is still at a lower one. Called periodically.
+ *
+ * A node that loses its hard state but keeps its log restarts at the level of its base. It would otherwise stay there:
+ * startup reads only the tail of the log, and the leader does not resend the entry that raised the level.
  */
 export function adoptLeaderFormatLevel(replica: Replica, peers: PeerRegistry): void {
   const { leader, applied, formatLevel } = replica.status;
