@@ -208,6 +208,8 @@ export class DiskView {
   }
 
   #onBeforeBatch({ writes, durable }: Readonly<Batch>, isLogStore: boolean): void {
+    // The observer is told of a batch's entries only if the earlier ones are loaded.
+    if (durable && isLogStore) this.#loadEntries();
     const ranges = durable ? writes.flatMap(({ key }) => parseRange(key) ?? []) : [];
     if (ranges.length === 0) return;
     const previousEntries = ranges.flatMap(listIndexes).flatMap((index) => this.#findEntry(index) ?? []);
