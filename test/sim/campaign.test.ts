@@ -6,6 +6,7 @@ import { testSeed } from '../support/seeded-random.ts';
 import { findRareMarks, describeTotals, formatFailures, runCampaign } from './campaign.ts';
 import { plantedBugs } from './plants.ts';
 import { readPlantSeeds, runPlantedBug } from './run-planted-bug.ts';
+import { type CoverageMark, coverageMarks } from './simulation.ts';
 
 const seedCount = Number(process.env['SIM_SEEDS'] ?? (isDeep ? 150 : 4));
 
@@ -22,6 +23,13 @@ test(`${seedCount} seeds from ${testSeed} violate no invariant`, async () => {
   expect(totals.seeds).toBe(seedCount);
   expect(findRareMarks(totals), describeTotals(totals, testSeed)).toEqual([]);
 }, 3_600_000);
+
+test('requires every coverage mark that the fixed options allow', () => {
+  const missed = new Set<CoverageMark>(['trim', 'format upgrade']);
+  const totals = { seeds: 100, marks: new Map(coverageMarks.map((mark) => [mark, missed.has(mark) ? 0 : 100])) };
+  expect(findRareMarks(totals)).toEqual(['trim', 'format upgrade']);
+  expect(findRareMarks(totals, { modes: true })).toEqual(['trim']);
+});
 
 test('groups failures by invariant, the most frequent first', () => {
   const createFailure = (seed: number, invariant: string) => ({

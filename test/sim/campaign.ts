@@ -151,9 +151,16 @@ async function runWorker(
   await exited;
 }
 
-/** Returns the marks that too few seeds reached. With fewer than 100 seeds, the sample is too small to judge. */
-export function findRareMarks({ seeds, marks }: CampaignTotals): CoverageMark[] {
-  return seeds < 100 ? [] : coverageMarks.filter((mark) => (marks.get(mark) ?? 0) < seeds * minMarkShare);
+/**
+ * Returns the marks that too few seeds reached. With fewer than 100 seeds, the sample is too small to judge. A seed
+ * that switches modes never starts with old binaries, so `modes` rules out a format upgrade.
+ */
+export function findRareMarks(
+  { seeds, marks }: Pick<CampaignTotals, 'seeds' | 'marks'>,
+  { modes }: CampaignOptions['fixedOptions'] = {},
+): CoverageMark[] {
+  const reachableMarks = coverageMarks.filter((mark) => modes !== true || mark !== 'format upgrade');
+  return seeds < 100 ? [] : reachableMarks.filter((mark) => (marks.get(mark) ?? 0) < seeds * minMarkShare);
 }
 
 /** One paragraph per violated invariant, the most frequent first: its seeds, and the verdict of the lowest one. */

@@ -150,7 +150,7 @@ async function runManySeeds(): Promise<boolean> {
     else print(formatFailures(totals.failures));
     return false;
   }
-  const rareMarks = findRareMarks(totals);
+  const rareMarks = findRareMarks(totals, fixedOptions);
   if (rareMarks.length > 0) print(`fewer than ${100 * minMarkShare} % of the seeds reached: ${rareMarks.join(', ')}`);
   return rareMarks.length === 0;
 }
