@@ -27,6 +27,7 @@ import type { ConfigurationTracker } from './configuration-tracker.ts';
 import type { DiskView } from './disk-view.ts';
 import type { EntryOnDisk } from './entry-on-disk.ts';
 import type { ViolationMessage } from './invariants.ts';
+import { formatPosition, isConflictTruncation, type Position } from './log-branches.ts';
 import { readRecordId } from './log-records.ts';
 import type { SimProcess } from './platform/process.ts';
 
@@ -35,8 +36,6 @@ export class Violation extends Error {
 }
 
 export const createViolation = (message: ViolationMessage): Violation => new Violation(message);
-
-const formatPosition = ({ index, term }: { index: LogIndex; term: number }): string => `${index}@${term}`;
 
 const spanIdBytes = 8;
 const spanIdPrefix = Buffer.of(0x12, spanIdBytes);
@@ -81,7 +80,7 @@ export class InvariantChecker {
   /** Every entry that was ever durable, by index and term. */
   readonly #written = new Map<string, EntryOnDisk>();
   /** The last log position in each vote request, by candidate and term. */
-  readonly #candidates = new Map<string, { readonly index: LogIndex; readonly term: number }>();
+  readonly #candidates = new Map<string, Position>();
   /** The timeout-now messages that were sent, as `target term lastIndex`. */
   readonly #timeoutNowSent = new Set<string>();
   /** Leadership transfers in progress, by the leader's boot. */
@@ -149,7 +148,7 @@ export class InvariantChecker {
    * term agree on everything before it (thesis 3.5).
    */
   onWritten(entry: EntryOnDisk): void {
-    const position = `${entry.index}@${entry.term}`;
+    const position = formatPosition(entry);
     const existing = this.#written.get(position);
     if (existing === undefined) {
       this.#written.set(position, entry);
@@ -633,8 +632,8 @@ export class InvariantChecker {
   }
 
   /**
-   * A hard state never regresses, whatever the log has lost. Its durable tail may move to an older term only at the
-   * same or a higher index, when a leader has replaced the recorded entries (rule A2).
+   * A hard state never regresses, whatever the log has lost. Its durable tail may move to an older term only when a
+   * leader has replaced the recorded entries (rule A2).
    */
   #checkNoRegression(id: NodeId, previous: HardState, hardState: HardState): void {
     assertInvariant(
@@ -643,8 +642,17 @@ export class InvariantChecker {
     );
     const [oldTail, newTail] = [previous.promised, hardState.promised];
     assertInvariant(
-      newTail.term > oldTail.term || newTail.index >= oldTail.index,
+      newTail.term > oldTail.term ||
+        newTail.index >= oldTail.index ||
+        isConflictTruncation(this.#written, oldTail, newTail, this.#listLeaderTails(oldTail.term + 1, hardState.term)),
       () => `Z3: the durable tail of ${id} regressed from ${formatPosition(oldTail)} to ${formatPosition(newTail)}`,
+    );
+  }
+
+  /** Returns the last log position that each leader in a range of terms had when it was elected. */
+  #listLeaderTails(firstTerm: number, lastTerm: number): Position[] {
+    return [...this.#leaders].flatMap(([term, leader]) =>
+      term < firstTerm || term > lastTerm ? [] : (this.#candidates.get(`${leader} ${term}`) ?? []),
     );
   }
 

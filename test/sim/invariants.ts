@@ -23,7 +23,7 @@ export const invariants = {
   // Durability
   Z1: "A message of term T is sent only after the sender's hard state durably holds term T, and the sender's vote in that term.",
   Z2: 'An entry that a replica acknowledges is on its disk, and the durable tail in its hard state covers that entry.',
-  Z3: 'The durable tail is never overwritten with an earlier one. This matters most while a replica is recovering.',
+  Z3: 'The durable tail never moves back, unless a later leader has replaced its entries. This matters most in recovery.',
   Z4: 'A recovering replica compares candidates with its durable tail, does not campaign, and acknowledges only the entries that it holds.',
   Z5: 'After a crash, a node reads the last hard state whose write had completed, or one whose write was issued later. Its term never decreases.',
   Z6: 'An unreadable hard state turns the data directory into a new incarnation, which is not a voter.',

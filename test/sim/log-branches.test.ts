@@ -1,0 +1,31 @@
+/** Invariant Z3 lets a durable tail move back only in the one case in which Raft requires it. */
+import { expect, test } from 'vitest';
+import { isConflictTruncation, type Position } from './log-branches.ts';
+
+function parsePosition(text: string): Position {
+  const [index = 0, term = 0] = text.split('@').map(Number);
+  return { index, term };
+}
+
+const logs = [
+  ['1@1', '2@3', '3@3', '4@3'],
+  ['1@1', '2@2', '3@4'],
+];
+const entries = new Map(
+  logs.flatMap((log) =>
+    log.map((hash, offset) => [hash, { ...parsePosition(hash), hash, previousHash: log[offset - 1] ?? '' }] as const),
+  ),
+);
+
+test.for<[string, string, string, string[], boolean]>([
+  ['a conflicting entry of a later leader', '4@3', '2@2', ['3@4'], true],
+  ['a prefix of the same log', '4@3', '3@3', ['4@3'], false],
+  ['a prefix that both logs share', '4@3', '1@1', ['3@4'], false],
+  ['a conflicting entry without a later leader', '4@3', '2@2', [], false],
+  ['a conflicting entry that the later leader lacks', '4@3', '2@2', ['4@3'], false],
+  ['a conflicting entry when the old log is unknown', '9@3', '2@2', ['3@4'], false],
+])('classifies a move to %s', ([, oldTail, newTail, leaderTails, expected]) => {
+  expect(
+    isConflictTruncation(entries, parsePosition(oldTail), parsePosition(newTail), leaderTails.map(parsePosition)),
+  ).toBe(expected);
+});
