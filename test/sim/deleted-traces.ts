@@ -3,19 +3,17 @@
  * code.
  */
 import { defaultTenant } from '../../src/common/tenants.ts';
-import { traceIdBytes } from '../../src/otlp/constants.ts';
+import { spanIdBytes, traceIdBytes } from '../../src/otlp/constants.ts';
 import type { Entry, LogIndex } from '../../src/raft/types.ts';
 import { decodeTombstoneRecord } from '../../src/store/log/tombstone-record.ts';
 import { parseTraceKey, toTraceKey } from '../support/trace-keys.ts';
 import { readSpanTenant } from './tenants.ts';
 
-/**
- * An encoded span starts with the tag and length of its trace ID, and simulated frames are not compressed. Lists of
- * trace IDs lack this prefix.
- */
+/** An encoded span starts with the tag and length of its trace ID, and simulated frames are not compressed. */
 const traceIdPrefix = Buffer.of(0x0a, traceIdBytes);
-/** The span ID follows the trace ID, after its own tag and length. */
-const spanIdOffset = traceIdBytes + 2;
+/** The span ID follows the trace ID, with its own tag and length. */
+const spanIdPrefix = Buffer.of(0x12, spanIdBytes);
+const spanIdOffset = traceIdBytes + spanIdPrefix.length;
 const traceCache = new WeakMap<Uint8Array, readonly string[]>();
 
 /**
@@ -28,6 +26,8 @@ export function scanTraces(payload: Uint8Array): readonly string[] {
   const keys = new Set<string>();
   for (let offset = bytes.indexOf(traceIdPrefix); offset >= 0; offset = bytes.indexOf(traceIdPrefix, offset + 1)) {
     const start = offset + traceIdPrefix.length;
+    // In a list of trace IDs, such as a tombstone, the preceding ID can end with the same bytes as the prefix.
+    if (!bytes.subarray(start + traceIdBytes, start + spanIdOffset).equals(spanIdPrefix)) continue;
     const traceId = bytes.toString('hex', start, start + traceIdBytes);
     keys.add(toTraceKey({ traceId, tenant: readSpanTenant(bytes, start + spanIdOffset) }));
   }
