@@ -28,7 +28,8 @@ export type HeaderFields = Map<unknown, unknown>;
 
 /** Throws `FrameError` unless the bytes are exactly one map. */
 export function unpackFields(bytes: Uint8Array): HeaderFields {
-  validateMsgpack(bytes);
+  const end = findValueEnd(bytes);
+  if (end !== bytes.length) throw new FrameError(end === null ? 'truncated header' : 'trailing bytes in header');
   let fields: unknown;
   try {
     fields = unpackr.unpack(bytes);
@@ -52,14 +53,15 @@ export function readHeader<T>(parse: () => T): T {
 const lengthSizes = [1, 2, 4, 2, 4, 2, 4];
 
 /**
- * Validates that `bytes` is exactly one msgpack value made of maps, arrays, strings, numbers, booleans and nil. Every
- * value occupies at least one byte, so a header cannot contain more values than bytes.
+ * Returns the size of the msgpack value at the start of `bytes`, or null if it is incomplete. Throws `FrameError` unless
+ * it is made of maps, arrays, strings, numbers, booleans and nil. Every value occupies at least one byte, so a header
+ * cannot contain more values than bytes.
  */
-function validateMsgpack(bytes: Uint8Array): void {
+export function findValueEnd(bytes: Uint8Array): number | null {
   let offset = 0;
   for (let pendingValues = 1; pendingValues > 0; pendingValues--) {
     const token = bytes[offset];
-    if (token === undefined) throw new FrameError('truncated header');
+    if (token === undefined) return null;
     offset += 1;
     if (token <= 0x7f || token >= 0xe0) continue;
     if (token <= 0x8f) pendingValues += 2 * (token & 0x0f);
@@ -71,17 +73,17 @@ function validateMsgpack(bytes: Uint8Array): void {
     else {
       const lengthBytes = lengthSizes[token - 0xd9];
       if (lengthBytes === undefined) throw new FrameError(`unknown value type 0x${token.toString(16)} in header`);
+      if (offset + lengthBytes > bytes.length) return null;
       const length = readLength(bytes, offset, lengthBytes);
       offset += lengthBytes;
       if (token <= 0xdb) offset += length;
       else pendingValues += token <= 0xdd ? length : 2 * length;
     }
   }
-  if (offset !== bytes.length) throw new FrameError('trailing bytes in header');
+  return offset <= bytes.length ? offset : null;
 }
 
 function readLength(bytes: Uint8Array, offset: number, lengthBytes: number): number {
-  if (offset + lengthBytes > bytes.length) throw new FrameError('truncated header');
   let length = 0;
   for (let index = offset; index < offset + lengthBytes; index++) length = 256 * length + (bytes[index] ?? 0);
   return length;

@@ -8,7 +8,7 @@
  */
 import { crc32 } from '../../platform/digest.ts';
 import { limits } from '../../common/limits.ts';
-import { type HeaderFields, FrameError, unpackFields } from './frame-header.ts';
+import { findValueEnd, type HeaderFields, FrameError, unpackFields } from './frame-header.ts';
 
 export interface Frame {
   readonly header: Uint8Array;
@@ -92,6 +92,10 @@ export class FrameReader {
     const headerBytes = buffered.length < prefixBytes ? 0 : view.getUint32(4);
     if (buffered.length >= prefixBytes) this.#checkLengths(view.getUint32(0), headerBytes);
     if (buffered.length < prefixBytes + headerBytes || buffered.length < prefixBytes) {
+      // A corrupt length could otherwise delay the checksum, and swallow the following frames until the connection
+      // times out.
+      if (findValueEnd(buffered.subarray(prefixBytes)) !== null)
+        throw new FrameError(`header is shorter than its declared size of ${headerBytes} bytes`);
       this.#partialHeader = buffered === bytes ? bytes.slice() : buffered;
       return new Uint8Array(0);
     }
