@@ -91,15 +91,13 @@ export class FrameReader {
     const view = new DataView(buffered.buffer, buffered.byteOffset, buffered.length);
     const headerBytes = buffered.length < prefixBytes ? 0 : view.getUint32(4);
     if (buffered.length >= prefixBytes) this.#checkLengths(view.getUint32(0), headerBytes);
+    const header = buffered.subarray(prefixBytes, prefixBytes + headerBytes);
+    // The checksum needs the complete header. Until then, a corrupt length would swallow the following frames.
+    if ((findValueEnd(header) ?? headerBytes) < headerBytes) throw new FrameError('trailing bytes in header');
     if (buffered.length < prefixBytes + headerBytes || buffered.length < prefixBytes) {
-      // A corrupt length could otherwise delay the checksum, and swallow the following frames until the connection
-      // times out.
-      if (findValueEnd(buffered.subarray(prefixBytes)) !== null)
-        throw new FrameError(`header is shorter than its declared size of ${headerBytes} bytes`);
       this.#partialHeader = buffered === bytes ? bytes.slice() : buffered;
       return new Uint8Array(0);
     }
-    const header = buffered.subarray(prefixBytes, prefixBytes + headerBytes);
     if (view.getUint32(8) !== computeChecksum(buffered.subarray(0, 8), header))
       throw new FrameError('frame checksum mismatch');
     this.#partialHeader = new Uint8Array(0);
