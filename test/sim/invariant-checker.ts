@@ -173,10 +173,15 @@ export class InvariantChecker {
     }
   }
 
-  /** Returns whether the node's disk has any entry at `index`, or has already trimmed it. */
+  /** Returns whether a fault has corrupted this committed entry, which the node cannot know until it reads the entry. */
+  #isHole(node: NodeId, index: LogIndex): boolean {
+    return this.#holes.has(`${node} ${index}`) && this.#disks.get(node)?.entry(index) === null;
+  }
+
+  /** Returns whether the node's disk has any entry at `index`, even a hole, or has already trimmed it. */
   #hasIndex(node: NodeId, index: LogIndex): boolean {
     const disk = this.#disks.get(node);
-    return disk !== undefined && (disk.base >= index || disk.entry(index) !== null);
+    return disk !== undefined && (disk.base >= index || disk.entry(index) !== null || this.#isHole(node, index));
   }
 
   /** A replica's current configuration must be in its log, or be committed (rule G4). */
@@ -310,7 +315,8 @@ export class InvariantChecker {
     assertInvariant(
       this.#damaged.has(target) ||
         (this.#disks.get(target)?.base ?? -1) >= lastIndex ||
-        this.#disks.get(target)?.entry(lastIndex)?.term === term,
+        this.#disks.get(target)?.entry(lastIndex)?.term === term ||
+        this.#isHole(target, lastIndex),
       () => `T1: ${description} transfers leadership to ${target}, whose disk lacks entry ${lastIndex}`,
     );
   }
@@ -623,7 +629,7 @@ export class InvariantChecker {
     const { baseRecord: base } = disk;
     if (base !== null && base.position.index > commit) return;
     const stored = base?.position.index === commit ? base.position : disk.entry(commit);
-    if (stored === null && this.#holes.has(`${id} ${commit}`)) return;
+    if (stored === null && this.#isHole(id, commit)) return;
     assertInvariant(
       stored?.hash === existing.hash,
       () =>
