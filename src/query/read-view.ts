@@ -156,7 +156,7 @@ export interface PinnedLog {
   readonly lastIndex: LogIndex;
   /** Reads an entry without its deleted traces. Resolves with null if it has expired. */
   readonly read: (index: LogIndex) => Promise<Entry | null>;
-  readonly packs?: PackSource;
+  readonly packs?: PackSource | undefined;
   readonly lookup: (fingerprint: Fingerprint) => Promise<readonly LogIndex[]>;
   /** Lists the blocks that still hold deleted traces on disk, in ascending order. */
   readonly listUnpurgedBlocks?: () => Promise<readonly LogIndex[]>;

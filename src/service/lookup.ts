@@ -32,6 +32,7 @@ import { CorruptEntryError, CorruptionError } from '../store/storage-errors.ts';
 import { type BlockLog, NotInLogError } from '../store/log/block-log.ts';
 import { Pack } from '../store/packs/pack.ts';
 import { PackedBlock } from '../store/packs/packed-block.ts';
+import { isLocalBlockThrough, type LogSnapshot } from './log-snapshot.ts';
 
 /** Limits on one page. A page always covers at least one block. */
 export interface LookupBudget {
@@ -79,6 +80,8 @@ export interface LookupRequest {
   readonly visibility: Visibility;
   /** If set, later blocks of the Raft log are ignored. */
   readonly maxIndex?: LogIndex | null;
+  /** With `maxIndex`, restricts the lookup to a `LogSnapshot`. If absent, the whole local log is read. */
+  readonly localEnd?: LogSnapshot['localEnd'] | undefined;
   /** The monotonic time after which the lookup neither waits for a permit nor restarts. */
   readonly deadlineMs: number;
 }
@@ -162,7 +165,7 @@ async function lookUpAfterBase(
   options: LookupOptions,
 ): Promise<TraceLookupPage> {
   const fingerprint = computeFingerprint(request.traceId);
-  const { after } = request;
+  const { after, localEnd } = request;
   const localSource = after === null || after.origin !== null ? options.getLocalSource() : null;
   const pin = localSource?.log.pin();
   try {
@@ -174,10 +177,20 @@ async function lookUpAfterBase(
       after,
       afterIndex: emptyLog.index,
     });
-    const coveredBlocks = raftBlocks.filter(({ index }) => index <= (request.maxIndex ?? index));
+    const coveredLocalBlocks = localBlocks.filter(
+      ({ origin, index }) => localEnd === undefined || (origin === localEnd?.origin && index <= localEnd.index),
+    );
+    const coveredBlocks: LookupBlock[] = [];
+    for (const block of raftBlocks) {
+      const { index } = block;
+      const isCovered =
+        index <= (request.maxIndex ?? index) ||
+        (localEnd != null && index > base && isLocalBlockThrough(await options.log.read(index), localEnd));
+      if (isCovered) coveredBlocks.push(block);
+    }
     const blocks = coveredBlocks.filter(({ index }) => index > base);
     const expiredBlocks = coveredBlocks.flatMap(({ index }) => (index > base ? [] : [index]));
-    const lookup = new TraceLookup({ request, options, blocks: [...localBlocks, ...blocks] });
+    const lookup = new TraceLookup({ request, options, blocks: [...coveredLocalBlocks, ...blocks] });
     return {
       ...(await lookup.readPage()),
       base,

@@ -4,19 +4,25 @@
 import { QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
 import { type Limiter, Semaphore } from '../platform/semaphore.ts';
+import { waitUntil } from '../platform/timers.ts';
 import { CalleeResolver } from '../query/analysis/callee-resolver.ts';
 import { CallGraphSampler } from '../query/analysis/call-graph-sampler.ts';
 import { CallGraphScanner } from '../query/analysis/call-graph-scan.ts';
 import { createReadView, type PinnedLog, type ReadView, RebuiltWindowCache } from '../query/read-view.ts';
 import { QueryThrottle } from '../query/scan/throttle.ts';
 import type { Visibility } from '../query/visibility.ts';
-import { emptyLog, type LogIndex } from '../raft/types.ts';
+import { asIndex, emptyLog, type LogIndex } from '../raft/types.ts';
 import type { LogGroup, NodeContext } from '../replication/log-group.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
 import { CorruptEntryError } from '../store/storage-errors.ts';
 import { NotInLogError } from '../store/log/block-log.ts';
 import { DiskReadSemaphore } from '../store/log/disk-read-semaphore.ts';
 import { type Consistency, type Freshness, type ReadContext, readWithConsistency } from './consistency.ts';
+import { isLocalBlockThrough, type LocalLogEnd, type LogSnapshot } from './log-snapshot.ts';
+
+/** How long a later page waits for the local blocks of another node, which normally arrive within 100 ms. */
+const replicationWaitMs = 1_000;
+const replicationPollMs = 5;
 
 /** Resources that the reads of all clients share, and that keep reads from starving the node's other work. */
 export class ReadResources {
@@ -69,14 +75,15 @@ export interface ViewRequest {
   readonly kind: 'search' | 'archive-search' | 'aggregation';
   /** The read returns a partial result once it has run for this long. By default it runs until the read deadline. */
   readonly timeBudgetMs?: number;
-  /** The last entry of the Raft log to cover. The default is the last applied entry. */
-  readonly maxIndex?: LogIndex | undefined;
+  /** The snapshot of an earlier view. By default, the view covers everything that the node has now. */
+  readonly snapshot?: LogSnapshot | undefined;
 }
 
 export interface OpenView {
   readonly view: ReadView;
-  /** The entries of the Raft log that the view covers. */
-  readonly coveredRange: Pick<PinnedLog, 'afterIndex' | 'lastIndex'>;
+  readonly snapshot: LogSnapshot;
+  /** The entries of the Raft log up to this index had expired when the view was opened. */
+  readonly base: LogIndex;
   readonly limiter: Limiter;
   readonly release: () => void;
 }
@@ -111,10 +118,10 @@ export class ReadViewFactory {
 
   /**
    * Opens a view for a read that outlives a callback. The caller must release the view. Rejects with `unavailable` if
-   * no permit is free before the deadline, and with `not-ready` while an index is rebuilt or if the node has not
-   * applied `maxIndex`.
+   * no permit is free before the deadline, and with `not-ready` while an index is rebuilt or if the node lacks
+   * part of `snapshot`.
    */
-  async open(context: ReadContext, { kind, timeBudgetMs = Infinity, maxIndex }: ViewRequest): Promise<OpenView> {
+  async open(context: ReadContext, { kind, timeBudgetMs = Infinity, snapshot }: ViewRequest): Promise<OpenView> {
     const { context: nodeContext } = this.node;
     const { platform, filteredLog } = nodeContext;
     const { resources, visibility } = this;
@@ -124,6 +131,7 @@ export class ReadViewFactory {
       for (const releaseResource of releaseCallbacks.splice(0).toReversed()) releaseResource();
     };
     try {
+      if (snapshot?.localEnd != null) await waitForLocalBlocks(nodeContext, context, snapshot.localEnd);
       if (!isAggregation)
         releaseCallbacks.push(
           await (kind === 'search' ? resources.searchSemaphore : resources.archiveSearchSemaphore).acquire(
@@ -138,21 +146,19 @@ export class ReadViewFactory {
       // List the unpurged blocks before pinning. Otherwise a purge in between would make a stale window appear to be
       // purged.
       const unpurgedBlocks = isAggregation ? await listUnpurgedBlocks(context.group) : null;
-      const { local, raftLog } = pinLogs(nodeContext, context, { limiter, unpurgedBlocks, releaseCallbacks });
-      if (maxIndex !== undefined && maxIndex > raftLog.lastIndex) throw createNodeBehindError();
-      const coveredRange = { ...raftLog, lastIndex: maxIndex ?? raftLog.lastIndex };
+      const logs = pinLogs(nodeContext, context, { limiter, unpurgedBlocks, releaseCallbacks });
       const view = createReadView({
         clock: platform.clock,
         codec: platform.codec,
         executor: isAggregation ? platform.executor : resources.throttle.forClient(visibility),
         deadlineMs: Math.min(platform.clock.monotonicMs() + timeBudgetMs, context.deadlineMs),
         visibility,
-        logs: [...local, coveredRange],
+        logs: snapshot === undefined ? [...logs.local, logs.raftLog] : restrictLogs(logs, snapshot),
         limiter,
         rebuiltWindows: resources.getCaches().rebuiltWindows,
         isDeleted: createDeletionCheck(filteredLog, visibility, context.group.tombstones.newestIndex),
       });
-      return { view, coveredRange, limiter, release };
+      return { view, snapshot: snapshot ?? takeSnapshot(logs), base: logs.raftLog.afterIndex, limiter, release };
     } catch (error) {
       release();
       throw error;
@@ -184,6 +190,62 @@ export const createNodeBehindError = (): QuorateError =>
     'this node is behind the node that served the previous request: retry or try another node',
   );
 
+/** Resolves once this node can read the local blocks up to `end`, from its own local log or from the Raft log. */
+async function waitForLocalBlocks(
+  { platform: { clock } }: NodeContext,
+  { group, deadlineMs }: ReadContext,
+  end: LocalLogEnd,
+): Promise<void> {
+  if (group.localWrites.readSource?.origin === end.origin) return;
+  const isApplied = (): boolean => {
+    const newestBlock = group.metadata.current.early[end.origin];
+    return newestBlock !== undefined && newestBlock.number >= end.index && newestBlock.index <= group.index.applied;
+  };
+  await waitUntil(clock, isApplied, {
+    deadlineMs: Math.min(deadlineMs, clock.monotonicMs() + replicationWaitMs),
+    pollIntervalMs: replicationPollMs,
+  });
+  if (!isApplied()) throw createNodeBehindError();
+}
+
+interface PinnedLogs {
+  /** Has at most one element. */
+  readonly local: readonly PinnedLog[];
+  readonly raftLog: PinnedLog;
+}
+
+function takeSnapshot({ local: [localLog], raftLog }: PinnedLogs): LogSnapshot {
+  const hasLocalBlocks = localLog !== undefined && localLog.lastIndex > localLog.afterIndex;
+  return {
+    lastIndex: raftLog.lastIndex,
+    localEnd: hasLocalBlocks ? { origin: localLog.name, index: localLog.lastIndex } : null,
+  };
+}
+
+/** Returns the parts of the logs that hold the blocks of an earlier snapshot. */
+function restrictLogs({ local, raftLog }: PinnedLogs, { lastIndex, localEnd }: LogSnapshot): PinnedLog[] {
+  if (lastIndex > raftLog.lastIndex) throw createNodeBehindError();
+  const raftPrefix = { ...raftLog, lastIndex };
+  if (localEnd === null) return [raftPrefix];
+  const unreplicated = local
+    .filter(({ name, afterIndex }) => name === localEnd.origin && afterIndex < localEnd.index)
+    .map((log) => ({ ...log, lastIndex: asIndex(Math.min(log.lastIndex, localEnd.index)) }));
+  const afterIndex = asIndex(Math.max(raftLog.afterIndex, lastIndex));
+  if (afterIndex >= raftLog.lastIndex) return [...unreplicated, raftPrefix];
+  const replicated: PinnedLog = {
+    ...raftLog,
+    name: `${localEnd.origin} replicated`,
+    afterIndex,
+    // Reading a pack directly would bypass the filter below.
+    packs: undefined,
+    read: async (index) => {
+      const entry = await raftLog.read(index);
+      return entry !== null && isLocalBlockThrough(entry, localEnd) ? entry : null;
+    },
+  };
+  return [...unreplicated, replicated, raftPrefix];
+}
+
 /** The blocks that still hold deleted traces on disk. */
 type UnpurgedBlocks = Readonly<Record<'raft' | 'local', readonly LogIndex[]>>;
 
@@ -208,11 +270,7 @@ interface PinOptions {
  * back, so the local log is read first (rule H8 in docs/protocol.md). Both logs are pinned synchronously, so that a
  * block in transit counts exactly once.
  */
-function pinLogs(
-  nodeContext: NodeContext,
-  context: ReadContext,
-  options: PinOptions,
-): { readonly local: readonly PinnedLog[]; readonly raftLog: PinnedLog } {
+function pinLogs(nodeContext: NodeContext, context: ReadContext, options: PinOptions): PinnedLogs {
   const local = context.consistency === 'linearizable' ? [] : pinLocalLog(nodeContext, context, options);
   return { local, raftLog: pinRaftLog(nodeContext, context, options) };
 }

@@ -1,8 +1,8 @@
 /**
  * Runs searches on one node, and handles consistency, archive access and pagination (rules S3, S4 in docs/protocol.md).
  *
- * All pages of a search cover the log up to the entry that was applied when the first page started. Every node has the
- * same entries up to that index, so any node can serve the next page, and the server keeps no state for the client.
+ * All pages of a search cover the snapshot that was taken when the first page started. The page token identifies it, so
+ * any node that has its blocks can serve the next page, and the server keeps no state for the client.
  */
 import { type ReadableArchive, requireStillArchived } from '../archive/archive-reader.ts';
 import { type FileContentKind, selectFiles } from '../archive/file-name.ts';
@@ -33,6 +33,7 @@ import { asIndex, emptyLog, type LogIndex } from '../raft/types.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';
 import { createArchiveFinder, estimateArchiveScan } from './archive-finder.ts';
 import { type Consistency, type Freshness, type ReadContext, readWithConsistency } from './consistency.ts';
+import type { LocalLogEnd, LogSnapshot } from './log-snapshot.ts';
 import { canMatchPartialTrace } from './partial-match.ts';
 import type { ReadViewFactory } from './read-views.ts';
 import { TraceTail } from './trace-tail.ts';
@@ -77,8 +78,7 @@ export interface SampledHistogram {
 
 /** The content of a page token. */
 export interface SearchContinuation {
-  /** The last log entry that the search covers. */
-  readonly lastIndex: LogIndex;
+  readonly snapshot: LogSnapshot;
   readonly time: TimeRangeNs;
   readonly position: SearchPosition;
 }
@@ -102,11 +102,7 @@ interface ArchivePageState {
 export interface ArchiveSearchDeps {
   /** Null if no archive is configured. */
   readonly archive: ReadableArchive | null;
-  readonly readCombinedTrace: (
-    traceId: Uint8Array,
-    /** Later log entries are ignored. */
-    maxIndex: LogIndex,
-  ) => Promise<CombinedTrace>;
+  readonly readCombinedTrace: (traceId: Uint8Array, snapshot: LogSnapshot) => Promise<CombinedTrace>;
 }
 
 export class SearchService {
@@ -206,15 +202,15 @@ export class SearchService {
    * if part of the search's time range has expired.
    */
   withContinuationView<Result>(
-    { lastIndex, time }: SearchContinuation,
+    { snapshot, time }: SearchContinuation,
     timeBudgetMs: number,
     read: (view: ReadView) => Promise<Result>,
   ): Promise<{ readonly result: Result; readonly hasExpired: boolean }> {
     return readWithConsistency(this.#views.node, null, async (context) => {
-      const request = { kind: 'search', timeBudgetMs, maxIndex: lastIndex } as const;
-      const { view, coveredRange, release } = await this.#views.open(context, request);
+      const request = { kind: 'search', timeBudgetMs, snapshot } as const;
+      const { view, base, release } = await this.#views.open(context, request);
       try {
-        return { result: await read(view), hasExpired: this.#isPartlyExpired(coveredRange.afterIndex, [], time) };
+        return { result: await read(view), hasExpired: this.#isPartlyExpired(base, [], time) };
       } finally {
         release();
       }
@@ -277,12 +273,12 @@ export class SearchService {
     { archive: signal, query }: SearchPageRequest,
     files: readonly ArchivedFile[],
     { archivedIds, skipped }: ArchivePageState,
-    maxIndex: LogIndex,
+    snapshot: LogSnapshot,
   ): Pick<SearchOptions, 'remote'> {
     const { archive, readCombinedTrace } = this.#archiveDeps;
     if (signal === undefined || archive === null) return {};
     const read = async (traceId: Uint8Array): Promise<readonly Uint8Array[]> => {
-      const { slices, isArchived, skippedFiles } = await readCombinedTrace(traceId, maxIndex);
+      const { slices, isArchived, skippedFiles } = await readCombinedTrace(traceId, snapshot);
       if (isArchived) archivedIds.add(Buffer.from(traceId).toString('hex'));
       for (const fileError of skippedFiles) skipped.set(fileError.name, fileError);
       return skippedFiles.length === 0 || canMatchPartialTrace(query.traces, slices, skippedFiles) ? slices : [];
@@ -301,14 +297,13 @@ export class SearchService {
     context: ReadContext,
   ): TraceStream {
     const kind = request.archive === undefined ? 'search' : 'archive-search';
-    const { view, coveredRange, release } = await this.#views.open(context, {
+    const { view, snapshot, base, release } = await this.#views.open(context, {
       kind,
       timeBudgetMs: request.timeBudgetMs,
-      maxIndex: continuation?.lastIndex,
+      snapshot: continuation?.snapshot,
     });
     try {
       const { deadlineMs } = context;
-      const { lastIndex } = coveredRange;
       const time = continuation?.time ?? request.time;
       const startMs = view.clock.monotonicMs();
       const files = request.archive === undefined ? [] : await this.#listExpiredFiles();
@@ -318,7 +313,7 @@ export class SearchService {
         {
           ...view,
           ...(request.visit === undefined ? {} : { visit: request.visit }),
-          ...this.#createArchiveSource(request, files, archiveState, lastIndex),
+          ...this.#createArchiveSource(request, files, archiveState, snapshot),
           emptyPageDeadlineMs:
             request.archive === undefined ? Math.min(startMs + limits.searchStreamMs, deadlineMs) : deadlineMs,
         },
@@ -329,8 +324,8 @@ export class SearchService {
       const skippedFiles = deduplicateFaults(view.visibility.maskFaults(skipped));
       return {
         ...end,
-        next: next === null ? null : encodePageToken(request.query, { lastIndex, time, position: next }),
-        hasExpired: next === null && this.#isPartlyExpired(coveredRange.afterIndex, files, time),
+        next: next === null ? null : encodePageToken(request.query, { snapshot, time, position: next }),
+        hasExpired: next === null && this.#isPartlyExpired(base, files, time),
         ...(skippedFiles.length === 0 ? {} : { skippedFiles }),
       };
     } finally {
@@ -391,7 +386,8 @@ export function prependResult(first: IteratorResult<RankedSummary, SearchPageEnd
 const tokenVersion = 1;
 const hashQuery = (query: Query): number => crc32(Buffer.from(formatQuery({ ...query, lastMs: null })));
 
-export function encodePageToken(query: Query, { lastIndex, time, position }: SearchContinuation): string {
+export function encodePageToken(query: Query, { snapshot, time, position }: SearchContinuation): string {
+  const { lastIndex, localEnd } = snapshot;
   const { rankNs, traceId, scanToNs, operandIndexes } = position;
   const fields = [
     tokenVersion,
@@ -404,7 +400,16 @@ export function encodePageToken(query: Query, { lastIndex, time, position }: Sea
     scanToNs,
     operandIndexes.join('.'),
   ];
-  return Buffer.from(fields.join(' ')).toString('base64url');
+  const token = Buffer.from(fields.join(' ')).toString('base64url');
+  // Base64 decoding stops at `=`, so versions before 1.0 ignore the suffix and accept the token in a rolling upgrade.
+  return localEnd === null ? token : `${token}=${localEnd.origin}.${localEnd.index}`;
+}
+
+function decodeLocalEnd(token: string): LocalLogEnd | null {
+  if (!/=[^=]/.test(token)) return null;
+  const [, origin, index] = /^[^=]+=([\da-f]{16})\.(\d{1,15})$/.exec(token) ?? [];
+  if (origin === undefined) throw createInvalidTokenError();
+  return { origin, index: asIndex(Number(index)) };
 }
 
 /** Returns null for the first page. Throws `bad-request` if the token is malformed or belongs to another query. */
@@ -434,7 +439,7 @@ export function decodePageToken({
   const operandIndexes = operands === '' ? [] : operands.split('.').map(Number);
   if (!areOperandIndexesValid(ensureRanked(query.traces), operandIndexes)) throw createInvalidTokenError();
   return {
-    lastIndex: asIndex(Number(lastIndex)),
+    snapshot: { lastIndex: asIndex(Number(lastIndex)), localEnd: decodeLocalEnd(after) },
     time: { fromNs: BigInt(fromNs), toNs: BigInt(toNs) },
     position: {
       rankNs: BigInt(rankNs),

@@ -30,9 +30,11 @@ import {
   createLargeLookupSemaphore,
   lookUpTrace,
   type LocalLogSource,
+  type LookupRequest,
   type PageCursor,
   type TraceLookupPage,
 } from './lookup.ts';
+import type { LogSnapshot } from './log-snapshot.ts';
 import { LookupPacks } from './lookup-packs.ts';
 import { createNodeBehindError, ReadResources, ReadViewFactory } from './read-views.ts';
 import { SearchService, type CombinedTrace } from './searches.ts';
@@ -59,6 +61,8 @@ export interface ReadOptions {
   readonly contents?: TraceContents;
   /** If set, later blocks of the Raft log are ignored. */
   readonly maxIndex?: LogIndex | null;
+  /** See `LookupRequest`. */
+  readonly localEnd?: LookupRequest['localEnd'];
 }
 
 /** A page of a trace, with its freshness. */
@@ -237,7 +241,7 @@ export class TraceStore {
     const views = new ReadViewFactory(this.#node, this.#resources, visibility);
     const searches = new SearchService(views, {
       archive: this.#readableArchive,
-      readCombinedTrace: (traceId, maxIndex) => this.#readCombinedTrace(traceId, visibility, maxIndex),
+      readCombinedTrace: (traceId, snapshot) => this.#readCombinedTrace(traceId, visibility, snapshot),
     });
     return {
       read: (traceId, consistency, options) => this.read(traceId, consistency, { ...options, visibility }),
@@ -248,7 +252,11 @@ export class TraceStore {
     };
   }
 
-  async #readCombinedTrace(traceId: Uint8Array, visibility: Visibility, maxIndex: LogIndex): Promise<CombinedTrace> {
+  async #readCombinedTrace(
+    traceId: Uint8Array,
+    visibility: Visibility,
+    { lastIndex, localEnd }: LogSnapshot,
+  ): Promise<CombinedTrace> {
     const slices: Uint8Array[] = [];
     const skippedFiles: FileFault[] = [];
     let isArchived = false;
@@ -257,7 +265,8 @@ export class TraceStore {
       const page: TraceReadResult | null = await this.read(traceId, 'stale', {
         after,
         visibility,
-        maxIndex,
+        maxIndex: lastIndex,
+        localEnd,
         contents: 'both',
       }).catch((error: unknown) => {
         if (listSkippedFiles(error).length === 0) throw error;
@@ -292,7 +301,13 @@ export class TraceStore {
   async read(
     traceId: Uint8Array,
     requestedConsistency: Consistency | null,
-    { after = null, visibility: permissions = Visibility.all, contents = 'spans', maxIndex = null }: ReadOptions = {},
+    {
+      after = null,
+      visibility: permissions = Visibility.all,
+      contents = 'spans',
+      maxIndex = null,
+      localEnd,
+    }: ReadOptions = {},
   ): Promise<TraceReadResult> {
     const { platform, limits, log, filteredLog } = this.#node.context;
     /** Returns null if the trace is deleted in all of the client's tenants. */
@@ -309,7 +324,7 @@ export class TraceStore {
         (block, arena) => traceLog.openPack(block, { limiter, arena }),
         (openPack) =>
           lookUpTrace(
-            { traceId, after: isArchiveCursor(after) ? null : after, visibility, maxIndex, deadlineMs },
+            { traceId, after: isArchiveCursor(after) ? null : after, visibility, maxIndex, localEnd, deadlineMs },
             {
               ...platform,
               log: { read: (block) => traceLog.read(block, deadlineMs, limiter), pin: () => log.pin() },

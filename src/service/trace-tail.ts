@@ -72,15 +72,15 @@ export class TraceTail {
     const deadlineMs = clock.monotonicMs() + limits.readDeadlineMs;
     // Exclude the local log. In mode ap, local blocks are reported once they reach the Raft log.
     const context = { group, consistency: 'linearizable', applied: group.index.applied, deadlineMs } as const;
-    const { view, coveredRange, limiter, release } = await this.#views.open(context, { kind: 'search' });
+    const { view, snapshot, limiter, release } = await this.#views.open(context, { kind: 'search' });
     try {
       const workDeadlineMs = clock.monotonicMs() + limits.tailWorkMs;
       const traceIds = new Set<string>();
       let lastIndex = afterIndex;
-      while (lastIndex < coveredRange.lastIndex && clock.monotonicMs() < workDeadlineMs) {
+      while (lastIndex < snapshot.lastIndex && clock.monotonicMs() < workDeadlineMs) {
         const firstIndex = asIndex(lastIndex + 1);
         const entries = await limiter(() =>
-          nodeContext.filteredLog.readRange(firstIndex, coveredRange.lastIndex, limits.appendBytesMax, deadlineMs),
+          nodeContext.filteredLog.readRange(firstIndex, snapshot.lastIndex, limits.appendBytesMax, deadlineMs),
         );
         for (const { kind, payload, index } of entries) {
           if (kind === 'block')
@@ -97,8 +97,8 @@ export class TraceTail {
       return {
         traces,
         skipped: Math.round(unsampledCount * (traces.length / Math.max(1, sampledIds.length))),
-        isTruncated: lastIndex < coveredRange.lastIndex,
-        lastIndex: coveredRange.lastIndex,
+        isTruncated: lastIndex < snapshot.lastIndex,
+        lastIndex: snapshot.lastIndex,
       };
     } finally {
       release();

@@ -2,6 +2,7 @@
  * A test cluster of three nodes on simulated machines. The network is reliable, so that tests can inject one fault at a
  * time.
  */
+import type { ArchiveReader } from '../../src/archive/archive-reader.ts';
 import { limits } from '../../src/common/limits.ts';
 import type { Codec } from '../../src/platform/codec.ts';
 import { type FormatRange, supportedFormatLevels } from '../../src/raft/format-level.ts';
@@ -52,6 +53,8 @@ export class ClusterNode {
   codec: Codec = simCodec;
   /** The `--archive` flag. If undefined, the cluster's archive is used. */
   archive: StoreOptions['archive'];
+  /** Without a reader, the node rejects searches of the archive. */
+  archiveReader: ArchiveReader | null = null;
   /** The address on which the node listens for peers. */
   address: string;
   /** The `--cluster` flag. It is empty for a node that joins an existing cluster. */
@@ -120,6 +123,7 @@ export class ClusterNode {
       },
       ...(this.#cluster.retention === undefined ? {} : { retention: this.#cluster.retention }),
       archive: (this.archive === undefined ? this.#cluster.archive : this.archive) ?? null,
+      archiveReader: this.archiveReader,
       formats: this.formats,
       packAfterMs: this.packAfterMs,
       fatal: (error) => (this.failure = error),

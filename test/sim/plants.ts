@@ -920,8 +920,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'a later page covers entries that the first page did not',
     from: 'rule S3',
     file: 'src/service/searches.ts',
-    find: 'maxIndex: continuation?.lastIndex',
-    replace: 'maxIndex: undefined',
+    find: 'snapshot: continuation?.snapshot',
+    replace: 'snapshot: undefined',
     caughtBy: ['Q3'],
   },
   {

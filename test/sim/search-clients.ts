@@ -130,8 +130,7 @@ export class SearchClients {
         return reportViolation(`Q4: ${description} finds nothing, but the ${key} was acknowledged before`);
       if (match !== undefined) this.recordCommitted(trace, [spanId], contents);
     }
-    // A block can leave the local log between two pages, and is then above the index that the pages cover (rule S3).
-    if (start !== undefined && (consistency !== 'stale' || result.pages === 1)) {
+    if (start !== undefined) {
       // Apply the AP read checks to this span only.
       const visibleIds = new Set((sent.get(trace) ?? []).filter((id) => id !== spanId || isFound));
       apObserver?.checkRead({

@@ -228,7 +228,7 @@ export class FederatedSearchService implements NodeSearches {
       const skippedFiles = [...state.skippedFiles.values()];
       const end = { ...pageResult, ...(skippedFiles.length > 0 && { skippedFiles }) };
       if (next === null) return { ...end, next, hasExpired: state.hasExpired };
-      const token = encodePageToken(request.query, { lastIndex: asIndex(0), time, position: next });
+      const token = encodePageToken(request.query, { snapshot: noLogs, time, position: next });
       return { ...end, next: encodeFederatedToken(token, state.snapshot), hasExpired: false };
     } finally {
       fanOut.release();
@@ -375,6 +375,9 @@ function isExpressible(condition: SpanCondition): boolean {
   return condition.kind === 'and' || condition.kind === 'or' ? condition.operands.every(isExpressible) : true;
 }
 
+/** A gateway has no logs of its own. */
+const noLogs = { lastIndex: asIndex(0), localEnd: null };
+
 const encodeFederatedToken = (token: string, snapshot: Snapshot): string =>
   Buffer.from(JSON.stringify([token, ...snapshot])).toString('base64url');
 
@@ -382,7 +385,7 @@ const encodeFederatedToken = (token: string, snapshot: Snapshot): string =>
 function decodeFederatedToken({
   query,
   after,
-}: SearchPageRequest): (SearchContinuation & { readonly snapshot: Snapshot }) | null {
+}: SearchPageRequest): (Omit<SearchContinuation, 'snapshot'> & { readonly snapshot: Snapshot }) | null {
   if (after === null) return null;
   const [token, ...entries] = parseTokenArray(after);
   const snapshot = new Map(entries as [string, LogIndex][]);
