@@ -32,7 +32,7 @@ import { CorruptEntryError, CorruptionError } from '../store/storage-errors.ts';
 import { type BlockLog, NotInLogError } from '../store/log/block-log.ts';
 import { Pack } from '../store/packs/pack.ts';
 import { PackedBlock } from '../store/packs/packed-block.ts';
-import { isLocalBlockThrough, type LogSnapshot } from './log-snapshot.ts';
+import { isCoveredLocalBlock, type ReadSnapshot } from './read-snapshot.ts';
 
 /** Limits on one page. A page always covers at least one block. */
 export interface LookupBudget {
@@ -80,8 +80,8 @@ export interface LookupRequest {
   readonly visibility: Visibility;
   /** If set, later blocks of the Raft log are ignored. */
   readonly maxIndex?: LogIndex | null;
-  /** With `maxIndex`, restricts the lookup to a `LogSnapshot`. If absent, the whole local log is read. */
-  readonly localEnd?: LogSnapshot['localEnd'] | undefined;
+  /** With `maxIndex`, restricts the lookup to a `ReadSnapshot`. If absent, the whole local log is read. */
+  readonly localEnds?: ReadSnapshot['localEnds'] | undefined;
   /** The monotonic time after which the lookup neither waits for a permit nor restarts. */
   readonly deadlineMs: number;
 }
@@ -165,11 +165,11 @@ async function lookUpAfterBase(
   options: LookupOptions,
 ): Promise<TraceLookupPage> {
   const fingerprint = computeFingerprint(request.traceId);
-  const { after, localEnd } = request;
+  const { after, localEnds } = request;
   const localSource = after === null || after.origin !== null ? options.getLocalSource() : null;
   const pin = localSource?.log.pin();
   try {
-    const localBlocks =
+    let localBlocks =
       localSource === null
         ? []
         : await findCandidateBlocks(localSource, fingerprint, { after, afterIndex: localSource.replicatedIndex });
@@ -177,20 +177,18 @@ async function lookUpAfterBase(
       after,
       afterIndex: emptyLog.index,
     });
-    const coveredLocalBlocks = localBlocks.filter(
-      ({ origin, index }) => localEnd === undefined || (origin === localEnd?.origin && index <= localEnd.index),
-    );
-    const coveredBlocks: LookupBlock[] = [];
-    for (const block of raftBlocks) {
-      const { index } = block;
-      const isCovered =
-        index <= (request.maxIndex ?? index) ||
-        (localEnd != null && index > base && isLocalBlockThrough(await options.log.read(index), localEnd));
-      if (isCovered) coveredBlocks.push(block);
+    const coveredBlocks = raftBlocks.filter(({ index }) => index <= (request.maxIndex ?? index));
+    if (localEnds !== undefined) {
+      localBlocks = await filterLocalBlocks(localBlocks, localEnds, (index) => localSource?.log.read(index));
+      // An expired block has no ID to check, so it counts as covered.
+      const readUnexpired = (index: LogIndex) => (index > base ? options.log.read(index) : undefined);
+      coveredBlocks.push(
+        ...(await filterLocalBlocks(raftBlocks.slice(coveredBlocks.length), localEnds, readUnexpired)),
+      );
     }
     const blocks = coveredBlocks.filter(({ index }) => index > base);
     const expiredBlocks = coveredBlocks.flatMap(({ index }) => (index > base ? [] : [index]));
-    const lookup = new TraceLookup({ request, options, blocks: [...coveredLocalBlocks, ...blocks] });
+    const lookup = new TraceLookup({ request, options, blocks: [...localBlocks, ...blocks] });
     return {
       ...(await lookup.readPage()),
       base,
@@ -200,6 +198,21 @@ async function lookUpAfterBase(
   } finally {
     pin?.release();
   }
+}
+
+/** Returns the blocks that are at or before `localEnds`, and those for which `read` returns undefined. */
+async function filterLocalBlocks(
+  blocks: readonly LookupBlock[],
+  localEnds: ReadSnapshot['localEnds'],
+  read: (index: LogIndex) => Promise<Entry> | undefined,
+): Promise<LookupBlock[]> {
+  if (localEnds.length === 0) return [];
+  const coveredBlocks: LookupBlock[] = [];
+  for (const block of blocks) {
+    const entry = await read(block.index);
+    if (entry === undefined || isCoveredLocalBlock(entry, localEnds)) coveredBlocks.push(block);
+  }
+  return coveredBlocks;
 }
 
 /** A block that may hold the trace. */

@@ -11,14 +11,15 @@ import { CallGraphScanner } from '../query/analysis/call-graph-scan.ts';
 import { createReadView, type PinnedLog, type ReadView, RebuiltWindowCache } from '../query/read-view.ts';
 import { QueryThrottle } from '../query/scan/throttle.ts';
 import type { Visibility } from '../query/visibility.ts';
-import { asIndex, emptyLog, type LogIndex } from '../raft/types.ts';
+import { emptyLog, type LogIndex } from '../raft/types.ts';
 import type { LogGroup, NodeContext } from '../replication/log-group.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
+import type { LocalBlockId } from '../store/blocks/block-format.ts';
 import { CorruptEntryError } from '../store/storage-errors.ts';
 import { NotInLogError } from '../store/log/block-log.ts';
 import { DiskReadSemaphore } from '../store/log/disk-read-semaphore.ts';
 import { type Consistency, type Freshness, type ReadContext, readWithConsistency } from './consistency.ts';
-import { isLocalBlockThrough, type LocalLogEnd, type LogSnapshot } from './log-snapshot.ts';
+import { isWithinEnds, type PinnedLogs, type ReadSnapshot, restrictLogs } from './read-snapshot.ts';
 
 /** How long a later page waits for the local blocks of another node, which normally arrive within 100 ms. */
 const replicationWaitMs = 1_000;
@@ -76,12 +77,12 @@ export interface ViewRequest {
   /** The read returns a partial result once it has run for this long. By default it runs until the read deadline. */
   readonly timeBudgetMs?: number;
   /** The snapshot of an earlier view. By default, the view covers everything that the node has now. */
-  readonly snapshot?: LogSnapshot | undefined;
+  readonly snapshot?: ReadSnapshot | undefined;
 }
 
 export interface OpenView {
   readonly view: ReadView;
-  readonly snapshot: LogSnapshot;
+  readonly snapshot: ReadSnapshot;
   /** The entries of the Raft log up to this index had expired when the view was opened. */
   readonly base: LogIndex;
   readonly limiter: Limiter;
@@ -131,7 +132,8 @@ export class ReadViewFactory {
       for (const releaseResource of releaseCallbacks.splice(0).toReversed()) releaseResource();
     };
     try {
-      if (snapshot?.localEnd != null) await waitForLocalBlocks(nodeContext, context, snapshot.localEnd);
+      if (snapshot !== undefined && snapshot.localEnds.length > 0)
+        await waitForLocalBlocks(nodeContext, context, snapshot.localEnds);
       if (!isAggregation)
         releaseCallbacks.push(
           await (kind === 'search' ? resources.searchSemaphore : resources.archiveSearchSemaphore).acquire(
@@ -147,18 +149,26 @@ export class ReadViewFactory {
       // purged.
       const unpurgedBlocks = isAggregation ? await listUnpurgedBlocks(context.group) : null;
       const logs = pinLogs(nodeContext, context, { limiter, unpurgedBlocks, releaseCallbacks });
+      const { localLog, raftLog } = logs;
+      if (snapshot !== undefined && snapshot.lastIndex > raftLog.lastIndex) throw createNodeBehindError();
       const view = createReadView({
         clock: platform.clock,
         codec: platform.codec,
         executor: isAggregation ? platform.executor : resources.throttle.forClient(visibility),
         deadlineMs: Math.min(platform.clock.monotonicMs() + timeBudgetMs, context.deadlineMs),
         visibility,
-        logs: snapshot === undefined ? [...logs.local, logs.raftLog] : restrictLogs(logs, snapshot),
+        logs: snapshot === undefined ? [localLog, raftLog].filter((log) => log !== null) : restrictLogs(logs, snapshot),
         limiter,
         rebuiltWindows: resources.getCaches().rebuiltWindows,
         isDeleted: createDeletionCheck(filteredLog, visibility, context.group.tombstones.newestIndex),
       });
-      return { view, snapshot: snapshot ?? takeSnapshot(logs), base: logs.raftLog.afterIndex, limiter, release };
+      return {
+        view,
+        snapshot: snapshot ?? takeSnapshot(context.group, logs),
+        base: raftLog.afterIndex,
+        limiter,
+        release,
+      };
     } catch (error) {
       release();
       throw error;
@@ -190,60 +200,33 @@ export const createNodeBehindError = (): QuorateError =>
     'this node is behind the node that served the previous request: retry or try another node',
   );
 
-/** Resolves once this node can read the local blocks up to `end`, from its own local log or from the Raft log. */
+/** Resolves once each block in `ends` is in this node's local log, or has been applied from the Raft log. */
 async function waitForLocalBlocks(
   { platform: { clock } }: NodeContext,
-  { group, deadlineMs }: ReadContext,
-  end: LocalLogEnd,
+  { group: { localWrites, metadata }, deadlineMs }: ReadContext,
+  ends: readonly LocalBlockId[],
 ): Promise<void> {
-  if (group.localWrites.readSource?.origin === end.origin) return;
-  const isApplied = (): boolean => {
-    const newestBlock = group.metadata.current.early[end.origin];
-    return newestBlock !== undefined && newestBlock.number >= end.index && newestBlock.index <= group.index.applied;
+  const hasBlocks = (): boolean => {
+    const ownEnds = localWrites.readSource?.localLog.newestBlockIds ?? [];
+    return ends.every((end) => isWithinEnds(end, ownEnds) || metadata.hasApplied(end));
   };
-  await waitUntil(clock, isApplied, {
+  const isReady = await waitUntil(clock, hasBlocks, {
     deadlineMs: Math.min(deadlineMs, clock.monotonicMs() + replicationWaitMs),
     pollIntervalMs: replicationPollMs,
   });
-  if (!isApplied()) throw createNodeBehindError();
+  if (isReady) return;
+  throw new QuorateError(
+    'not-ready',
+    'the node that served the first page has not replicated its spans to this node: retry, use that node, or restart the search without `after`',
+  );
 }
 
-interface PinnedLogs {
-  /** Has at most one element. */
-  readonly local: readonly PinnedLog[];
-  readonly raftLog: PinnedLog;
-}
-
-function takeSnapshot({ local: [localLog], raftLog }: PinnedLogs): LogSnapshot {
-  const hasLocalBlocks = localLog !== undefined && localLog.lastIndex > localLog.afterIndex;
+function takeSnapshot({ localWrites }: LogGroup, { localLog, raftLog }: PinnedLogs): ReadSnapshot {
+  const newestBlockIds = localWrites.readSource?.localLog.newestBlockIds ?? [];
   return {
     lastIndex: raftLog.lastIndex,
-    localEnd: hasLocalBlocks ? { origin: localLog.name, index: localLog.lastIndex } : null,
+    localEnds: localLog === null ? [] : newestBlockIds.filter(({ number }) => number > localLog.afterIndex),
   };
-}
-
-/** Returns the parts of the logs that hold the blocks of an earlier snapshot. */
-function restrictLogs({ local, raftLog }: PinnedLogs, { lastIndex, localEnd }: LogSnapshot): PinnedLog[] {
-  if (lastIndex > raftLog.lastIndex) throw createNodeBehindError();
-  const raftPrefix = { ...raftLog, lastIndex };
-  if (localEnd === null) return [raftPrefix];
-  const unreplicated = local
-    .filter(({ name, afterIndex }) => name === localEnd.origin && afterIndex < localEnd.index)
-    .map((log) => ({ ...log, lastIndex: asIndex(Math.min(log.lastIndex, localEnd.index)) }));
-  const afterIndex = asIndex(Math.max(raftLog.afterIndex, lastIndex));
-  if (afterIndex >= raftLog.lastIndex) return [...unreplicated, raftPrefix];
-  const replicated: PinnedLog = {
-    ...raftLog,
-    name: `${localEnd.origin} replicated`,
-    afterIndex,
-    // Reading a pack directly would bypass the filter below.
-    packs: undefined,
-    read: async (index) => {
-      const entry = await raftLog.read(index);
-      return entry !== null && isLocalBlockThrough(entry, localEnd) ? entry : null;
-    },
-  };
-  return [...unreplicated, replicated, raftPrefix];
 }
 
 /** The blocks that still hold deleted traces on disk. */
@@ -271,8 +254,8 @@ interface PinOptions {
  * block in transit counts exactly once.
  */
 function pinLogs(nodeContext: NodeContext, context: ReadContext, options: PinOptions): PinnedLogs {
-  const local = context.consistency === 'linearizable' ? [] : pinLocalLog(nodeContext, context, options);
-  return { local, raftLog: pinRaftLog(nodeContext, context, options) };
+  const localLog = context.consistency === 'linearizable' ? null : pinLocalLog(nodeContext, context, options);
+  return { localLog, raftLog: pinRaftLog(nodeContext, context, options) };
 }
 
 function pinRaftLog(
@@ -310,9 +293,9 @@ function pinLocalLog(
   { filteredLog }: NodeContext,
   { group }: ReadContext,
   { limiter, unpurgedBlocks, releaseCallbacks }: PinOptions,
-): PinnedLog[] {
+): PinnedLog | null {
   const { readSource } = group.localWrites;
-  if (readSource === null) return [];
+  if (readSource === null) return null;
   const { localLog, replicatedThrough, origin } = readSource;
   const pin = localLog.pin();
   releaseCallbacks.push(() => pin.release());
@@ -324,19 +307,17 @@ function pinLocalLog(
       ...duplicatedExports.filter(({ block }) => block >= window.first && block <= window.last),
     ],
   }));
-  return [
-    {
-      name: origin,
-      windows,
-      afterIndex: replicatedThrough,
-      lastIndex: localLog.end.index,
-      // A corrupt block of this log has no replica, so it is lost. The node reported the loss at startup.
-      read: async (index) => {
-        const entry = await limiter(() => localLog.tryRead(index));
-        return entry && filteredLog.filter(entry);
-      },
-      lookup: (fingerprint) => localLog.lookup(fingerprint, limiter),
-      listUnpurgedBlocks: async () => unpurgedBlocks?.local ?? group.unpurgedLocalBlocks.listBlocksForReads(),
+  return {
+    name: origin,
+    windows,
+    afterIndex: replicatedThrough,
+    lastIndex: localLog.end.index,
+    // A corrupt block of this log has no replica, so it is lost. The node reported the loss at startup.
+    read: async (index) => {
+      const entry = await limiter(() => localLog.tryRead(index));
+      return entry && filteredLog.filter(entry);
     },
-  ];
+    lookup: (fingerprint) => localLog.lookup(fingerprint, limiter),
+    listUnpurgedBlocks: async () => unpurgedBlocks?.local ?? group.unpurgedLocalBlocks.listBlocksForReads(),
+  };
 }

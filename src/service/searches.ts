@@ -30,11 +30,12 @@ import {
 import { sampleSliceCount, sampleTraces, type TraceSample } from '../query/search/trace-sample.ts';
 import type { TimeRangeNs } from '../query/time-range.ts';
 import { asIndex, emptyLog, type LogIndex } from '../raft/types.ts';
+import type { LocalBlockId } from '../store/blocks/block-format.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';
 import { createArchiveFinder, estimateArchiveScan } from './archive-finder.ts';
 import { type Consistency, type Freshness, type ReadContext, readWithConsistency } from './consistency.ts';
-import type { LocalLogEnd, LogSnapshot } from './log-snapshot.ts';
 import { canMatchPartialTrace } from './partial-match.ts';
+import type { ReadSnapshot } from './read-snapshot.ts';
 import type { ReadViewFactory } from './read-views.ts';
 import { TraceTail } from './trace-tail.ts';
 
@@ -78,7 +79,7 @@ export interface SampledHistogram {
 
 /** The content of a page token. */
 export interface SearchContinuation {
-  readonly snapshot: LogSnapshot;
+  readonly snapshot: ReadSnapshot;
   readonly time: TimeRangeNs;
   readonly position: SearchPosition;
 }
@@ -102,7 +103,7 @@ interface ArchivePageState {
 export interface ArchiveSearchDeps {
   /** Null if no archive is configured. */
   readonly archive: ReadableArchive | null;
-  readonly readCombinedTrace: (traceId: Uint8Array, snapshot: LogSnapshot) => Promise<CombinedTrace>;
+  readonly readCombinedTrace: (traceId: Uint8Array, snapshot: ReadSnapshot) => Promise<CombinedTrace>;
 }
 
 export class SearchService {
@@ -273,7 +274,7 @@ export class SearchService {
     { archive: signal, query }: SearchPageRequest,
     files: readonly ArchivedFile[],
     { archivedIds, skipped }: ArchivePageState,
-    snapshot: LogSnapshot,
+    snapshot: ReadSnapshot,
   ): Pick<SearchOptions, 'remote'> {
     const { archive, readCombinedTrace } = this.#archiveDeps;
     if (signal === undefined || archive === null) return {};
@@ -387,7 +388,7 @@ const tokenVersion = 1;
 const hashQuery = (query: Query): number => crc32(Buffer.from(formatQuery({ ...query, lastMs: null })));
 
 export function encodePageToken(query: Query, { snapshot, time, position }: SearchContinuation): string {
-  const { lastIndex, localEnd } = snapshot;
+  const { lastIndex, localEnds } = snapshot;
   const { rankNs, traceId, scanToNs, operandIndexes } = position;
   const fields = [
     tokenVersion,
@@ -402,15 +403,20 @@ export function encodePageToken(query: Query, { snapshot, time, position }: Sear
   ];
   const token = Buffer.from(fields.join(' ')).toString('base64url');
   // Base64 decoding stops at `=`, so versions before 1.0 ignore the suffix and accept the token in a rolling upgrade.
-  return localEnd === null ? token : `${token}=${localEnd.origin}.${localEnd.index}`;
+  return [token, ...localEnds.map(({ origin, start, number }) => `${origin}.${start}.${number}`)].join('=');
 }
 
-function decodeLocalEnd(token: string): LocalLogEnd | null {
-  if (!/=[^=]/.test(token)) return null;
-  const [, origin, index] = /^[^=]+=([\da-f]{16})\.(\d{1,15})$/.exec(token) ?? [];
-  if (origin === undefined) throw createInvalidTokenError();
-  return { origin, index: asIndex(Number(index)) };
-}
+/** Decodes the suffix of a page token. Empty parts are Base64 padding. */
+const decodeLocalEnds = (token: string): LocalBlockId[] =>
+  token
+    .split('=')
+    .slice(1)
+    .filter((part) => part !== '')
+    .map((part) => {
+      const [, origin, start, number] = /^([\da-f]{16})\.(\d{1,16})\.(\d{1,15})$/.exec(part) ?? [];
+      if (origin === undefined) throw createInvalidTokenError();
+      return { origin, start: Number(start), number: Number(number) };
+    });
 
 /** Returns null for the first page. Throws `bad-request` if the token is malformed or belongs to another query. */
 export function decodePageToken({
@@ -439,7 +445,7 @@ export function decodePageToken({
   const operandIndexes = operands === '' ? [] : operands.split('.').map(Number);
   if (!areOperandIndexesValid(ensureRanked(query.traces), operandIndexes)) throw createInvalidTokenError();
   return {
-    snapshot: { lastIndex: asIndex(Number(lastIndex)), localEnd: decodeLocalEnd(after) },
+    snapshot: { lastIndex: asIndex(Number(lastIndex)), localEnds: decodeLocalEnds(after) },
     time: { fromNs: BigInt(fromNs), toNs: BigInt(toNs) },
     position: {
       rankNs: BigInt(rankNs),

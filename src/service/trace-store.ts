@@ -34,8 +34,8 @@ import {
   type PageCursor,
   type TraceLookupPage,
 } from './lookup.ts';
-import type { LogSnapshot } from './log-snapshot.ts';
 import { LookupPacks } from './lookup-packs.ts';
+import type { ReadSnapshot } from './read-snapshot.ts';
 import { createNodeBehindError, ReadResources, ReadViewFactory } from './read-views.ts';
 import { SearchService, type CombinedTrace } from './searches.ts';
 import { StatisticsService } from './statistics.ts';
@@ -62,7 +62,7 @@ export interface ReadOptions {
   /** If set, later blocks of the Raft log are ignored. */
   readonly maxIndex?: LogIndex | null;
   /** See `LookupRequest`. */
-  readonly localEnd?: LookupRequest['localEnd'];
+  readonly localEnds?: LookupRequest['localEnds'];
 }
 
 /** A page of a trace, with its freshness. */
@@ -255,7 +255,7 @@ export class TraceStore {
   async #readCombinedTrace(
     traceId: Uint8Array,
     visibility: Visibility,
-    { lastIndex, localEnd }: LogSnapshot,
+    { lastIndex, localEnds }: ReadSnapshot,
   ): Promise<CombinedTrace> {
     const slices: Uint8Array[] = [];
     const skippedFiles: FileFault[] = [];
@@ -266,7 +266,7 @@ export class TraceStore {
         after,
         visibility,
         maxIndex: lastIndex,
-        localEnd,
+        localEnds,
         contents: 'both',
       }).catch((error: unknown) => {
         if (listSkippedFiles(error).length === 0) throw error;
@@ -306,7 +306,7 @@ export class TraceStore {
       visibility: permissions = Visibility.all,
       contents = 'spans',
       maxIndex = null,
-      localEnd,
+      localEnds,
     }: ReadOptions = {},
   ): Promise<TraceReadResult> {
     const { platform, limits, log, filteredLog } = this.#node.context;
@@ -324,7 +324,7 @@ export class TraceStore {
         (block, arena) => traceLog.openPack(block, { limiter, arena }),
         (openPack) =>
           lookUpTrace(
-            { traceId, after: isArchiveCursor(after) ? null : after, visibility, maxIndex, localEnd, deadlineMs },
+            { traceId, after: isArchiveCursor(after) ? null : after, visibility, maxIndex, localEnds, deadlineMs },
             {
               ...platform,
               log: { read: (block) => traceLog.read(block, deadlineMs, limiter), pin: () => log.pin() },

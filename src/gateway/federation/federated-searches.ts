@@ -228,7 +228,7 @@ export class FederatedSearchService implements NodeSearches {
       const skippedFiles = [...state.skippedFiles.values()];
       const end = { ...pageResult, ...(skippedFiles.length > 0 && { skippedFiles }) };
       if (next === null) return { ...end, next, hasExpired: state.hasExpired };
-      const token = encodePageToken(request.query, { snapshot: noLogs, time, position: next });
+      const token = encodePageToken(request.query, { snapshot: emptyReadSnapshot, time, position: next });
       return { ...end, next: encodeFederatedToken(token, state.snapshot), hasExpired: false };
     } finally {
       fanOut.release();
@@ -376,7 +376,7 @@ function isExpressible(condition: SpanCondition): boolean {
 }
 
 /** A gateway has no logs of its own. */
-const noLogs = { lastIndex: asIndex(0), localEnd: null };
+const emptyReadSnapshot = { lastIndex: asIndex(0), localEnds: [] };
 
 const encodeFederatedToken = (token: string, snapshot: Snapshot): string =>
   Buffer.from(JSON.stringify([token, ...snapshot])).toString('base64url');

@@ -16,7 +16,12 @@ import type { KeyValueStore } from '../../platform/key-value.ts';
 import type { Platform } from '../../platform/platform.ts';
 import { createVoterConfiguration } from '../../raft/configuration.ts';
 import { asIndex, emptyLog, type Entry, type LogIndex, type LogPosition, zeroHash } from '../../raft/types.ts';
-import { setLocalBlockId, readSpanCount } from '../../store/blocks/block-format.ts';
+import {
+  type LocalBlockId,
+  readLocalBlockId,
+  setLocalBlockId,
+  readSpanCount,
+} from '../../store/blocks/block-format.ts';
 import type { Fingerprint } from '../../store/blocks/fingerprint.ts';
 import { CorruptEntryError, CorruptionError } from '../../store/storage-errors.ts';
 import type { RecentExportTracker } from '../../store/index/recent-exports.ts';
@@ -74,6 +79,8 @@ export class LocalLog {
   readonly #deleter: TrimmedEntryDeleter;
   /** The entries that are being written, oldest first. */
   #pendingWrites: { readonly entry: Entry; readonly onSynced: () => void }[] = [];
+  /** The newest durable block of each origin. */
+  readonly #newestBlockIds = new Map<string, LocalBlockId>();
   #flushing: Promise<void> | null = null;
   #sequence = 0;
   #stopped = false;
@@ -129,8 +136,35 @@ export class LocalLog {
       await platform.executor.nextTurn();
     }
     const localLog = new LocalLog(options, log, index);
+    await localLog.#loadNewestBlockIds();
     localLog.#deleter.wake();
     return localLog;
+  }
+
+  /** The blocks of an origin are contiguous, so the whole log is read only if its ends differ or are corrupt. */
+  async #loadNewestBlockIds(): Promise<void> {
+    const [firstIndex, lastIndex] = [this.base + 1, this.end.index];
+    if (firstIndex > lastIndex) return;
+    this.#recordBlockId(await this.tryRead(asIndex(firstIndex)));
+    const [firstOrigin] = this.#newestBlockIds.keys();
+    const lastId = this.#recordBlockId(await this.tryRead(lastIndex));
+    if (lastId !== null && lastId.origin === firstOrigin) return;
+    for (let index = firstIndex; index <= lastIndex; index += 1)
+      this.#recordBlockId(await this.tryRead(asIndex(index)));
+  }
+
+  #recordBlockId(entry: Entry | null): LocalBlockId | null {
+    const id = entry && readLocalBlockId(entry.payload);
+    if (id !== null) this.#newestBlockIds.set(id.origin, id);
+    return id;
+  }
+
+  /**
+   * The ID of the newest durable block of each origin. The log has several origins if the node got a new incarnation
+   * but kept its data directory (rule A3). The blocks may have been trimmed since.
+   */
+  get newestBlockIds(): LocalBlockId[] {
+    return [...this.#newestBlockIds.values()];
   }
 
   /** The last durable entry. */
@@ -198,6 +232,7 @@ export class LocalLog {
         const { entry, onSynced } = this.#pendingWrites[0];
         this.#pendingWrites.shift();
         this.#index.apply(entry);
+        this.#recordBlockId(entry);
         onSynced();
       }
       this.#index.trimTo(this.#log.durableBase);

@@ -117,6 +117,21 @@ describe.each<[string, Partial<SearchPageRequest>]>([
     },
   );
 
+  test.each([0, 1] as const)('continues on node %i with the local blocks of an earlier incarnation', async (index) => {
+    const cluster = await startCluster();
+    const [n1] = cluster.nodes;
+    await writeSpan(cluster, n1, 2, 20);
+    n1.crash();
+    n1.disk.slotFiles.delete('hard-state');
+    await cluster.start(n1);
+    cluster.network.heal();
+    await cluster.runUntil(() => n1.runningStore.ready);
+    const token = await readFirstPage(cluster);
+    expect(token).toContain('=');
+    await replicateAndPack(cluster);
+    expect(await readRemainingPages(cluster, cluster.nodes[index], token)).toEqual(['2: 1', '1: 1']);
+  });
+
   test('fails on a node that cannot receive the local blocks', async () => {
     const cluster = await startCluster();
     await writeSpan(cluster, cluster.nodes[0], 2, 20);
@@ -125,7 +140,7 @@ describe.each<[string, Partial<SearchPageRequest>]>([
   });
 });
 
-test('a token decodes to the same fields with and without its local log, as older versions require', async () => {
+test('a token decodes to the same fields with and without its suffix, as older versions require', async () => {
   const cluster = await startCluster();
   const [n1] = cluster.nodes;
   const readToken = async (): Promise<string> =>
