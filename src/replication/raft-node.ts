@@ -337,7 +337,7 @@ export class RaftNode {
       // Report epoch 0 until the local log is open. The real epoch with an empty backlog would make peers consider this
       // node drained (rule H7).
       modeEpoch: this.group?.localWrites.isOpen === true ? (hardState.state?.modeEpoch ?? 0) : 0,
-      acksEarly: this.group?.localWrites.canAckLocally ?? false,
+      acksEarly: this.group?.localWrites.areLocalAcksEnabled ?? false,
       uncopied: this.group?.localWrites.unreplicated ?? noUnreplicatedSpans,
       mayStop: this.group?.stopCoordinator.hasPermit ?? false,
       vitals: this.#stats,

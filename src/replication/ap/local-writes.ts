@@ -133,18 +133,27 @@ export class LocalWriteService implements LogConsumer {
   }
 
   /**
-   * Whether an export may be acknowledged from the local log right now (rules H6, H11). This is false while the node is
-   * leaving, because its disk may soon be gone. It is also false while the node has a lost tail, because the lost
-   * entries may have removed it from the cluster.
+   * Whether an export may be acknowledged from the local log right now (rules H6, H11). A new member waits until its
+   * promotion is committed, because the entry could be truncated, and the cluster expects local blocks only from voters.
    */
   get canAckLocally(): boolean {
+    if (!this.areLocalAcksEnabled) return false;
+    return this.#replica?.committedConfiguration.configuration.voters.includes(this.#options.self) === true;
+  }
+
+  /**
+   * Whether this node acknowledges locally, or will as soon as its promotion is committed. This is false while the node
+   * is leaving, because its disk may soon be gone. It is also false while the node has a lost tail, because the lost
+   * entries may have removed it from the cluster.
+   */
+  get areLocalAcksEnabled(): boolean {
     const { metadata, hardState, platform, self } = this.#options;
     const { modeEpoch } = metadata.current;
     if (this.#replicator === null || this.#isShuttingDown || this.#stopped || !isApMode({ modeEpoch })) return false;
     if (hardState.state?.modeEpoch !== modeEpoch || platform.clock.monotonicMs() < this.#pausedUntilMs) return false;
-    const status = this.#replica?.status;
-    if (status === undefined || status.lostTail !== null) return false;
-    const { configuration } = status.configuration;
+    const replica = this.#replica;
+    if (replica === null || replica.status.lostTail !== null) return false;
+    const { configuration } = replica.configuration;
     // During joint consensus, a departing node still votes as one of the outgoing voters, so check the incoming set.
     return configuration.voters.includes(self) && !configuration.learners.some(({ replaces }) => replaces === self);
   }

@@ -195,6 +195,11 @@ export class Replica {
     return this.#core.configuration;
   }
 
+  /** The newest configuration that this replica knows to be committed. */
+  get committedConfiguration(): IndexedConfiguration {
+    return this.#core.configurationAsOf(this.#core.commit);
+  }
+
   /** Starts a membership change on the leader. See `Raft.changeConfiguration`. */
   changeConfiguration(change: ConfigurationChange, expectedIndex: LogIndex): ChangeResult {
     if (this.#stopped) return { outcome: 'not-leader' };

@@ -265,6 +265,31 @@ describe('--mode', () => {
   });
 });
 
+test('a new member acknowledges locally only once its promotion is committed (H6)', async () => {
+  const cluster = await startCluster('ap');
+  const leader = cluster.leader ?? expect.unreachable();
+  const followers = cluster.nodes.filter((node) => node !== leader);
+  const newcomer = cluster.createJoiningNode('n4');
+  const listVoters = ({ runningStore }: ClusterNode): readonly string[] =>
+    runningStore.cluster.replicaStatus?.configuration.configuration.voters ?? [];
+  await cluster.start(newcomer);
+  await cluster.runUntil(() => leader.runningStore.cluster.status.applicants.length === 1);
+  const change = { kind: 'add', node: newcomer.id, replaces: null, expected: null } as const;
+  await cluster.scheduler.complete(leader.runningStore.cluster.changeMembers(change));
+  // Only the newcomer receives the entry that promotes it, so the followers later replace that entry.
+  for (const follower of followers) cluster.network.cut(leader.id, follower.id);
+  await cluster.runUntil(() => listVoters(newcomer).length === 4);
+  for (const node of [leader, newcomer]) isolate(cluster, node);
+  await cluster.runFor(2_000);
+  expect(followers.map((follower) => listVoters(follower).length)).toEqual([3, 3]);
+  expect(await describeRejection(write(cluster, newcomer, [1]))).toMatch(/^unavailable: /);
+
+  cluster.network.heal();
+  await cluster.runUntil(() => newcomer.runningStore.ready);
+  await cluster.runFor(2_000);
+  expect(await write(cluster, newcomer, [2])).toEqual(['ap']);
+});
+
 describe('removing a member in AP mode (H11)', () => {
   const removal = { kind: 'remove', node: asNodeId('n3'), replaces: null, expected: null } as const;
 
