@@ -121,7 +121,13 @@ export class SearchClients {
     if (result === null) return;
     const [match, ...extraMatches] = result.traces;
     const description = `a search for ${key} ${spanId} of trace ${trace} on ${target.id}`;
-    if (extraMatches.length > 0 || (match !== undefined && match.key !== trace))
+    // If the matching span expires between two pages, the rest of the trace can be returned again (invariant Q3).
+    const isRepeatedAfterExpiry = (repeat: FoundTrace, previous: FoundTrace | undefined): boolean =>
+      repeat.spans < (previous?.spans ?? 0) && filterExpired(this.#options.sent.get(trace) ?? []).length > 0;
+    if (
+      result.traces.some((found) => found.key !== trace) ||
+      extraMatches.some((repeat, index) => !isRepeatedAfterExpiry(repeat, result.traces[index]))
+    )
       return reportViolation(`Q1: ${description} finds ${result.traces.map((found) => found.key).join(', ')}`);
     const { consistency, undrainedMembers, epoch } = result;
     const isFound = match !== undefined || filterExpired([spanId, ...ownerIds]).length > 0;
