@@ -115,12 +115,16 @@ export class ChangeClients {
     const actual: number[] = [];
     const expected: number[] = [];
     let position = events.baseIndex;
+    // A change can reveal data from a deleted trace, so changes from before the last applied deletion are hidden.
+    const getLastDeletion = (): number => this.#deletions.findLast((index) => index <= events.appliedIndex) ?? 0;
     while (position < events.appliedIndex) {
-      // A change can reveal data from a deleted trace, so changes from before the last applied deletion are hidden.
-      const visibleAfter = Math.max(position, this.#deletions.findLast((index) => index <= events.appliedIndex) ?? 0);
+      const lastDeletion = getLastDeletion();
+      const visibleAfter = Math.max(position, lastDeletion);
       const read: Promise<EventPage> = events.read(asIndex(position), { services: null, onlyErrors: false });
       const page = await this.#options.awaitResponse(target, read);
       if (page === null) return null;
+      // A deletion that was applied during the read may or may not have hidden its changes, so read the page again.
+      if (getLastDeletion() !== lastDeletion) continue;
       actual.push(
         ...page.events
           .filter(({ json }) => json.includes('io.quorate.change.found'))
