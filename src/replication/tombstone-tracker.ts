@@ -4,7 +4,7 @@
  */
 import { toError } from '../common/errors.ts';
 import type { Logger } from '../common/logger.ts';
-import { emptyLog, type Entry, type LogIndex } from '../raft/types.ts';
+import { emptyLog, type Entry, type LogIndex, type TombstoneState } from '../raft/types.ts';
 import type { LogConsumer } from './replica/log-consumer.ts';
 import { MutableTombstoneSet, type TombstoneSet } from '../store/tombstone-set.ts';
 import { decodeTombstoneRecord } from '../store/log/tombstone-record.ts';
@@ -12,7 +12,7 @@ import type { TombstoneJournal } from '../store/log/tombstone-journal.ts';
 import type { LogMetadataTracker } from '../store/log/log-metadata.ts';
 
 export interface TombstoneTrackerOptions {
-  readonly tombstoneJournal: TombstoneJournal;
+  readonly tombstoneJournal: Pick<TombstoneJournal, 'hasLoaded' | 'loadThrough'>;
   readonly metadata: Pick<LogMetadataTracker, 'current'>;
   readonly logger: Logger;
 }
@@ -55,23 +55,26 @@ export class TombstoneTracker implements LogConsumer {
    * rejects.
    */
   load(): Promise<void> {
-    const { tombstoneJournal, metadata } = this.#options;
-    const { erased: state } = metadata.current;
-    if (state === undefined || tombstoneJournal.hasLoaded(state)) return Promise.resolve();
+    if (this.#missingState === null) return Promise.resolve();
     this.#loading ??= this.#load()
       .catch((error: unknown) => this.#options.logger.debug({}, toError(error).message))
       .finally(() => (this.#loading = null));
     return this.#loading;
   }
 
-  async #load(): Promise<void> {
+  /**
+   * The newest tombstone if the journal or the table lacks it, and otherwise null. Other components also load the
+   * journal, so it can be ahead of the table.
+   */
+  get #missingState(): TombstoneState | null {
     const { tombstoneJournal, metadata } = this.#options;
-    for (
-      let { erased: state } = metadata.current;
-      state !== undefined && !tombstoneJournal.hasLoaded(state);
-      { erased: state } = metadata.current
-    ) {
-      const entries = await tombstoneJournal.loadThrough(state);
+    const { erased: state } = metadata.current;
+    return state !== undefined && (this.isRebuilding || !tombstoneJournal.hasLoaded(state)) ? state : null;
+  }
+
+  async #load(): Promise<void> {
+    for (let state = this.#missingState; state !== null; state = this.#missingState) {
+      const entries = await this.#options.tombstoneJournal.loadThrough(state);
       for (const entry of entries) if (entry.index > this.#table.appliedIndex) this.#table.apply(entry);
     }
   }
