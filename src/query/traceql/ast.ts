@@ -16,6 +16,10 @@ export type ValueType = 'string' | 'int' | 'float' | 'bool' | 'duration' | 'stat
 export type Scalar = string | bigint | number | boolean;
 export type TraceqlValue = Scalar | readonly Scalar[] | undefined;
 
+/** Returns a key for grouping. Values of different types have different keys, as do arrays of such values. */
+export const toValueKey = (value: TraceqlValue): string =>
+  `${typeof value} ${typeof value === 'object' ? JSON.stringify(value.map(toValueKey)) : String(value)}`;
+
 export type AttributeField = {
   readonly kind: 'attribute';
   readonly level: AttributeLevel;

@@ -2,7 +2,7 @@
 import { applyArithmetic } from './arithmetic.ts';
 import type { TypedAttribute } from './pipeline.ts';
 import { applySeriesFilter, type TimeSeries } from './series.ts';
-import type { ArithmeticOperator, Calculation } from './ast.ts';
+import { type ArithmeticOperator, type Calculation, toValueKey } from './ast.ts';
 
 const nameLabel = '__name__';
 
@@ -67,7 +67,7 @@ const indexByLabels = (series: readonly TimeSeries[]): ReadonlyMap<string, TimeS
     series.map((item) => [
       item.labels
         .filter(({ name }) => name !== nameLabel)
-        .map(({ name, value }) => `${name} ${typeof value} ${String(value)}`)
+        .map(({ name, value }) => `${name} ${toValueKey(value)}`)
         .join('\0'),
       item,
     ]),

@@ -20,7 +20,7 @@ import { compileStages, type TypedAttribute } from './pipeline.ts';
 import { type SampleGrid, findSampleIndex, type TimeSeries } from './series.ts';
 import { buildSpanTree, type TreeSpan } from './span-tree.ts';
 import { decodeStoredSpan } from './span-decoder.ts';
-import { type CompareMetric, type IntrinsicName, intrinsics, type Scalar, type Stage } from './ast.ts';
+import { type CompareMetric, type IntrinsicName, intrinsics, type Scalar, type Stage, toValueKey } from './ast.ts';
 import { toExactCondition, toCandidateCondition } from './translate.ts';
 
 export interface CompareResult {
@@ -191,7 +191,7 @@ class ValueCounter {
   }
 
   #getValueCounter({ values }: AttributeCounters, name: string, value: Scalar): Counter | undefined {
-    const key = `${typeof value} ${String(value)}`;
+    const key = toValueKey(value);
     let counter = values.get(key);
     if (counter !== undefined) return counter;
     if (this.#distinctValueCount >= limits.statisticsCellsMax / this.#grid.count) {

@@ -185,12 +185,15 @@ function createSpanMeasurer({
       const fieldValue = expand(context)
         .map((expanded) => evaluateExpression(field, expanded))
         .find((candidate) => candidate !== undefined);
-      // 0 and -0 share a series, whose label must not depend on which of them is scanned first.
-      return { name, value: fieldValue === 0 ? 0 : fieldValue, type: field.type };
+      const labelValue = typeof fieldValue === 'object' ? fieldValue.map(normalizeZero) : normalizeZero(fieldValue);
+      return { name, value: labelValue, type: field.type };
     });
     return { value, labels, weight: isExtrapolated ? computeAdjustedCount(context.span.traceState) : 1 };
   };
 }
+
+/** 0 and -0 share a series, whose label must not depend on which of them is scanned first. */
+const normalizeZero = <Value>(value: Value): Value | 0 => (value === 0 ? 0 : value);
 
 function createSpanAdder(metric: Metric, series: MetricSeries): (context: EvalContext, sampleWeight?: number) => void {
   const measure = createSpanMeasurer(metric);

@@ -7,7 +7,7 @@ import { compileExpressionPredicate, evaluateExpression } from './evaluate.ts';
 import { applyRelation } from './relations.ts';
 import type { TreeSpan } from './span-tree.ts';
 import { decodeStoredSpan } from './span-decoder.ts';
-import type { Expression, Scalar, Stage, TraceqlValue, ValueType } from './ast.ts';
+import { type Expression, type Scalar, type Stage, toValueKey, type TraceqlValue, type ValueType } from './ast.ts';
 import { translateTraceqlExpression } from './translate.ts';
 
 /** An attribute of a spanset or span in the results, or a label of a series. Cells send it to gateways in this form. */
@@ -128,7 +128,7 @@ function* groupSets(sets: readonly SpanSet[], expression: Expression): Job<SpanS
     for (const [index, span] of spans.entries()) {
       if (index % spansPerYield === 0) yield;
       const value = evaluateOnSpan(expression, span) ?? 'nil';
-      const key = `${typeof value} ${String(value)}`;
+      const key = toValueKey(value);
       const group = byValue.get(key);
       if (group === undefined) byValue.set(key, { value, spans: [span] });
       else group.spans.push(span);

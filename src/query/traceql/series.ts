@@ -9,7 +9,7 @@ import { getDurationBucket } from '../../store/blocks/summarizer.ts';
 import type { SpanTimes } from '../scan/span-times.ts';
 import { compareScalars } from './arithmetic.ts';
 import type { TypedAttribute } from './pipeline.ts';
-import type { SeriesFilter, Metric } from './ast.ts';
+import { type SeriesFilter, type Metric, toValueKey } from './ast.ts';
 
 /** The timestamps of the samples. */
 export interface SampleGrid {
@@ -196,7 +196,7 @@ export class MetricSeries {
   }
 
   #getSeries(labels: readonly TypedAttribute[]): SeriesAccumulator | undefined {
-    const key = labels.map(({ value }) => `${typeof value} ${String(value)}`).join('\0');
+    const key = labels.map(({ value }) => toValueKey(value)).join('\0');
     let series = this.#series.get(key);
     if (series === undefined) {
       if (this.#series.size >= this.#maxSeries) {

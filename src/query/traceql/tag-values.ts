@@ -10,7 +10,7 @@ import type { TimeRangeNs } from '../time-range.ts';
 import { type EvalContext, evaluateExpression, createContextExpander } from './evaluate.ts';
 import { searchTraces } from './find-traces.ts';
 import { decodeStoredSpan } from './span-decoder.ts';
-import { type TraceqlField, isTraceLevelField, type Scalar, type Stage } from './ast.ts';
+import { type TraceqlField, isTraceLevelField, type Scalar, type Stage, toValueKey } from './ast.ts';
 import { selectRecords } from './field-projection.ts';
 
 export interface TagValuesRequest {
@@ -54,7 +54,7 @@ export async function listTagValues(request: TagValuesRequest, options: SearchOp
     for (const expanded of expand(context)) {
       const value = evaluateExpression(field, expanded) ?? [];
       for (const element of typeof value === 'object' ? value : [value])
-        if (values.size < limit) values.set(`${typeof element} ${String(element)}`, element);
+        if (values.size < limit) values.set(toValueKey(element), element);
     }
   };
   if (isTraceLevelField(field)) {
