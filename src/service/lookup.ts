@@ -26,6 +26,7 @@ import { Semaphore } from '../platform/semaphore.ts';
 import { visitTraceSpans } from '../query/scan/block-spans.ts';
 import type { Visibility } from '../query/visibility.ts';
 import { emptyLog, type Entry, type LogIndex } from '../raft/types.ts';
+import type { LocalBlockId } from '../store/blocks/block-format.ts';
 import { BlockReader } from '../store/blocks/block-reader.ts';
 import { type Fingerprint, computeFingerprint } from '../store/blocks/fingerprint.ts';
 import { CorruptEntryError, CorruptionError } from '../store/storage-errors.ts';
@@ -80,7 +81,7 @@ export interface LookupRequest {
   readonly visibility: Visibility;
   /** If set, later blocks of the Raft log are ignored. */
   readonly maxIndex?: LogIndex | null;
-  /** With `maxIndex`, restricts the lookup to a `ReadSnapshot`. If absent, the whole local log is read. */
+  /** With `maxIndex`, restricts the lookup to a `ReadSnapshot`. If null or absent, the whole local log is read. */
   readonly localEnds?: ReadSnapshot['localEnds'] | undefined;
   /** The monotonic time after which the lookup neither waits for a permit nor restarts. */
   readonly deadlineMs: number;
@@ -165,7 +166,7 @@ async function lookUpAfterBase(
   options: LookupOptions,
 ): Promise<TraceLookupPage> {
   const fingerprint = computeFingerprint(request.traceId);
-  const { after, localEnds } = request;
+  const { after, localEnds = null } = request;
   const localSource = after === null || after.origin !== null ? options.getLocalSource() : null;
   const pin = localSource?.log.pin();
   try {
@@ -178,13 +179,14 @@ async function lookUpAfterBase(
       afterIndex: emptyLog.index,
     });
     const coveredBlocks = raftBlocks.filter(({ index }) => index <= (request.maxIndex ?? index));
-    if (localEnds !== undefined) {
-      localBlocks = await filterLocalBlocks(localBlocks, localEnds, (index) => localSource?.log.read(index));
+    if (localEnds?.length === 0) localBlocks = [];
+    else if (localEnds !== null) {
+      if (localSource !== null) localBlocks = await selectCoveredBlocks(localBlocks, localSource.log, localEnds);
+      const laterBlocks = raftBlocks.slice(coveredBlocks.length);
       // An expired block has no ID to check, so it counts as covered.
-      const readUnexpired = (index: LogIndex) => (index > base ? options.log.read(index) : undefined);
-      coveredBlocks.push(
-        ...(await filterLocalBlocks(raftBlocks.slice(coveredBlocks.length), localEnds, readUnexpired)),
-      );
+      coveredBlocks.push(...laterBlocks.filter(({ index }) => index <= base));
+      const unexpiredBlocks = laterBlocks.filter(({ index }) => index > base);
+      coveredBlocks.push(...(await selectCoveredBlocks(unexpiredBlocks, options.log, localEnds)));
     }
     const blocks = coveredBlocks.filter(({ index }) => index > base);
     const expiredBlocks = coveredBlocks.flatMap(({ index }) => (index > base ? [] : [index]));
@@ -200,18 +202,15 @@ async function lookUpAfterBase(
   }
 }
 
-/** Returns the blocks that are at or before `localEnds`, and those for which `read` returns undefined. */
-async function filterLocalBlocks(
+/** Returns the blocks that were acknowledged locally, at or before `localEnds`. */
+async function selectCoveredBlocks(
   blocks: readonly LookupBlock[],
-  localEnds: ReadSnapshot['localEnds'],
-  read: (index: LogIndex) => Promise<Entry> | undefined,
+  log: LogSource['log'],
+  localEnds: readonly LocalBlockId[],
 ): Promise<LookupBlock[]> {
-  if (localEnds.length === 0) return [];
   const coveredBlocks: LookupBlock[] = [];
-  for (const block of blocks) {
-    const entry = await read(block.index);
-    if (entry === undefined || isCoveredLocalBlock(entry, localEnds)) coveredBlocks.push(block);
-  }
+  for (const block of blocks)
+    if (isCoveredLocalBlock(await log.read(block.index), localEnds)) coveredBlocks.push(block);
   return coveredBlocks;
 }
 

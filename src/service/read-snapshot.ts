@@ -11,8 +11,11 @@ import { isAtOrBefore } from '../store/log/log-metadata.ts';
 export interface ReadSnapshot {
   /** The last applied entry of the Raft log. */
   readonly lastIndex: LogIndex;
-  /** The last unreplicated block of each origin in the local log. Empty if there are no such blocks. */
-  readonly localEnds: readonly LocalBlockId[];
+  /**
+   * The last unreplicated block of each origin in the local log. Empty if there are no such blocks. Null for a page
+   * token from a version before 1.0, whose pages each cover the current local log.
+   */
+  readonly localEnds: readonly LocalBlockId[] | null;
 }
 
 export interface PinnedLogs {
@@ -33,15 +36,16 @@ export function isCoveredLocalBlock({ kind, payload }: Entry, localEnds: readonl
 /** Returns the parts of the logs that hold the blocks of a snapshot. The Raft log must reach `lastIndex`. */
 export function restrictLogs({ localLog, raftLog }: PinnedLogs, { lastIndex, localEnds }: ReadSnapshot): PinnedLog[] {
   const raftPrefix = { ...raftLog, lastIndex };
+  if (localEnds === null) return localLog === null ? [raftPrefix] : [localLog, raftPrefix];
   if (localEnds.length === 0) return [raftPrefix];
   const raftSuffix = { ...raftLog, name: 'suffix', afterIndex: asIndex(Math.max(raftLog.afterIndex, lastIndex)) };
   const filteredLogs = (localLog === null ? [raftSuffix] : [localLog, raftSuffix])
     .filter((log) => log.afterIndex < log.lastIndex)
-    .map((log) => filterLocalBlocks(log, localEnds));
+    .map((log) => restrictToLocalBlocks(log, localEnds));
   return [...filteredLogs, raftPrefix];
 }
 
-const filterLocalBlocks = (log: PinnedLog, localEnds: readonly LocalBlockId[]): PinnedLog => ({
+const restrictToLocalBlocks = (log: PinnedLog, localEnds: readonly LocalBlockId[]): PinnedLog => ({
   ...log,
   // Reading a pack directly would bypass the filter.
   packs: undefined,

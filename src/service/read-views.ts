@@ -132,8 +132,8 @@ export class ReadViewFactory {
       for (const releaseResource of releaseCallbacks.splice(0).toReversed()) releaseResource();
     };
     try {
-      if (snapshot !== undefined && snapshot.localEnds.length > 0)
-        await waitForLocalBlocks(nodeContext, context, snapshot.localEnds);
+      const localEnds = snapshot?.localEnds ?? [];
+      if (localEnds.length > 0) await waitForLocalBlocks(nodeContext, context, localEnds);
       if (!isAggregation)
         releaseCallbacks.push(
           await (kind === 'search' ? resources.searchSemaphore : resources.archiveSearchSemaphore).acquire(

@@ -385,6 +385,7 @@ export function prependResult(first: IteratorResult<RankedSummary, SearchPageEnd
 }
 
 const tokenVersion = 1;
+const noLocalBlocksSuffix = '0';
 const hashQuery = (query: Query): number => crc32(Buffer.from(formatQuery({ ...query, lastMs: null })));
 
 export function encodePageToken(query: Query, { snapshot, time, position }: SearchContinuation): string {
@@ -402,21 +403,24 @@ export function encodePageToken(query: Query, { snapshot, time, position }: Sear
     operandIndexes.join('.'),
   ];
   const token = Buffer.from(fields.join(' ')).toString('base64url');
+  if (localEnds === null) return token;
+  const suffix = localEnds.map(({ origin, start, number }) => `${origin}.${start}.${number}`).join('=');
   // Base64 decoding stops at `=`, so versions before 1.0 ignore the suffix and accept the token in a rolling upgrade.
-  return [token, ...localEnds.map(({ origin, start, number }) => `${origin}.${start}.${number}`)].join('=');
+  return `${token}=${suffix === '' ? noLocalBlocksSuffix : suffix}`;
 }
 
-/** Decodes the suffix of a page token. Empty parts are Base64 padding. */
-const decodeLocalEnds = (token: string): LocalBlockId[] =>
-  token
-    .split('=')
-    .slice(1)
-    .filter((part) => part !== '')
-    .map((part) => {
-      const [, origin, start, number] = /^([\da-f]{16})\.(\d{1,16})\.(\d{1,15})$/.exec(part) ?? [];
-      if (origin === undefined) throw createInvalidTokenError();
-      return { origin, start: Number(start), number: Number(number) };
-    });
+/** Decodes the suffix of a page token. Returns null if there is none. */
+function decodeLocalEnds(token: string): LocalBlockId[] | null {
+  // Empty parts are Base64 padding.
+  const [, ...parts] = token.split('=').filter((part) => part !== '');
+  if (parts.length === 0) return null;
+  if (parts.length === 1 && parts[0] === noLocalBlocksSuffix) return [];
+  return parts.map((part) => {
+    const [, origin, start, number] = /^([\da-f]{16})\.(\d{1,16})\.(\d{1,15})$/.exec(part) ?? [];
+    if (origin === undefined) throw createInvalidTokenError();
+    return { origin, start: Number(start), number: Number(number) };
+  });
+}
 
 /** Returns null for the first page. Throws `bad-request` if the token is malformed or belongs to another query. */
 export function decodePageToken({

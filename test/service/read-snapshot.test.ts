@@ -4,7 +4,7 @@ import { parseQuery } from '../../src/query/language/parse-query.ts';
 import type { SearchPageRequest } from '../../src/service/searches.ts';
 import { FakeArchive } from '../archive/fake-archive.ts';
 import { MemoryWorker } from '../archive/memory-worker.ts';
-import { encodeTestExport } from '../store/export-fixtures.ts';
+import { encodeTestExport, makeTraceId } from '../store/export-fixtures.ts';
 import { restartNode, startPackingCluster, waitUntilPacked } from './packing-cluster.ts';
 import type { ClusterNode, StoreCluster } from './store-cluster.ts';
 
@@ -34,9 +34,15 @@ async function startCluster(): Promise<StoreCluster> {
   return cluster;
 }
 
-async function writeSpan(cluster: StoreCluster, node: ClusterNode, trace: number, startNs: number): Promise<void> {
+async function writeSpan(
+  cluster: StoreCluster,
+  node: ClusterNode,
+  trace: number,
+  startNs: number,
+  tenant?: string,
+): Promise<void> {
   const span = { trace, resource: 'r', scope: 's', text: `at ${startNs}`, startNs, endNs: startNs + 1 };
-  await cluster.scheduler.complete(node.runningStore.write(encodeTestExport([span])));
+  await cluster.scheduler.complete(node.runningStore.write(encodeTestExport([span]), { tenant }));
 }
 
 async function replicate(cluster: StoreCluster): Promise<void> {
@@ -50,7 +56,11 @@ describe.each<[string, Partial<SearchPageRequest>]>([
   ['the log and the archive', { archive: new AbortController().signal }],
 ])('a search of %s', (_, options) => {
   const readPage = (cluster: StoreCluster, node: ClusterNode, after: string | null) =>
-    cluster.scheduler.complete(node.runningStore.searches.readPage({ ...request, ...options, after }, null));
+    cluster.scheduler.complete(
+      node.runningStore
+        .getScopedReadApi({ services: null, tenants: new Set(['default']) })
+        .searches.readPage({ ...request, ...options, after }, null),
+    );
 
   /** Returns the token that follows the first page, which holds trace 9. */
   async function readFirstPage(cluster: StoreCluster): Promise<string> {
@@ -127,9 +137,44 @@ describe.each<[string, Partial<SearchPageRequest>]>([
     cluster.network.heal();
     await cluster.runUntil(() => n1.runningStore.ready);
     const token = await readFirstPage(cluster);
-    expect(token).toContain('=');
+    expect(token).toMatch(/=[\da-f]{16}\./);
     await replicateAndPack(cluster);
     expect(await readRemainingPages(cluster, cluster.nodes[index], token)).toEqual(['2: 1', '1: 1']);
+  });
+
+  test('omits a trace of the local blocks that is deleted between two pages', async () => {
+    const cluster = await startCluster();
+    const [n1] = cluster.nodes;
+    await writeSpan(cluster, n1, 2, 20);
+    await writeSpan(cluster, n1, 3, 30);
+    const token = await readFirstPage(cluster);
+    await replicate(cluster);
+    const deletion = { traceIds: makeTraceId(3), spans: 1, ticket: null, by: null };
+    await cluster.scheduler.complete(n1.runningStore.deletions.deleteTraces(deletion));
+    expect(await readRemainingPages(cluster, n1, token), 'before the purge').toEqual(['2: 1', '1: 1']);
+    await replicateAndPack(cluster);
+    expect(await readRemainingPages(cluster, n1, token), 'after the purge').toEqual(['2: 1', '1: 1']);
+  });
+
+  test("omits another tenant's spans in the local blocks", async () => {
+    const cluster = await startCluster();
+    const [n1] = cluster.nodes;
+    await writeSpan(cluster, n1, 2, 20);
+    await writeSpan(cluster, n1, 2, 21, 'other');
+    await writeSpan(cluster, n1, 3, 30, 'other');
+    const token = await readFirstPage(cluster);
+    expect(await readRemainingPages(cluster, n1, token), 'unreplicated').toEqual(['2: 1', '1: 1']);
+    await replicate(cluster);
+    expect(await readRemainingPages(cluster, n1, token), 'replicated').toEqual(['2: 1', '1: 1']);
+  });
+
+  test('covers the current local log if the token has no suffix, as versions before 1.0 did', async () => {
+    const cluster = await startCluster();
+    const [n1] = cluster.nodes;
+    await writeSpan(cluster, n1, 2, 20);
+    await writeSpan(cluster, n1, 3, 30);
+    const oldToken = (await readFirstPage(cluster)).replace(/=.*/, '');
+    expect(await readRemainingPages(cluster, n1, oldToken)).toEqual(['3: 1', '2: 1', '1: 1']);
   });
 
   test('fails on a node that cannot receive the local blocks', async () => {
@@ -145,10 +190,12 @@ test('a token decodes to the same fields with and without its suffix, as older v
   const [n1] = cluster.nodes;
   const readToken = async (): Promise<string> =>
     (await cluster.scheduler.complete(n1.runningStore.searches.readPage(request, null))).end.next ?? '';
-  const plainToken = await readToken();
+  const firstToken = await readToken();
+  const plainToken = firstToken.replace(/=.*/, '');
+  expect(Buffer.from(firstToken, 'base64url')).toEqual(Buffer.from(plainToken, 'base64url'));
   await writeSpan(cluster, n1, 2, 5);
   const token = await readToken();
-  expect(token).not.toBe(plainToken);
+  expect(token).not.toBe(firstToken);
   expect(Buffer.from(token, 'base64url')).toEqual(Buffer.from(plainToken, 'base64url'));
   expect(() => n1.runningStore.searches.readPage({ ...request, after: `${token}x` }, null)).toThrow(
     'invalid `after` cursor',

@@ -376,7 +376,7 @@ function isExpressible(condition: SpanCondition): boolean {
 }
 
 /** A gateway has no logs of its own. */
-const emptyReadSnapshot = { lastIndex: asIndex(0), localEnds: [] };
+const emptyReadSnapshot = { lastIndex: asIndex(0), localEnds: null };
 
 const encodeFederatedToken = (token: string, snapshot: Snapshot): string =>
   Buffer.from(JSON.stringify([token, ...snapshot])).toString('base64url');

@@ -213,6 +213,21 @@ test('keeps the ranked search while the local log has unreplicated spans', async
   expect(calls.pages).toBeGreaterThan(1);
 });
 
+test('finds unreplicated traces that are replicated after the first page', async () => {
+  const cluster = await startCluster({}, 'ap');
+  const [node, ...peers] = cluster.nodes;
+  for (const peer of peers) peer.crash();
+  await cluster.runFor(3_000);
+  for (const trace of [1, 2, 3, 4]) await cluster.write(node, [trace]);
+  const pages = find(getSearches(node), setTuning);
+  const { value: firstPage } = await cluster.scheduler.complete(pages.next());
+  expect(firstPage?.traceIds).toHaveLength(1);
+  await cluster.start(...peers);
+  await cluster.runUntil(() => node.runningStore.cluster.unreplicated.blocks === 0);
+  const { traceIds } = await collect(cluster, pages);
+  expect([...(firstPage?.traceIds ?? []), ...traceIds].toSorted()).toEqual(toIds(1, 2, 3, 4));
+});
+
 test('holds no permit between steps, and stops when it is aborted', async () => {
   const cluster = await startCluster();
   const [node] = cluster.nodes;
