@@ -42,6 +42,8 @@ test('skipping a file and stopping the archive both unblock retention', { timeou
   renameSync(location, `${location}-away`);
   mkdirSync(location);
   await send();
+  // Publishing the list of files can fail with the same message before there is a file to skip.
+  await waitForOutput(cluster, ['archive'], 'A file is due now.');
   await waitForOutput(cluster, ['archive'], 'Mount its disk or check the location');
   const { url } = second;
   expect((await runCli(['archive', 'skip', '--url', url])).stdout).toContain('Nothing was changed. Add --yes');
