@@ -29,7 +29,10 @@ beforeAll(async () => {
     ...Array.from({ length: 4 }, () => createCall(200)),
     createCall(1_500),
   ];
-  for (const [index, root] of roots.entries()) shop.encodeTrace(root, Date.now() - 10 * index, spans);
+  // All traces must start in the same minute, because the tests select one column of the chart.
+  const nowMs = Date.now();
+  const endMs = nowMs % 60_000 < 5_000 ? nowMs - 5_000 : nowMs;
+  for (const [index, root] of roots.entries()) shop.encodeTrace(root, endMs - 10 * index, spans);
   await exportSpans(node.url, spans);
 });
 afterAll(() => tearDown(browser, node));
