@@ -18,9 +18,12 @@ function scalarToAnyValue(value: Scalar): object {
     case 'bigint':
       return { intValue: String(value) };
     default:
-      return { doubleValue: value };
+      return { doubleValue: toJsonDouble(value) };
   }
 }
+
+/** JSON has no NaN or infinities, so protobuf's JSON mapping writes them as strings. */
+export const toJsonDouble = (value: number): number | string => (Number.isFinite(value) ? value : String(value));
 
 /** Formats a duration like Go's `time.Duration`: `0s`, `90ms`, `40m0s`. */
 function formatGoDuration(ns: bigint): string {

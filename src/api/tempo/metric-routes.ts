@@ -13,7 +13,7 @@ import type { Freshness } from '../../service/consistency.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { buildFreshnessHeaders, buildResentSpansHeader } from '../query/freshness.ts';
 import { type CompatibilityRequest, type RawParameters, getStringParameter } from '../query/parameters.ts';
-import { toAnyValue } from './any-value.ts';
+import { toAnyValue, toJsonDouble } from './any-value.ts';
 import { computeCellCounts, parseCellCountsRequest, cellCountsContentType, encodeCellCounts } from './cell-counts.ts';
 import {
   type TempoTimeRange,
@@ -184,7 +184,7 @@ function parseStepNs(query: RawParameters, { startNs, endNs }: TempoTimeRange): 
 const formatLabels = ({ labels }: TimeSeries): object[] =>
   labels.map((label) => ({ key: label.name, value: toAnyValue(label) }));
 /** Omits a value of zero, as protobuf JSON does. */
-const formatValue = (value: number): object => (value === 0 ? {} : { value });
+const formatValue = (value: number): object => (value === 0 ? {} : { value: toJsonDouble(value) });
 
 const formatRangeSeries = (series: TimeSeries): object => ({
   labels: formatLabels(series),

@@ -125,7 +125,8 @@ export async function tagListingRoutes(
       type: isKeyword ? 'keyword' : typeNames[typeof value],
       value: formatScalar(value),
     }));
-    return { tagValues: typedValues.toSorted((a, b) => (a.value < b.value ? -1 : 1)), metrics: {} };
+    const tagValues = typedValues.toSorted((a, b) => (`${a.value}\0${a.type}` < `${b.value}\0${b.type}` ? -1 : 1));
+    return { tagValues, metrics: {} };
   });
   addTagValuesRoute<RawParameters>(server, '/api/search/tag', async (tag, request, reply) => {
     const isStatus = tag === 'status.code';

@@ -209,7 +209,7 @@ class ValueCounter {
       [...this.#sides[side].values()].flatMap(({ allValues, values }) => [
         this.#toSeries(`${side}_total`, allValues),
         ...[...values.values()]
-          .toSorted((a, b) => b.total - a.total || (String(a.label.value) < String(b.label.value) ? -1 : 1))
+          .toSorted((a, b) => b.total - a.total || (toValueKey(a.label.value) < toValueKey(b.label.value) ? -1 : 1))
           .slice(0, this.#maxValues)
           .map((value) => this.#toSeries(side, value)),
       ]),

@@ -1,4 +1,4 @@
-/** TraceQL keeps arrays in separate groups if they differ only in the types or the boundaries of their elements. */
+/** TraceQL keeps values apart that have the same text but different types, or that JSON cannot represent as numbers. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { TestNode } from '../test-node.ts';
 
@@ -10,6 +10,11 @@ const arrays = [
   [{ stringValue: 'a,b' }],
   [{ stringValue: 'a' }, { stringValue: 'b' }],
 ];
+const amounts = [
+  { stringValue: '1' },
+  { intValue: '1' },
+  ...['NaN', 'Infinity', '-Infinity'].map((doubleValue) => ({ doubleValue })),
+];
 
 let node: TestNode;
 beforeAll(async () => {
@@ -20,7 +25,10 @@ beforeAll(async () => {
     name: 'pay',
     startTimeUnixNano: `${nowMs - 120_000}000000`,
     endTimeUnixNano: `${nowMs - 119_000}000000`,
-    attributes: [{ key: 'tags', value: { arrayValue: { values } } }],
+    attributes: [
+      { key: 'tags', value: { arrayValue: { values } } },
+      { key: 'amount', value: amounts[index] },
+    ],
   }));
   const body = JSON.stringify({ resourceSpans: [{ scopeSpans: [{ spans }] }] });
   const headers = { 'content-type': 'application/json' };
@@ -52,4 +60,33 @@ test.each([
   const labelValues = series.map(({ labels }) => labels.find(({ key }) => key === 'span.tags')?.value);
   expect(labelValues).toHaveLength(arrays.length);
   for (const values of arrays) expect(labelValues).toContainEqual({ arrayValue: { values } });
+});
+
+interface LabeledSeries {
+  readonly labels: readonly { readonly key: string; readonly value: object }[];
+  readonly samples: readonly { readonly value?: number | string }[];
+}
+
+const listAmountLabels = (series: readonly LabeledSeries[]): object[] =>
+  series.flatMap(({ labels }) => labels.filter(({ key }) => key === 'span.amount').map(({ value }) => value));
+
+test('writes labels and samples that are not finite as strings', async () => {
+  const query = '{} | sum_over_time(span.amount) by (span.amount)';
+  const { series } = await request<{ series: LabeledSeries[] }>('metrics/query_range', query);
+  expect(listAmountLabels(series)).toEqual(expect.arrayContaining(amounts.slice(1)));
+  const values = series.flatMap(({ samples }) => samples.map(({ value }) => value));
+  expect(values).toEqual([1, '-Infinity', 'Infinity', 'NaN']);
+});
+
+test('compare() orders equally frequent values by type, not by the order of the spans', async () => {
+  const { series } = await request<{ series: LabeledSeries[] }>('metrics/query_range', '{} | compare({ name = "" })');
+  expect(listAmountLabels(series).slice(1)).toEqual([1, 4, 3, 2, 0].map((index) => amounts[index]));
+});
+
+test('lists tag values with the same text in the order of their types', async () => {
+  const { tagValues } = await request<{ tagValues: { type: string; value: string }[] }>(
+    'v2/search/tag/span.amount/values',
+    '{}',
+  );
+  expect(tagValues.filter(({ value }) => value === '1').map(({ type }) => type)).toEqual(['int', 'string']);
 });
