@@ -13,6 +13,23 @@ import { eventually } from '../support/quorate-client.ts';
 import { type Release, unpackRelease } from '../support/release.ts';
 import { TrafficGenerator } from '../support/traffic.ts';
 
+/** Reads the pages of one search alternately from two nodes. */
+async function expectSharedPageTokens(oldUrl: string, newUrl: string): Promise<void> {
+  const traces = ['a', 'b', 'c', 'd'];
+  const spans = traces.map((trace, index) => {
+    const startNs = toNs(Date.now() - 1_000 * index);
+    return { trace, id: 'work', service: 'paged', startNs, endNs: startNs + 1n };
+  });
+  expect((await postSpans(newUrl, spans)).status).toBe(200);
+  const parameters = new URLSearchParams({ q: 'service:paged', limit: '1' });
+  for (const [index, trace] of traces.entries()) {
+    const response = await fetch(`${index % 2 === 0 ? oldUrl : newUrl}/api/v1/traces?${parameters.toString()}`);
+    const page = (await response.json()) as { readonly next: string | null };
+    expect(page).toMatchObject({ traces: [{ traceId: deriveTraceId(trace) }] });
+    parameters.set('after', page.next ?? '');
+  }
+}
+
 test.each<Release>(['0.2.0', 'a611b5d', '0.3.1', '0.4.0', '0.5.0', '0.6.0', '0.7.0', '0.9.0', '0.10.0'])(
   'upgrades from %s under load, rolls back before the last node, upgrades again, and adds a member',
   { timeout: 600_000 },
@@ -62,6 +79,7 @@ test.each<Release>(['0.2.0', 'a611b5d', '0.3.1', '0.4.0', '0.5.0', '0.6.0', '0.7
       return false;
     });
     await traffic.waitForAcks(100);
+    if (release === '0.10.0') await expectSharedPageTokens(cluster.node(last).http, cluster.node(second).http);
     const switchToAp = (id: string): Promise<{ status: number }> =>
       cluster.client(id).sendAdminRequest('POST', '/api/v1/cluster/mode', { mode: 'ap' });
     if (release === '0.2.0') expect((await switchToAp(second)).status).toBe(409);
