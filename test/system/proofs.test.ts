@@ -23,7 +23,7 @@ test('verifies a proof offline, even after another trace in the same file was de
     const body = Buffer.concat([kept.body, deleted.body]);
     expect((await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body })).status).toBe(200);
     const early = await quorate('trace', 'prove', kept.traceId);
-    expect([early.code, early.stderr]).toEqual([1, expect.stringMatching(/can be proven after \d\d:\d\d,/)]);
+    expect([early.code, early.stderr]).toEqual([1, expect.stringMatching(/can be proven after (?:\S+ )?\d\d:\d\d,/)]);
 
     const hasCheckpoint = async (): Promise<boolean> => (await quorate('checkpoint')).code === 0;
     await eventually('a file with proofs', hasCheckpoint, { timeoutMs: 90_000 });

@@ -289,7 +289,9 @@ export const requestsByRoute: Readonly<Record<string, readonly string[]>> = {
   ...Object.fromEntries(
     ['calls', 'errors', 'latencies'].map((metric) => [
       `GET /jaeger/api/metrics/${metric}`,
-      ['shop', hiddenService].map((name) => `service=${name}&groupByOperation=true&spanKind=server&quantile=0.5`),
+      ['shop', hiddenService].map(
+        (name) => `service=${name}&groupByOperation=true&spanKind=server&quantile=0.5&endTs=${nowMs}`,
+      ),
     ]),
   ),
   'GET /jaeger/api/traces': [

@@ -3,7 +3,8 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import { TestNode } from '../test-node.ts';
 
-const nowMs = Date.now();
+/** Never a whole second, because a range excludes a span that starts exactly at its lower bound. */
+const nowMs = Math.floor(Date.now() / 1_000) * 1_000 - 500;
 const secondMs = 1_000;
 const minuteMs = 60 * secondMs;
 const keyWithSlash = 'k8s.pod.label.app.kubernetes.io/name';

@@ -276,12 +276,22 @@ describe('statistics', () => {
     '/jaeger/api/services',
     '/jaeger/api/v3/operations?service=cart',
     '/zipkin/api/v2/services',
-    '/jaeger/api/metrics/calls?service=cart&step=60000&spanKind=server&spanKind=client&groupByOperation=true',
-    '/jaeger/api/metrics/errors?service=cart&step=60000&spanKind=server',
   ])('%s matches a single node', async (path) => {
     const [federated, expected] = await fetchBoth<object>(path);
     expect(federated).toEqual(expected);
   });
+
+  test.each(['calls?spanKind=server&spanKind=client&groupByOperation=true', 'errors?spanKind=server'])(
+    'the Jaeger metric %s matches a single node',
+    async (metric) => {
+      const period = 'endTs=1750100000000&lookback=200000000&step=3600000&ratePer=3600000';
+      const [federated, expected] = await fetchBoth<{ metrics: object[] }>(
+        `/jaeger/api/metrics/${metric}&service=cart&${period}`,
+      );
+      expect(expected.metrics.length).toBeGreaterThan(0);
+      expect(federated).toEqual(expected);
+    },
+  );
 
   test('the service map has calls between spans in different cells', async () => {
     const from = nsAgo(0);
