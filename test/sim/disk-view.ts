@@ -260,19 +260,19 @@ export class DiskView {
   }
 
   /**
-   * Whether the current batch unpacks the whole pack that holds `index`, although that pack is corrupt on disk. A node
-   * can do so if it opened the pack before the damage.
+   * Whether the current batch unpacks the pack that holds `index`, although that pack is corrupt on disk. A node can do
+   * so if it opened the pack before the damage. A trim unpacks only the end of the pack, which a reader has pinned. If
+   * that is a single entry of a longer pack, it is indistinguishable from a repair, and does not count.
    */
   #isUnpackedFromCache(index: LogIndex): boolean {
     const change = this.#packChange;
     if (change === null || change.previousEntries.has(index)) return false;
-    return change.records.some(
-      (range) =>
-        range.state === 'dropped' &&
-        range.first <= index &&
-        index <= range.last &&
-        listIndexes(range).every((packed) => change.writtenIndexes.has(packed)),
+    const range = change.records.find(
+      ({ state, first, last }) => state === 'dropped' && first <= index && index <= last,
     );
+    if (range === undefined) return false;
+    const first = asIndex(Math.max(range.first, Math.min(index, range.last - 1)));
+    return listIndexes({ ...range, first }).every((packed) => change.writtenIndexes.has(packed));
   }
 
   #decode(index: LogIndex, record: Uint8Array): EntryOnDisk | null {
