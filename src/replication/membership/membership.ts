@@ -38,6 +38,7 @@ export interface MembershipManagerOptions {
   readonly localWrites: {
     /** The current mode epoch, which is 0 if the cluster has never been in AP mode. */
     readonly modeEpoch: number;
+    readonly isOpen: boolean;
     readonly unreplicated: UnreplicatedSpans;
     readonly canAckLocally: boolean;
     /** Temporarily stops this node from acknowledging locally. */
@@ -189,6 +190,11 @@ export class MembershipManager {
         `${node} is disconnected and may have unreplicated spans from ap mode (${unreplicated.spans} at last contact): ` +
           `start ${node} so that it can replicate them, or use --force to discard them`,
       );
+    // A node reports epoch 0 and an empty backlog until its local log is open, whatever that log holds.
+    if (isSelf ? !localWrites.isOpen : peers.get(node)?.report?.modeEpoch === 0) {
+      const message = `${node} has not opened its local log, which may have unreplicated spans from ap mode: retry once it has caught up, or use --force to discard them`;
+      return { outcome: 'waits', sentence: message };
+    }
     if (unreplicated.blocks === 0 && !canAckLocally) return null;
     if (isSelf) localWrites.pauseLocalAcks();
     else link.send(node, { kind: 'settle' });

@@ -303,6 +303,32 @@ describe('removing a member in AP mode (H11)', () => {
     expect(await describeRejection(write(cluster, n3, [2]))).toMatch(/^unavailable: /);
   });
 
+  test.each([
+    ['removing', removal],
+    ['replacing', { kind: 'add', node: asNodeId('n4'), replaces: asNodeId('n3'), expected: null } as const],
+  ])('refuses %s a connected member until it has opened its local log', async (_, change) => {
+    const cluster = await startCluster('ap');
+    const [n1, , n3] = cluster.nodes;
+    await cluster.start(cluster.createJoiningNode('n4'));
+    isolate(cluster, n3);
+    await write(cluster, n3, [1]);
+    // Without its hard state, n3 must write to its disk before it can rejoin and open its local log.
+    n3.crash();
+    n3.disk.slotFiles.delete('hard-state');
+    await cluster.start(n3);
+    n3.disk.stall(Infinity);
+    cluster.network.heal();
+    await cluster.runFor(5_000);
+    const changeMembers = () => cluster.scheduler.complete(n1.runningStore.cluster.changeMembers(change));
+    expect(await describeRejection(changeMembers())).toMatch(/^conflict: n3 has not opened its local log/);
+
+    n3.disk.heal();
+    await cluster.runUntil(() => n3.runningStore.ready);
+    await cluster.runFor(2_000);
+    await changeMembers();
+    expect(await readSpanNames(cluster, n1, [1])).toEqual(expectedNames([1]));
+  });
+
   test('requires force if the member is unreachable', async () => {
     const cluster = await startCluster('ap');
     const [n1, n2, n3] = cluster.nodes;
