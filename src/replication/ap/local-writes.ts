@@ -192,15 +192,20 @@ export class LocalWriteService implements LogConsumer {
     return this.#replicator !== null;
   }
 
+  /** Whether the cluster has been in AP mode, but the contents of this node's local log are not known yet. */
+  get isOpening(): boolean {
+    return this.modeEpoch > 0 && !this.isOpen;
+  }
+
   /** The acknowledged spans that exist only on this node's disk (rule H11). */
   get unreplicated(): UnreplicatedSpans {
     return this.#replicator?.unreplicated ?? noUnreplicatedSpans;
   }
 
-  /** Whether this node has unreplicated spans, or still acknowledges in an older mode. */
+  /** Whether this node may have unreplicated spans, or still acknowledges in an older mode. */
   get isUndrained(): boolean {
     const isModeStale = (this.#options.hardState.state?.modeEpoch ?? 0) < this.#options.metadata.current.modeEpoch;
-    return isModeStale || this.unreplicated.blocks > 0;
+    return isModeStale || this.isOpening || this.unreplicated.blocks > 0;
   }
 
   /**

@@ -54,6 +54,7 @@ export interface TracePurgerOptions {
   /** The local log. Its blocks are deleted once they are replicated, so they need not be rewritten. */
   readonly localLog: {
     readonly end: LogPosition | null;
+    readonly isOpening: boolean;
     isPurgedThrough(index: LogIndex): boolean;
     compactTrimmedEntries(): Promise<boolean>;
   };
@@ -82,8 +83,8 @@ interface PendingRemoval {
   readonly tombstoneIndex: LogIndex;
   /** The last expired entry. */
   readonly baseIndex: LogIndex;
-  /** The end of the local log. */
-  readonly localLogEndIndex: LogIndex;
+  /** The end of the local log. Null until that log is open, which may be never. */
+  localLogEndIndex: LogIndex | null;
 }
 
 const unpurgedState: PurgeState = { cleanTo: emptyLog.index, sinceMs: null };
@@ -149,9 +150,11 @@ export class TracePurger {
     // blocks.
     const isIndexComplete = index.applied >= tombstoneIndex;
     if (this.#pendingRemoval?.tombstoneIndex !== tombstoneIndex) {
-      const [base, end] = [log.base?.position ?? emptyLog, localLog.end ?? emptyLog];
-      this.#pendingRemoval = { tombstoneIndex, baseIndex: base.index, localLogEndIndex: end.index };
+      const base = log.base?.position ?? emptyLog;
+      this.#pendingRemoval = { tombstoneIndex, baseIndex: base.index, localLogEndIndex: null };
     }
+    this.#pendingRemoval.localLogEndIndex ??= localLog.end?.index ?? null;
+    const isLocalLogUnknown = localLog.isOpening;
     /** Blocks that cannot be purged now, for example because they are corrupt. They do not delay the others. */
     const failedBlocks = new Map<LogIndex, Error>();
     for (;;) {
@@ -189,7 +192,8 @@ export class TracePurger {
     if (
       !isIndexComplete ||
       !log.compactor.hasDeletedThrough(pendingRemoval.baseIndex) ||
-      !localLog.isPurgedThrough(pendingRemoval.localLogEndIndex)
+      isLocalLogUnknown ||
+      !localLog.isPurgedThrough(pendingRemoval.localLogEndIndex ?? emptyLog.index)
     )
       return;
     if (record.cleanTo < tombstoneIndex) {

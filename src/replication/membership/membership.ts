@@ -75,7 +75,7 @@ export class MembershipManager {
 
   /** On the leader, adds a member with a new disk as a learner, which later replaces the lost replica (rule B2). */
   replaceLostDisks(): void {
-    const { logger, replica } = this.#options;
+    const { logger, replica, peers, localWrites } = this.#options;
     if (replica.status.role !== 'leader') return;
     const { index, configuration } = replica.configuration;
     // A bootstrapped node can also be an applicant, because a leader change may have rolled back the entry that added
@@ -95,6 +95,11 @@ export class MembershipManager {
           { node, lost: lostReplica, returned: returnedReplica },
           're-adding a member that restarted with an empty data directory',
         );
+        if (localWrites.modeEpoch > 0 && peers.getDrainedEpoch(lostReplica) < localWrites.modeEpoch)
+          logger.warn(
+            { node },
+            "the member's old data directory may have unreplicated spans from ap mode: if it is no longer in use, run `quorate export` on it",
+          );
         return;
       }
     }
@@ -177,9 +182,11 @@ export class MembershipManager {
    */
   #checkDrained(departingReplica: ReplicaId): MemberChangeResult | null {
     const { self, peers, localWrites, link } = this.#options;
-    const { modeEpoch } = localWrites;
     const node = toNodeId(departingReplica);
     const isSelf = node === toNodeId(self);
+    const reportedEpoch = isSelf ? undefined : peers.get(node)?.report?.modeEpoch;
+    // The departing node may have applied a mode switch before this node has.
+    const modeEpoch = Math.max(localWrites.modeEpoch, reportedEpoch ?? 0);
     if (modeEpoch === 0 || (!isSelf && peers.getDrainedEpoch(departingReplica) >= modeEpoch)) return null;
     const peer = isSelf
       ? { connected: true, report: { uncopied: localWrites.unreplicated, acksEarly: localWrites.canAckLocally } }
@@ -190,9 +197,10 @@ export class MembershipManager {
         `${node} is disconnected and may have unreplicated spans from ap mode (${unreplicated.spans} at last contact): ` +
           `start ${node} so that it can replicate them, or use --force to discard them`,
       );
-    // A node reports epoch 0 and an empty backlog until its local log is open, whatever that log holds.
-    if (isSelf ? !localWrites.isOpen : peers.get(node)?.report?.modeEpoch === 0) {
-      const message = `${node} has not opened its local log, which may have unreplicated spans from ap mode: retry once it has caught up, or use --force to discard them`;
+    // A node reports epoch 0 and an empty backlog until its local log is open, whatever that log holds. After a report
+    // from any other old epoch, it may have switched to AP mode.
+    if (isSelf ? !localWrites.isOpen : (reportedEpoch ?? modeEpoch) < modeEpoch) {
+      const message = `${node} is starting or catching up, and may have unreplicated spans from ap mode: retry later, or use --force to discard them`;
       return { outcome: 'waits', sentence: message };
     }
     if (unreplicated.blocks === 0 && !canAckLocally) return null;

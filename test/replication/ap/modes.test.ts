@@ -1,8 +1,10 @@
 /** AP mode and live mode switches, tested with real stores on a simulated cluster (rules H1 to H13). */
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { localStoreNames } from '../../../src/replication/ap/local-log.ts';
+import { LocalLog, localStoreNames } from '../../../src/replication/ap/local-log.ts';
+import { LocalWriteService } from '../../../src/replication/ap/local-writes.ts';
 import { QuorateError } from '../../../src/common/errors.ts';
 import { asIndex, asNodeId, type LogIndex, type Mode } from '../../../src/raft/types.ts';
+import { PeerRegistry } from '../../../src/replication/membership/peers.ts';
 import { Replica } from '../../../src/replication/replica/replica.ts';
 import { entriesEndKey, entryKey } from '../../../src/store/log/log-keys.ts';
 import type { TraceReadResult } from '../../../src/service/trace-store.ts';
@@ -290,6 +292,34 @@ test('a new member acknowledges locally only once its promotion is committed (H6
   expect(await write(cluster, newcomer, [2])).toEqual(['ap']);
 });
 
+test('a node that lost its hard state serves no linearizable read while it opens its local log (H7)', async () => {
+  const cluster = await startCluster('cp');
+  const [n1, , n3] = cluster.nodes;
+  await switchTo(cluster, n1, 'ap');
+  await cluster.runFor(1_000);
+  isolate(cluster, n3);
+  expect(await write(cluster, n3, [1])).toEqual(['ap']);
+  n3.crash();
+  n3.disk.slotFiles.delete('hard-state');
+  await cluster.runFor(3_000);
+  await switchTo(cluster, n1, 'cp');
+
+  const { promise: gate, resolve: openGate } = Promise.withResolvers<void>();
+  const open = LocalLog.open.bind(LocalLog);
+  const spy = vi.spyOn(LocalLog, 'open').mockImplementation((options) => gate.then(() => open(options)));
+  onTestFinished(() => spy.mockRestore());
+  cluster.network.heal();
+  await cluster.start(n3);
+  await cluster.runFor(10_000);
+  expect(n3.runningStore.ready).toBe(false);
+  expect(await describeRejection(read(cluster, n3, 1))).toMatch(/^unavailable: this node is still replicating/);
+  expect(cluster.nodes.flatMap(({ logLines }) => logLines).join()).toContain('run `quorate export`');
+
+  openGate();
+  await cluster.runUntil(() => n3.runningStore.ready);
+  expect(await readSpanNames(cluster, n3, [1])).toEqual(expectedNames([1]));
+});
+
 describe('removing a member in AP mode (H11)', () => {
   const removal = { kind: 'remove', node: asNodeId('n3'), replaces: null, expected: null } as const;
 
@@ -320,13 +350,42 @@ describe('removing a member in AP mode (H11)', () => {
     cluster.network.heal();
     await cluster.runFor(5_000);
     const changeMembers = () => cluster.scheduler.complete(n1.runningStore.cluster.changeMembers(change));
-    expect(await describeRejection(changeMembers())).toMatch(/^conflict: n3 has not opened its local log/);
+    expect(await describeRejection(changeMembers())).toMatch(/^conflict: n3 is starting or catching up/);
 
     n3.disk.heal();
     await cluster.runUntil(() => n3.runningStore.ready);
     await cluster.runFor(2_000);
     await changeMembers();
     expect(await readSpanNames(cluster, n1, [1])).toEqual(expectedNames([1]));
+  });
+
+  test('refuses a member whose last report precedes the switch to AP mode', async () => {
+    const cluster = await startCluster('ap');
+    const leader = cluster.leader ?? expect.unreachable();
+    const follower = cluster.nodes.find((node) => node !== leader) ?? expect.unreachable();
+    await cluster.runFor(1_000);
+    await switchTo(cluster, leader, 'cp');
+    await cluster.runFor(1_000);
+    const recordReport = vi.spyOn(PeerRegistry.prototype, 'recordReport').mockReturnValue();
+    onTestFinished(() => recordReport.mockRestore());
+    await switchTo(cluster, leader, 'ap');
+    await cluster.runFor(500);
+    expect(await write(cluster, follower, [1])).toEqual(['ap']);
+    const change = leader.runningStore.cluster.changeMembers({ ...removal, node: follower.id });
+    expect(await describeRejection(cluster.scheduler.complete(change))).toMatch(/^conflict: /);
+  });
+
+  test('refuses a member that has applied the switch to AP mode before the leader', async () => {
+    const cluster = await startCluster('ap');
+    const leader = cluster.leader ?? expect.unreachable();
+    const follower = cluster.nodes.find((node) => node !== leader) ?? expect.unreachable();
+    await cluster.runFor(1_000);
+    cluster.network.cut(follower.id, leader.id);
+    expect(await write(cluster, follower, [1])).toEqual(['ap']);
+    const appliedEpoch = vi.spyOn(LocalWriteService.prototype, 'modeEpoch', 'get').mockReturnValue(0);
+    onTestFinished(() => appliedEpoch.mockRestore());
+    const change = leader.runningStore.cluster.changeMembers({ ...removal, node: follower.id });
+    expect(await describeRejection(cluster.scheduler.complete(change))).toMatch(/^conflict: /);
   });
 
   test('requires force if the member is unreachable', async () => {

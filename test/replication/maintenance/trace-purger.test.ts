@@ -131,7 +131,7 @@ test.each([
     diskMonitor: { level: 'ample' },
     ...node,
     tombstones,
-    localLog: { end: null, isPurgedThrough: () => true, compactTrimmedEntries: async () => true },
+    localLog: { end: null, isOpening: false, isPurgedThrough: () => true, compactTrimmedEntries: async () => true },
     unpurgedBlocks: {
       isEmpty: true,
       listBlocks: async () => (await node.index.lookup(fingerprint)).filter((block) => !purged.has(block)),
@@ -190,16 +190,19 @@ function createPurger(
       return new Map<LogIndex, Error>();
     },
   };
+  const localLog = {
+    end: null as LogPosition | null,
+    isOpening: false,
+    base: 0,
+    isPurgedThrough: (block: LogIndex): boolean => block <= localLog.base,
+    compactTrimmedEntries: async () => !disk.hasTrimmedLocalBlocks,
+  };
   const purger = new TracePurger({
     ...noPacks,
     diskMonitor: { level: 'ample' },
     ...overrides,
     ...{ platform: machine.platform, logger: silentLogger, tombstones },
-    localLog: {
-      end: null,
-      isPurgedThrough: () => true,
-      compactTrimmedEntries: async () => !disk.hasTrimmedLocalBlocks,
-    },
+    localLog,
     log: {
       get base() {
         return log.base as BlockLog['base'];
@@ -227,7 +230,7 @@ function createPurger(
       markPurged: (block) => unpurgedBlocks.delete(block),
     },
   });
-  return { purger, addTombstone, tombstones, unpurgedBlocks, index, disk };
+  return { purger, addTombstone, tombstones, unpurgedBlocks, index, disk, localLog };
 }
 
 test('applies a deletion that arrives while the block is being purged for another one', async () => {
@@ -265,6 +268,24 @@ test('does not report a deletion loaded from disk as purged until the index has 
   await machine.wait(purger.idle());
   expect(purger.state.cleanTo).toBe(11);
   expect(readSpanCount((stored.get(first.index) ?? first).payload)).toBe(1);
+});
+
+test('does not report a purge until the local log has been opened and trimmed', async () => {
+  const machine = new SimulatedMachine(1);
+  const { purger, addTombstone, localLog } = createPurger(machine, new Map(), {});
+  const poll = async (): Promise<LogIndex> => {
+    await machine.wait(new Sleeper(machine.platform.clock).sleep(2 * limits.cleaningEveryMs));
+    purger.poll();
+    await machine.wait(purger.idle());
+    return purger.state.cleanTo;
+  };
+  localLog.isOpening = true;
+  addTombstone(1);
+  expect(await poll(), 'opening').toBe(0);
+  Object.assign(localLog, { isOpening: false, end: { ...emptyLog, index: asIndex(5) } });
+  expect(await poll(), 'open').toBe(0);
+  localLog.base = 5;
+  expect(await poll(), 'trimmed').toBe(11);
 });
 
 test('a corrupt block does not prevent purging the others, but keeps the purge incomplete', async () => {
