@@ -308,6 +308,14 @@ describe('quorate cluster status', () => {
     expect(stdout).toContain('\nn3 may have unreplicated spans, which will be replicated when it reconnects\n');
   });
 
+  deepTest('warns of the unknown backlog of a node that is starting, including before a forced removal', async () => {
+    const members = [n1, { ...n2, modeEpoch: 0 }, n3];
+    const body = { ...status, mode: 'ap', members, voters: ['n1', 'n3'], learners: [] };
+    const { url } = await startMockNode({ status: 200, body });
+    expect((await runCli(['cluster', 'status', '--url', url])).stdout).toContain('n2 may have unreplicated spans');
+    expect((await runCli(['cluster', 'remove', 'n2', '--force', '--url', url])).stdout).toContain('`quorate export`');
+  });
+
   it('prints the leader and the progress of each member', async () => {
     const health = {
       disk: { freeBytes: 1.5 * 2 ** 30, totalBytes: 36 * 2 ** 30, level: 'low' },

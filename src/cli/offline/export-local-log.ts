@@ -17,6 +17,7 @@ import { BlockReader } from '../../store/blocks/block-reader.ts';
 import { getScope } from '../../store/blocks/scope-table.ts';
 import { SpanCursor } from '../../store/blocks/span-cursor.ts';
 import { CorruptionError } from '../../store/storage-errors.ts';
+import { readStoredHardState } from './stored-state.ts';
 
 /** The spans or log records of one tenant in one block. */
 export interface LocalExport {
@@ -39,9 +40,12 @@ export interface ExportedLog {
   readonly blocks: number;
   /** An error message for each block that could not be read. */
   readonly corruptBlocks: readonly string[];
+  /** The number of blocks that the hard state records beyond the end of the log (rule H12). */
+  readonly missingBlocks: number;
 }
 
 export async function exportLocalLog({ platform, send, onProgress }: ExportOptions): Promise<ExportedLog> {
+  const recordedEnd = (await readStoredHardState(platform.disk))?.own?.index ?? 0;
   const log = await openLocalBlockLog(await platform.disk.openKeyValue(localStoreNames.log));
   const corruptBlocks: string[] = [];
   let blockCount = 0;
@@ -58,7 +62,7 @@ export async function exportLocalLog({ platform, send, onProgress }: ExportOptio
       }
       onProgress(asIndex(index), last.index);
     }
-    return { blocks: blockCount, corruptBlocks };
+    return { blocks: blockCount, corruptBlocks, missingBlocks: Math.max(0, recordedEnd - last.index) };
   } finally {
     await log.close();
   }

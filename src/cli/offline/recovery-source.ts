@@ -48,7 +48,7 @@ export async function readRecoverySource(
   try {
     const state = await readStoredHardState(disk);
     const log = await openVerifiedLog(kvStore, state);
-    const localBlockCount = state?.own == null ? 0 : await countLocalBlocks(disk);
+    const localBlockCount = await countLocalBlocks(disk);
     const source = await buildRecoverySource(log, { state, directory, localBlockCount });
     return { ...source, compliance: await readComplianceState(kvStore, requireBase(log), log.last.index) };
   } finally {
@@ -73,6 +73,7 @@ export function requireBase({ base }: BlockLog): NonNullable<BlockLog['base']> {
   return base;
 }
 
+/** The hard state cannot tell whether there is a local log, because it may have been lost. */
 async function countLocalBlocks(disk: Disk): Promise<number> {
   const log = await openLocalBlockLog(await disk.openKeyValue(localStoreNames.log));
   const blockCount = log.last.index - (log.base?.position.index ?? 0);

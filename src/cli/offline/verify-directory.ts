@@ -98,7 +98,7 @@ export async function verifyDirectory(options: VerifyOptions): Promise<VerifiedD
     }
     const indexVerifier =
       indexStore === null ? null : await IndexVerifier.open({ kvStore: indexStore, codec: options.codec, onFinding });
-    const localBlockCount = state?.own == null ? 0 : await checkLocalLog(options);
+    const localBlockCount = await checkLocalLog(options);
     const node = { kvStore: logStore, log: logVerifier, state };
     const { tombstones, lacksDeletions: isMissingDeletions } = await checkDeletions(node, onFinding);
     // An index that is ahead of the log is rebuilt at the next start, so there is nothing to compare.

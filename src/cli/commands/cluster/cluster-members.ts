@@ -69,11 +69,12 @@ async function changeMembership(
 
 /** Reports the spans that the cluster loses if this member is removed before it has replicated them. */
 async function warnOfUnreplicatedSpans(url: string, memberId: string): Promise<void> {
-  const { members } = await fetchClusterStatus(url);
-  const { uncopied: backlog } = members.find(({ id }) => id === memberId) ?? {};
-  const text = formatUnreplicated(memberId, backlog);
-  if (text !== null)
-    process.stdout.write(
-      `${text}, ${pluralize(backlog?.spans ?? 0, 'span')}. Keep its data directory, and run \`quorate export\` to send them to the cluster.\n`,
-    );
+  const { members, mode, unsettled: undrainedIds = [] } = await fetchClusterStatus(url);
+  const member = members.find(({ id }) => id === memberId);
+  if (member === undefined) return;
+  const advice = 'Keep its data directory, and run `quorate export` to send them to the cluster.';
+  const text = formatUnreplicated(memberId, member.uncopied);
+  if (text !== null) process.stdout.write(`${text}, ${pluralize(member.uncopied?.spans ?? 0, 'span')}. ${advice}\n`);
+  else if (mode === 'ap' || undrainedIds.includes(member.id))
+    process.stdout.write(`${memberId} may have unreplicated spans. ${advice}\n`);
 }

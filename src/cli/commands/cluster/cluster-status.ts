@@ -110,12 +110,13 @@ function formatVersions(members: readonly MemberStatus[]): string {
 
 /** Lists the spans that exist on only one disk. A disconnected node may have more than it last reported. */
 function renderUnreplicated({ mode, members, unsettled: undrainedIds = [] }: ClusterStatus): string {
-  const lines = members.flatMap(({ id, voter, connected, uncopied: backlog }) => {
+  const lines = members.flatMap(({ id, voter, connected, modeEpoch, uncopied: backlog }) => {
     const text = formatUnreplicated(id, backlog);
     if (text !== null) return [connected ? text : `${text} (at last contact)`];
-    return !connected && voter && (mode === 'ap' || undrainedIds.includes(id))
-      ? [`${id} may have unreplicated spans, which will be replicated when it reconnects`]
-      : [];
+    if (!voter || (mode !== 'ap' && !undrainedIds.includes(id))) return [];
+    if (!connected) return [`${id} may have unreplicated spans, which will be replicated when it reconnects`];
+    // A node reports epoch 0 until it has opened its local log.
+    return modeEpoch === 0 ? [`${id} may have unreplicated spans, which will be replicated once it has started`] : [];
   });
   return lines.length === 0 ? '' : `\n\n${lines.join('\n')}`;
 }

@@ -36,7 +36,7 @@ export const exportSpans = defineCommand({
   run: async ({ data: dataDir, url, tenant: selectedTenants }) => {
     const bar = new ProgressBar();
     const sender = new TenantSender(url, selectedTenants);
-    const { blocks, corruptBlocks } = await withDirectoryCopy(dataDir, async (path) =>
+    const { blocks, corruptBlocks, missingBlocks } = await withDirectoryCopy(dataDir, async (path) =>
       exportLocalLog({
         platform: await openRealPlatform({ dataDir: path }),
         send: (localExport) => sender.send(localExport),
@@ -45,6 +45,11 @@ export const exportSpans = defineCommand({
     ).finally(() => bar.clear());
     const { sentCounts, losses } = sender;
     for (const problem of corruptBlocks) process.stderr.write(`Not sent: ${problem}.\n`);
+    if (missingBlocks > 0)
+      process.stderr.write(
+        `Not sent: ${pluralize(missingBlocks, 'block')} missing from the end of the local log. Their spans are lost unless the node had replicated them.\n`,
+      );
+    const isLogIncomplete = corruptBlocks.length + missingBlocks > 0;
     for (const { tenant, signal, count, reason } of losses.values()) {
       const items = pluralize(count, itemNames[signal]) + (tenant === defaultTenant ? '' : ` of tenant "${tenant}"`);
       const label = isSelected(tenant, selectedTenants) ? 'Rejected' : 'Not sent';
@@ -54,11 +59,11 @@ export const exportSpans = defineCommand({
       process.stderr.write(`Keep ${dataDir} if you need them, and repeat the command after resolving the cause.\n`);
     const recordText = sentCounts.has('logs') ? ` and ${pluralize(sentCounts.get('logs') ?? 0, 'log record')}` : '';
     process.stdout.write(
-      blocks + corruptBlocks.length === 0
+      blocks === 0 && !isLogIncomplete
         ? `Nothing to send: all spans acknowledged by ${dataDir} have been replicated.\n`
         : `Sent ${pluralize(sentCounts.get('traces') ?? 0, 'span')}${recordText} in ${pluralize(blocks, 'block')} to ${url}. ${dataDir} was not modified.\n`,
     );
-    if (corruptBlocks.length > 0 || losses.size > 0) process.exitCode = 1;
+    if (isLogIncomplete || losses.size > 0) process.exitCode = 1;
   },
 });
 

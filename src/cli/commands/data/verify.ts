@@ -161,5 +161,5 @@ function formatReport(dataDir: string, findings: readonly Finding[], summary: Ve
   if (findings.length === 0) return `${checkedSummary}: intact.${unreplicatedNote}${deletionNote}`;
   const rows = findings.map(({ part, where, what }) => [part, where, what]);
   const findingCountText = pluralize(findings.length, 'finding');
-  return `${checkedSummary}: ${findingCountText}.\n\n${formatTable(['PART', 'LOCATION', 'PROBLEM'], rows)}\n\n${repairHint}`;
+  return `${checkedSummary}: ${findingCountText}.${unreplicatedNote}\n\n${formatTable(['PART', 'LOCATION', 'PROBLEM'], rows)}\n\n${repairHint}`;
 }
