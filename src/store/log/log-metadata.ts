@@ -77,16 +77,16 @@ export function decodeMode(payload: Uint8Array): number {
 export const isAtOrBefore = (a: LocalPosition, b: LocalPosition): boolean =>
   a.start < b.start || (a.start === b.start && a.number <= b.number);
 
-/** Returns the metadata after `entry`. */
-function applyEntry(metadata: LogMetadata, entry: Entry): LogMetadata {
+/** Returns the metadata that `entry` contributes, if any. */
+function readEntryMetadata(entry: Entry): LogMetadata | undefined {
   const { kind, payload, index } = entry;
-  if (kind === 'archive') return mergeMetadata(metadata, { ...emptyMetadata, archive: toArchiveState(entry) });
-  if (kind === 'erase') return mergeMetadata(metadata, { ...emptyMetadata, erased: toTombstoneState(entry) });
-  if (kind === 'mode') return { ...metadata, modeEpoch: Math.max(metadata.modeEpoch, decodeMode(payload)) };
+  if (kind === 'archive') return { ...emptyMetadata, archive: toArchiveState(entry) };
+  if (kind === 'erase') return { ...emptyMetadata, erased: toTombstoneState(entry) };
+  if (kind === 'mode') return { ...emptyMetadata, modeEpoch: decodeMode(payload) };
   const block = kind === 'block' ? readLocalBlockId(payload) : null;
-  if (block === null) return metadata;
+  if (block === null) return undefined;
   const { origin, start, number } = block;
-  return mergeMetadata(metadata, { modeEpoch: 0, early: { [origin]: { start, number, index } } });
+  return { modeEpoch: 0, early: { [origin]: { start, number, index } } };
 }
 
 /** Accumulates the metadata of one log. The metadata can be ahead of the entries that this node has applied. */
@@ -105,9 +105,10 @@ export class LogMetadataTracker {
 
   /** Records that this node has applied `entry`. */
   apply(entry: Entry): void {
-    const previousMetadata = this.#currentMetadata;
-    this.#currentMetadata = applyEntry(previousMetadata, entry);
-    if (this.#currentMetadata !== previousMetadata) this.#recordLocalBlocks(this.#currentMetadata);
+    const entryMetadata = readEntryMetadata(entry);
+    this.#currentMetadata = mergeMetadata(this.#currentMetadata, entryMetadata);
+    // Record the entry's own position, because the current metadata may already have a newer one.
+    if (entryMetadata !== undefined) this.#recordLocalBlocks(entryMetadata);
     this.#appliedIndex = entry.index;
   }
 

@@ -1,7 +1,12 @@
 /** Tracking which local blocks a node has applied, even if its metadata already includes later ones. */
 import { expect, test } from 'vitest';
-import { asIndex } from '../../../src/raft/types.ts';
+import { realCodec } from '../../../src/platform/real/codec.ts';
+import { asIndex, emptyLog } from '../../../src/raft/types.ts';
+import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
+import { setLocalBlockId } from '../../../src/store/blocks/block-format.ts';
 import { LogMetadataTracker } from '../../../src/store/log/log-metadata.ts';
+import { encodeSpanFields, encodeSpansAsExport, walkTestExport } from '../../otlp/bytes.ts';
+import { makeEntryAfter } from '../entry-fixtures.ts';
 
 const origin = 'ab'.repeat(8);
 const makeLocalId = (number: number) => ({ origin, start: 1, number });
@@ -19,6 +24,20 @@ test('hasApplied stays accurate when a record includes a local block that is not
   tracker.resumeAfter(asIndex(90));
   expect(tracker.hasApplied(makeLocalId(9))).toBe(true);
   expect(tracker.hasApplied(makeLocalId(10))).toBe(false);
+});
+
+test('hasApplied covers a block that is applied while the metadata already includes a later one', () => {
+  const request = encodeSpansAsExport(encodeSpanFields());
+  const builder = new BlockBuilder({ codec: realCodec, bootId: 'ab'.repeat(16) });
+  builder.add(request, walkTestExport(request));
+  const { payload } = builder.seal(1, 0);
+  setLocalBlockId(payload, makeLocalId(4));
+  const tracker = new LogMetadataTracker();
+  tracker.merge(makeMetadata(9, 90));
+  tracker.apply(makeEntryAfter({ ...emptyLog, index: asIndex(39) }, { payload }));
+  expect([3, 4, 5].map((number) => tracker.hasApplied(makeLocalId(number)))).toEqual([true, true, false]);
+  expect(tracker.snapshotAt(asIndex(40))).toEqual(makeMetadata(4, 40));
+  expect(tracker.current).toEqual(makeMetadata(9, 90));
 });
 
 test('a snapshot includes only the local blocks up to its index', () => {
