@@ -176,7 +176,6 @@ export class BlockLog {
     this.#recoveryResult = await recoverLog(this.#storage.kvStore, {
       ...this.#options,
       base: this.#base,
-      packedEnd: this.#options.packs?.end ?? null,
     });
     this.#lastPosition = this.#recoveryResult.verifiedEnd;
     this.#durablePosition = this.#lastPosition;

@@ -12,7 +12,7 @@ import type { BaseRecord } from './base-record.ts';
 import { CorruptionError } from '../storage-errors.ts';
 import { decodeEntry, findHashError, getPosition } from './entry.ts';
 import { entriesEndKey, entryKey, parseEntryKey } from './log-keys.ts';
-import type { PackedEnd } from './packed-entries.ts';
+import type { PackedEntries } from './packed-entries.ts';
 import { createReplacedMarker } from './replaced-entries.ts';
 import { type LogHole, type DurableTail, VerifiedTail } from './verified-tail.ts';
 
@@ -40,7 +40,7 @@ export interface LogRecoveryOptions {
   /** From the hard state. If null, any corruption in the verified range truncates the log. */
   readonly durableTail: DurableTail | null;
   readonly verifyBytes: number;
-  readonly packedEnd?: PackedEnd | null;
+  readonly packs?: PackedEntries | null;
 }
 
 const targetReadBytes = 4 * 1024 * 1024;
@@ -56,16 +56,31 @@ const maxDeletesPerBatch = 10_000;
  * write-ahead log, and rebuilding their entries would make startup slow.
  */
 export async function recoverLog(kvStore: KeyValueStore, options: LogRecoveryOptions): Promise<LogRecoveryResult> {
-  const { base, durableTail, packedEnd = null } = options;
+  const { base, durableTail, packs = null } = options;
+  const packedEnd = packs?.end ?? null;
   const packedIndex = packedEnd?.position.index ?? 0;
-  if (packedEnd === null || packedIndex <= base.position.index || packedIndex > (durableTail?.commit ?? 0))
+  if (
+    packs === null ||
+    packedEnd === null ||
+    packedIndex <= base.position.index ||
+    packedIndex > (durableTail?.commit ?? 0)
+  )
     return recoverAbove(kvStore, options);
   const { position, timeMs, trimIndex } = packedEnd;
   const result = await recoverAbove(kvStore, { ...options, base: { ...base, position, timeMs } });
-  if (trimIndex <= base.position.index) return result;
-  const [pair] = await kvStore.range({ gte: entryKey(trimIndex), lt: entryKey(trimIndex + 1) });
-  const trim = pair === undefined ? null : tryDecode(trimIndex, pair[1]);
-  return trim === null || 'fault' in trim ? result : { ...result, trims: [trim, ...result.trims] };
+  const trims = trimIndex > base.position.index ? await readIntactEntry(kvStore, trimIndex) : [];
+  // The catalog does not know the trims between packs. Damage that loses a base record can also undo the packing of its
+  // trim entry, while a later pack survives.
+  const gapIndex = packs.findLastGapIndex(Math.max(base.position.index, trimIndex) + 1, packedIndex);
+  if (gapIndex !== null) trims.push(...(await findOlderTrim(packs.unpackedStore, base, gapIndex)));
+  return { ...result, trims: [...trims.toSorted((a, b) => a.index - b.index), ...result.trims] };
+}
+
+/** Returns a list with the entry, or an empty list if the entry is missing or corrupt. */
+async function readIntactEntry(kvStore: KeyValueStore, index: LogIndex): Promise<Entry[]> {
+  const [pair] = await kvStore.range({ gte: entryKey(index), lt: entryKey(index + 1) });
+  const entry = pair === undefined ? null : tryDecode(index, pair[1]);
+  return entry === null || 'fault' in entry ? [] : [entry];
 }
 
 async function recoverAbove(

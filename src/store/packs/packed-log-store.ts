@@ -88,6 +88,10 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
     return this.catalog.find(index);
   }
 
+  findLastGapIndex(first: number, last: number): LogIndex | null {
+    return this.catalog.listGaps(first, last).at(-1)?.last ?? null;
+  }
+
   evictPackStartingAt(index: LogIndex): void {
     const info = this.catalog.find(index);
     if (info?.first === index) this.packStore.evict(info);

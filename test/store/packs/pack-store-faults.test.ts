@@ -2,8 +2,10 @@
 import { expect, test, vi } from 'vitest';
 import { runSync } from '../../../src/platform/executor.ts';
 import { asIndex, emptyLog, type Entry } from '../../../src/raft/types.ts';
-import { encodeEntry } from '../../../src/store/log/entry.ts';
+import type { BaseRecord } from '../../../src/store/log/base-record.ts';
+import { encodeEntry, getPosition } from '../../../src/store/log/entry.ts';
 import { entryKey } from '../../../src/store/log/log-keys.ts';
+import { recoverLog } from '../../../src/store/log/log-recovery.ts';
 import { createCatalogPut, createPackInfo, packKey } from '../../../src/store/packs/pack-catalog.ts';
 import { packStoreName } from '../../../src/store/packs/pack-store.ts';
 import { writePack } from '../../../src/store/packs/pack-writer.ts';
@@ -122,6 +124,26 @@ test(
     });
     await store.batch(entries.slice(3, 4).map(putEntry), { sync: true });
     expect(await listReadable(store)).toEqual(allIndexes);
+  }),
+);
+
+test.each<[string, PackCandidate[]]>([
+  ['before the first pack', [createCandidate(5, 8)]],
+  ['between two packs', [createCandidate(1, 1), createCandidate(5, 8)]],
+  ['in a pack before a gap', [createCandidate(1, 2), createCandidate(5, 8)]],
+])('startup finds a trim entry %s', (_, candidates) =>
+  new SimulatedMachine(1).run(async (machine) => {
+    const packs = await createStore(machine);
+    await install(packs, ...candidates);
+    const tail = getPosition(entries.at(-1) ?? expect.unreachable());
+    const base = { position: emptyLog, timeMs: 0 } as BaseRecord;
+    const { trims } = await recoverLog(packs, {
+      base,
+      durableTail: { tail, commit: tail.index },
+      verifyBytes: 1,
+      packs,
+    });
+    expect(trims.map(({ index }) => index)).toEqual([2]);
   }),
 );
 
