@@ -223,7 +223,10 @@ test('a deletion removes old object versions, and reports those that Object Lock
     );
   await setLegalHold('ON');
   expect(await runQuorate(['trace', 'delete', traceIds[0] ?? '', '--url', node.url])).toMatchObject({ code: 0 });
-  await waitForStatus(/archive +purge in progress.*failed to delete 1 old object version.*Object Lock/);
+  // If an archive period ended after the first trace, that trace has a file of its own, which is removed instead.
+  await waitForStatus(
+    /archive +(?:purge in progress|1 file left to rewrite).*failed to delete 1 old object version.*Object Lock/,
+  );
   await setLegalHold('OFF');
   await waitForStatus(/archive +1 file, purged at/);
   const after = await listVersions();
