@@ -40,12 +40,16 @@ export interface ExportedLog {
   readonly blocks: number;
   /** An error message for each block that could not be read. */
   readonly corruptBlocks: readonly string[];
-  /** The number of blocks that the hard state records beyond the end of the log (rule H12). */
-  readonly missingBlocks: number;
+  /**
+   * The number of blocks that the hard state records beyond the end of the log (rule H12). Null if the hard state is
+   * lost, so that the end is unknown.
+   */
+  readonly missingBlocks: number | null;
 }
 
+/** Rejects with `UnsupportedFormatError` if the directory has a newer format, because its blocks could be misread. */
 export async function exportLocalLog({ platform, send, onProgress }: ExportOptions): Promise<ExportedLog> {
-  const recordedEnd = (await readStoredHardState(platform.disk))?.own?.index ?? 0;
+  const hardState = await readStoredHardState(platform.disk);
   const log = await openLocalBlockLog(await platform.disk.openKeyValue(localStoreNames.log));
   const corruptBlocks: string[] = [];
   let blockCount = 0;
@@ -62,7 +66,8 @@ export async function exportLocalLog({ platform, send, onProgress }: ExportOptio
       }
       onProgress(asIndex(index), last.index);
     }
-    return { blocks: blockCount, corruptBlocks, missingBlocks: Math.max(0, recordedEnd - last.index) };
+    const missingBlocks = hardState === null ? null : Math.max(0, (hardState.own?.index ?? 0) - last.index);
+    return { blocks: blockCount, corruptBlocks, missingBlocks };
   } finally {
     await log.close();
   }

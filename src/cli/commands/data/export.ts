@@ -45,11 +45,15 @@ export const exportSpans = defineCommand({
     ).finally(() => bar.clear());
     const { sentCounts, losses } = sender;
     for (const problem of corruptBlocks) process.stderr.write(`Not sent: ${problem}.\n`);
-    if (missingBlocks > 0)
+    if (missingBlocks === null)
+      process.stderr.write(
+        `Cannot verify that the local log is complete: the hard-state file in ${dataDir} is missing or corrupt.\n`,
+      );
+    else if (missingBlocks > 0)
       process.stderr.write(
         `Not sent: ${pluralize(missingBlocks, 'block')} missing from the end of the local log. Their spans are lost unless the node had replicated them.\n`,
       );
-    const isLogIncomplete = corruptBlocks.length + missingBlocks > 0;
+    const isLogComplete = corruptBlocks.length === 0 && missingBlocks === 0;
     for (const { tenant, signal, count, reason } of losses.values()) {
       const items = pluralize(count, itemNames[signal]) + (tenant === defaultTenant ? '' : ` of tenant "${tenant}"`);
       const label = isSelected(tenant, selectedTenants) ? 'Rejected' : 'Not sent';
@@ -59,11 +63,11 @@ export const exportSpans = defineCommand({
       process.stderr.write(`Keep ${dataDir} if you need them, and repeat the command after resolving the cause.\n`);
     const recordText = sentCounts.has('logs') ? ` and ${pluralize(sentCounts.get('logs') ?? 0, 'log record')}` : '';
     process.stdout.write(
-      blocks === 0 && !isLogIncomplete
+      blocks === 0 && isLogComplete
         ? `Nothing to send: all spans acknowledged by ${dataDir} have been replicated.\n`
         : `Sent ${pluralize(sentCounts.get('traces') ?? 0, 'span')}${recordText} in ${pluralize(blocks, 'block')} to ${url}. ${dataDir} was not modified.\n`,
     );
-    if (isLogIncomplete || losses.size > 0) process.exitCode = 1;
+    if (!isLogComplete || losses.size > 0) process.exitCode = 1;
   },
 });
 
