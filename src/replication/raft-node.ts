@@ -336,8 +336,8 @@ export class RaftNode {
       clockMs: Math.max(0, Math.round(platform.clock.nowMs())),
       // Report epoch 0 until the local log is open. The real epoch with an empty backlog would make peers consider this
       // node drained (rule H7).
-      modeEpoch: this.group?.localWrites.isOpen === true ? (hardState.state?.modeEpoch ?? 0) : 0,
-      acksEarly: this.group?.localWrites.areLocalAcksEnabled ?? false,
+      modeEpoch: this.group?.localWrites.isLogOpen === true ? (hardState.state?.modeEpoch ?? 0) : 0,
+      acksEarly: this.group?.localWrites.canAckOncePromoted ?? false,
       uncopied: this.group?.localWrites.unreplicated ?? noUnreplicatedSpans,
       mayStop: this.group?.stopCoordinator.hasPermit ?? false,
       vitals: this.#stats,

@@ -10,7 +10,7 @@ import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Executor } from '../../platform/executor.ts';
-import { asIndex, type LogIndex, type LocalPosition } from '../../raft/types.ts';
+import { asIndex, type Entry, type LogIndex, type LocalPosition } from '../../raft/types.ts';
 import type { Replica } from '../replica/replica.ts';
 import { type LocalBlockId, readLocalBlockId } from '../../store/blocks/block-format.ts';
 import type { LogMetadataTracker } from '../../store/log/log-metadata.ts';
@@ -73,7 +73,10 @@ export class LocalLogReplicator {
   /** The blocks that the local log held at startup have been counted up to this index. */
   #countedThrough: LogIndex;
   readonly #endAtStartup: LogIndex;
-  /** The wall-clock time at which the oldest unreplicated block was acknowledged. */
+  /**
+   * The wall-clock time at which block `replicatedThrough + 1` was acknowledged, or null until it has been read. The
+   * time of a later block must never stand in for it, because deletions rely on the backlog's age.
+   */
   #oldestUnreplicatedMs: number | null = null;
 
   constructor(options: LocalLogReplicatorOptions) {
@@ -117,9 +120,9 @@ export class LocalLogReplicator {
   }
 
   /** Called when a new block is durable in the local log. */
-  onAppended(entry: { readonly payload: Uint8Array }, timeMs: number): void {
+  onAppended(entry: Pick<Entry, 'index' | 'payload'>, timeMs: number): void {
     this.#adjustBacklog(getBlockTotals(entry), 1);
-    this.#oldestUnreplicatedMs ??= timeMs;
+    if (entry.index === this.#replicatedThrough + 1) this.#oldestUnreplicatedMs ??= timeMs;
     this.#cancelBatchDelay ??= this.#options.clock.after(batchDelayMs, () => {
       this.#cancelBatchDelay = null;
       this.#wake();
@@ -247,7 +250,7 @@ export class LocalLogReplicator {
       const entry = await localLog.tryRead(blockIndex).catch(() => null);
       if (blockIndex > this.#replicatedThrough && entry !== null) {
         this.#adjustBacklog(getBlockTotals(entry), 1);
-        this.#oldestUnreplicatedMs = Math.min(this.#oldestUnreplicatedMs ?? Infinity, entry.timeMs);
+        if (blockIndex === this.#replicatedThrough + 1) this.#oldestUnreplicatedMs = entry.timeMs;
       }
       this.#countedThrough = blockIndex;
       await executor.nextTurn();

@@ -137,7 +137,7 @@ export class LocalWriteService implements LogConsumer {
    * promotion is committed, because the entry could be truncated, and the cluster expects local blocks only from voters.
    */
   get canAckLocally(): boolean {
-    if (!this.areLocalAcksEnabled) return false;
+    if (!this.canAckOncePromoted) return false;
     return this.#replica?.committedConfiguration.configuration.voters.includes(this.#options.self) === true;
   }
 
@@ -146,7 +146,7 @@ export class LocalWriteService implements LogConsumer {
    * is leaving, because its disk may soon be gone. It is also false while the node has a lost tail, because the lost
    * entries may have removed it from the cluster.
    */
-  get areLocalAcksEnabled(): boolean {
+  get canAckOncePromoted(): boolean {
     const { metadata, hardState, platform, self } = this.#options;
     const { modeEpoch } = metadata.current;
     if (this.#replicator === null || this.#isShuttingDown || this.#stopped || !isApMode({ modeEpoch })) return false;
@@ -165,8 +165,8 @@ export class LocalWriteService implements LogConsumer {
   async write(payload: Uint8Array): Promise<ProposalOutcome> {
     const [localLog, replicator] = [this.#localLog, this.#replicator];
     if (localLog === null || replicator === null) return 'unknown';
-    await localLog.append(payload);
-    replicator.onAppended({ payload }, this.#options.platform.clock.nowMs());
+    const index = await localLog.append(payload);
+    replicator.onAppended({ index, payload }, this.#options.platform.clock.nowMs());
     return 'alone';
   }
 
@@ -188,13 +188,13 @@ export class LocalWriteService implements LogConsumer {
   }
 
   /** Whether the local log is open. Until then, `unreplicated` is empty regardless of the log's contents. */
-  get isOpen(): boolean {
+  get isLogOpen(): boolean {
     return this.#replicator !== null;
   }
 
   /** Whether the cluster has been in AP mode, but the contents of this node's local log are not known yet. */
-  get isOpening(): boolean {
-    return this.modeEpoch > 0 && !this.isOpen;
+  get isBacklogUnknown(): boolean {
+    return this.modeEpoch > 0 && !this.isLogOpen;
   }
 
   /** The acknowledged spans that exist only on this node's disk (rule H11). */
@@ -205,7 +205,7 @@ export class LocalWriteService implements LogConsumer {
   /** Whether this node may have unreplicated spans, or still acknowledges in an older mode. */
   get isUndrained(): boolean {
     const isModeStale = (this.#options.hardState.state?.modeEpoch ?? 0) < this.#options.metadata.current.modeEpoch;
-    return isModeStale || this.isOpening || this.unreplicated.blocks > 0;
+    return isModeStale || this.isBacklogUnknown || this.unreplicated.blocks > 0;
   }
 
   /**

@@ -54,7 +54,7 @@ export interface TracePurgerOptions {
   /** The local log. Its blocks are deleted once they are replicated, so they need not be rewritten. */
   readonly localLog: {
     readonly end: LogPosition | null;
-    readonly isOpening: boolean;
+    readonly isBacklogUnknown: boolean;
     isPurgedThrough(index: LogIndex): boolean;
     compactTrimmedEntries(): Promise<boolean>;
   };
@@ -154,7 +154,7 @@ export class TracePurger {
       this.#pendingRemoval = { tombstoneIndex, baseIndex: base.index, localLogEndIndex: null };
     }
     this.#pendingRemoval.localLogEndIndex ??= localLog.end?.index ?? null;
-    const isLocalLogUnknown = localLog.isOpening;
+    const isLocalLogUnknown = localLog.isBacklogUnknown;
     /** Blocks that cannot be purged now, for example because they are corrupt. They do not delay the others. */
     const failedBlocks = new Map<LogIndex, Error>();
     for (;;) {

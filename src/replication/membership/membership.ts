@@ -38,7 +38,7 @@ export interface MembershipManagerOptions {
   readonly localWrites: {
     /** The current mode epoch, which is 0 if the cluster has never been in AP mode. */
     readonly modeEpoch: number;
-    readonly isOpen: boolean;
+    readonly isLogOpen: boolean;
     readonly unreplicated: UnreplicatedSpans;
     readonly canAckLocally: boolean;
     /** Temporarily stops this node from acknowledging locally. */
@@ -197,9 +197,9 @@ export class MembershipManager {
         `${node} is disconnected and may have unreplicated spans from ap mode (${unreplicated.spans} at last contact): ` +
           `start ${node} so that it can replicate them, or use --force to discard them`,
       );
-    // A node reports epoch 0 and an empty backlog until its local log is open, whatever that log holds. After a report
-    // from any other old epoch, it may have switched to AP mode.
-    if (isSelf ? !localWrites.isOpen : (reportedEpoch ?? modeEpoch) < modeEpoch) {
+    // A report from an old epoch proves nothing: the node may have switched to AP mode since, or its local log may not
+    // be open yet (see `isBacklogReported`).
+    if (isSelf ? !localWrites.isLogOpen : (reportedEpoch ?? modeEpoch) < modeEpoch) {
       const message = `${node} is starting or catching up, and may have unreplicated spans from ap mode: retry later, or use --force to discard them`;
       return { outcome: 'waits', sentence: message };
     }

@@ -171,10 +171,16 @@ const unreplicatedSpans = shape({
   blocks: wholeNumber,
   spans: wholeNumber,
   bytes: wholeNumber,
-  /** The time since the oldest of these spans was acknowledged, or 0 if there are none. */
+  /** The time since the oldest of these spans was acknowledged, or 0 if there are none or it is not known yet. */
   ageMs: wholeNumber,
 });
 export const noUnreplicatedSpans: UnreplicatedSpans = { blocks: 0, spans: 0, bytes: 0, ageMs: 0 };
+
+/**
+ * In a cluster that has been in AP mode, whether a node's report describes its unreplicated spans. Until its local log
+ * is open, a node reports mode epoch 0 and an empty backlog, whatever that log holds.
+ */
+export const isBacklogReported = ({ modeEpoch }: { readonly modeEpoch?: number | null }): boolean => modeEpoch !== 0;
 
 /** Larger than any release needs, so that a later release can send more buckets. */
 const maxAckBuckets = 256;

@@ -9,7 +9,7 @@ import type { RaftNode } from '../../replication/raft-node.ts';
 import { limits } from '../../common/limits.ts';
 import { waitUntil } from '../../platform/timers.ts';
 import { type NodeId, toNodeId } from '../../raft/types.ts';
-import type { UnreplicatedSpans } from '../../replication/transport/transport.ts';
+import { isBacklogReported, type UnreplicatedSpans } from '../../replication/transport/transport.ts';
 
 export interface SearchBarrier {
   /** True if no leader confirmed that this node's log is current. Only possible in mode ap. */
@@ -67,13 +67,13 @@ function createDrainCheck(node: RaftNode, group: LogGroup, id: NodeId): () => bo
   return () => {
     if (localWrites.appliedMode === 'cp') return !group.undrainedMembers.includes(id);
     if (id === toNodeId(self))
-      return localWrites.isOpen && hasOnlyRecentSpans(localWrites.unreplicated, getElapsedMs());
+      return localWrites.isLogOpen && hasOnlyRecentSpans(localWrites.unreplicated, getElapsedMs());
     const report = peers.get(id)?.report ?? null;
     if (report === null || report === lastReport) return false;
     const createdAfterMs = previousReportMs;
     [lastReport, previousReportMs] = [report, getElapsedMs()];
-    // The first report may have been in flight at the start. A node reports epoch 0 until it has opened its local log.
-    return createdAfterMs !== null && report.modeEpoch > 0 && hasOnlyRecentSpans(report.uncopied, createdAfterMs);
+    // The first report may have been in flight at the start.
+    return createdAfterMs !== null && isBacklogReported(report) && hasOnlyRecentSpans(report.uncopied, createdAfterMs);
   };
 }
 

@@ -1,31 +1,92 @@
-/** Replication of the local log into the Raft log when a block is unreadable. */
+/** Replication of the local log into the Raft log when a block is unreadable or slow to read. */
 import { expect, test } from 'vitest';
 import { LocalLogReplicator } from '../../../src/replication/ap/local-log-replicator.ts';
 import type { LocalLog } from '../../../src/replication/ap/local-log.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
-import { asIndex, emptyLog } from '../../../src/raft/types.ts';
+import { realCodec } from '../../../src/platform/real/codec.ts';
+import { asIndex, emptyLog, type Entry, type LogIndex } from '../../../src/raft/types.ts';
+import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
+import { setLocalBlockId } from '../../../src/store/blocks/block-format.ts';
 import { LogMetadataTracker } from '../../../src/store/log/log-metadata.ts';
+import { encodeSpanFields, encodeSpansAsExport, walkTestExport } from '../../otlp/bytes.ts';
+import { makeEntryAfter } from '../../store/entry-fixtures.ts';
 import { SimulatedMachine } from '../../store/simulated-machine.ts';
 
-test('reports a corrupt block to its waiter as lost, never as replicated', async () => {
-  const machine = new SimulatedMachine(1);
-  const localLog: Pick<LocalLog, 'base' | 'end' | 'tryRead'> = {
-    base: emptyLog.index,
-    end: { ...emptyLog, index: asIndex(1) },
-    tryRead: async () => null,
-  };
-  const replicator = new LocalLogReplicator({
+type FakeLocalLog = Pick<LocalLog, 'base' | 'end' | 'tryRead'>;
+
+const createReplicator = (
+  machine: SimulatedMachine,
+  localLog: FakeLocalLog,
+  metadata = new LogMetadataTracker(),
+): LocalLogReplicator =>
+  new LocalLogReplicator({
     ...machine.platform,
     localLog: localLog as LocalLog,
     replica: { sendLocalBlock: () => true },
-    metadata: new LogMetadataTracker(),
+    metadata,
     logger: silentLogger,
     fatal: (error) => {
       throw error;
     },
   });
+
+function makeLocalEntry(number: number, timeMs: number): Entry {
+  const request = encodeSpansAsExport(encodeSpanFields());
+  const builder = new BlockBuilder({ codec: realCodec, bootId: 'ab'.repeat(16) });
+  builder.add(request, walkTestExport(request));
+  const { payload } = builder.seal(1, 0);
+  setLocalBlockId(payload, { origin: 'ab'.repeat(8), start: 1, number });
+  return { ...makeEntryAfter({ ...emptyLog, index: asIndex(number - 1) }, { payload }), timeMs };
+}
+
+test('reports a corrupt block to its waiter as lost, never as replicated', async () => {
+  const machine = new SimulatedMachine(1);
+  const localLog: FakeLocalLog = {
+    base: emptyLog.index,
+    end: { ...emptyLog, index: asIndex(1) },
+    tryRead: async () => null,
+  };
+  const replicator = createReplicator(machine, localLog);
   const isReplicated = replicator.waitUntilReplicated(asIndex(1));
   replicator.poll();
   expect(await machine.wait(isReplicated)).toBe(false);
   expect(replicator.replicatedThrough).toBe(1);
+});
+
+test.each([
+  ['after a restart', 0],
+  ['after the blocks in flight are replicated', 1],
+])('a new block does not hide the age of an older one that is still being read %s', async (_, sentBlocks) => {
+  const machine = new SimulatedMachine(1);
+  const { clock } = machine.platform;
+  const advanceClock = () => machine.wait(new Promise<void>((resolve) => void clock.after(10, resolve)));
+  const oldBlockAgeMs = 60_000;
+  const oldEntries = [1, 2].map((number) => makeLocalEntry(number, clock.nowMs() - oldBlockAgeMs));
+  const slowRead = Promise.withResolvers<void>();
+  const localLog = {
+    base: emptyLog.index,
+    end: { ...emptyLog, index: asIndex(2) },
+    tryRead: async (index: LogIndex) => {
+      if (index > sentBlocks) await slowRead.promise;
+      return oldEntries[index - 1] ?? newEntry;
+    },
+  };
+  const newEntry = makeLocalEntry(3, clock.nowMs());
+  const metadata = new LogMetadataTracker();
+  const replicator = createReplicator(machine, localLog, metadata);
+  replicator.poll();
+  await advanceClock();
+  for (const entry of oldEntries.slice(0, sentBlocks)) metadata.apply(entry);
+  replicator.onApplied();
+  expect(replicator.replicatedThrough).toBe(sentBlocks);
+
+  localLog.end = { ...emptyLog, index: newEntry.index };
+  replicator.onAppended(newEntry, clock.nowMs());
+  await advanceClock();
+  // An age of 0 means unknown. Any other small age would let a deletion's search skip the older block.
+  expect(replicator.unreplicated.ageMs).toBe(0);
+
+  slowRead.resolve();
+  await advanceClock();
+  expect(replicator.unreplicated.ageMs).toBeGreaterThan(oldBlockAgeMs);
 });

@@ -131,7 +131,12 @@ test.each([
     diskMonitor: { level: 'ample' },
     ...node,
     tombstones,
-    localLog: { end: null, isOpening: false, isPurgedThrough: () => true, compactTrimmedEntries: async () => true },
+    localLog: {
+      end: null,
+      isBacklogUnknown: false,
+      isPurgedThrough: () => true,
+      compactTrimmedEntries: async () => true,
+    },
     unpurgedBlocks: {
       isEmpty: true,
       listBlocks: async () => (await node.index.lookup(fingerprint)).filter((block) => !purged.has(block)),
@@ -192,7 +197,7 @@ function createPurger(
   };
   const localLog = {
     end: null as LogPosition | null,
-    isOpening: false,
+    isBacklogUnknown: false,
     base: 0,
     isPurgedThrough: (block: LogIndex): boolean => block <= localLog.base,
     compactTrimmedEntries: async () => !disk.hasTrimmedLocalBlocks,
@@ -279,10 +284,10 @@ test('does not report a purge until the local log has been opened and trimmed', 
     await machine.wait(purger.idle());
     return purger.state.cleanTo;
   };
-  localLog.isOpening = true;
+  localLog.isBacklogUnknown = true;
   addTombstone(1);
   expect(await poll(), 'opening').toBe(0);
-  Object.assign(localLog, { isOpening: false, end: { ...emptyLog, index: asIndex(5) } });
+  Object.assign(localLog, { isBacklogUnknown: false, end: { ...emptyLog, index: asIndex(5) } });
   expect(await poll(), 'open').toBe(0);
   localLog.base = 5;
   expect(await poll(), 'trimmed').toBe(11);

@@ -72,7 +72,7 @@ test('fails a change whose entry was superseded by another configuration', async
     addresses,
     localWrites: {
       modeEpoch: 0,
-      isOpen: false,
+      isLogOpen: false,
       unreplicated: noUnreplicatedSpans,
       canAckLocally: false,
       pauseLocalAcks: () => undefined,

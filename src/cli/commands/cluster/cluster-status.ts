@@ -5,6 +5,7 @@ import type { RetentionStatus } from '../../../replication/maintenance/expiry.ts
 import type { MemberStatus } from '../../../replication/membership/status.ts';
 import { formatArchiveStatus, describeArchiveSettingsMismatch, mergeArchiveStatus } from '../archive/archive-status.ts';
 import { fetchClusterStatus, fetchMemberStatus, type ClusterStatus, WrongNodeError } from '../../client/cluster-api.ts';
+import { isBacklogReported } from '../../../replication/transport/transport.ts';
 import { defineCommand } from '../../command.ts';
 import { ApiRequestError } from '../../client/fetch-json.ts';
 import { wasSessionWithheld } from '../../client/credentials.ts';
@@ -110,13 +111,14 @@ function formatVersions(members: readonly MemberStatus[]): string {
 
 /** Lists the spans that exist on only one disk. A disconnected node may have more than it last reported. */
 function renderUnreplicated({ mode, members, unsettled: undrainedIds = [] }: ClusterStatus): string {
-  const lines = members.flatMap(({ id, voter, connected, modeEpoch, uncopied: backlog }) => {
+  const lines = members.flatMap((member) => {
+    const { id, voter, connected, uncopied: backlog } = member;
     const text = formatUnreplicated(id, backlog);
     if (text !== null) return [connected ? text : `${text} (at last contact)`];
     if (!voter || (mode !== 'ap' && !undrainedIds.includes(id))) return [];
     if (!connected) return [`${id} may have unreplicated spans, which will be replicated when it reconnects`];
-    // A node reports epoch 0 until it has opened its local log.
-    return modeEpoch === 0 ? [`${id} may have unreplicated spans, which will be replicated once it has started`] : [];
+    if (isBacklogReported(member)) return [];
+    return [`${id} may have unreplicated spans, which will be replicated once it has started`];
   });
   return lines.length === 0 ? '' : `\n\n${lines.join('\n')}`;
 }
