@@ -48,7 +48,7 @@ export async function readRecoverySource(
   try {
     const state = await readStoredHardState(disk);
     const log = await openVerifiedLog(kvStore, state);
-    const localBlockCount = await countLocalBlocks(disk);
+    const localBlockCount = await countLocalBlocks(disk, state);
     const source = await buildRecoverySource(log, { state, directory, localBlockCount });
     return { ...source, compliance: await readComplianceState(kvStore, requireBase(log), log.last.index) };
   } finally {
@@ -73,10 +73,10 @@ export function requireBase({ base }: BlockLog): NonNullable<BlockLog['base']> {
   return base;
 }
 
-/** The hard state cannot tell whether there is a local log, because it may have been lost. */
-async function countLocalBlocks(disk: Disk): Promise<number> {
+/** Either the hard state or the end of the local log may have been lost, so this counts the blocks that either records. */
+async function countLocalBlocks(disk: Disk, state: HardState | null): Promise<number> {
   const log = await openLocalBlockLog(await disk.openKeyValue(localStoreNames.log));
-  const blockCount = log.last.index - (log.base?.position.index ?? 0);
+  const blockCount = Math.max(log.last.index, state?.own?.index ?? 0) - (log.base?.position.index ?? 0);
   await log.close();
   return blockCount;
 }

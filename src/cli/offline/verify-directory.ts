@@ -4,6 +4,7 @@
  *
  * A state that a crash can leave behind is not a finding (interrupted-writes.ts).
  */
+import { pluralize } from '../../common/format.ts';
 import { PackedLogStore } from '../../store/packs/packed-log-store.ts';
 import { localStoreNames } from '../../replication/ap/local-log.ts';
 import type { Codec } from '../../platform/codec.ts';
@@ -11,7 +12,7 @@ import { DiskError } from '../../platform/disk-error.ts';
 import { synchronousExecutor } from '../../platform/executor.ts';
 import type { KeyValueStore } from '../../platform/key-value.ts';
 import type { Disk } from '../../platform/platform.ts';
-import { asIndex, type LogIndex, type LogPosition } from '../../raft/types.ts';
+import { asIndex, type Entry, type LogIndex, type LogPosition } from '../../raft/types.ts';
 import { removeTracesSync } from '../../store/blocks/trace-removal.ts';
 import { MutableTombstoneSet, type TombstoneSet } from '../../store/tombstone-set.ts';
 import type { Finding } from '../../store/finding.ts';
@@ -50,7 +51,10 @@ export interface VerifiedDirectory {
   readonly ownBlocks: number;
   /** The number of deleted traces. */
   readonly deletedTraces: number;
-  /** The number of blocks that still contain spans of deleted traces. The node purges them when it runs. */
+  /**
+   * The number of blocks, in the Raft log and the local log, that still contain spans of deleted traces. The node purges
+   * them when it runs.
+   */
   readonly uncleanBlocks: number;
   /**
    * Whether the node lacks older deletions, which the two counts above then omit. It fetches them from its peers before
@@ -86,27 +90,31 @@ export async function verifyDirectory(options: VerifyOptions): Promise<VerifiedD
           where: 'the base record',
           what: 'it is missing, although this node belongs to a cluster',
         });
+      const { blockCount } = await checkLocalLog(options, state, new MutableTombstoneSet());
       const zeroIndex = asIndex(0);
-      const zeroCounts = { entries: 0, blocks: 0, bytes: 0, ownBlocks: 0, deletedTraces: 0, uncleanBlocks: 0 };
+      const zeroCounts = { entries: 0, blocks: 0, bytes: 0, deletedTraces: 0, uncleanBlocks: 0 };
       return {
         firstIndex: zeroIndex,
         lastIndex: zeroIndex,
         indexedTo: zeroIndex,
         lacksDeletions: false,
+        ownBlocks: blockCount,
         ...zeroCounts,
       };
     }
     const indexVerifier =
       indexStore === null ? null : await IndexVerifier.open({ kvStore: indexStore, codec: options.codec, onFinding });
-    const localBlockCount = await checkLocalLog(options);
     const node = { kvStore: logStore, log: logVerifier, state };
     const { tombstones, lacksDeletions: isMissingDeletions } = await checkDeletions(node, onFinding);
+    const localLog = await checkLocalLog(options, state, tombstones);
     // An index that is ahead of the log is rebuilt at the next start, so there is nothing to compare.
     const comparableIndex =
       indexVerifier !== null && (await isIndexAhead(node, indexVerifier.flushRecord)) ? null : indexVerifier;
+    const raftLog = await checkEntries(logVerifier, comparableIndex, { node, tombstones, ...options });
     return {
-      ...(await checkEntries(logVerifier, comparableIndex, { node, tombstones, ...options })),
-      ownBlocks: localBlockCount,
+      ...raftLog,
+      uncleanBlocks: raftLog.uncleanBlocks + localLog.unpurgedBlockCount,
+      ownBlocks: localLog.blockCount,
       lacksDeletions: isMissingDeletions,
     };
   } finally {
@@ -131,15 +139,33 @@ async function checkDeletions(
   return { tombstones, lacksDeletions: missingIndex !== null };
 }
 
-/** Checks the blocks of the local log, and returns their number. */
-async function checkLocalLog(options: VerifyOptions): Promise<number> {
+const hasDeletedSpans = ({ kind, payload }: Entry, tombstones: TombstoneSet, codec: Codec): boolean =>
+  kind === 'block' && removeTracesSync(payload, tombstones, codec) !== payload;
+
+/** Checks and counts the blocks of the local log. */
+async function checkLocalLog(
+  options: VerifyOptions,
+  state: HardState | null,
+  tombstones: TombstoneSet,
+): Promise<{ readonly blockCount: number; readonly unpurgedBlockCount: number }> {
   const kvStore = await openStore(options, localStoreNames.log);
   try {
     const { codec, onFinding } = options;
     const log = kvStore === null ? null : await LogVerifier.open({ kvStore, codec, onFinding, part: 'own log' });
-    let blockCount = 0;
-    for await (const { checked } of log?.entries() ?? []) if (checked !== null) blockCount += 1;
-    return blockCount;
+    const missingCount = (state?.own?.index ?? 0) - (log?.last ?? 0);
+    if (missingCount > 0)
+      onFinding({
+        part: 'own log',
+        where: 'its end',
+        what: `it lacks its newest ${pluralize(missingCount, 'block')}, whose spans are lost unless the node had replicated them`,
+      });
+    let [blockCount, unpurgedBlockCount] = [0, 0];
+    for await (const { checked } of log?.entries() ?? []) {
+      if (checked === null) continue;
+      blockCount += 1;
+      if (hasDeletedSpans(checked.entry, tombstones, codec)) unpurgedBlockCount += 1;
+    }
+    return { blockCount, unpurgedBlockCount };
   } finally {
     await kvStore?.close();
   }
@@ -194,8 +220,7 @@ async function checkEntries(
       entryCount += 1;
       blockCount += entry.kind === 'block' ? 1 : 0;
       bytes += entry.payload.length;
-      if (entry.kind === 'block' && removeTracesSync(entry.payload, tombstones, codec) !== entry.payload)
-        unpurgedBlockCount += 1;
+      if (hasDeletedSpans(entry, tombstones, codec)) unpurgedBlockCount += 1;
     }
     if (neededIndexes.has(entryIndex)) positions.set(entryIndex, entry);
     const isComparable = !isPurging || entry?.rewritten === undefined;

@@ -1,24 +1,33 @@
 /** The offline commands account for the local log of a node, even if that log or the hard state is missing. */
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { exportLocalLog } from '../../../src/cli/offline/export-local-log.ts';
 import { readRecoverySource } from '../../../src/cli/offline/recovery-source.ts';
 import { verifyDirectory } from '../../../src/cli/offline/verify-directory.ts';
 import { localStoreNames } from '../../../src/replication/ap/local-log.ts';
+import { Replica } from '../../../src/replication/replica/replica.ts';
+import type { Finding } from '../../../src/store/finding.ts';
 import { StoreCluster } from '../../service/store-cluster.ts';
+import { makeTraceId } from '../../store/export-fixtures.ts';
 import { bootPlatform } from './simulated-recovery.ts';
 
-/** Returns a crashed cluster whose first node has two unreplicated blocks. */
-async function createCrashedCluster(): Promise<StoreCluster> {
+/** Returns a crashed cluster whose first node has two unreplicated blocks, one each for the traces 1 and 2. */
+async function createCrashedCluster({ deletedTrace }: { readonly deletedTrace?: number } = {}): Promise<StoreCluster> {
   const cluster = new StoreCluster({ logVerifyBytes: 1e6 });
   for (const node of cluster.nodes) node.mode = 'ap';
   await cluster.start(...cluster.nodes);
   await cluster.waitUntilCaughtUp();
   await cluster.runFor(1_000);
-  const [node, ...peers] = cluster.nodes;
-  for (const peer of peers) peer.crash();
-  for (const trace of [1, 2]) await cluster.write(node, [trace]);
+  const [node] = cluster.nodes;
+  // The node still follows the Raft log, but cannot add its blocks to it.
+  const spy = vi.spyOn(Replica.prototype, 'sendLocalBlock').mockReturnValue(false);
+  onTestFinished(() => spy.mockRestore());
+  await cluster.write(node, [1, 2]);
+  if (deletedTrace !== undefined) {
+    const command = { traceIds: makeTraceId(deletedTrace), spans: 1, ticket: null, by: null };
+    await cluster.scheduler.complete(node.runningStore.deletions.deleteTraces(command));
+  }
   await cluster.runFor(1_000);
-  node.crash();
+  for (const member of cluster.nodes) member.crash();
   return cluster;
 }
 
@@ -41,4 +50,32 @@ test.each([
   if (condition === 'missing') disk.keyValues.delete(localStoreNames.log);
   const options = { platform: bootPlatform(cluster, disk), send: async () => undefined, onProgress: () => undefined };
   expect(await cluster.scheduler.complete(exportLocalLog(options))).toMatchObject(expected);
+});
+
+test('verify and recover report a local log that is missing', async () => {
+  const cluster = await createCrashedCluster();
+  const [{ id, disk }] = cluster.nodes;
+  disk.keyValues.delete(localStoreNames.log);
+  const platform = bootPlatform(cluster, disk);
+  const findings: Finding[] = [];
+  await cluster.scheduler.complete(verifyDirectory({ ...platform, onFinding: (finding) => findings.push(finding) }));
+  expect(findings).toMatchObject([{ part: 'own log', what: expect.stringContaining('2 blocks') as string }]);
+  expect(await cluster.scheduler.complete(readRecoverySource(platform, id))).toMatchObject({ localBlockCount: 2 });
+});
+
+test('verify counts the local blocks without a Raft log', async () => {
+  const cluster = await createCrashedCluster();
+  const [{ disk }] = cluster.nodes;
+  disk.keyValues.delete('log');
+  const options = { ...bootPlatform(cluster, disk), onFinding: () => undefined };
+  expect(await cluster.scheduler.complete(verifyDirectory(options))).toMatchObject({ ownBlocks: 2 });
+});
+
+test('verify counts a local block that contains a deleted trace', async () => {
+  const cluster = await createCrashedCluster({ deletedTrace: 1 });
+  const options = { ...bootPlatform(cluster, cluster.nodes[0].disk), onFinding: () => undefined };
+  expect(await cluster.scheduler.complete(verifyDirectory(options))).toMatchObject({
+    deletedTraces: 1,
+    uncleanBlocks: 1,
+  });
 });
