@@ -10,6 +10,7 @@
  * cell but not as a whole. A span can still depend on log records in other cells. The gateway reads such traces, and
  * its result overrides those of the cells.
  */
+import { isDeepStrictEqual } from 'node:util';
 import type { Readable } from 'node:stream';
 import type { DeletionBackend, DeletionMatches } from '../../api/deletion/deletion-backend.ts';
 import { createGap, readGaps } from '../../api/deletion/gaps.ts';
@@ -71,11 +72,15 @@ export function createFederatedDeletions({
 }: FederatedDeletionOptions): DeletionBackend {
   const createAdmin = (client: Principal): CellAdmin => new CellAdmin(cells, getUpstreamCredentials(client, token));
 
-  /** Evaluates the query on the traces that have a relevant log record in a different cell than its span. */
+  /**
+   * Evaluates the query on the traces that have a relevant log record in a different cell than its span. `onSummary`
+   * receives the final line of each cell's search for such records.
+   */
   async function evaluateSplitTraces(
     { query: { traces }, time }: DeletionCriteria,
     client: Principal,
     signal: AbortSignal,
+    onSummary: (cell: string, summary: DeletionPreview) => void,
   ): Promise<ReadonlyMap<string, JoinedResult>> {
     const admin = createAdmin(client);
     const records = selectRelevantRecords(traces);
@@ -84,8 +89,10 @@ export function createFederatedDeletions({
     const where = formatQuery({ traces: { kind: 'some', spans: selectPlaceholders(records) }, lastMs: null });
     const body = { where, from: formatNs(toRecordTimeRange(time).fromNs), to: formatNs(latestNs) };
     const traceIds = new Set<string>();
-    for await (const { line } of searchCells(admin, body, signal))
+    for await (const { cell, line } of searchCells(admin, body, signal)) {
       if ('traceIds' in line) for (const id of line.traceIds) traceIds.add(id);
+      else onSummary(cell, line);
+    }
     if (traceIds.size === 0) return new Map();
     const createPermissionError = (): QuorateError =>
       new QuorateError(
@@ -120,11 +127,16 @@ export function createFederatedDeletions({
         );
       const admin = createAdmin(client);
       const plan = await DeletionPlan.load(admin, client, executor);
-      const joinedResults = await evaluateSplitTraces(criteria, client, signal);
+      const unreplicatedNodes = new Set<string>();
+      // What the search for records skipped may hide a match that no cell can find alone.
+      const recordSearchGaps: DeletionGap[] = [];
+      const joinedResults = await evaluateSplitTraces(criteria, client, signal, (cell, summary) => {
+        for (const id of summary.uncopied) unreplicatedNodes.add(`${cell}/${id}`);
+        recordSearchGaps.push(...readCellGaps(cell, summary).filter(({ mayRemainReadable }) => mayRemainReadable));
+      });
       const conditionText = formatQuery({ traces: query.traces, lastMs: null });
       const body = { where: conditionText, from: formatNs(time.fromNs), to: formatNs(time.toNs) };
       const foundIds = new Set<string>();
-      const unreplicatedNodes = new Set<string>();
       const isById = /^trace:[\da-f]{32}$/.test(conditionText);
       const gaps = [...listGoneGaps(admin), ...(isById ? [] : plan.findGapsCausedByHolds())];
       const createChunk = (increment: Pick<DeletionMatches, 'traceIds' | 'spans' | 'matching'>): DeletionMatches => ({
@@ -150,6 +162,7 @@ export function createFederatedDeletions({
           previousTotals = { spans: 0, matching: 0 };
         }
       }
+      gaps.push(...recordSearchGaps.filter((gap) => !gaps.some((reported) => isSameGap(reported, gap))));
       const remaining = { traceIds: [] as string[], spans: 0, matching: 0 };
       for (const [id, { isMatch, spans, matching }] of joinedResults) {
         if (!isMatch || foundIds.has(id)) continue;
@@ -279,6 +292,9 @@ function createPartialError(
 
 const readCellGaps = (cell: string, response: Pick<DeletionResult, 'gaps'>): DeletionGap[] =>
   readGaps(response).map((gap) => ({ ...gap, cell }));
+
+const isSameGap = (a: DeletionGap, b: DeletionGap): boolean =>
+  a.cell === b.cell && a.reason === b.reason && isDeepStrictEqual(a.names, b.names);
 
 const listGoneGaps = ({ goneFailures }: CellAdmin): DeletionGap[] =>
   goneFailures.map(({ cell }) => ({

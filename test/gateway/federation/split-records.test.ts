@@ -1,5 +1,7 @@
 /** A gateway joins log records to spans that are stored in another cell. */
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { createGap } from '../../../src/api/deletion/gaps.ts';
+import type { DeletionGap } from '../../../src/common/api-types.ts';
 import { mayHaveRecords, storedRecordsHeader } from '../../../src/otlp/logs/stored-record.ts';
 import { TestNode } from '../../api/test-node.ts';
 import { sendLogs } from '../../support/json-logs.ts';
@@ -91,6 +93,24 @@ test.each([
     expect(body).toMatchObject({ traces: expected.length });
   }
 });
+
+test.each([1, 2])(
+  'a deletion preview reports a node once if its cell skipped it in %i of 2 searches',
+  async (count) => {
+    const gaps = [createGap('uncopied-spans', ['n3'], 'n3 is partitioned')];
+    let remaining = count;
+    setup.cells.b.fault = ({ url: path }) => {
+      if (path !== '/api/v1/deletions/found' || remaining === 0) return null;
+      remaining -= 1;
+      return { status: 200, body: { traces: 0, spans: 0, matching: 0, uncopied: ['n3'], gaps } };
+    };
+    const where = 'name=charge exception.type=CardDeclined';
+    const { body } = await requestJson(url, 'POST', '/api/v1/deletions/found', { where });
+    expect(body).toMatchObject({ complete: false, uncopied: ['b/n3'] });
+    const reported = (body['gaps'] as DeletionGap[]).filter(({ reason }) => reason === 'uncopied-spans');
+    expect(reported).toMatchObject([{ cell: 'b', names: ['n3'] }]);
+  },
+);
 
 test('a TraceQL search on event fields uses the joined traces', async () => {
   const q = '{ name = "refund" && event:name = "exception" && event.exception.type = "CardDeclined" }';
