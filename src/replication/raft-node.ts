@@ -91,7 +91,8 @@ export class RaftNode {
     log.onWriteFailure(fatal);
     const link = new PeerLink(transport);
     const addresses = new AddressBook({ ...options, log, hardState });
-    const peers = new PeerRegistry({ node, clock, logger, addresses });
+    const bootId = asBootId(Buffer.from(random.bytes(16)).toString('hex'));
+    const peers = new PeerRegistry({ node, boot: bootId, clock, logger, addresses });
     const peerAccess = {
       peers: () => [...addresses.preferredByNode.keys()].filter((peer) => peer !== node),
       sendFetch: (peer: NodeId, ref: EntryRef) => link.send(peer, { kind: 'fetch', ...ref }),
@@ -120,7 +121,7 @@ export class RaftNode {
       packAfterMs: options.packAfterMs === undefined ? limits.packAfterMs : options.packAfterMs,
       formats: options.formats ?? supportedFormatLevels,
       self: toReplicaId(node, incarnation),
-      bootId: asBootId(Buffer.from(random.bytes(16)).toString('hex')),
+      bootId,
       diskMonitor,
       log,
       packs,
@@ -311,10 +312,14 @@ export class RaftNode {
   }
 
   #broadcastReport(): void {
-    const { link, addresses } = this.context;
+    const { link, addresses, peers } = this.context;
     const report = this.#buildReport();
     this.#lastReport = report;
-    for (const member of addresses.preferredByNode.keys()) if (member !== this.#options.node) link.send(member, report);
+    for (const member of addresses.preferredByNode.keys()) {
+      if (member === this.#options.node) continue;
+      const echo = peers.get(member)?.report?.timestamp;
+      link.send(member, echo === undefined ? report : { ...report, echo });
+    }
   }
 
   /** The last report that this node sent to its peers, which is a fraction of a second old. */
@@ -324,7 +329,7 @@ export class RaftNode {
 
   #buildReport(): PeerReport {
     const { platform } = this.#options;
-    const { hardState, diskMonitor } = this.context;
+    const { hardState, diskMonitor, bootId } = this.context;
     const replicaStatus = this.group?.replica.status;
     return {
       kind: 'report',
@@ -342,6 +347,7 @@ export class RaftNode {
       mayStop: this.group?.stopCoordinator.hasPermit ?? false,
       vitals: this.#stats,
       committed: hardState.state?.commit ?? asIndex(0),
+      timestamp: { boot: bootId, monotonicMs: Math.floor(platform.clock.monotonicMs()) },
       clean: this.group?.purger.state ?? unknownPurgeStatus,
     };
   }

@@ -73,11 +73,12 @@ export class LocalLogReplicator {
   /** The blocks that the local log held at startup have been counted up to this index. */
   #countedThrough: LogIndex;
   readonly #endAtStartup: LogIndex;
+  readonly #startedMs: number;
   /**
-   * The wall-clock time at which block `replicatedThrough + 1` was acknowledged, or null until it has been read. The
-   * time of a later block must never stand in for it, because deletions rely on the backlog's age.
+   * When the unreplicated blocks of this process were appended, on the monotonic clock, oldest first. Each sample also
+   * stands for the blocks up to the next sample.
    */
-  #oldestUnreplicatedMs: number | null = null;
+  #appendTimes: { readonly blockIndex: LogIndex; readonly monotonicMs: number }[] = [];
 
   constructor(options: LocalLogReplicatorOptions) {
     this.#options = options;
@@ -87,7 +88,8 @@ export class LocalLogReplicator {
     this.#endAtStartup = localLog.end.index;
     this.#sentThrough = localLog.end.index;
     this.#nextIndex = asIndex(localLog.base + 1);
-    this.#lastProgressMs = clock.monotonicMs();
+    this.#startedMs = clock.monotonicMs();
+    this.#lastProgressMs = this.#startedMs;
     void this.#failOnError(this.#countInitialBacklog());
   }
 
@@ -111,22 +113,49 @@ export class LocalLogReplicator {
   /** The spans that only this node has. After a restart with a large backlog, counting them takes some time. */
   get unreplicated(): UnreplicatedSpans {
     const isEmpty = this.#replicatedThrough >= this.#options.localLog.end.index;
-    const ageMs =
-      isEmpty || this.#oldestUnreplicatedMs === null
-        ? 0
-        : Math.max(0, this.#options.clock.nowMs() - this.#oldestUnreplicatedMs);
     const { blocks, spans, bytes } = this.#backlog;
-    return { blocks: isEmpty ? 0 : Math.max(1, blocks), spans, bytes, ageMs: Math.round(ageMs) };
+    return {
+      blocks: isEmpty ? 0 : Math.max(1, blocks),
+      spans,
+      bytes,
+      ageMs: isEmpty ? 0 : Math.ceil(this.#oldestAgeMs),
+    };
+  }
+
+  /**
+   * The age of the oldest unreplicated block, or 0 if it is not known yet. It may be slightly too high, but must not be
+   * too low, because a deletion's search waits only for blocks that are older than the search.
+   */
+  get #oldestAgeMs(): number {
+    const { clock } = this.#options;
+    const oldestIndex = this.#replicatedThrough + 1;
+    if (oldestIndex > this.#endAtStartup) {
+      const sample = this.#appendTimes.findLast(({ blockIndex }) => blockIndex <= oldestIndex);
+      return sample === undefined ? 0 : clock.monotonicMs() - sample.monotonicMs;
+    }
+    // A block from an earlier process has only a wall-clock time, and that clock may have been set back.
+    const oldestBlock = this.#inFlight[0] ?? this.#lastKnownUnreplicatedBlock;
+    if (oldestBlock === null) return 0;
+    return Math.max(clock.nowMs() - oldestBlock.timeMs, clock.monotonicMs() - this.#startedMs);
   }
 
   /** Called when a new block is durable in the local log. */
-  onAppended(entry: Pick<Entry, 'index' | 'payload'>, timeMs: number): void {
+  onAppended(entry: Pick<Entry, 'index' | 'payload'>): void {
     this.#adjustBacklog(getBlockTotals(entry), 1);
-    if (entry.index === this.#replicatedThrough + 1) this.#oldestUnreplicatedMs ??= timeMs;
+    this.#sampleAppendTime(entry.index);
     this.#cancelBatchDelay ??= this.#options.clock.after(batchDelayMs, () => {
       this.#cancelBatchDelay = null;
       this.#wake();
     });
+  }
+
+  /** Samples are at least 1% of the backlog's age apart, so their number grows only logarithmically in a partition. */
+  #sampleAppendTime(blockIndex: LogIndex): void {
+    const nowMs = this.#options.clock.monotonicMs();
+    const oldestMs = this.#appendTimes[0]?.monotonicMs ?? nowMs;
+    const newestMs = this.#appendTimes.at(-1)?.monotonicMs ?? -Infinity;
+    if (nowMs - newestMs >= Math.max(batchDelayMs, (nowMs - oldestMs) / 100))
+      this.#appendTimes.push({ blockIndex, monotonicMs: nowMs });
   }
 
   /** Resolves with true once all blocks up to `blockIndex` are replicated, or with false if one of them is lost. */
@@ -153,7 +182,8 @@ export class LocalLogReplicator {
     }
     if (this.#replicatedThrough === previousReplicatedThrough) return;
     this.#lastProgressMs = this.#options.clock.monotonicMs();
-    this.#oldestUnreplicatedMs = this.#inFlight[0]?.timeMs ?? null;
+    if (this.#replicatedThrough >= this.#options.localLog.end.index) this.#appendTimes = [];
+    while ((this.#appendTimes[1]?.blockIndex ?? Infinity) <= this.#replicatedThrough + 1) this.#appendTimes.shift();
     while (this.#waiters[0] !== undefined && this.#waiters[0].blockIndex <= this.#replicatedThrough)
       this.#waiters.shift()?.resolve(true);
     this.#wake();
@@ -219,7 +249,6 @@ export class LocalLogReplicator {
       } else {
         const sentBlock = { blockIndex, id, timeMs: entry.timeMs, ...getBlockTotals(entry) };
         const predecessor = this.#predecessors.get(id.origin) ?? null;
-        if (this.#inFlight.length === 0) this.#oldestUnreplicatedMs = entry.timeMs;
         if (!this.#isReplicated(sentBlock)) {
           this.#lastKnownUnreplicatedBlock = sentBlock;
           if (!replica.sendLocalBlock(entry.payload, predecessor)) return;
@@ -248,10 +277,7 @@ export class LocalLogReplicator {
       const blockIndex = asIndex(Math.max(this.#countedThrough, this.#replicatedThrough) + 1);
       if (blockIndex > this.#endAtStartup) break;
       const entry = await localLog.tryRead(blockIndex).catch(() => null);
-      if (blockIndex > this.#replicatedThrough && entry !== null) {
-        this.#adjustBacklog(getBlockTotals(entry), 1);
-        if (blockIndex === this.#replicatedThrough + 1) this.#oldestUnreplicatedMs = entry.timeMs;
-      }
+      if (blockIndex > this.#replicatedThrough && entry !== null) this.#adjustBacklog(getBlockTotals(entry), 1);
       this.#countedThrough = blockIndex;
       await executor.nextTurn();
     }

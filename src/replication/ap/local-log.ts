@@ -172,6 +172,11 @@ export class LocalLog {
     return this.#log.durable;
   }
 
+  /** The last appended entry, which may still be on its way to disk. */
+  get lastIndex(): LogIndex {
+    return this.#log.last.index;
+  }
+
   /** All entries up to this index have been trimmed. */
   get base(): LogIndex {
     return this.#log.base?.position.index ?? emptyLog.index;

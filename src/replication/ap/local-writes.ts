@@ -112,6 +112,11 @@ export class LocalWriteService implements LogConsumer {
     return this.#localLog?.end ?? null;
   }
 
+  /** See `LocalLog.lastIndex`. Null if the local log is not open. */
+  get lastIndex(): LogIndex | null {
+    return this.#localLog?.lastIndex ?? null;
+  }
+
   /** See `LocalLog.isPurgedThrough`. */
   isPurgedThrough(blockIndex: LogIndex): boolean {
     return this.#localLog?.isPurgedThrough(blockIndex) ?? true;
@@ -166,7 +171,7 @@ export class LocalWriteService implements LogConsumer {
     const [localLog, replicator] = [this.#localLog, this.#replicator];
     if (localLog === null || replicator === null) return 'unknown';
     const index = await localLog.append(payload);
-    replicator.onAppended({ index, payload }, this.#options.platform.clock.nowMs());
+    replicator.onAppended({ index, payload });
     return 'alone';
   }
 

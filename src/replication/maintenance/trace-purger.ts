@@ -18,7 +18,7 @@ import type { Logger } from '../../common/logger.ts';
 import type { SpaceLevel } from '../../platform/disk-space.ts';
 import { Sleeper } from '../../platform/timers.ts';
 import type { Platform } from '../../platform/platform.ts';
-import { emptyLog, type LogIndex, type LogPosition } from '../../raft/types.ts';
+import { emptyLog, type LogIndex } from '../../raft/types.ts';
 import { removeTraces } from '../../store/blocks/trace-removal.ts';
 import type { TombstoneSet } from '../../store/tombstone-set.ts';
 import type { TraceIndexer } from '../../store/index/trace-indexer.ts';
@@ -53,7 +53,7 @@ export interface TracePurgerOptions {
   readonly tombstones: TombstoneSet;
   /** The local log. Its blocks are deleted once they are replicated, so they need not be rewritten. */
   readonly localLog: {
-    readonly end: LogPosition | null;
+    readonly lastIndex: LogIndex | null;
     readonly isBacklogUnknown: boolean;
     isPurgedThrough(index: LogIndex): boolean;
     compactTrimmedEntries(): Promise<boolean>;
@@ -153,7 +153,7 @@ export class TracePurger {
       const base = log.base?.position ?? emptyLog;
       this.#pendingRemoval = { tombstoneIndex, baseIndex: base.index, localLogEndIndex: null };
     }
-    this.#pendingRemoval.localLogEndIndex ??= localLog.end?.index ?? null;
+    this.#pendingRemoval.localLogEndIndex ??= localLog.lastIndex;
     const isLocalLogUnknown = localLog.isBacklogUnknown;
     /** Blocks that cannot be purged now, for example because they are corrupt. They do not delay the others. */
     const failedBlocks = new Map<LogIndex, Error>();

@@ -11,6 +11,7 @@ import {
   type Configuration,
   type IndexedConfiguration,
   type LogIndex,
+  type NodeId,
   toNodeId,
   type ReplicaId,
 } from '../../raft/types.ts';
@@ -53,9 +54,14 @@ export interface MembershipManagerOptions {
  * in a restart loop would fill the log with address changes.
  */
 const stableAddressMs = 5_000;
+/** A pause of local acknowledgements counts as uninterrupted if it is renewed this often. The pause lasts twice as long. */
+const maxRenewalGapMs = 5_000;
 
 export class MembershipManager {
   readonly #options: MembershipManagerOptions;
+
+  /** The pauses that this node has requested from departing nodes, in monotonic time. */
+  readonly #pauses = new Map<NodeId, { readonly startedMs: number; readonly renewedMs: number }>();
 
   constructor(options: MembershipManagerOptions) {
     this.#options = options;
@@ -177,11 +183,11 @@ export class MembershipManager {
   }
 
   /**
-   * A departing node must first drain its local log (rule H11). Returns null if it has done so. Otherwise stops the
-   * node from acknowledging locally, and returns a result that asks the operator to retry.
+   * A departing node must first stop acknowledging locally and drain its local log (rule H11). Returns null if it has
+   * done so, or else a result that asks the operator to retry.
    */
   #checkDrained(departingReplica: ReplicaId): MemberChangeResult | null {
-    const { self, peers, localWrites, link } = this.#options;
+    const { self, peers, localWrites } = this.#options;
     const node = toNodeId(departingReplica);
     const isSelf = node === toNodeId(self);
     const reportedEpoch = isSelf ? undefined : peers.get(node)?.report?.modeEpoch;
@@ -203,11 +209,28 @@ export class MembershipManager {
       const message = `${node} is starting or catching up, and may have unreplicated spans from ap mode: retry later, or use --force to discard them`;
       return { outcome: 'waits', sentence: message };
     }
-    if (unreplicated.blocks === 0 && !canAckLocally) return null;
-    if (isSelf) localWrites.pauseLocalAcks();
-    else link.send(node, { kind: 'settle' });
+    const isReportCurrent = this.#pauseLocalAcks(node);
+    if (isReportCurrent && unreplicated.blocks === 0 && !canAckLocally) return null;
     const message = `${node} is still replicating spans from ap mode (${unreplicated.spans} remaining): retry later, or use --force to discard them`;
     return { outcome: 'waits', sentence: message };
+  }
+
+  /**
+   * Starts or renews a node's pause of local acknowledgements. Returns whether the node's last report was created during
+   * this pause. An older report may describe an earlier pause that has since expired.
+   */
+  #pauseLocalAcks(node: NodeId): boolean {
+    const { self, peers, localWrites, link, clock } = this.#options;
+    if (node === toNodeId(self)) {
+      localWrites.pauseLocalAcks();
+      return true;
+    }
+    link.send(node, { kind: 'settle' });
+    const nowMs = clock.monotonicMs();
+    const pause = this.#pauses.get(node);
+    const startedMs = pause !== undefined && nowMs - pause.renewedMs < maxRenewalGapMs ? pause.startedMs : nowMs;
+    this.#pauses.set(node, { startedMs, renewedMs: nowMs });
+    return (peers.get(node)?.reportCreatedAfterMs ?? -Infinity) > startedMs;
   }
 
   /** Resolves the node IDs in a change to replica IDs. Returns an error message if the change is impossible. */

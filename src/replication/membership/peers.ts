@@ -27,6 +27,10 @@ export interface Peer {
   readonly connectedAtMs: number;
   connected: boolean;
   report: PeerReport | null;
+  /** When `report` arrived, on this node's monotonic clock. */
+  reportArrivalMs: number;
+  /** A lower bound for when `report` was created, on this node's monotonic clock. -Infinity if there is none. */
+  reportCreatedAfterMs: number;
   /**
    * The number of committed entries that the peer lacked at its last report, or null if it does not report its log
    * position.
@@ -48,6 +52,7 @@ export interface LeadershipTransfer {
 
 export interface PeerRegistryOptions {
   readonly node: NodeId;
+  readonly boot: BootId;
   readonly clock: Clock;
   readonly logger: Logger;
   /** The known nodes, including this one. */
@@ -148,6 +153,8 @@ export class PeerRegistry {
       connectedAtMs,
       connected: true,
       report: null,
+      reportArrivalMs: -Infinity,
+      reportCreatedAfterMs: -Infinity,
       behind: null,
       upToDateMs: null,
     });
@@ -163,6 +170,8 @@ export class PeerRegistry {
     const peer = this.#peers.get(hello.node);
     if (peer !== undefined) {
       peer.report = report;
+      peer.reportCreatedAfterMs = this.#findCreationBound(report, peer.reportArrivalMs);
+      peer.reportArrivalMs = this.#options.clock.monotonicMs();
       peer.behind = report.vitals === null ? null : Math.max(0, commit - report.vitals.last);
       if (peer.behind === 0) peer.upToDateMs = this.#options.clock.monotonicMs();
     }
@@ -172,6 +181,12 @@ export class PeerRegistry {
     // A node in CP mode stays drained, because nothing more can enter its local log.
     if (report.modeEpoch % 2 === 0 && report.uncopied.blocks === 0)
       this.#drainedEpochs.set(hello.replica, report.modeEpoch);
+  }
+
+  #findCreationBound({ timestamp, echo }: PeerReport, previousArrivalMs: number): number {
+    // Older releases do not echo timestamps. This estimate holds if reports arrive within one report interval.
+    if (timestamp === undefined) return previousArrivalMs;
+    return echo?.boot === this.#options.boot ? echo.monotonicMs : -Infinity;
   }
 
   /** Returns the last epoch in which the replica reported that all its spans were replicated, or -1 if it never has. */

@@ -100,7 +100,7 @@ export interface StoreStatus {
 
 export interface MemberStatusInputs {
   /** This node, represented like a peer. */
-  readonly self: Omit<Peer, 'connectedAtMs'>;
+  readonly self: Pick<Peer, 'hello' | 'connected' | 'report' | 'behind' | 'upToDateMs'>;
   readonly nowMs: number;
   /** The peer address of every known node, including this one. */
   readonly members: ReadonlyMap<NodeId, string>;
@@ -157,7 +157,10 @@ type MemberStats = Pick<
   'firstIndex' | 'lastIndex' | 'behind' | 'behindMs' | 'disk' | 'syncP50Ms' | 'acks'
 >;
 
-function toMemberStats(peer: Omit<Peer, 'connectedAtMs'> | undefined, nowMs: number): MemberStats {
+function toMemberStats(
+  peer: Pick<Peer, 'hello' | 'connected' | 'report' | 'behind' | 'upToDateMs'> | undefined,
+  nowMs: number,
+): MemberStats {
   const { report = null, behind = null, upToDateMs = null, connected = false } = peer ?? {};
   const stats = report?.vitals ?? null;
   const level = report?.space;

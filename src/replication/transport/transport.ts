@@ -180,7 +180,8 @@ export const noUnreplicatedSpans: UnreplicatedSpans = { blocks: 0, spans: 0, byt
  * In a cluster that has been in AP mode, whether a node's report describes its unreplicated spans. Until its local log
  * is open, a node reports mode epoch 0 and an empty backlog, whatever that log holds.
  */
-export const isBacklogReported = ({ modeEpoch }: { readonly modeEpoch?: number | null }): boolean => modeEpoch !== 0;
+export const isBacklogReported = ({ modeEpoch }: { readonly modeEpoch?: number | null }): boolean =>
+  (modeEpoch ?? 0) > 0;
 
 /** Larger than any release needs, so that a later release can send more buckets. */
 const maxAckBuckets = 256;
@@ -213,6 +214,9 @@ const nodeStats = shape({
     shape({ index: logIndex, committedMicros: wholeNumber, onDiskMicros: dictionary(nodeId, wholeNumber) }),
   ),
 });
+
+/** A reading of a node's monotonic clock, which is meaningful only within one boot. */
+const timestamp = shape({ boot: bootId, monotonicMs: wholeNumber });
 
 /** The reasons for a leadership transfer: an operator's request, shutdown, or a slow or nearly full disk (rule G3). */
 export const transferReasons = ['asked', 'stopping', 'slow disk', 'low space'] as const;
@@ -346,7 +350,7 @@ export const peerMessage = variants('kind', {
   'hand-over': { id: shortString, to: nullable(nodeId) },
   /** The leadership transfer failed. Success needs no response, because every node observes the new leader. */
   'not-handed-over': { id: shortString, code: oneOf(transferErrorCodes), reason: longString },
-  /** A node's status, broadcast a few times per second. Quorate 0.2 omits the last seven fields. */
+  /** A node's status, broadcast a few times per second. Older releases omit the fields that are optional or have a default. */
   report: {
     applied: logIndex,
     ready: boolean,
@@ -374,6 +378,13 @@ export const peerMessage = variants('kind', {
     clean: withDefault(purgeStatus, unknownPurgeStatus),
     /** The commit index in the node's hard state, which survives a restart. */
     committed: withDefault(logIndex, emptyLog.index),
+    /** When the report was created. */
+    timestamp: optional(timestamp),
+    /**
+     * The timestamp of the last report that the sender got from the receiver. As with TCP timestamps, this proves that
+     * the report was created after that time, however long it was in transit (rule H11).
+     */
+    echo: optional(timestamp),
   },
 });
 

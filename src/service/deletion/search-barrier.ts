@@ -57,23 +57,15 @@ function createDrainCheck(node: RaftNode, group: LogGroup, id: NodeId): () => bo
   const { peers, self, platform } = node.context;
   const { localWrites } = group;
   const startMs = platform.clock.monotonicMs();
-  const getElapsedMs = (): number => platform.clock.monotonicMs() - startMs;
-  let lastReport = peers.get(id)?.report ?? null;
-  /**
-   * The arrival time of the previous status report, relative to `startMs`. Any later report was created after this
-   * time.
-   */
-  let previousReportMs: number | null = null;
   return () => {
     if (localWrites.appliedMode === 'cp') return !group.undrainedMembers.includes(id);
     if (id === toNodeId(self))
-      return localWrites.isLogOpen && hasOnlyRecentSpans(localWrites.unreplicated, getElapsedMs());
-    const report = peers.get(id)?.report ?? null;
-    if (report === null || report === lastReport) return false;
-    const createdAfterMs = previousReportMs;
-    [lastReport, previousReportMs] = [report, getElapsedMs()];
-    // The first report may have been in flight at the start.
-    return createdAfterMs !== null && isBacklogReported(report) && hasOnlyRecentSpans(report.uncopied, createdAfterMs);
+      return (
+        localWrites.isLogOpen && hasOnlyRecentSpans(localWrites.unreplicated, platform.clock.monotonicMs() - startMs)
+      );
+    const { report = null, reportCreatedAfterMs = -Infinity } = peers.get(id) ?? {};
+    if (report === null || reportCreatedAfterMs <= startMs) return false;
+    return isBacklogReported(report) && hasOnlyRecentSpans(report.uncopied, reportCreatedAfterMs - startMs);
   };
 }
 

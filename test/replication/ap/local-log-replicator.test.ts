@@ -1,9 +1,10 @@
 /** Replication of the local log into the Raft log when a block is unreadable or slow to read. */
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { LocalLogReplicator } from '../../../src/replication/ap/local-log-replicator.ts';
 import type { LocalLog } from '../../../src/replication/ap/local-log.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
+import { Sleeper } from '../../../src/platform/timers.ts';
 import { asIndex, emptyLog, type Entry, type LogIndex } from '../../../src/raft/types.ts';
 import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
 import { setLocalBlockId } from '../../../src/store/blocks/block-format.ts';
@@ -59,7 +60,7 @@ test.each([
 ])('a new block does not hide the age of an older one that is still being read %s', async (_, sentBlocks) => {
   const machine = new SimulatedMachine(1);
   const { clock } = machine.platform;
-  const advanceClock = () => machine.wait(new Promise<void>((resolve) => void clock.after(10, resolve)));
+  const advanceClock = () => machine.wait(new Sleeper(clock).sleep(10));
   const oldBlockAgeMs = 60_000;
   const oldEntries = [1, 2].map((number) => makeLocalEntry(number, clock.nowMs() - oldBlockAgeMs));
   const slowRead = Promise.withResolvers<void>();
@@ -81,12 +82,33 @@ test.each([
   expect(replicator.replicatedThrough).toBe(sentBlocks);
 
   localLog.end = { ...emptyLog, index: newEntry.index };
-  replicator.onAppended(newEntry, clock.nowMs());
+  replicator.onAppended(newEntry);
   await advanceClock();
   // An age of 0 means unknown. Any other small age would let a deletion's search skip the older block.
-  expect(replicator.unreplicated.ageMs).toBe(0);
+  expect(replicator.unreplicated.ageMs).toSatisfy((ageMs: number) => ageMs === 0 || ageMs > oldBlockAgeMs);
 
   slowRead.resolve();
   await advanceClock();
   expect(replicator.unreplicated.ageMs).toBeGreaterThan(oldBlockAgeMs);
+});
+
+test.each([
+  ['this process', 0],
+  ['an earlier process', 1],
+])('setting the wall clock back does not lower the age of a block from %s', async (_, blocksAtStartup) => {
+  const machine = new SimulatedMachine(1);
+  const { clock } = machine.platform;
+  const entry = makeLocalEntry(1, clock.nowMs());
+  const localLog = {
+    base: emptyLog.index,
+    end: { ...emptyLog, index: asIndex(blocksAtStartup) },
+    tryRead: async () => entry,
+  };
+  const replicator = createReplicator(machine, localLog);
+  localLog.end = { ...emptyLog, index: entry.index };
+  if (blocksAtStartup === 0) replicator.onAppended(entry);
+  replicator.poll();
+  await machine.wait(new Sleeper(clock).sleep(10_000));
+  vi.spyOn(clock, 'nowMs').mockReturnValue(entry.timeMs + 100);
+  expect(replicator.unreplicated.ageMs).toBe(10_000);
 });

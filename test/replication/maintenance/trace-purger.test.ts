@@ -132,7 +132,7 @@ test.each([
     ...node,
     tombstones,
     localLog: {
-      end: null,
+      lastIndex: null,
       isBacklogUnknown: false,
       isPurgedThrough: () => true,
       compactTrimmedEntries: async () => true,
@@ -196,7 +196,7 @@ function createPurger(
     },
   };
   const localLog = {
-    end: null as LogPosition | null,
+    lastIndex: null as LogIndex | null,
     isBacklogUnknown: false,
     base: 0,
     isPurgedThrough: (block: LogIndex): boolean => block <= localLog.base,
@@ -287,7 +287,7 @@ test('does not report a purge until the local log has been opened and trimmed', 
   localLog.isBacklogUnknown = true;
   addTombstone(1);
   expect(await poll(), 'opening').toBe(0);
-  Object.assign(localLog, { isBacklogUnknown: false, end: { ...emptyLog, index: asIndex(5) } });
+  Object.assign(localLog, { isBacklogUnknown: false, lastIndex: asIndex(5) });
   expect(await poll(), 'open').toBe(0);
   localLog.base = 5;
   expect(await poll(), 'trimmed').toBe(11);

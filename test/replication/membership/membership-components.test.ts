@@ -68,7 +68,7 @@ test('fails a change whose entry was superseded by another configuration', async
     clock,
     logger: silentLogger,
     replica,
-    peers: new PeerRegistry({ node: asNodeId('n4'), clock, logger: silentLogger, addresses }),
+    peers: new PeerRegistry({ ...makeHello('n4'), clock, logger: silentLogger, addresses }),
     addresses,
     localWrites: {
       modeEpoch: 0,
@@ -90,7 +90,7 @@ test('fails a change whose entry was superseded by another configuration', async
 
 test('an empty node admits an unknown cluster member, but not an unknown empty node', () => {
   const peers = new PeerRegistry({
-    node: asNodeId('n4'),
+    ...makeHello('n4'),
     clock,
     logger: silentLogger,
     addresses: { preferredByNode: new Map([asNodeId('n1'), asNodeId('n2')].map((node) => [node, `${node}:1`])) },
@@ -104,7 +104,7 @@ test('an empty node admits an unknown cluster member, but not an unknown empty n
 
 test('a member admits at most eight nodes that are waiting to be added', () => {
   const peers = new PeerRegistry({
-    node: asNodeId('n4'),
+    ...makeHello('n4'),
     clock,
     logger: silentLogger,
     addresses: { preferredByNode: new Map([asNodeId('n1'), asNodeId('n2')].map((node) => [node, `${node}:1`])) },

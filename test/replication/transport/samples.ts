@@ -330,6 +330,8 @@ export const anyMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
     uncopied: fc.record({ blocks: anyNumber, spans: anyNumber, bytes: anyNumber, ageMs: anyNumber }),
     mayStop: fc.boolean(),
     committed: index,
+    timestamp: fc.record({ boot: fc.constant(asBootId('boot-of-n1')), monotonicMs: anyNumber }),
+    echo: fc.record({ boot: fc.constant(asBootId('boot-of-n2')), monotonicMs: anyNumber }),
     clean: fc.record({ cleanTo: index, sinceMs: fc.option(anyNumber) }),
     vitals: fc.option(
       fc.record({

@@ -4,6 +4,7 @@
  */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { IndexScanner } from '../../../src/store/index/index-scanner.ts';
+import { BlockLog } from '../../../src/store/log/block-log.ts';
 import { entryKey } from '../../../src/store/log/log-keys.ts';
 import { toByteKey } from '../../sim/platform/ordered-bytes.ts';
 import { makeTraceId } from '../../store/export-fixtures.ts';
@@ -132,4 +133,30 @@ test('in mode ap, purges the local log before the node reports that it is clean'
   await cluster.runUntil(() => areAllNodesClean(node));
   for (const member of cluster.nodes)
     expect([member.id, ...findStoresContaining(member, secretTrace)]).toEqual([member.id]);
+});
+
+test('in mode ap, a node is not clean while a local block from before the deletion is still being written', async () => {
+  const cluster = new StoreCluster({ logVerifyBytes: 1e6 });
+  for (const node of cluster.nodes) node.mode = 'ap';
+  await cluster.start(...cluster.nodes);
+  await cluster.waitUntilCaughtUp();
+  await cluster.runFor(1_000);
+  const [node] = cluster.nodes;
+  // Stall the next flush, which is that of the local log because the Raft log is idle.
+  const { promise: gate, resolve: openGate } = Promise.withResolvers<void>();
+  const spy = vi.spyOn(BlockLog.prototype, 'flush').mockImplementationOnce(async function (this: BlockLog) {
+    await gate;
+    return this.flush();
+  });
+  onTestFinished(() => spy.mockRestore());
+  const write = node.runningStore.write(createSingleSpanExport(secretTrace)).catch(() => undefined);
+  await cluster.runUntil(() => spy.mock.calls.length > 0);
+  await deleteSecret(cluster, node);
+  await cluster.runFor(20_000);
+  expect(areAllNodesClean(node)).toBe(false);
+
+  openGate();
+  await cluster.scheduler.complete(write);
+  await cluster.runUntil(() => areAllNodesClean(node));
+  expect(findStoresContaining(node, secretTrace)).toEqual([]);
 });

@@ -1,0 +1,52 @@
+/** A status report that was delayed in transit must not prove that a node has no unreplicated spans (rule H11). */
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { asIndex, type LogIndex } from '../../../src/raft/types.ts';
+import { PeerLink } from '../../../src/replication/transport/peer-link.ts';
+import { StoreCluster } from '../../service/store-cluster.ts';
+
+/** Several report intervals. */
+const latencyMs = 800;
+
+/** Starts a cluster in AP mode, in which all messages from one follower arrive `latencyMs` late. */
+async function startClusterWithSlowFollower() {
+  const cluster = new StoreCluster({ logVerifyBytes: 1e6 });
+  for (const node of cluster.nodes) node.mode = 'ap';
+  await cluster.start(...cluster.nodes);
+  await cluster.waitUntilCaughtUp();
+  await cluster.runFor(1_000);
+  const leader = cluster.leader ?? expect.unreachable();
+  const follower = cluster.nodes.find((node) => node !== leader) ?? expect.unreachable();
+  const receive = Reflect.get(PeerLink.prototype, 'receive');
+  const spy = vi.spyOn(PeerLink.prototype, 'receive').mockImplementation(function (this: PeerLink, from, message) {
+    const deliver = (): void => receive.call(this, from, message);
+    if (from.node === follower.id) cluster.scheduler.after(latencyMs, deliver);
+    else deliver();
+  });
+  onTestFinished(() => spy.mockRestore());
+  await cluster.runFor(2_000);
+  return { cluster, leader, follower };
+}
+
+test("a deletion's search waits for a span that was acknowledged after the reports in flight", async () => {
+  const { cluster, leader, follower } = await startClusterWithSlowFollower();
+  await cluster.write(follower, [1]);
+  const barrier = await cluster.scheduler.complete(leader.runningStore.deletions.prepareSearch());
+  expect(barrier).toEqual({ isStale: false, undrainedMembers: [] });
+  expect((await cluster.read(leader, 1, 'stale')).trace).not.toBeNull();
+});
+
+test('removing a member waits for a span that it acknowledged after an earlier pause had expired', async () => {
+  const { cluster, leader, follower } = await startClusterWithSlowFollower();
+  const remove = (expected: LogIndex | null) =>
+    cluster.scheduler.complete(
+      leader.runningStore.cluster.changeMembers({ kind: 'remove', node: follower.id, replaces: null, expected }),
+    );
+  // This attempt pauses the follower for ten seconds, and then fails its compare-and-swap.
+  await expect(remove(asIndex(999))).rejects.toMatchObject({ code: 'conflict' });
+  await cluster.runFor(10_100);
+  await cluster.write(follower, [1]);
+  expect(follower.runningStore.cluster.unreplicated.spans).toBe(1);
+
+  await remove(null);
+  expect((await cluster.read(leader, 1, 'stale')).trace).not.toBeNull();
+});
