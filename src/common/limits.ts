@@ -33,6 +33,8 @@ export const limits = {
   answerMarginMs: 500,
   /** A linearizable read that a quorum does not confirm within this time fails with 503. */
   readDeadlineMs: 5_000,
+  /** How long a departing node suspends local acknowledgements in ap mode, unless the pause is renewed (rule H11). */
+  localAckPauseMs: 10_000,
   /** A request for a digest waits this long for the scan of the index. It then fails with 503, and the scan continues. */
   digestWaitMs: 60_000,
   /** After this long without a leader, a node immediately rejects exports and linearizable reads with 503. Until then, they wait for a new leader. */

@@ -146,6 +146,10 @@ function describeLosses(sources: readonly RecoverySource[], chosenSource: Recove
       losses.push(`${getNodeName(source)}'s log is truncated at a corrupt entry: ${truncationReason}`);
     for (const { index, reason } of holes)
       losses.push(`entry ${index} on ${getNodeName(source)} is corrupt: ${reason}`);
+    if (source.isLocalLogIncomplete === true)
+      losses.push(
+        `${getNodeName(source)}'s local log is missing or truncated: any unreplicated spans in the missing part are lost`,
+      );
     if (source !== chosenSource && source.localBlockCount > 0)
       losses.push(
         `${getNodeName(source)} acknowledged ${pluralize(source.localBlockCount, 'block')} in ap mode that may exist only on its disk: after the recovery, ` +

@@ -34,6 +34,8 @@ export interface RecoverySource {
   readonly configuration: IndexedConfiguration;
   /** The number of blocks that the node acknowledged in AP mode, and that the other nodes may lack. */
   readonly localBlockCount: number;
+  /** Whether the local log ends before the position in the hard state (rule H12). */
+  readonly isLocalLogIncomplete?: boolean;
   /** The marker left by an interrupted recovery of this directory, or null. */
   readonly interruptedRecovery: RecoveryOrigin | null;
 }
@@ -48,9 +50,10 @@ export async function readRecoverySource(
   try {
     const state = await readStoredHardState(disk);
     const log = await openVerifiedLog(kvStore, state);
-    const localBlockCount = await countLocalBlocks(disk, state);
+    const { localBlockCount, isLocalLogIncomplete } = await inspectLocalLog(disk, state);
     const source = await buildRecoverySource(log, { state, directory, localBlockCount });
-    return { ...source, compliance: await readComplianceState(kvStore, requireBase(log), log.last.index) };
+    const compliance = await readComplianceState(kvStore, requireBase(log), log.last.index);
+    return { ...source, isLocalLogIncomplete, compliance };
   } finally {
     await kvStore.close();
   }
@@ -73,12 +76,18 @@ export function requireBase({ base }: BlockLog): NonNullable<BlockLog['base']> {
   return base;
 }
 
-/** Either the hard state or the end of the local log may have been lost, so this counts the blocks that either records. */
-async function countLocalBlocks(disk: Disk, state: HardState | null): Promise<number> {
+/** Opens the local log even if the hard state records none, because that state may have been lost. */
+async function inspectLocalLog(
+  disk: Disk,
+  state: HardState | null,
+): Promise<{ readonly localBlockCount: number; readonly isLocalLogIncomplete: boolean }> {
   const log = await openLocalBlockLog(await disk.openKeyValue(localStoreNames.log));
-  const blockCount = Math.max(log.last.index, state?.own?.index ?? 0) - (log.base?.position.index ?? 0);
+  const { last, base } = log;
   await log.close();
-  return blockCount;
+  return {
+    localBlockCount: last.index - (base?.position.index ?? 0),
+    isLocalLogIncomplete: last.index < (state?.own?.index ?? 0),
+  };
 }
 
 export async function buildRecoverySource(

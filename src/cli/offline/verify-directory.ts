@@ -4,7 +4,6 @@
  *
  * A state that a crash can leave behind is not a finding (interrupted-writes.ts).
  */
-import { pluralize } from '../../common/format.ts';
 import { PackedLogStore } from '../../store/packs/packed-log-store.ts';
 import { localStoreNames } from '../../replication/ap/local-log.ts';
 import type { Codec } from '../../platform/codec.ts';
@@ -152,13 +151,12 @@ async function checkLocalLog(
   try {
     const { codec, onFinding } = options;
     const log = kvStore === null ? null : await LogVerifier.open({ kvStore, codec, onFinding, part: 'own log' });
-    const missingCount = (state?.own?.index ?? 0) - (log?.last ?? 0);
-    if (missingCount > 0)
-      onFinding({
-        part: 'own log',
-        where: 'its end',
-        what: `it lacks its newest ${pluralize(missingCount, 'block')}, whose spans are lost unless the node had replicated them`,
-      });
+    const recordedEnd = state?.own?.index ?? 0;
+    if (recordedEnd > (log?.last ?? 0)) {
+      const problem =
+        log === null ? 'it is missing or unreadable' : `it ends at block ${log.last} instead of ${recordedEnd}`;
+      onFinding({ part: 'own log', where: 'its end', what: `${problem}, so unreplicated spans may be lost` });
+    }
     let [blockCount, unpurgedBlockCount] = [0, 0];
     for await (const { checked } of log?.entries() ?? []) {
       if (checked === null) continue;

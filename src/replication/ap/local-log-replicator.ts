@@ -123,7 +123,7 @@ export class LocalLogReplicator {
   }
 
   /**
-   * The age of the oldest unreplicated block, or 0 if it is not known yet. It may be slightly too high, but must not be
+   * The age of the oldest unreplicated block, or 0 if it is not known yet. It may be too high, but must not be
    * too low, because a deletion's search waits only for blocks that are older than the search.
    */
   get #oldestAgeMs(): number {
@@ -133,10 +133,12 @@ export class LocalLogReplicator {
       const sample = this.#appendTimes.findLast(({ blockIndex }) => blockIndex <= oldestIndex);
       return sample === undefined ? 0 : clock.monotonicMs() - sample.monotonicMs;
     }
-    // A block from an earlier process has only a wall-clock time, and that clock may have been set back.
+    // A block from an earlier process has only a wall-clock time, and that clock may have been set back. Such a block
+    // must count as older than any search that is still waiting, even one that began before this process.
     const oldestBlock = this.#inFlight[0] ?? this.#lastKnownUnreplicatedBlock;
     if (oldestBlock === null) return 0;
-    return Math.max(clock.nowMs() - oldestBlock.timeMs, clock.monotonicMs() - this.#startedMs);
+    const minAgeMs = clock.monotonicMs() - this.#startedMs + limits.readDeadlineMs;
+    return Math.max(clock.nowMs() - oldestBlock.timeMs, minAgeMs);
   }
 
   /** Called when a new block is durable in the local log. */

@@ -4,6 +4,7 @@
  * no local log.
  */
 import { toError, QuorateError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
 import { waitUntil } from '../../platform/timers.ts';
 import type { Platform } from '../../platform/platform.ts';
@@ -40,11 +41,6 @@ interface PendingTrim {
   readonly commit: LogIndex;
 }
 
-/**
- * How long `pauseLocalAcks` suspends local acknowledgements. For a departing node, the pause is renewed before it
- * expires.
- */
-const pauseMs = 10_000;
 const pollIntervalMs = 5;
 /** Each trim costs a compaction, so local blocks are deleted in batches. */
 const trimIntervalMs = 5_000;
@@ -257,7 +253,7 @@ export class LocalWriteService implements LogConsumer {
 
   /** Temporarily suspends local acknowledgements, because this node is leaving or has left the cluster (rule H11). */
   pauseLocalAcks(): void {
-    this.#pausedUntilMs = this.#options.platform.clock.monotonicMs() + pauseMs;
+    this.#pausedUntilMs = this.#options.platform.clock.monotonicMs() + limits.localAckPauseMs;
   }
 
   /**

@@ -3,6 +3,7 @@
  * automatically replaces a replica whose disk was lost, but only an operator can add a new node.
  */
 import { QuorateError } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { hasMember, type ConfigurationChange, isJoint, listReplicas } from '../../raft/configuration.ts';
@@ -54,8 +55,8 @@ export interface MembershipManagerOptions {
  * in a restart loop would fill the log with address changes.
  */
 const stableAddressMs = 5_000;
-/** A pause of local acknowledgements counts as uninterrupted if it is renewed this often. The pause lasts twice as long. */
-const maxRenewalGapMs = 5_000;
+/** A pause of local acknowledgements counts as uninterrupted if it is renewed this often. */
+const maxRenewalGapMs = limits.localAckPauseMs / 2;
 
 export class MembershipManager {
   readonly #options: MembershipManagerOptions;
@@ -211,7 +212,11 @@ export class MembershipManager {
     }
     const isReportCurrent = this.#pauseLocalAcks(node);
     if (isReportCurrent && unreplicated.blocks === 0 && !canAckLocally) return null;
-    const message = `${node} is still replicating spans from ap mode (${unreplicated.spans} remaining): retry later, or use --force to discard them`;
+    const reason =
+      unreplicated.blocks > 0
+        ? `is still replicating spans from ap mode (${unreplicated.spans} remaining)`
+        : 'has not confirmed that it stopped acknowledging spans in ap mode';
+    const message = `${node} ${reason}: retry later, or use --force to discard its unreplicated spans`;
     return { outcome: 'waits', sentence: message };
   }
 

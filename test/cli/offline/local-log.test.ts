@@ -59,8 +59,11 @@ test('verify and recover report a local log that is missing', async () => {
   const platform = bootPlatform(cluster, disk);
   const findings: Finding[] = [];
   await cluster.scheduler.complete(verifyDirectory({ ...platform, onFinding: (finding) => findings.push(finding) }));
-  expect(findings).toMatchObject([{ part: 'own log', what: expect.stringContaining('2 blocks') as string }]);
-  expect(await cluster.scheduler.complete(readRecoverySource(platform, id))).toMatchObject({ localBlockCount: 2 });
+  expect(findings).toMatchObject([{ part: 'own log', what: expect.stringContaining('missing') as string }]);
+  expect(await cluster.scheduler.complete(readRecoverySource(platform, id))).toMatchObject({
+    localBlockCount: 0,
+    isLocalLogIncomplete: true,
+  });
 });
 
 test('verify counts the local blocks without a Raft log', async () => {

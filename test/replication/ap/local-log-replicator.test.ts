@@ -2,6 +2,7 @@
 import { expect, test, vi } from 'vitest';
 import { LocalLogReplicator } from '../../../src/replication/ap/local-log-replicator.ts';
 import type { LocalLog } from '../../../src/replication/ap/local-log.ts';
+import { limits } from '../../../src/common/limits.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { Sleeper } from '../../../src/platform/timers.ts';
@@ -93,22 +94,25 @@ test.each([
 });
 
 test.each([
-  ['this process', 0],
-  ['an earlier process', 1],
-])('setting the wall clock back does not lower the age of a block from %s', async (_, blocksAtStartup) => {
-  const machine = new SimulatedMachine(1);
-  const { clock } = machine.platform;
-  const entry = makeLocalEntry(1, clock.nowMs());
-  const localLog = {
-    base: emptyLog.index,
-    end: { ...emptyLog, index: asIndex(blocksAtStartup) },
-    tryRead: async () => entry,
-  };
-  const replicator = createReplicator(machine, localLog);
-  localLog.end = { ...emptyLog, index: entry.index };
-  if (blocksAtStartup === 0) replicator.onAppended(entry);
-  replicator.poll();
-  await machine.wait(new Sleeper(clock).sleep(10_000));
-  vi.spyOn(clock, 'nowMs').mockReturnValue(entry.timeMs + 100);
-  expect(replicator.unreplicated.ageMs).toBe(10_000);
-});
+  ['this process', 0, 10_000],
+  ['an earlier process', 1, 10_000 + limits.readDeadlineMs],
+])(
+  'setting the wall clock back does not lower the age of a block from %s',
+  async (_, blocksAtStartup, expectedAgeMs) => {
+    const machine = new SimulatedMachine(1);
+    const { clock } = machine.platform;
+    const entry = makeLocalEntry(1, clock.nowMs());
+    const localLog = {
+      base: emptyLog.index,
+      end: { ...emptyLog, index: asIndex(blocksAtStartup) },
+      tryRead: async () => entry,
+    };
+    const replicator = createReplicator(machine, localLog);
+    localLog.end = { ...emptyLog, index: entry.index };
+    if (blocksAtStartup === 0) replicator.onAppended(entry);
+    replicator.poll();
+    await machine.wait(new Sleeper(clock).sleep(10_000));
+    vi.spyOn(clock, 'nowMs').mockReturnValue(entry.timeMs + 100);
+    expect(replicator.unreplicated.ageMs).toBe(expectedAgeMs);
+  },
+);
