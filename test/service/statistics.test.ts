@@ -3,10 +3,12 @@
  * spans.
  */
 import { expect, test } from 'vitest';
+import { minuteMs, nsPerMs } from '../../src/common/units.ts';
 import type { Mode } from '../../src/raft/types.ts';
 import { serviceGrouping } from '../../src/query/aggregate/call-rates.ts';
-import { createStepsBetween } from '../../src/query/scan/time-steps.ts';
+import { createStepsBetween, createStepsWithin } from '../../src/query/scan/time-steps.ts';
 import type { AggregationResult } from '../../src/service/consistency.ts';
+import { encodeTestExport } from '../store/export-fixtures.ts';
 import { type ClusterNode, createSingleSpanExport, StoreCluster } from './store-cluster.ts';
 
 async function startCluster(mode: Mode): Promise<StoreCluster> {
@@ -100,6 +102,22 @@ test('counts a resent export in atMost but not in atLeast, on every node and aft
   await cluster.waitUntilCaughtUp();
   await write(cluster, n3, [1]);
   expect(await getAccuracies(cluster, n3)).toEqual(twice({ atLeast: 2, atMost: 4 }));
+});
+
+test.each([
+  ['excludes', 20_000, 'all'],
+  ['includes', 40_000, { atLeast: 2, atMost: 3 }],
+])('bounds the count exactly if a range that ends within a minute %s a resent span', async (_, toMs, accuracy) => {
+  const cluster = await startCluster('cp');
+  const [node] = cluster.nodes;
+  for (const startSeconds of [10, 30, 30]) {
+    const startNs = startSeconds * 1e9;
+    const span = { trace: startSeconds, resource: 'r', scope: 's', text: `at ${startNs}`, startNs, endNs: startNs + 1 };
+    await cluster.scheduler.complete(node.runningStore.write(encodeTestExport([span])));
+  }
+  const steps = createStepsWithin({ fromNs: 0n, toNs: BigInt(toMs) * nsPerMs }, minuteMs);
+  const rates = await awaitResult(cluster, node.runningStore.statistics.computeCallRates(null, steps, serviceGrouping));
+  expect(rates.counted).toEqual(accuracy);
 });
 
 test('counts an export that another cell may also have stored only in atMost', async () => {

@@ -30,7 +30,7 @@ import { SpanScan, type SpanSelection } from '../scan/span-scan.ts';
 import { MinuteCoverage, type TimeSteps } from '../scan/time-steps.ts';
 import { WholeHours } from '../scan/whole-hours.ts';
 import { DistinctScan } from './distinct-scan.ts';
-import { toCountBounds, countResent, countResentByScan } from './resent-spans.ts';
+import { toCountBounds, countResent, countResentByScan, countScannedSpans } from './resent-spans.ts';
 import { ScannedRollups } from './scanned-rollups.ts';
 
 /** Accumulates one kind of result. It receives only spans that the client may see. */
@@ -186,6 +186,10 @@ export async function addRollups(
   return uncountedWindows;
 }
 
+/**
+ * Minutes that lie only partly in the time range are scanned, as in `addRollups`. Otherwise the bound would include
+ * spans outside the range, and would depend on how this node has divided its index into windows.
+ */
 function countResentInRollups(
   view: ReadView,
   windows: readonly RollupWindow[],
@@ -194,11 +198,14 @@ function countResentInRollups(
 ): Promise<number> {
   const pruner = aggregator.matchesLabels === undefined ? compilePruner(condition) : null;
   const coverage = new MinuteCoverage(time);
-  const countMatches = function* (rollups: Rollups): Generator<void, number, void> {
+  const countMatches = function* (
+    rollups: Rollups,
+    isCounted: (minute: number) => boolean,
+  ): Generator<void, number, void> {
     const filter = pruner && new RollupFilter(pruner, rollups);
     let spanCount = 0;
     for (const row of rollups.rows) {
-      if (!coverage.isWhole(row.minute) && !coverage.isEdge(row.minute)) continue;
+      if (!isCounted(row.minute)) continue;
       const labels = rollups.labels[row.series] ?? null;
       if (filter !== null) spanCount += sumCounts(filter.match(row)?.row.counts ?? []);
       else if (view.visibility.allowsLabels(labels) && aggregator.matchesLabels?.(labels) === true)
@@ -210,7 +217,16 @@ function countResentInRollups(
   const summarizer = new Summarizer();
   return countResent(windows, async (source, index) => {
     const rollups = await readBlockRollups(view, { source, index }, summarizer);
-    return rollups === null ? 0 : view.executor.run(countMatches(rollups));
+    if (rollups === null) return 0;
+    const wholeCount = await view.executor.run(countMatches(rollups, (minute) => coverage.isWhole(minute)));
+    const maxEdgeCount = await view.executor.run(countMatches(rollups, (minute) => coverage.isEdge(minute)));
+    if (maxEdgeCount === 0) return wholeCount;
+    let edgeCount = 0;
+    for (const edge of coverage.edges) {
+      const scan = new SpanScan(view, condition, edge);
+      edgeCount += await countScannedSpans(scan, await scan.findCandidates(source), index);
+    }
+    return wholeCount + Math.min(maxEdgeCount, edgeCount);
   });
 }
 

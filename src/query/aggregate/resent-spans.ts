@@ -61,12 +61,25 @@ export function countResentByScan(
   options: ResentOptions,
 ): Promise<number> {
   const byWindow = Map.groupBy(blocks, ({ window }) => window);
-  const countMatches = async (window: ViewWindow, block: LogIndex): Promise<number> => {
-    let spanCount = 0;
-    await scan.visit(byWindow.get(window)?.filter(({ index }) => index === block) ?? [], () => (spanCount += 1));
-    return spanCount;
-  };
-  return countResent(byWindow.keys(), countMatches, options);
+  return countResent(
+    byWindow.keys(),
+    (window, block) => countScannedSpans(scan, byWindow.get(window) ?? [], block),
+    options,
+  );
+}
+
+/** Counts the spans that `scan` finds in one block, or returns 0 if that block is not among the `candidates`. */
+export async function countScannedSpans(
+  scan: SpanScan,
+  candidates: readonly CandidateBlock[],
+  block: LogIndex,
+): Promise<number> {
+  let spanCount = 0;
+  await scan.visit(
+    candidates.filter(({ index }) => index === block),
+    () => (spanCount += 1),
+  );
+  return spanCount;
 }
 
 /** Like `countResent`, for the spans that `scanSpans` finds. */
