@@ -30,7 +30,13 @@ import { SpanScan, type SpanSelection } from '../scan/span-scan.ts';
 import { MinuteCoverage, type TimeSteps } from '../scan/time-steps.ts';
 import { WholeHours } from '../scan/whole-hours.ts';
 import { DistinctScan } from './distinct-scan.ts';
-import { toCountBounds, countResent, countResentByScan, countScannedSpans } from './resent-spans.ts';
+import {
+  type BlockSpanCounter,
+  countResent,
+  countResentByScan,
+  createBlockSpanCounter,
+  toCountBounds,
+} from './resent-spans.ts';
 import { ScannedRollups } from './scanned-rollups.ts';
 
 /** Accumulates one kind of result. It receives only spans that the client may see. */
@@ -214,6 +220,7 @@ function countResentInRollups(
     }
     return spanCount;
   };
+  let edgeCounters: readonly BlockSpanCounter[] | undefined;
   const summarizer = new Summarizer();
   return countResent(windows, async (source, index) => {
     const rollups = await readBlockRollups(view, { source, index }, summarizer);
@@ -221,11 +228,9 @@ function countResentInRollups(
     const wholeCount = await view.executor.run(countMatches(rollups, (minute) => coverage.isWhole(minute)));
     const maxEdgeCount = await view.executor.run(countMatches(rollups, (minute) => coverage.isEdge(minute)));
     if (maxEdgeCount === 0) return wholeCount;
+    edgeCounters ??= coverage.edges.map((edge) => createBlockSpanCounter(new SpanScan(view, condition, edge)));
     let edgeCount = 0;
-    for (const edge of coverage.edges) {
-      const scan = new SpanScan(view, condition, edge);
-      edgeCount += await countScannedSpans(scan, await scan.findCandidates(source), index);
-    }
+    for (const countSpans of edgeCounters) edgeCount += await countSpans(source, index);
     return wholeCount + Math.min(maxEdgeCount, edgeCount);
   });
 }

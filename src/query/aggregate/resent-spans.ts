@@ -68,8 +68,21 @@ export function countResentByScan(
   );
 }
 
+/** Counts the spans that a scan finds in one block of a window. */
+export type BlockSpanCounter = (window: ViewWindow, block: LogIndex) => Promise<number>;
+
+/** The counter consults the index only once for each window. */
+export function createBlockSpanCounter(scan: SpanScan): BlockSpanCounter {
+  const candidatesByWindow = new Map<ViewWindow, readonly CandidateBlock[]>();
+  return async (window, block) => {
+    const candidates = candidatesByWindow.get(window) ?? (await scan.findCandidates(window));
+    candidatesByWindow.set(window, candidates);
+    return countScannedSpans(scan, candidates, block);
+  };
+}
+
 /** Counts the spans that `scan` finds in one block, or returns 0 if that block is not among the `candidates`. */
-export async function countScannedSpans(
+async function countScannedSpans(
   scan: SpanScan,
   candidates: readonly CandidateBlock[],
   block: LogIndex,
