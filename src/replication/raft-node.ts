@@ -342,7 +342,7 @@ export class RaftNode {
       // Report epoch 0 until the local log is open. The real epoch with an empty backlog would make peers consider this
       // node drained (rule H7).
       modeEpoch: this.group?.localWrites.isLogOpen === true ? (hardState.state?.modeEpoch ?? 0) : 0,
-      acksEarly: this.group?.localWrites.canAckOncePromoted ?? false,
+      acksEarly: this.group?.localWrites.isLocalAckEligible ?? false,
       uncopied: this.group?.localWrites.unreplicated ?? noUnreplicatedSpans,
       mayStop: this.group?.stopCoordinator.hasPermit ?? false,
       vitals: this.#stats,

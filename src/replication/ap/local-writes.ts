@@ -138,7 +138,7 @@ export class LocalWriteService implements LogConsumer {
    * promotion is committed, because the entry could be truncated, and the cluster expects local blocks only from voters.
    */
   get canAckLocally(): boolean {
-    if (!this.canAckOncePromoted) return false;
+    if (!this.isLocalAckEligible) return false;
     return this.#replica?.committedConfiguration.configuration.voters.includes(this.#options.self) === true;
   }
 
@@ -147,7 +147,7 @@ export class LocalWriteService implements LogConsumer {
    * is leaving, because its disk may soon be gone. It is also false while the node has a lost tail, because the lost
    * entries may have removed it from the cluster.
    */
-  get canAckOncePromoted(): boolean {
+  get isLocalAckEligible(): boolean {
     const { metadata, hardState, platform, self } = this.#options;
     const { modeEpoch } = metadata.current;
     if (this.#replicator === null || this.#isShuttingDown || this.#stopped || !isApMode({ modeEpoch })) return false;

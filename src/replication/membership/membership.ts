@@ -210,7 +210,9 @@ export class MembershipManager {
       const message = `${node} is starting or catching up, and may have unreplicated spans from ap mode: retry later, or use --force to discard them`;
       return { outcome: 'waits', sentence: message };
     }
-    const isReportCurrent = this.#pauseLocalAcks(node);
+    if (isSelf) localWrites.pauseLocalAcks();
+    else this.#requestPause(node);
+    const isReportCurrent = isSelf || this.#hasReportedDuringPause(node);
     if (isReportCurrent && unreplicated.blocks === 0 && !canAckLocally) return null;
     const reason =
       unreplicated.blocks > 0
@@ -220,22 +222,21 @@ export class MembershipManager {
     return { outcome: 'waits', sentence: message };
   }
 
-  /**
-   * Starts or renews a node's pause of local acknowledgements. Returns whether the node's last report was created during
-   * this pause. An older report may describe an earlier pause that has since expired.
-   */
-  #pauseLocalAcks(node: NodeId): boolean {
-    const { self, peers, localWrites, link, clock } = this.#options;
-    if (node === toNodeId(self)) {
-      localWrites.pauseLocalAcks();
-      return true;
-    }
+  /** Starts or renews another node's pause of local acknowledgements. */
+  #requestPause(node: NodeId): void {
+    const { link, clock } = this.#options;
     link.send(node, { kind: 'settle' });
     const nowMs = clock.monotonicMs();
     const pause = this.#pauses.get(node);
     const startedMs = pause !== undefined && nowMs - pause.renewedMs < maxRenewalGapMs ? pause.startedMs : nowMs;
     this.#pauses.set(node, { startedMs, renewedMs: nowMs });
-    return (peers.get(node)?.reportCreatedAfterMs ?? -Infinity) > startedMs;
+  }
+
+  /** A report from before the current pause proves nothing: it may describe an earlier pause that has since expired. */
+  #hasReportedDuringPause(node: NodeId): boolean {
+    const pause = this.#pauses.get(node);
+    const reportedAfterMs = this.#options.peers.get(node)?.reportCreatedAfterMs ?? -Infinity;
+    return pause !== undefined && reportedAfterMs > pause.startedMs;
   }
 
   /** Resolves the node IDs in a change to replica IDs. Returns an error message if the change is impossible. */

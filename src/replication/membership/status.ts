@@ -98,9 +98,11 @@ export interface StoreStatus {
   readonly lastWrite: NodeStats['write'];
 }
 
+type PeerState = Pick<Peer, 'hello' | 'connected' | 'report' | 'behind' | 'upToDateMs'>;
+
 export interface MemberStatusInputs {
   /** This node, represented like a peer. */
-  readonly self: Pick<Peer, 'hello' | 'connected' | 'report' | 'behind' | 'upToDateMs'>;
+  readonly self: PeerState;
   readonly nowMs: number;
   /** The peer address of every known node, including this one. */
   readonly members: ReadonlyMap<NodeId, string>;
@@ -157,10 +159,7 @@ type MemberStats = Pick<
   'firstIndex' | 'lastIndex' | 'behind' | 'behindMs' | 'disk' | 'syncP50Ms' | 'acks'
 >;
 
-function toMemberStats(
-  peer: Pick<Peer, 'hello' | 'connected' | 'report' | 'behind' | 'upToDateMs'> | undefined,
-  nowMs: number,
-): MemberStats {
+function toMemberStats(peer: PeerState | undefined, nowMs: number): MemberStats {
   const { report = null, behind = null, upToDateMs = null, connected = false } = peer ?? {};
   const stats = report?.vitals ?? null;
   const level = report?.space;

@@ -350,7 +350,10 @@ export const peerMessage = variants('kind', {
   'hand-over': { id: shortString, to: nullable(nodeId) },
   /** The leadership transfer failed. Success needs no response, because every node observes the new leader. */
   'not-handed-over': { id: shortString, code: oneOf(transferErrorCodes), reason: longString },
-  /** A node's status, broadcast a few times per second. Older releases omit the fields that are optional or have a default. */
+  /**
+   * A node's status, broadcast a few times per second. Older releases omit the fields that are optional or have a
+   * default.
+   */
   report: {
     applied: logIndex,
     ready: boolean,
