@@ -52,16 +52,20 @@ test.each([
   expect(await cluster.scheduler.complete(exportLocalLog(options))).toMatchObject(expected);
 });
 
-test('verify and recover report a local log that is missing', async () => {
+test.each([
+  ['missing', 'it is missing', 0],
+  ['truncated', 'it ends at block 1 instead of 2', 1],
+])('verify and recover report a local log that is %s', async (condition, problem, localBlockCount) => {
   const cluster = await createCrashedCluster();
   const [{ id, disk }] = cluster.nodes;
-  disk.keyValues.delete(localStoreNames.log);
+  if (condition === 'missing') disk.keyValues.delete(localStoreNames.log);
+  else disk.cutLog(localStoreNames.log, 1);
   const platform = bootPlatform(cluster, disk);
   const findings: Finding[] = [];
   await cluster.scheduler.complete(verifyDirectory({ ...platform, onFinding: (finding) => findings.push(finding) }));
-  expect(findings).toMatchObject([{ part: 'own log', what: expect.stringContaining('missing') as string }]);
+  expect(findings).toMatchObject([{ part: 'own log', what: expect.stringContaining(problem) as string }]);
   expect(await cluster.scheduler.complete(readRecoverySource(platform, id))).toMatchObject({
-    localBlockCount: 0,
+    localBlockCount,
     isLocalLogIncomplete: true,
   });
 });

@@ -73,6 +73,14 @@ test('reports the entry that no disk has if no candidate covers a majority of th
   );
 });
 
+test.each([
+  [true, ["n1's local log is missing or truncated: any unreplicated spans in the missing part are lost"]],
+  [false, []],
+])('lists a local log as a loss only if it is incomplete (%s)', (isLocalLogIncomplete, expected) => {
+  const { losses } = plan([createSource(1, { end: position(2, 10) }, { isLocalLogIncomplete })]);
+  expect(losses.filter((loss) => loss.includes('local log'))).toEqual(expected);
+});
+
 test('rejects a recovery if the given nodes can elect a leader', () => {
   const { rejectionReason } = plan([
     createSource(1, { end: position(2, 10) }),
