@@ -2,10 +2,11 @@
  * The statistics of a cluster are equal on all nodes in mode cp. In mode ap, they include each node's unreplicated
  * spans.
  */
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { minuteMs, nsPerMs } from '../../src/common/units.ts';
 import type { Mode } from '../../src/raft/types.ts';
 import { serviceGrouping } from '../../src/query/aggregate/call-rates.ts';
+import { SpanScan } from '../../src/query/scan/span-scan.ts';
 import { createStepsBetween, createStepsWithin } from '../../src/query/scan/time-steps.ts';
 import type { AggregationResult } from '../../src/service/consistency.ts';
 import { encodeTestExport } from '../store/export-fixtures.ts';
@@ -118,6 +119,22 @@ test.each([
   const steps = createStepsWithin({ fromNs: 0n, toNs: BigInt(toMs) * nsPerMs }, minuteMs);
   const rates = await awaitResult(cluster, node.runningStore.statistics.computeCallRates(null, steps, serviceGrouping));
   expect(rates.counted).toEqual(accuracy);
+});
+
+test('searches the index once for all resent blocks in a partly covered minute', async () => {
+  const cluster = await startCluster('cp');
+  const [node] = cluster.nodes;
+  const findCandidates = vi.spyOn(SpanScan.prototype, 'findCandidates');
+  onTestFinished(() => findCandidates.mockRestore());
+  const steps = createStepsWithin({ fromNs: 0n, toNs: 40_000n * nsPerMs }, minuteMs);
+  const countIndexSearches = async (traces: readonly number[]): Promise<number> => {
+    await write(cluster, node, traces);
+    findCandidates.mockClear();
+    await awaitResult(cluster, node.runningStore.statistics.computeCallRates(null, steps, serviceGrouping));
+    return findCandidates.mock.calls.length;
+  };
+  const withOneResentBlock = await countIndexSearches([1, 1]);
+  expect(await countIndexSearches([2, 2, 3, 3])).toBe(withOneResentBlock);
 });
 
 test('counts an export that another cell may also have stored only in atMost', async () => {
