@@ -143,6 +143,15 @@ describe('quorate trace get', () => {
     expect(stdout.endsWith(`\n\n${message}`)).toBe(true);
   });
 
+  it('prints the trace but exits with code 1 if a gateway left out a cell', async () => {
+    const { url } = await startMockNode(createPage([1], undefined, 'b'));
+    expect(await runCli(['trace', 'get', traceId, '--url', url, '--json', '--consistency', 'stale'])).toEqual({
+      code: 1,
+      stdout: `${JSON.stringify(createJsonTrace(1))}\n`,
+      stderr: 'This trace may be incomplete, because these cells are unavailable: b.\n',
+    });
+  });
+
   deepTest('reports a trace as not found if all of its spans have expired', async () => {
     const { url } = await startMockNode(createPage([], undefined, 'expired'));
     const { code, stderr } = await runCli(['trace', 'get', traceId, '--url', url]);

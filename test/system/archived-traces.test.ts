@@ -143,6 +143,9 @@ test('returns a partial result or 503, never 404, while the archive is unavailab
     503,
     expect.stringContaining('the archive is unavailable') as string,
   ]);
+  // These APIs cannot mark a trace as partial.
+  for (const path of ['/zipkin/api/v2/trace/', '/jaeger/api/v3/traces/'])
+    expect([path, (await get(path + lateTraceId)).status]).toEqual([path, 503]);
   renameSync(`${location}-away`, location);
   expect(await countSpans(`/api/v1/traces/${lateTraceId}`)).toBe(8);
 }, 60_000);

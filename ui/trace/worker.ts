@@ -69,6 +69,7 @@ async function loadTrace(firstPath: string): Promise<void> {
       const source: TraceSource = {
         ...(previousSource ?? pageSource),
         hasExpired: pageSource.hasExpired || previousSource?.hasExpired === true,
+        lacksArchive: pageSource.lacksArchive || previousSource?.lacksArchive === true,
       };
       previousSource = source;
       hasRecords ||= mayHaveRecords(bytes);

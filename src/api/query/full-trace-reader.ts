@@ -3,7 +3,8 @@
  * their spans. A record can be on a later page than its span, so the records of a trace with several pages are read in a
  * separate pass.
  */
-import { ArchiveFileError, describeFaults, type FileFault } from '../../common/archive-faults.ts';
+import { ArchiveFileError, deduplicateFaults, describeFaults, type FileFault } from '../../common/archive-faults.ts';
+import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { RecordJoiner } from '../../otlp/logs/record-joiner.ts';
 import type { Consistency, Freshness } from '../../service/consistency.ts';
@@ -24,18 +25,32 @@ export class FullTraceReader {
   readonly #joiner = new RecordJoiner({ mergesExceptions: true });
   #lacksRecords = false;
   /** Whether any page read so far reported that part of the trace has expired. */
-  hasExpired: boolean;
-  /** Whether the archive may contain more spans, but could not be read. */
-  readonly isArchiveUnavailable: boolean;
-  readonly skippedFiles: readonly FileFault[];
+  hasExpired = false;
+  /** Whether any page read so far reported that the archive may contain more spans, but could not be read. */
+  isArchiveUnavailable = false;
+  skippedFiles: readonly FileFault[] = [];
+  #mustBeComplete = false;
 
   private constructor(reads: TraceSource, traceId: Uint8Array, firstPage: TraceReadResult) {
     this.#reads = reads;
     this.#traceId = traceId;
     this.#page = firstPage;
-    this.hasExpired = firstPage.expired;
-    this.isArchiveUnavailable = firstPage.lacksArchive === true;
-    this.skippedFiles = firstPage.skippedFiles ?? [];
+    this.#recordGaps(firstPage);
+  }
+
+  #recordGaps({ expired, lacksArchive, skippedFiles = [] }: TraceReadResult): void {
+    this.hasExpired ||= expired;
+    this.isArchiveUnavailable ||= lacksArchive === true;
+    this.skippedFiles = deduplicateFaults([...this.skippedFiles, ...skippedFiles]);
+  }
+
+  #checkComplete(): void {
+    if (!this.#mustBeComplete || !this.isArchiveUnavailable) return;
+    this.release();
+    const prefix = 'part of this trace may be missing: ';
+    throw this.skippedFiles.length > 0
+      ? new ArchiveFileError(this.skippedFiles, prefix)
+      : new QuorateError('unavailable', `${prefix}the archive is unavailable, so retry later`);
   }
 
   /** Reads the first page. Returns null if nothing of the trace is stored. Rejects like `TraceStore.read`. */
@@ -72,16 +87,17 @@ export class FullTraceReader {
     if (page !== this.#page) page.release();
   }
 
-  /** Like `open`, for protocols that cannot mark a trace as partial: rejects if an archive file was skipped. */
+  /** Like `open`, for protocols that cannot mark a trace as partial: rejects if the archive was not fully read. */
   static async openComplete(
     reads: TraceSource,
     traceId: string,
     consistency: Consistency | null,
   ): Promise<FullTraceReader | null> {
     const trace = await FullTraceReader.open(reads, traceId, consistency);
-    if (trace === null || trace.skippedFiles.length === 0) return trace;
-    trace.release();
-    throw new ArchiveFileError(trace.skippedFiles, 'part of this trace may be missing: ');
+    if (trace === null) return null;
+    trace.#mustBeComplete = true;
+    trace.#checkComplete();
+    return trace;
   }
 
   /** Whether the current page is the last one. */
@@ -115,7 +131,8 @@ export class FullTraceReader {
         this.release();
         if (nextCursor === null) return;
         this.#page = await this.#reads.read(this.#traceId, consistency, { after: nextCursor });
-        this.hasExpired ||= this.#page.expired;
+        this.#recordGaps(this.#page);
+        this.#checkComplete();
       }
     } finally {
       this.release();

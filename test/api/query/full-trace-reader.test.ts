@@ -4,6 +4,8 @@ import { FullTraceReader } from '../../../src/api/query/full-trace-reader.ts';
 import { type Limits, limits } from '../../../src/common/limits.ts';
 import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
 import { type DecodedSpan, decodeTrace } from '../../../src/otlp/read-trace.ts';
+import { synchronousExecutor } from '../../../src/platform/executor.ts';
+import { asIndex } from '../../../src/raft/types.ts';
 import { buildLogsExport, type JsonLogRecord, type PlainAttributes, toKeyValues } from '../../support/json-logs.ts';
 import { deriveSpanId, deriveTraceId } from '../../support/json-spans.ts';
 import { StoreCluster } from '../../service/store-cluster.ts';
@@ -38,6 +40,25 @@ async function readJoined(
   };
   return cluster.scheduler.complete(read());
 }
+
+test.each([0, 1])('reports or rejects an archive outage that affects only page %i', async (failedPage) => {
+  const reads: Parameters<typeof FullTraceReader.open>[0] = {
+    executor: synchronousExecutor,
+    read: async (_traceId, _consistency, options) => ({
+      ...{ applied: asIndex(1), mode: 'cp', consistency: 'linearizable', undrainedMembers: [] },
+      ...{ trace: new Uint8Array(0), base: asIndex(0), expired: false, release: () => undefined },
+      next: options?.after == null ? { origin: null, index: asIndex(1) } : null,
+      lacksArchive: failedPage === (options?.after?.index ?? 0),
+    }),
+  };
+  const readAll = async (method: 'open' | 'openComplete'): Promise<string | null | undefined> => {
+    const reader = await FullTraceReader[method](reads, deriveTraceId('t'), null);
+    for await (const page of reader?.readPages() ?? []) expect(page).toHaveLength(0);
+    return reader?.gapMessage;
+  };
+  expect(await readAll('open')).toContain('the archive is unavailable');
+  await expect(readAll('openComplete')).rejects.toMatchObject({ code: 'unavailable' });
+});
 
 test('joins records from earlier and later pages once, in the order of their times', async () => {
   const late = { span: 'a', eventName: 'late', timeNs: 9n };
