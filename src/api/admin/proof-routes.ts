@@ -4,11 +4,34 @@
  */
 import type { FastifyInstance } from 'fastify';
 import { collectIdentities } from '../../archive/proofs/proof-coverage.ts';
+import { deduplicateFaults, type FileFault } from '../../common/archive-faults.ts';
 import { QuorateError } from '../../common/errors.ts';
+import type { PageCursor } from '../../service/lookup.ts';
+import type { TraceReadApi, TraceReadResult } from '../../service/trace-store.ts';
 import type { StatusOptions } from '../api-options.ts';
 import { requireOneTenant } from '../auth/tenant-access.ts';
 import { createRouter } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
+
+/** Returns the identities of all stored spans and log records of a trace, or null if there are none. */
+async function readIdentities(reads: Pick<TraceReadApi, 'read'>, traceId: Uint8Array) {
+  const [spanIds, recordHashes] = [new Set<string>(), new Set<string>()];
+  const skippedFiles: FileFault[] = [];
+  let after: PageCursor | null = null;
+  do {
+    const page: TraceReadResult = await reads.read(traceId, null, { after, contents: 'both' });
+    page.release();
+    if (page.trace === null) return null;
+    if (page.lacksArchive === true && page.skippedFiles === undefined)
+      throw new QuorateError('unavailable', 'the archive is unavailable: retry later');
+    const identities = collectIdentities([page.trace]);
+    for (const id of identities.spanIds) spanIds.add(id);
+    for (const hash of identities.recordHashes) recordHashes.add(hash);
+    skippedFiles.push(...(page.skippedFiles ?? []));
+    after = page.next;
+  } while (after !== null);
+  return { spanIds, recordHashes, skippedFiles };
+}
 
 export async function proofRoutes(
   server: FastifyInstance,
@@ -20,21 +43,22 @@ export async function proofRoutes(
 
   serve(routes.proveTrace, async ({ params, principal, request }) => {
     const traceId = Buffer.from(params.traceId, 'hex');
-    const { proof, hasSpansWithoutTree, provableFromMs, skippedFiles, ...proven } = await archive.prover.prove(
+    const { proof, hasSpansWithoutTree, provableFromMs, ...proven } = await archive.prover.prove(
       traceId,
       requireOneTenant(principal),
     );
     // Read the trace after building the proof, because the trace may have been deleted in the meantime.
-    const { trace, release } = await store
-      .getScopedReadApi({ services: null, tenants: principal.tenants })
-      .read(traceId, null, { contents: 'both' });
-    release();
-    if (trace === null)
+    const stored = await readIdentities(
+      store.getScopedReadApi({ services: null, tenants: principal.tenants }),
+      traceId,
+    );
+    if (stored === null)
       throw new QuorateError(
         'not-found',
         `trace ${String(request.params['traceId'])} not found: the ID may be wrong, or the trace may have expired or been deleted`,
       );
-    const { spanIds, recordHashes } = collectIdentities([trace]);
+    const { spanIds, recordHashes } = stored;
+    const skippedFiles = deduplicateFaults([...proven.skippedFiles, ...stored.skippedFiles]);
     const unprovenRecords = recordHashes.difference(proven.recordHashes).size;
     return {
       proof,
