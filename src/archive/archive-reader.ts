@@ -97,6 +97,8 @@ export interface ArchiveReader {
 export interface ReadableArchive {
   /** Returns all live files, oldest first. Rejects while this node's journal is incomplete. */
   readonly files: () => Promise<readonly ArchivedFile[]>;
+  /** See `findCompleteFromMs`. Call `files` first. */
+  readonly getCompleteFromMs: () => number;
   readonly reader: ArchiveReader;
 }
 

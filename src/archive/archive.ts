@@ -27,6 +27,7 @@ import {
   estimateTimeToFillMs,
   idleProgress,
 } from './archive-status.ts';
+import { findCompleteFromMs } from './coverage.ts';
 import { type ArchivePurgeProgress, computePurgeProgress, listLiveFiles } from './live-files.ts';
 import { encodeFileRecords } from './write-delegator.ts';
 import { type ArchiveOptions, Archiver } from './archiver.ts';
@@ -105,6 +106,12 @@ export class Archive {
     const archive = getArchiveState(this.#node.requireGroup().metadata.current, log.clusterId);
     if (archive !== null) await archiveJournal.loadThrough(archive);
     return archive === null ? [] : this.files;
+  }
+
+  /** See `findCompleteFromMs`. Call `loadFiles` first. */
+  get completeFromMs(): number {
+    const { archiveJournal, log } = this.#node.context;
+    return log.base === null ? 0 : findCompleteFromMs(archiveJournal.entries, log.base);
   }
 
   /** The legal holds known to this node. Call `loadFiles` first to make sure that the list is complete. */

@@ -15,7 +15,13 @@ import {
   type TraceLocation,
   UnindexedFilesError,
 } from '../archive/archive-reader.ts';
-import { getContentKind, isForeignHeldCopy, toParquetKey } from '../archive/file-name.ts';
+import {
+  getContentKind,
+  isForeignHeldCopy,
+  parseHeldTrace,
+  parseRevision,
+  toParquetKey,
+} from '../archive/file-name.ts';
 import { ArchiveFileError, type FileFault, listSkippedFiles, deduplicateFaults } from '../common/archive-faults.ts';
 import { toError, QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
@@ -25,6 +31,7 @@ import { decodeTrace } from '../otlp/read-trace.ts';
 import { mergeTrace } from '../otlp/trace-merge.ts';
 import { runToCompletion } from '../otlp/walk.ts';
 import type { Clock } from '../platform/clock.ts';
+import { crc32 } from '../platform/digest.ts';
 import type { Executor } from '../platform/executor.ts';
 import { withTimeout } from '../platform/timers.ts';
 import type { Semaphore } from '../platform/semaphore.ts';
@@ -40,7 +47,14 @@ const maxRowGroups = 1_000;
 /** The number of row groups that are read concurrently. */
 const readConcurrency = 2;
 
+/** With this header, a gateway asks a node to look up a trace only in its logs. */
+export const skipArchiveHeader = 'quorate-skip-archive';
+
 export const isArchiveCursor = (after: PageCursor | null): boolean => after?.origin === archiveOrigin;
+
+/** False for a later page from the log, unless entries after its cursor have expired since the previous page. */
+export const mayFollowArchivedSpans = ({ base }: TraceLookupPage, after: PageCursor | null): boolean =>
+  after === null || isArchiveCursor(after) || (after.origin === null && base > after.index);
 
 export interface ArchiveLookupRequest {
   readonly traceId: Uint8Array;
@@ -49,6 +63,8 @@ export interface ArchiveLookupRequest {
   readonly after: PageCursor | null;
   /** The first entry that the log index covers. */
   readonly firstIndexedEntry: LogIndex;
+  /** If set, files that start after this entry are ignored. */
+  readonly maxIndex?: LogIndex | null;
 }
 
 export interface ArchiveLookupDeps {
@@ -62,13 +78,32 @@ export interface ArchiveLookupDeps {
 const selectCandidateFiles = (
   files: readonly ArchivedFile[],
   { expiredBlocks = [] }: TraceLookupPage,
-  { firstIndexedEntry }: ArchiveLookupRequest,
+  { after, firstIndexedEntry, maxIndex }: ArchiveLookupRequest,
 ): readonly ArchivedFile[] =>
-  files.filter(
-    ({ first, last }) => first < firstIndexedEntry || expiredBlocks.some((block) => first <= block && block <= last),
-  );
+  files
+    .filter((file) => after?.origin !== null || file.last > after.index)
+    .filter(
+      (file) =>
+        file.first <= (maxIndex ?? Infinity) && (file.first < firstIndexedEntry || coversAny(file, expiredBlocks)),
+    );
 
-/** Adds archived spans to `page`, which must be the first page from the log. */
+const coversAny = ({ first, last }: ArchivedFile, blocks: readonly LogIndex[]): boolean =>
+  blocks.some((block) => first <= block && block <= last);
+
+/** A file does not record the entry of each span, so the spans that follow a snapshot cannot be filtered out. */
+class SnapshotExpiredError extends QuorateError {
+  constructor() {
+    super(
+      'conflict',
+      'the requested version of this trace has expired, and is archived together with later spans: omit `asOf`, or restart the search',
+    );
+  }
+}
+
+/**
+ * Adds the archived spans that precede `page`, a page from the log for which `mayFollowArchivedSpans` holds. Rejects
+ * with `conflict` if the result would include one of the page's `laterBlocks`.
+ */
 export async function addArchivedSpans<Page extends TraceLookupPage>(
   page: Page,
   lookup: ArchiveLookupRequest,
@@ -112,6 +147,8 @@ export async function addArchivedSpans<Page extends TraceLookupPage>(
     uncheckedFiles = null;
     const archivePage = await withArchiveTimeout(readPage(lookup, locations, { archive, clock, executor }), clock);
     await requireStillArchived(archive, files, archivePage.skipped);
+    if (archivePage.slices.length > 0 && locations.some(({ file }) => coversAny(file, page.laterBlocks ?? [])))
+      throw new SnapshotExpiredError();
     const slices = [...archivePage.slices, ...(archivePage.next === null ? [page.trace ?? []].flat() : [])];
     const bytes = slices.reduce((sum, { length }) => sum + length, 0);
     if (bytes > limits.largeLookupBytes) {
@@ -138,6 +175,10 @@ export async function addArchivedSpans<Page extends TraceLookupPage>(
     };
   } catch (error) {
     releasePermit();
+    if (error instanceof SnapshotExpiredError) {
+      page.release();
+      throw error;
+    }
     if (page.trace !== null && after === null)
       return uncheckedFiles === null || selectFilesWithPossibleSpans(page.trace, uncheckedFiles).length > 0
         ? { ...page, lacksArchive: true }
@@ -237,8 +278,9 @@ async function readPage(
   const groups = locations.flatMap(({ file, groups: groupIndexes }) =>
     groupIndexes.map((group) => ({ file, group, position: toCursorPosition(file, group) })),
   );
+  const resumeAfter = after !== null && isArchiveCursor(after) ? findResumePosition(after, locations) : 0;
   const remainingGroups = groups
-    .filter(({ position }) => !isArchiveCursor(after) || position > (after?.index ?? 0))
+    .filter(({ position }) => position > resumeAfter)
     .toSorted((a, b) => a.position - b.position);
   const slices: Uint8Array[] = [];
   const skipped: FileFault[] = [];
@@ -260,7 +302,7 @@ async function readPage(
     readCount += batch.length;
     const isFull = bytes >= limits.lookupBytesMax || (bytes > 0 && clock.monotonicMs() >= deadlineMs);
     if (isFull && readCount < remainingGroups.length)
-      return { slices, next: { origin: archiveOrigin, index: lastPosition }, skipped };
+      return { slices, next: createCursor(lastPosition, locations), skipped };
   }
   return { slices, next: null, skipped };
 }
@@ -290,6 +332,31 @@ async function readSkippingFailedFiles(
 
 const toCursorPosition = ({ first }: { readonly first: LogIndex }, group: number): LogIndex =>
   asIndex(first * maxRowGroups + group + 1);
+
+const toFileFirst = (position: LogIndex): number => Math.floor((position - 1) / maxRowGroups);
+
+/**
+ * Hashes the names of the files at a position. Returns 0 unless one of them may be the result of a rewrite, because
+ * versions before 1.0 reject a cursor with a hash.
+ */
+function hashFileNames(position: LogIndex, locations: readonly TraceLocation[]): number {
+  const names = locations
+    .flatMap(({ file }) => (file.first === toFileFirst(position) ? [file.name] : []))
+    .filter((name) => parseRevision(name) > 0 || parseHeldTrace(name) !== null);
+  return crc32(Buffer.from(names.toSorted().join(' ')));
+}
+
+function createCursor(position: LogIndex, locations: readonly TraceLocation[]): PageCursor {
+  const filesHash = hashFileNames(position, locations);
+  return { origin: archiveOrigin, index: position, ...(filesHash !== 0 && { filesHash }) };
+}
+
+/**
+ * A rewrite moves spans into earlier row groups. If one has happened since the previous page, the files are read again
+ * from their start, which repeats spans instead of skipping them.
+ */
+const findResumePosition = ({ index, filesHash = 0 }: PageCursor, locations: readonly TraceLocation[]): number =>
+  filesHash === hashFileNames(index, locations) ? index : toFileFirst(index) * maxRowGroups;
 
 /** Treats a hung archive like an unreachable one. */
 function withArchiveTimeout<Result>(promise: Promise<Result>, clock: Clock): Promise<Result> {

@@ -60,6 +60,8 @@ export interface LocalLogSource extends LogSource {
 export interface PageCursor {
   readonly origin: string | null;
   readonly index: LogIndex;
+  /** For a position in the archive, lets the next page detect that the files at that position were rewritten. */
+  readonly filesHash?: number;
 }
 
 export interface LookupOptions extends LogSource {
@@ -98,6 +100,8 @@ export interface TraceLookupPage {
   readonly expired: boolean;
   /** The indexes of the expired blocks that may have held the trace. Absent if there are none. */
   readonly expiredBlocks?: readonly LogIndex[];
+  /** The indexes of the blocks that may hold the trace, but that `maxIndex` excluded. Absent if there are none. */
+  readonly laterBlocks?: readonly LogIndex[];
   /** True if some spans of the page came from the archive. */
   readonly isArchived?: boolean;
   /** True if the archive may have more of the trace, but could not be read. */
@@ -182,20 +186,23 @@ async function lookUpAfterBase(
     if (localEnds?.length === 0) localBlocks = [];
     else if (localEnds !== null) {
       if (localSource !== null) localBlocks = await selectCoveredBlocks(localBlocks, localSource.log, localEnds);
-      const laterBlocks = raftBlocks.slice(coveredBlocks.length);
+      const suffixBlocks = raftBlocks.slice(coveredBlocks.length);
       // An expired block has no ID to check, so it counts as covered.
-      coveredBlocks.push(...laterBlocks.filter(({ index }) => index <= base));
-      const unexpiredBlocks = laterBlocks.filter(({ index }) => index > base);
+      coveredBlocks.push(...suffixBlocks.filter(({ index }) => index <= base));
+      const unexpiredBlocks = suffixBlocks.filter(({ index }) => index > base);
       coveredBlocks.push(...(await selectCoveredBlocks(unexpiredBlocks, options.log, localEnds)));
     }
     const blocks = coveredBlocks.filter(({ index }) => index > base);
     const expiredBlocks = coveredBlocks.flatMap(({ index }) => (index > base ? [] : [index]));
+    const laterBlocks =
+      coveredBlocks.length === raftBlocks.length ? [] : [...new Set(raftBlocks).difference(new Set(coveredBlocks))];
     const lookup = new TraceLookup({ request, options, blocks: [...localBlocks, ...blocks] });
     return {
       ...(await lookup.readPage()),
       base,
       expired: expiredBlocks.length > 0,
       ...(expiredBlocks.length > 0 ? { expiredBlocks } : {}),
+      ...(laterBlocks.length > 0 ? { laterBlocks: laterBlocks.map(({ index }) => index) } : {}),
     };
   } finally {
     pin?.release();

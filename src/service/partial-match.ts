@@ -18,10 +18,18 @@ export function canMatchPartialTrace(
   return !skippedKinds.has('records') || !canRecordPreventMatch(condition);
 }
 
+/** True if a trace that matches without some of its spans or log records may not match with them. */
+export const canMissingDataPreventMatch = (condition: TraceCondition): boolean =>
+  !isMonotoneCondition(condition) || canRecordPreventMatch(condition);
+
 function canRecordPreventMatch(condition: TraceCondition): boolean {
   if ('operands' in condition) return condition.operands.some(canRecordPreventMatch);
   return 'spans' in condition && toRecordCondition({ kind: 'not', operands: condition.spans }) !== null;
 }
+
+/** True if a trace's spans that start outside the time range of a search can decide whether the trace matches. */
+export const dependsOnWholeTrace = (condition: TraceCondition): boolean =>
+  'operands' in condition ? condition.operands.some(dependsOnWholeTrace) : condition.kind !== 'some';
 
 /**
  * True if a match on any subset of a trace's spans implies a match on the whole trace. Otherwise a partial trace could

@@ -28,13 +28,13 @@ import {
   type SearchResults,
 } from '../query/search/search.ts';
 import { sampleSliceCount, sampleTraces, type TraceSample } from '../query/search/trace-sample.ts';
-import type { TimeRangeNs } from '../query/time-range.ts';
+import { type TimeRangeNs, toRecordTimeRange } from '../query/time-range.ts';
 import { asIndex, emptyLog, type LogIndex } from '../raft/types.ts';
 import type { LocalBlockId } from '../store/blocks/block-format.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';
 import { createArchiveFinder, estimateArchiveScan } from './archive-finder.ts';
 import { type Consistency, type Freshness, type ReadContext, readWithConsistency } from './consistency.ts';
-import { canMatchPartialTrace } from './partial-match.ts';
+import { canMatchPartialTrace, dependsOnWholeTrace } from './partial-match.ts';
 import type { ReadSnapshot } from './read-snapshot.ts';
 import type { ReadViewFactory } from './read-views.ts';
 import { TraceTail } from './trace-tail.ts';
@@ -209,9 +209,9 @@ export class SearchService {
   ): Promise<{ readonly result: Result; readonly hasExpired: boolean }> {
     return readWithConsistency(this.#views.node, null, async (context) => {
       const request = { kind: 'search', timeBudgetMs, snapshot } as const;
-      const { view, base, release } = await this.#views.open(context, request);
+      const { view, release } = await this.#views.open(context, request);
       try {
-        return { result: await read(view), hasExpired: this.#isPartlyExpired(base, [], time) };
+        return { result: await read(view), hasExpired: this.#isPartlyExpired([], time) };
       } finally {
         release();
       }
@@ -228,29 +228,48 @@ export class SearchService {
   }
 
   /**
-   * Returns whether spans in this time range may exist only in the archive. This covers all tenants, so the result must
-   * not be sent to a client.
+   * Returns whether data that exists only in the archive can affect which traces match. This covers all tenants, so the
+   * result must not be sent to a client.
    */
-  async needsArchive(time: TimeRangeNs): Promise<boolean> {
-    return estimateArchiveScan(await this.#listExpiredFiles(), time).files > 0;
+  async needsArchive({ query, time }: Pick<SearchPageRequest, 'query' | 'time'>): Promise<boolean> {
+    const files = await this.#listExpiredFiles();
+    if (files.length === 0) return false;
+    if (dependsOnWholeTrace(query.traces) || estimateArchiveScan(files, time).files > 0) return true;
+    // Without its span, which may be archived and start before `time`, a log record could match through a placeholder.
+    const { hasRecords } = await this.#views.withView(null, { kind: 'search' }, async (view) => ({
+      hasRecords: view.windows(toRecordTimeRange(time), 'records').length > 0,
+    }));
+    return hasRecords;
   }
 
   /** Returns the archive files with entries that have expired from the log, oldest first. */
   async #listExpiredFiles(): Promise<readonly ArchivedFile[]> {
-    const { base } = this.#views.node.context.log;
     const files = (await this.#archiveDeps.archive?.files()) ?? [];
-    return files.filter(({ first }) => first <= (base?.position.index ?? emptyLog.index));
+    return files.filter(({ first }) => first <= this.#baseIndex);
   }
 
-  /** Returns the time of the oldest entry that the search covers, or 0 if it covers the entire history. */
+  get #baseIndex(): LogIndex {
+    return this.#views.node.context.log.base?.position.index ?? emptyLog.index;
+  }
+
+  /** Rejects if spans in `time` have moved from the log to files other than `searchedFiles`. */
+  async #requireNoNewFiles(searchedFiles: readonly ArchivedFile[], time: TimeRangeNs): Promise<void> {
+    const searchedNames = new Set(searchedFiles.map(({ name }) => name));
+    const newFiles = (await this.#listExpiredFiles()).filter(({ name }) => !searchedNames.has(name));
+    if (estimateArchiveScan(newFiles, time).files > 0)
+      throw new QuorateError('unavailable', 'part of the log expired during the search: retry');
+  }
+
+  /** Returns the time since which the search covers every entry, or 0 if it covers the entire history. */
   #getOldestCoveredMs([oldest]: readonly ArchivedFile[]): number {
     if (oldest === undefined) return this.#views.node.context.log.base?.timeMs ?? 0;
-    return oldest.first <= emptyLog.index + 1 ? 0 : oldest.firstMs;
+    const oldestMs = oldest.first <= emptyLog.index + 1 ? 0 : oldest.firstMs;
+    return Math.max(oldestMs, this.#archiveDeps.archive?.getCompleteFromMs() ?? 0);
   }
 
-  /** Whether `time` starts before the data in `files` and in the log entries after `afterIndex`. */
-  #isPartlyExpired(afterIndex: LogIndex, files: readonly ArchivedFile[], time: TimeRangeNs): boolean {
-    return afterIndex > emptyLog.index && this.#getOldestCoveredMs(files) * nsPerMsNumber > Number(time.fromNs);
+  /** Whether `time` starts before the data in `files` and in the log. Entries that expire during a read may be missed. */
+  #isPartlyExpired(files: readonly ArchivedFile[], time: TimeRangeNs): boolean {
+    return this.#baseIndex > emptyLog.index && this.#getOldestCoveredMs(files) * nsPerMsNumber > Number(time.fromNs);
   }
 
   /** Like `readWithConsistency`, but gives an archive search a longer deadline. */
@@ -320,13 +339,16 @@ export class SearchService {
         },
       );
       const { next, ...end } = yield* markArchived(results, archiveState.archivedIds);
+      // A pin keeps entries readable, but does not keep the index windows through which a search finds them.
+      if (request.archive !== undefined && context.group.index.first > base + 1)
+        await this.#requireNoNewFiles(files, { ...time, fromNs: end.searchedToNs ?? time.fromNs });
       const skipped = [...archiveState.skipped.values()];
       if (this.#archiveDeps.archive !== null) await requireStillArchived(this.#archiveDeps.archive, files, skipped);
       const skippedFiles = deduplicateFaults(view.visibility.maskFaults(skipped));
       return {
         ...end,
         next: next === null ? null : encodePageToken(request.query, { snapshot, time, position: next }),
-        hasExpired: next === null && this.#isPartlyExpired(base, files, time),
+        hasExpired: next === null && this.#isPartlyExpired(files, time),
         ...(skippedFiles.length === 0 ? {} : { skippedFiles }),
       };
     } finally {

@@ -19,7 +19,7 @@ import { ClusterAdmin } from '../replication/cluster-admin.ts';
 import type { LogGroup } from '../replication/log-group.ts';
 import { RaftNode, type RaftNodeOptions } from '../replication/raft-node.ts';
 import type { Limiter } from '../platform/semaphore.ts';
-import { isArchiveCursor, addArchivedSpans } from './archive-lookup.ts';
+import { isArchiveCursor, mayFollowArchivedSpans, addArchivedSpans } from './archive-lookup.ts';
 import { ChangeService } from './changes/change-service.ts';
 import { ChangePublisher } from './changes/change-publisher.ts';
 import { type Consistency, type Freshness, type ReadContext, readWithConsistency } from './consistency.ts';
@@ -63,6 +63,8 @@ export interface ReadOptions {
   readonly maxIndex?: LogIndex | null;
   /** See `LookupRequest`. */
   readonly localEnds?: LookupRequest['localEnds'];
+  /** If true, only the logs are read, even if the archive has more spans of the trace. */
+  readonly skipsArchive?: boolean;
 }
 
 /** A page of a trace, with its freshness. */
@@ -162,7 +164,11 @@ export class TraceStore {
       logs === 'off' ? null : async (request, source) => this.#requireIngest().writeLogs(request, logs, source);
     this.archive = new Archive(node, archive && { ...archive, reader: archiveReader });
     this.deletions = new DeletionService(node);
-    this.#readableArchive = archiveReader && { files: () => this.archive.loadFiles(), reader: archiveReader };
+    this.#readableArchive = archiveReader && {
+      files: () => this.archive.loadFiles(),
+      getCompleteFromMs: () => this.archive.completeFromMs,
+      reader: archiveReader,
+    };
     this.#resources = new ReadResources(node, () => this.#lookupCount);
     this.#largeLookupSemaphore = createLargeLookupSemaphore(platform.clock, limits.largeLookupsAtOnce);
     const { throttle } = this.#resources;
@@ -273,7 +279,8 @@ export class TraceStore {
         skippedFiles.push(...listSkippedFiles(error));
         return null;
       });
-      if (page === null) break;
+      // The pages that remain unread have spans and records from readable files, which `skippedFiles` does not convey.
+      if (page === null) return { slices: [], isArchived, skippedFiles };
       page.release();
       if (page.lacksArchive === true && page.skippedFiles === undefined)
         throw new QuorateError('unavailable', 'the archive is unavailable: retry later');
@@ -307,6 +314,7 @@ export class TraceStore {
       contents = 'spans',
       maxIndex = null,
       localEnds,
+      skipsArchive = false,
     }: ReadOptions = {},
   ): Promise<TraceReadResult> {
     const { platform, limits, log, filteredLog } = this.#node.context;
@@ -339,14 +347,16 @@ export class TraceStore {
     };
     const page = await readWithConsistency(this.#node, requestedConsistency, lookUp, ({ release }) => release());
     const archive = this.#readableArchive;
-    if (archive === null || (after !== null && !isArchiveCursor(after))) return page;
+    if (archive === null || skipsArchive || !mayFollowArchivedSpans(page, after)) return page;
     const visibility = getVisibility();
     if (visibility === null) return page;
     // Read this after the lookup, because the index can drop entries in the meantime.
     const firstIndexedEntry = this.#node.requireGroup().index.first;
+    // The local blocks of a snapshot can be anywhere after `maxIndex`.
+    const hasLocalBlocks = (localEnds ?? []).length > 0;
     return addArchivedSpans(
       page,
-      { traceId, visibility, after, firstIndexedEntry },
+      { traceId, visibility, after, firstIndexedEntry, maxIndex: hasLocalBlocks ? null : maxIndex },
       { ...platform, archive, largeLookupSemaphore: this.#largeLookupSemaphore },
     );
   }

@@ -59,6 +59,8 @@ export class FakeArchive implements ArchiveReader, ReadableArchive {
 
   readonly files = async (): Promise<readonly ArchivedFile[]> => this.archivedFiles;
 
+  readonly getCompleteFromMs = (): number => 0;
+
   readonly readLeaves = async (): Promise<null> => null;
 
   readonly inspect = async (): Promise<null> => null;

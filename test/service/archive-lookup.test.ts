@@ -192,6 +192,36 @@ test("paginates a large trace, with the archive's pages before the log's", async
   expect(names.toSorted()).toEqual(['four', 'one', 'three', 'two']);
 });
 
+test.each([
+  ['unchanged', ['-c000000000030', '-c000000000030'], 0],
+  ['purged', ['', '-c000000000030'], 1],
+  ['purged again', ['-c000000000030', '-c000000000040'], 1],
+  ['replaced by a held copy', ['', 'held'], 1],
+])('returns every span if a file is %s between two pages', async (_, versions, shift) => {
+  const spanNames = ['a', 'b', 'c', 'd', 'e'];
+  const stem = 'keep=30d/date=2026-12-17/687f40c2-000000000001-000000000009';
+  const [file] = archive.archivedFiles as [ArchivedFile];
+  const foundNames = new Set<string>();
+  let after: PageCursor | null = null;
+  for (let pageCount = 0; pageCount === 0 || after !== null; pageCount += 1) {
+    expect(pageCount).toBeLessThan(spanNames.length);
+    const version = versions[Math.min(pageCount, 1)];
+    const name = version === 'held' ? toHeldCopyName(stem, Buffer.from(traceIdA).toString('hex')) : stem + version;
+    // Each span fills a row group. A rewrite removes another trace from the first one.
+    const firstGroup = pageCount === 0 ? 1 : 1 - shift;
+    const groups = spanNames.map((_name, position) => firstGroup + position);
+    vi.spyOn(archive, 'locateTrace').mockResolvedValue([{ file: { ...file, name }, groups }]);
+    vi.spyOn(archive, 'readTrace').mockImplementation(async (_traceId, locations) => {
+      archive.requests.push(name);
+      return locations.map(({ groups: [group = 0] }) => encodeSpan(spanNames[group - firstGroup] ?? ''));
+    });
+    const page = await lookUp({ trace: null, after, readMs: limits.archiveReadMs / 2 });
+    for (const spanName of listSpanNames(page)) foundNames.add(spanName);
+    after = page.next;
+  }
+  expect([...foundNames]).toEqual(spanNames);
+});
+
 test('paginates a trace that is spread over many files before the time limit is reached', async () => {
   const archivedNames = Array.from({ length: 9 }, (_, index) => `span ${index}`);
   archive = createArchive(...archivedNames.map((name) => encodeSpan(name)));

@@ -15,6 +15,7 @@ import { storedRecordsHeader } from '../../otlp/logs/stored-record.ts';
 import { LatencyHistogram } from '../../platform/latency-histogram.ts';
 import type { TraceContents } from '../../query/visibility.ts';
 import type { LogIndex } from '../../raft/types.ts';
+import { skipArchiveHeader } from '../../service/archive-lookup.ts';
 import type { Consistency } from '../../service/consistency.ts';
 import type { PageCursor } from '../../service/lookup.ts';
 import type { TraceReadResult } from '../../service/trace-store.ts';
@@ -55,10 +56,11 @@ export async function traceRoutes(
     { contents, suffix }: { readonly contents: TraceContents; readonly suffix: string },
   ): Promise<TraceReadResult> => {
     const { consistency, after: cursor, asOf: maxIndex } = query;
+    const skipsArchive = request.headers[skipArchiveHeader] !== undefined;
     const startMs = clock.monotonicMs();
     const result = await store
       .getScopedReadApi(request.principal)
-      .read(Buffer.from(traceId, 'hex'), consistency, { after: cursor, maxIndex, contents });
+      .read(Buffer.from(traceId, 'hex'), consistency, { after: cursor, maxIndex, contents, skipsArchive });
     durations.add(clock.monotonicMs() - startMs);
     const { trace, next: nextCursor, expired: hasExpired, lacksArchive, skippedFiles = [], release } = result;
     // A large lookup holds its permit until the response has been sent.
@@ -113,10 +115,10 @@ export async function traceRoutes(
 
 /**
  * Formats a page cursor: `42`, or `ORIGIN-42` for a block that is not in the Raft log yet. On a gateway, ORIGIN encodes
- * a position in each cell.
+ * a position in each cell. A position in the archive can end with `.HASH`.
  */
-const formatPageCursor = ({ origin, index }: PageCursor): string =>
-  origin === null ? String(index) : `${origin}-${index}`;
+const formatPageCursor = ({ origin, index, filesHash }: PageCursor): string =>
+  `${origin === null ? '' : `${origin}-`}${index}${filesHash === undefined ? '' : `.${filesHash}`}`;
 
 /** JSON is the default. A client gets protobuf if its Accept header lists it, and does not list JSON first. */
 function prefersProtobuf(accept: string | undefined): boolean {

@@ -400,15 +400,14 @@ export const readRoutes = {
   },
 } as const satisfies Record<string, Route>;
 
-/**
- * A cursor is the last block of the previous page: `42`, or `ORIGIN-42` for a block that is not in the Raft log yet.
- */
+/** The inverse of `formatPageCursor`. */
 function parseTraceCursor(value: unknown): PageCursor | null {
   if (value === undefined) return null;
-  const [, origin = null, digits] =
-    (typeof value === 'string' && /^(?:([\w-]{16,})-)?([1-9]\d{0,15})$/.exec(value)) || [];
+  const [, origin = null, digits, filesHash] =
+    (typeof value === 'string' && /^(?:([\w-]{16,})-)?([1-9]\d{0,15})(?:\.(\d{1,10}))?$/.exec(value)) || [];
   const index = Number(digits);
-  if (Number.isSafeInteger(index)) return { origin, index: asIndex(index) };
+  if (Number.isSafeInteger(index) && (filesHash === undefined || origin !== null))
+    return { origin, index: asIndex(index), ...(filesHash !== undefined && { filesHash: Number(filesHash) }) };
   throw badRequest(
     `invalid cursor ${JSON.stringify(value).slice(0, 64)} in \`after\`: use the Link header of the previous page`,
   );

@@ -128,6 +128,10 @@ export class CellFanOut {
     return this.#client?.isPartialAllowed === true && !this.#client.hasSentHeaders;
   }
 
+  get clock(): Clock {
+    return this.#options.clock;
+  }
+
   get cellNames(): string[] {
     return this.#cells.map(({ name }) => name);
   }

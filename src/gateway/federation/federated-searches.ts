@@ -11,9 +11,11 @@ import type { FileFault } from '../../common/archive-faults.ts';
 import { QuorateError } from '../../common/errors.ts';
 import type { ArchiveScanEstimate } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
+import type { Clock } from '../../platform/clock.ts';
 import type { Codec } from '../../platform/codec.ts';
 import type { Executor } from '../../platform/executor.ts';
 import type { Semaphore } from '../../platform/semaphore.ts';
+import { Sleeper } from '../../platform/timers.ts';
 import type { AgentUsage, UsageRequest } from '../../query/analysis/agent-usage.ts';
 import {
   type TraceComparison,
@@ -33,6 +35,7 @@ import type { Visibility } from '../../query/visibility.ts';
 import { asIndex, type LogIndex } from '../../raft/types.ts';
 import type { Consistency, Freshness } from '../../service/consistency.ts';
 import { isMonotoneCondition } from '../../service/partial-match.ts';
+import { createNodeBehindError } from '../../service/read-views.ts';
 import {
   type SearchContinuation,
   decodePageToken,
@@ -59,6 +62,8 @@ import { addCellToFaults, readAllPages } from './trace-pages.ts';
 
 /** Number of candidates in the first page requested from a cell. Later pages are larger. */
 const firstPageSize = 20;
+const maxLagAttempts = 10;
+const lagRetryMs = 100;
 
 type NodeSearches = TraceReadApi['searches'];
 
@@ -77,6 +82,8 @@ interface CellPage {
 /** What a search collects from the cells besides traces. */
 interface SearchState {
   readonly snapshot: Snapshot;
+  /** The part of `snapshot` that earlier pages have fixed. Absent on the first page. */
+  readonly tokenSnapshot?: ReadonlyMap<string, LogIndex> | undefined;
   /** Whether part of the time range has expired in any cell. */
   hasExpired: boolean;
   /** The IDs of traces found in a cell's archive. Null if archives are not searched. */
@@ -209,7 +216,8 @@ export class FederatedSearchService implements NodeSearches {
     const { clock, searchSemaphore } = this.#options;
     const continuation = decodeFederatedToken(request);
     const state: SearchState = {
-      snapshot: continuation?.snapshot ?? new Map<string, LogIndex>(),
+      snapshot: new Map(continuation?.snapshot),
+      tokenSnapshot: continuation?.snapshot,
       hasExpired: false,
       archivedTraceIds: request.archive === undefined ? null : new Set(),
       skippedFiles: new Map(),
@@ -264,7 +272,9 @@ export class FederatedSearchService implements NodeSearches {
             fanOut,
             traceId,
             state.snapshot,
-            state.archivedTraceIds !== null,
+            // Spans that the candidate search does not cover must not count, because they could raise the rank of a
+            // trace above the pages that have been returned (rule S4).
+            state.archivedTraceIds === null ? 'skipped' : 'required',
           );
           for (const fault of skippedFiles) state.skippedFiles.set(fault.name, fault);
           return skippedFiles.length === 0 || isPartialTraceAllowed ? slices : [];
@@ -306,7 +316,10 @@ async function* findCandidatesInCell(
   };
   let after: string | null = null;
   for (let limit = firstPageSize; ; limit = Math.min(2 * limit, limits.searchResultsMax)) {
-    const response = await fetchPage(cell, { ...parameters, limit, after }, fanOut, state);
+    // A node checks that it has the snapshot of its own page token, but knows nothing of the gateway's.
+    const minIndex = after === null ? (state.tokenSnapshot?.get(cell) ?? 0) : 0;
+    const request = { ...parameters, limit, after };
+    const response = await retryWhileBehind(() => fetchPage(cell, request, fanOut, state), minIndex, fanOut.clock);
     if (response === null) return;
     const {
       traces,
@@ -316,8 +329,7 @@ async function* findCandidatesInCell(
       skippedFiles = [],
     }: CellPage = JSON.parse(response.body.toString()) as CellPage;
     // The cell's search covered the log at least up to this index. Spans that arrive later appear on no page.
-    const appliedIndex = asIndex(Number(response.headers['quorate-applied-index']));
-    if (!state.snapshot.has(cell)) state.snapshot.set(cell, appliedIndex);
+    if (!state.snapshot.has(cell)) state.snapshot.set(cell, getAppliedIndex(response));
     state.hasExpired ||= expired === true;
     for (const fault of addCellToFaults(cell, skippedFiles)) state.skippedFiles.set(fault.name, fault);
     for (const { traceId, archived } of traces) if (archived === true) state.archivedTraceIds?.add(traceId);
@@ -330,6 +342,22 @@ async function* findCandidatesInCell(
     };
     if (next === null) return;
     after = next;
+  }
+}
+
+const getAppliedIndex = ({ headers }: CellResponse): LogIndex => asIndex(Number(headers['quorate-applied-index']));
+
+/** A stale read can reach a lagging node, which would omit candidates. Rejects with `not-ready` if the lag persists. */
+async function retryWhileBehind(
+  fetchResponse: () => Promise<CellResponse | null>,
+  minIndex: number,
+  clock: Clock,
+): Promise<CellResponse | null> {
+  for (let attempt = 1; ; attempt += 1) {
+    const response = await fetchResponse();
+    if (response === null || minIndex === 0 || getAppliedIndex(response) >= minIndex) return response;
+    if (attempt === maxLagAttempts) throw createNodeBehindError();
+    await new Sleeper(clock).sleep(lagRetryMs);
   }
 }
 

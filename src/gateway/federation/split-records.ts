@@ -2,6 +2,7 @@
  * Handles log records that are stored in a different cell than their span. The cell that has such a record attaches it
  * to a placeholder span, so an ordinary query finds its trace. Cells on earlier releases return no placeholders.
  */
+import type { FileFault } from '../../common/archive-faults.ts';
 import { placeholderKey } from '../../otlp/logs/record-joiner.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import type { Executor } from '../../platform/executor.ts';
@@ -28,6 +29,8 @@ export interface JoinedResult {
   readonly spans: number;
   /** The number of spans that meet the query's primary span condition. */
   readonly matching: number;
+  /** The unreadable files that prevented the evaluation, if any. */
+  readonly skippedFiles?: readonly FileFault[];
 }
 
 interface Selection {
@@ -36,8 +39,8 @@ interface Selection {
 }
 
 /**
- * Reads traces from all cells, and evaluates a query on each. Omits a trace if an archive file that may have part of it
- * is unreadable.
+ * Reads traces from all cells, and evaluates a query on each. A trace does not match if an archive file that may have
+ * part of it is unreadable.
  */
 export async function evaluateJoinedTraces(
   traceIds: readonly string[],
@@ -48,9 +51,9 @@ export async function evaluateJoinedTraces(
   const evaluateTrace = (traceId: string): Promise<void> =>
     CellFanOut.run(options, null, async (fanOut) => {
       const id = Buffer.from(traceId, 'hex');
-      const { slices, skippedFiles } = await readAllPages(fanOut, id, new Map(), true);
-      if (skippedFiles.length === 0)
-        results.set(traceId, await options.executor.run(tallyTrace(slices, id, selection)));
+      const { slices, skippedFiles } = await readAllPages(fanOut, id, new Map(), 'required');
+      if (skippedFiles.length > 0) results.set(traceId, { isMatch: false, spans: 0, matching: 0, skippedFiles });
+      else results.set(traceId, await options.executor.run(tallyTrace(slices, id, selection)));
     });
   for (let offset = 0; offset < traceIds.length; offset += traceConcurrency)
     await Promise.all(traceIds.slice(offset, offset + traceConcurrency).map(evaluateTrace));

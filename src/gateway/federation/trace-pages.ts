@@ -9,6 +9,7 @@ import {
 import { QuorateError } from '../../common/errors.ts';
 import { storedRecordsHeader } from '../../otlp/logs/stored-record.ts';
 import type { LogIndex } from '../../raft/types.ts';
+import { skipArchiveHeader } from '../../service/archive-lookup.ts';
 import type { CellFanOut, CellResponse } from './fan-out.ts';
 
 /** The start of each cell's next page, or null for its first page. A cell that is absent has no more pages. */
@@ -29,6 +30,8 @@ interface PageOptions {
   readonly snapshotIndexes?: ReadonlyMap<string, LogIndex>;
   /** Whether the slices also contain stored log records. */
   readonly includesRecords: boolean;
+  /** Whether the cells read only their logs. Versions before 1.0 read their archives regardless. */
+  readonly skipsArchive?: boolean;
 }
 
 /** Reads the next page from each cell. `cursors` is null for the first page. */
@@ -36,9 +39,15 @@ export async function readTracePage(
   fanOut: CellFanOut,
   traceId: Uint8Array,
   cursors: PageCursors | null,
-  { snapshotIndexes, includesRecords }: PageOptions,
+  { snapshotIndexes, includesRecords, skipsArchive = false }: PageOptions,
 ): Promise<TracePage> {
-  const request = { accept: 'application/x-protobuf', headers: includesRecords ? { [storedRecordsHeader]: '1' } : {} };
+  const request = {
+    accept: 'application/x-protobuf',
+    headers: {
+      ...(includesRecords && { [storedRecordsHeader]: '1' }),
+      ...(skipsArchive && { [skipArchiveHeader]: '1' }),
+    },
+  };
   const path = `/api/v1/traces/${Buffer.from(traceId).toString('hex')}`;
   const faults: FileFault[] = [];
   const fetchPage = async (cell: string): Promise<CellResponse | null> => {
@@ -89,20 +98,22 @@ export function addCellToFaults(target: string, faults: readonly FileFault[]): r
 }
 
 /**
- * Reads all pages of a trace, including its stored log records. With `isArchiveRequired`, rejects with `unavailable` if
- * an archive is down, and returns faulty files in `skippedFiles` instead of rejecting because of them.
+ * Reads all pages of a trace, including its stored log records. If the archives are `required`, rejects with
+ * `unavailable` if one is down, and returns faulty files in `skippedFiles` instead of rejecting because of them.
  */
 export async function readAllPages(
   fanOut: CellFanOut,
   traceId: Uint8Array,
   snapshotIndexes: ReadonlyMap<string, LogIndex>,
-  isArchiveRequired = false,
+  archives: 'required' | 'optional' | 'skipped' = 'optional',
 ): Promise<{ readonly slices: readonly Uint8Array[]; readonly skippedFiles: readonly FileFault[] }> {
+  const isArchiveRequired = archives === 'required';
+  const options = { snapshotIndexes, includesRecords: true, skipsArchive: archives === 'skipped' };
   const slices: Uint8Array[] = [];
   const skippedFiles: FileFault[] = [];
   try {
     for (let cursors: PageCursors | null = null; cursors === null || cursors.size > 0;) {
-      const page: TracePage = await readTracePage(fanOut, traceId, cursors, { snapshotIndexes, includesRecords: true });
+      const page: TracePage = await readTracePage(fanOut, traceId, cursors, options);
       if (isArchiveRequired && page.lacksArchive && page.skippedFiles === undefined)
         throw new QuorateError('unavailable', 'the archive is unavailable in one of the cells: retry later');
       slices.push(...page.slices);
@@ -111,7 +122,7 @@ export async function readAllPages(
     }
   } catch (error) {
     if (!isArchiveRequired || listSkippedFiles(error).length === 0) throw error;
-    skippedFiles.push(...listSkippedFiles(error));
+    return { slices: [], skippedFiles: [...skippedFiles, ...listSkippedFiles(error)] };
   }
   return { slices, skippedFiles };
 }

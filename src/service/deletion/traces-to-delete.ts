@@ -89,7 +89,7 @@ export async function* findTracesToDelete(
     if (continuation === null) throw createBugError('a page token has no continuation');
     scanCost ??= await measureScanCost(searchService, continuation, tuning);
     if (traceCount < rankedCostFraction * scanCost) continue;
-    if (yield* readSetPages(searchService, { setSearch, continuation, lastPage: page }, signal, tuning)) return;
+    if (yield* readSetPages(searchService, { query, setSearch, continuation, lastPage: page }, signal, tuning)) return;
     canUseSet = false;
     setSearch = null;
   }
@@ -105,6 +105,7 @@ async function measureScanCost(
 }
 
 interface Handover {
+  readonly query: Query;
   readonly setSearch: TraceSetSearch;
   readonly continuation: SearchContinuation;
   /** The last page of the ranked search. */
@@ -114,7 +115,7 @@ interface Handover {
 /** Yields the remaining traces. Returns false, without having yielded any, if the ranked search must find them. */
 async function* readSetPages(
   searchService: DeletionSearchService,
-  { setSearch, continuation, lastPage }: Handover,
+  { query, setSearch, continuation, lastPage }: Handover,
   signal: AbortSignal,
   { tracesPerPage }: DeletionSearchTuning,
 ): DeletionPages<boolean> {
@@ -127,7 +128,7 @@ async function* readSetPages(
   for (;;) {
     const step = await runStep((view) => setSearch.advance(view, position));
     // Traces may have expired from the log into the archive before the step reached them.
-    if (step.result === 'abandoned' || (await searchService.needsArchive(time))) return false;
+    if (step.result === 'abandoned' || (await searchService.needsArchive({ query, time }))) return false;
     ({ hasExpired } = step);
     if (step.result === 'finished') break;
     // An empty page keeps the client's connection from timing out.
@@ -148,7 +149,7 @@ async function* readRankedPages(
   signal: AbortSignal,
   { tracesPerPage }: DeletionSearchTuning,
 ): AsyncGenerator<{ readonly page: DeletionCandidates & SkippedData; readonly logToken: string | null }, void, void> {
-  let shouldSearchArchive = await searchService.needsArchive(time);
+  let shouldSearchArchive = await searchService.needsArchive({ query, time });
   let pageToken: string | null = null;
   let skippedFiles: readonly FileFault[] = [];
   for (;;) {
@@ -170,7 +171,7 @@ async function* readRankedPages(
       shouldSearchArchive ? { ...pageRequest, ...getSearchBudget(signal) } : pageRequest,
       null,
     );
-    if (!shouldSearchArchive && (await searchService.needsArchive(time))) {
+    if (!shouldSearchArchive && (await searchService.needsArchive({ query, time }))) {
       // Traces may have expired from the log before this page reached them, so repeat it with the archive.
       shouldSearchArchive = true;
       continue;

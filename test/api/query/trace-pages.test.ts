@@ -90,19 +90,31 @@ describe('pages', () => {
     expect([bytes.status, (await bytes.arrayBuffer()).byteLength]).toEqual([200, 0]);
   });
 
-  test.each(['', '0', '-1', '1.5', '1e3', '9007199254740992', '99999999999999999', 'x', '7&after=8'])(
-    'returns 400 for the invalid cursor after=%s',
-    async (after) => {
-      const response = await fetch(`${url}/api/v1/traces/${traceId}?after=${after}`);
-      expect(response.status).toBe(400);
-      expect(await response.json()).toEqual({
-        error: {
-          code: 'bad-request',
-          message: expect.stringContaining('use the Link header of the previous page'),
-        },
-      });
-    },
-  );
+  test('accepts an archive cursor with a hash of its files', async () => {
+    expect((await fetch(`${url}/api/v1/traces/${traceId}?after=from-the-archive-1001.4294967295`)).status).toBe(200);
+  });
+
+  test.each([
+    '',
+    '0',
+    '-1',
+    '1.5',
+    'from-the-archive-1001.',
+    '1e3',
+    '9007199254740992',
+    '99999999999999999',
+    'x',
+    '7&after=8',
+  ])('returns 400 for the invalid cursor after=%s', async (after) => {
+    const response = await fetch(`${url}/api/v1/traces/${traceId}?after=${after}`);
+    expect(response.status).toBe(400);
+    expect(await response.json()).toEqual({
+      error: {
+        code: 'bad-request',
+        message: expect.stringContaining('use the Link header of the previous page'),
+      },
+    });
+  });
 });
 
 describe('a large trace', () => {

@@ -45,7 +45,7 @@ const getSearches = ({ runningStore }: ClusterNode): SearchService =>
 function observe(searches: SearchService) {
   const calls = { pages: 0, steps: 0 };
   const service: DeletionSearchService = {
-    needsArchive: (time) => searches.needsArchive(time),
+    needsArchive: (criteria) => searches.needsArchive(criteria),
     readPage: (request, consistency) => {
       calls.pages += 1;
       return searches.readPage(request, consistency);
