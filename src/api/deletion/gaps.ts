@@ -5,6 +5,9 @@
  * A response without `gaps` comes from a release that does not report them, so it never counts as complete.
  */
 import type { DeletionCoverage, DeletionGap, DeletionGapReason } from '../../common/api-types.ts';
+import { QuorateError } from '../../common/errors.ts';
+import type { TraceCondition } from '../../query/language/query.ts';
+import { canMissingDataPreventMatch } from '../../service/partial-match.ts';
 
 /** Whether a gap can leave a match readable in the cluster or its archive. */
 const mayRemainReadable: Readonly<Record<DeletionGapReason, boolean>> = {
@@ -36,6 +39,20 @@ export function readGaps({ gaps }: Partial<Pick<DeletionCoverage, 'gaps'>>): rea
   const message =
     'The server is older than Quorate 0.7.0 and does not report what a deletion misses. Upgrade it, then repeat the deletion.';
   return gaps ?? [createGap('old-version', [], message)];
+}
+
+/**
+ * Throws `conflict` if the data behind `gaps` could exclude a trace from the deletion, as it could for `!{error}`. A
+ * missed trace can be deleted later, but a deleted one cannot be restored.
+ */
+export function requireDecidable(condition: TraceCondition, gaps: readonly DeletionGap[]): void {
+  if (gaps.length === 0 || !canMissingDataPreventMatch(condition)) return;
+  const reasons = [...new Set(gaps.map(({ reason }) => reason))].join(', ');
+  throw new QuorateError(
+    'conflict',
+    `nothing was deleted, because data that cannot be read now (${reasons}) could exclude traces from this condition: retry when it is available, or use a condition without negations and upper bounds`,
+    { details: { ...summarizeGaps(gaps) } },
+  );
 }
 
 /** Removes duplicates, and puts the gaps that make a deletion incomplete first. */

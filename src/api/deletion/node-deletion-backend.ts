@@ -17,6 +17,7 @@ import type { ApiOptions } from '../api-options.ts';
 import type { Principal } from '../auth/authorizer.ts';
 import { requireOneTenant } from '../auth/tenant-access.ts';
 import type { DeletionBackend } from './deletion-backend.ts';
+import { requireDecidable } from './gaps.ts';
 import {
   backupsGap,
   findArchiveGaps,
@@ -62,10 +63,12 @@ export function createNodeDeletionBackend({ archive, cluster, store, deletions, 
           'conflict',
           'this node cannot search the archive, which may contain matching traces: use a node that runs with --archive',
         );
+      const barrierGaps = findBarrierGaps(barrier);
+      requireDecidable(query.traces, barrierGaps);
       const plan = new DeletionSearchPlan(query, redaction);
       const gaps = [
         ...(await probeForeignHashes(plan, time, searches)),
-        ...findBarrierGaps(barrier),
+        ...barrierGaps,
         ...findArchiveGaps(archive.status),
       ];
       const undrainedPeers = barrier.undrainedMembers.filter((id) => id !== store.id);

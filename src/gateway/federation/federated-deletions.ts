@@ -13,9 +13,11 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Readable } from 'node:stream';
 import type { DeletionBackend, DeletionMatches } from '../../api/deletion/deletion-backend.ts';
-import { createGap, readGaps } from '../../api/deletion/gaps.ts';
+import { createGap, readGaps, requireDecidable } from '../../api/deletion/gaps.ts';
+import { findFileGaps } from '../../api/deletion/location-gaps.ts';
 import { latestNs } from '../../api/query/time-range.ts';
 import type { Principal } from '../../api/auth/authorizer.ts';
+import { deduplicateFaults } from '../../common/archive-faults.ts';
 import { badRequest, errorCodes, QuorateError } from '../../common/errors.ts';
 import type {
   ArchivePurgeStatus,
@@ -23,6 +25,7 @@ import type {
   DeletionPreview,
   Deletion,
   DeletionGap,
+  DeletionGapReason,
   DeletionResult,
 } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
@@ -60,6 +63,16 @@ export interface FederatedDeletionOptions {
 }
 
 const path = '/api/v1/deletions';
+/** Gaps that mean that a cell has records that it cannot read now. */
+const unreadDataReasons = new Set<DeletionGapReason>(['uncopied-spans', 'stale-read', 'archive-unreadable']);
+/** Gaps that mean that a cell has adapted the condition to its redaction rules, which the gateway does not know. */
+const redactionReasons = new Set<DeletionGapReason>([
+  'hash-key',
+  'hashed-attribute',
+  'removed-attribute',
+  'masked-value',
+  'pattern-limit',
+]);
 /** Nodes recognize nanoseconds by a length of at least 17 digits. */
 const formatNs = (ns: bigint): string => String(ns).padStart(17, '0');
 
@@ -89,11 +102,24 @@ export function createFederatedDeletions({
     const where = formatQuery({ traces: { kind: 'some', spans: selectPlaceholders(records) }, lastMs: null });
     const body = { where, from: formatNs(toRecordTimeRange(time).fromNs), to: formatNs(latestNs) };
     const traceIds = new Set<string>();
+    const gaps: DeletionGap[] = [];
     for await (const { cell, line } of searchCells(admin, body, signal)) {
       if ('traceIds' in line) for (const id of line.traceIds) traceIds.add(id);
-      else onSummary(cell, line);
+      else {
+        gaps.push(...readCellGaps(cell, line));
+        onSummary(cell, line);
+      }
     }
+    requireDecidable(
+      traces,
+      gaps.filter(({ reason }) => unreadDataReasons.has(reason)),
+    );
     if (traceIds.size === 0) return new Map();
+    if (gaps.some(({ reason }) => redactionReasons.has(reason)))
+      throw new QuorateError(
+        'conflict',
+        'nothing was deleted, because the condition depends on redacted values in log records that are in a different cell than their spans: use a single test, such as user.id=4711, without a time range',
+      );
     const createPermissionError = (): QuorateError =>
       new QuorateError(
         'forbidden',
@@ -163,6 +189,10 @@ export function createFederatedDeletions({
         }
       }
       gaps.push(...recordSearchGaps.filter((gap) => !gaps.some((reported) => isSameGap(reported, gap))));
+      const joinFaults = deduplicateFaults(
+        [...joinedResults.values()].flatMap(({ skippedFiles = [] }) => skippedFiles),
+      );
+      gaps.push(...findFileGaps(joinFaults));
       const remaining = { traceIds: [] as string[], spans: 0, matching: 0 };
       for (const [id, { isMatch, spans, matching }] of joinedResults) {
         if (!isMatch || foundIds.has(id)) continue;

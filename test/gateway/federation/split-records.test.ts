@@ -1,7 +1,7 @@
 /** A gateway joins log records to spans that are stored in another cell. */
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { createGap } from '../../../src/api/deletion/gaps.ts';
-import type { DeletionGap } from '../../../src/common/api-types.ts';
+import type { DeletionGap, DeletionGapReason } from '../../../src/common/api-types.ts';
 import { mayHaveRecords, storedRecordsHeader } from '../../../src/otlp/logs/stored-record.ts';
 import { TestNode } from '../../api/test-node.ts';
 import { sendLogs } from '../../support/json-logs.ts';
@@ -111,6 +111,35 @@ test.each([1, 2])(
     expect(reported).toMatchObject([{ cell: 'b', names: ['n3'] }]);
   },
 );
+
+test.each<[DeletionGapReason, string]>([
+  ['archive-unreadable', 'name=charge -exception.type=CardDeclined'],
+  ['uncopied-spans', 'name=charge -exception.type=CardDeclined'],
+  ['hash-key', 'name=charge exception.type=CardDeclined'],
+])('a deletion is rejected if the search for records reports %s for %s', async (reason, where) => {
+  let isFirstSearch = true;
+  // Cell a has no records, so its response can be replaced.
+  setup.cells.a.fault = ({ url: path }) => {
+    if (path !== '/api/v1/deletions/found' || !isFirstSearch) return null;
+    isFirstSearch = false;
+    return { status: 200, body: { traces: 0, spans: 0, matching: 0, uncopied: [], gaps: [createGap(reason, [], '')] } };
+  };
+  expect(await requestJson(url, 'POST', '/api/v1/deletions/found', { where })).toMatchObject({ status: 409 });
+});
+
+test('a deletion omits a trace that cannot be joined because of an unreadable file, and reports the file', async () => {
+  const skippedFiles = [{ name: 'spans/a.parquet', problem: 'corrupt', reason: '' }];
+  setup.cells.b.fault = ({ url: path = '' }) =>
+    path.startsWith('/api/v1/traces/')
+      ? { status: 503, body: { error: { code: 'unavailable', message: 'a file is corrupt', skippedFiles } } }
+      : null;
+  const where = 'name=charge -exception.type=CardDeclined';
+  expect((await requestJson(url, 'POST', '/api/v1/deletions/found', { where })).body).toMatchObject({
+    traces: 1,
+    complete: false,
+    gaps: expect.arrayContaining([expect.objectContaining({ names: ['spans/a.parquet'] })]) as unknown,
+  });
+});
 
 test('a TraceQL search on event fields uses the joined traces', async () => {
   const q = '{ name = "refund" && event:name = "exception" && event.exception.type = "CardDeclined" }';

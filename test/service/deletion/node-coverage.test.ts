@@ -41,9 +41,13 @@ const createBackend = ({ runningStore: store }: ClusterNode): DeletionBackend =>
     redaction: null,
   });
 
-/** Searches for the span of trace 1. */
-function find({ cluster }: ClusterFixture, node: ClusterNode): Promise<DeletionPreview> {
-  const condition = parseDeletionCondition({ where: 'operation:"span of 1"' }, 0);
+/** By default, searches for the span of trace 1. */
+function find(
+  { cluster }: ClusterFixture,
+  node: ClusterNode,
+  where = 'operation:"span of 1"',
+): Promise<DeletionPreview> {
+  const condition = parseDeletionCondition({ where }, 0);
   return cluster.scheduler.complete(
     collectTotals(accumulateMatches(createBackend(node).find(condition, admin, signal))),
   );
@@ -93,6 +97,24 @@ test('in mode ap, nodes that keep acknowledging spans do not make the search inc
   await cluster.runFor(100);
   expect(await find(fixture, leader)).toMatchObject({ traces: 1, complete: true });
   expect(followers[0].runningStore.cluster.unreplicated.blocks).toBeGreaterThan(0);
+});
+
+test.each([
+  ['{operation:"span of 1"} !{error}', 'conflict'],
+  ['{operation:"span of 1"} trace<1s', 'conflict'],
+  ['operation:"span of 1" -log.severity=ERROR', 'conflict'],
+  ['operation:"span of 1" -error', 1],
+])('in mode ap, a search for %s yields %s while a node is partitioned', async (where, expected) => {
+  const fixture = await startCluster('ap');
+  await write(fixture, fixture.leader);
+  expect(await find(fixture, fixture.leader, where)).toMatchObject({ traces: 1, complete: true });
+  isolate(fixture, fixture.followers[0]);
+  await fixture.cluster.runFor(1_000);
+  const result = await find(fixture, fixture.leader, where).then(
+    ({ traces }) => traces,
+    (error: unknown) => (error as { readonly code: string }).code,
+  );
+  expect(result).toBe(expected);
 });
 
 test('in mode cp, reports a node that is down, but the deletion is complete', async () => {
