@@ -1,5 +1,6 @@
 /** HTTP client for the node that served this page. It uses only the public API (docs/http.md). */
 
+import { listMissingCells } from '../src/common/partial-reasons.ts';
 import { type ServerSentEvent, readServerSentEvents } from '../src/common/server-sent-events.ts';
 import { tenantHeader } from '../src/common/tenants.ts';
 import { proxyPath } from './proxy-path.ts';
@@ -33,6 +34,13 @@ let getDefaultParameters = (): QueryParameters => ({});
 /** Registers a function that supplies default query parameters for every request built by `buildRequestPath`. */
 export function setDefaultParameters(getParameters: () => QueryParameters): void {
   getDefaultParameters = getParameters;
+}
+
+let missingCellsListener: (cells: readonly string[]) => void = () => undefined;
+
+/** Registers a function that is called when a gateway has left unavailable cells out of a response. */
+export function onMissingCells(listener: (cells: readonly string[]) => void): void {
+  missingCellsListener = listener;
 }
 
 let token: string | null = null;
@@ -91,6 +99,8 @@ export async function sendRequest(path: string, options: RequestOptions = {}): P
     if (options.signal?.aborted === true) throw error;
     throw new ApiError('no-answer', 'This node is not responding. Check that it is running.');
   }
+  const missingCells = listMissingCells(response.headers);
+  if (missingCells.length > 0) missingCellsListener(missingCells);
   if (response.ok) return response;
   const {
     code = 'unknown',

@@ -148,7 +148,18 @@ describe('quorate trace get', () => {
     expect(await runCli(['trace', 'get', traceId, '--url', url, '--json', '--consistency', 'stale'])).toEqual({
       code: 1,
       stdout: `${JSON.stringify(createJsonTrace(1))}\n`,
-      stderr: 'This trace may be incomplete, because these cells are unavailable: b.\n',
+      stderr: 'Cell b is unavailable, so the result may be incomplete.\n',
+    });
+  });
+
+  deepTest('a search also exits with code 1 if a gateway left out a cell', async () => {
+    const body = Buffer.from(`${JSON.stringify({ searchedTo: null, next: null })}\n`);
+    const headers = { 'content-type': 'application/x-ndjson', 'quorate-partial': 'b' };
+    const { url } = await startMockNode({ status: 200, body, headers });
+    expect(await runCli(['trace', 'search', 'error', '--url', url, '--json', '--consistency', 'stale'])).toEqual({
+      code: 1,
+      stdout: '',
+      stderr: 'Cell b is unavailable, so the result may be incomplete.\n',
     });
   });
 

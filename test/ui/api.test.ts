@@ -1,6 +1,6 @@
-/** Tests the error that the UI reports when a request fails. */
+/** Tests what the UI reports when a request fails or returns a partial result. */
 import { afterEach, expect, test, vi } from 'vitest';
-import { ApiError, sendRequest } from '../../ui/api.ts';
+import { ApiError, onMissingCells, sendRequest } from '../../ui/api.ts';
 
 afterEach(() => vi.unstubAllGlobals());
 
@@ -15,4 +15,15 @@ test.each([
   await expect(sendRequest('/api/v1/cluster')).rejects.toThrow(
     new ApiError(type.endsWith('json') ? 'busy' : 'unknown', message),
   );
+});
+
+test.each([
+  ['page, archive', []],
+  ['limit, b, archive-eu', ['b', 'archive-eu']],
+])('finds the unavailable cells in Quorate-Partial: %s', async (reasons, expected) => {
+  const cells: string[] = [];
+  onMissingCells((names) => cells.push(...names));
+  vi.stubGlobal('fetch', async () => new Response('{}', { headers: { 'quorate-partial': reasons } }));
+  await sendRequest('/api/v1/services');
+  expect(cells).toEqual(expected);
 });

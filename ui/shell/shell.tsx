@@ -1,7 +1,9 @@
 /** The application shell: the top bar with navigation, search box and cluster status, and the current view below it. */
 import './common.css';
 import './shell.css';
+import { signal } from '@preact/signals';
 import { useEffect } from 'preact/hooks';
+import { onMissingCells } from '../api.ts';
 import { replaceParameters, navigate, currentLocation } from '../router.ts';
 import { SearchBox, focusSearchBox } from '../search-box/search-box.tsx';
 import { triggerAction, useShortcuts } from '../shortcuts.ts';
@@ -173,15 +175,29 @@ function ClusterStatusPill() {
 
 const isStaleReadEnabled = (): boolean => currentLocation.value.parameters['consistency'] === 'stale';
 
+/** The cells that a gateway has left out of any response since stale reads were enabled. */
+const missingCells = signal<readonly string[]>([]);
+onMissingCells((cells) => {
+  const newCells = cells.filter((cell) => !missingCells.peek().includes(cell));
+  if (newCells.length > 0) missingCells.value = [...missingCells.peek(), ...newCells];
+});
+
+function disableStaleReads(): void {
+  missingCells.value = [];
+  replaceParameters({ consistency: null });
+}
+
 function StaleReadBanner() {
   if (!isStaleReadEnabled()) return null;
   const status = clusterStatus.value;
   const hasLeader = status !== null && status.leader !== null;
+  const quorumNote = hasLeader ? 'Quorum has been restored.' : 'Recent spans may be missing.';
+  const cells = missingCells.value.join(', ');
   return (
     <p class="banner" role="status">
       Showing local data from {status?.id ?? 'this node'}.{' '}
-      {hasLeader ? 'Quorum has been restored.' : 'Recent spans may be missing.'}{' '}
-      <button onClick={() => replaceParameters({ consistency: null })}>Use consistent reads</button>
+      {cells === '' ? quorumNote : `Results may be incomplete, because these cells did not respond: ${cells}.`}{' '}
+      <button onClick={disableStaleReads}>Use consistent reads</button>
     </p>
   );
 }

@@ -1,6 +1,7 @@
 /** The HTTP client of the CLI. It converts every failure into a CommandError with a one-line message. */
 import { limits } from '../../common/limits.ts';
 import { toError } from '../../common/errors.ts';
+import { listMissingCells } from '../../common/partial-reasons.ts';
 import { describeCertificateError } from '../../platform/certificates.ts';
 import { getAuthHeaders } from './credentials.ts';
 import { CommandError, isOperatorError } from '../command.ts';
@@ -79,12 +80,24 @@ export async function openResponse(url: string, path: string, options: FetchOpti
   } catch (error) {
     throw createConnectionError(url, error, idleTimeoutMs);
   }
+  if (path.includes('consistency=stale')) reportMissingCells(response.headers);
   if (response.status === 200) return response;
   throw createApiRequestError(url, path, {
     response,
     body: decodeUtf8(await readBody(url, response)),
     notFoundMessage: typeof notFoundMessage === 'function' ? notFoundMessage(response.headers) : notFoundMessage,
   });
+}
+
+const reportedCells = new Set<string>();
+
+/** With `--consistency stale`, a gateway leaves out unavailable cells. The command continues, but must not succeed. */
+function reportMissingCells(headers: Headers): void {
+  for (const cell of listMissingCells(headers).filter((name) => !reportedCells.has(name))) {
+    reportedCells.add(cell);
+    process.stderr.write(`Cell ${sanitizeForTerminal(cell)} is unavailable, so the result may be incomplete.\n`);
+    process.exitCode = 1;
+  }
 }
 
 async function readBody(url: string, response: Response): Promise<Uint8Array> {

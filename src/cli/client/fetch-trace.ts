@@ -14,8 +14,8 @@ import { fetchResponse, createNotANodeError, clientTimeoutMs } from './fetch-jso
 const protobufContentType = 'application/x-protobuf';
 /** Allows time for the node to read the archive. */
 const idleTimeoutMs = clientTimeoutMs + limits.archiveReadMs;
-/** The values of `Quorate-Partial` in a node's response. A gateway adds the names of unavailable cells. */
-const nodeReasons = new Set(['page', 'expired', 'archive']);
+/** A lookup can return to an archive page if spans expire while it runs. More requests than this indicate a loop. */
+const maxRequestsPerPage = 3;
 
 export interface FetchedTrace {
   /** TracesData bytes. */
@@ -24,8 +24,6 @@ export interface FetchedTrace {
   readonly incompleteReason: 'expired' | 'archive' | null;
   /** The archive files that could not be read. */
   readonly skippedFiles: readonly FileFault[];
-  /** The cells that a gateway left out because they were unavailable. */
-  readonly missingCells: readonly string[];
 }
 
 export const formatTraceNotFound = (traceId: string): string =>
@@ -54,11 +52,10 @@ export async function fetchTrace(
   };
   const pages: Uint8Array[] = [];
   const skippedFiles: FileFault[] = [];
-  const missingCells = new Set<string>();
-  const requestedPaths = new Set<string>();
+  const requestCounts = new Map<string, number>();
   let path: string | null = `/api/v1/traces/${traceId}${consistency === null ? '' : `?consistency=${consistency}`}`;
   while (path !== null) {
-    requestedPaths.add(path);
+    requestCounts.set(path, (requestCounts.get(path) ?? 0) + 1);
     const { headers, body } = await fetchResponse(url, path, {
       accept: protobufContentType,
       headers: includesRecords ? { [storedRecordsHeader]: '1' } : {},
@@ -77,8 +74,7 @@ export async function fetchTrace(
       : partialReasons.includes('expired')
         ? (incompleteReason ?? 'expired')
         : incompleteReason;
-    for (const reason of partialReasons) if (!nodeReasons.has(reason)) missingCells.add(reason);
-    if (path === null ? partialReasons.includes('page') : requestedPaths.has(path)) {
+    if (path === null ? partialReasons.includes('page') : requestCounts.get(path) === maxRequestsPerPage) {
       throw new CommandError(
         `the node at ${url} returned page ${pages.length} of the trace without a valid link to the next page: use --url to select another node`,
       );
@@ -87,7 +83,7 @@ export async function fetchTrace(
   try {
     const trace = mergeTraceSync(pages, Buffer.from(traceId, 'hex'));
     if (trace.length === 0) throw new CommandError(notFoundMessage(lastHeaders));
-    return { trace, incompleteReason, skippedFiles, missingCells: [...missingCells] };
+    return { trace, incompleteReason, skippedFiles };
   } catch (error) {
     if (error instanceof WireError) throw createNotANodeError(url, 'a trace');
     throw error;

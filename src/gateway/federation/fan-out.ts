@@ -53,10 +53,13 @@ const clientStorage = new AsyncLocalStorage<ClientContext>();
 /** Calls `work` so that all its requests to the cells, including asynchronous ones, are sent on behalf of `client`. */
 export const runWithClient = (client: ClientContext, work: () => void): void => clientStorage.run(client, work);
 
-/** Returns a hash that distinguishes clients with different permissions or tenants, without exposing their credentials. */
+/**
+ * Returns a hash that distinguishes clients with different permissions or tenants, without exposing their credentials.
+ * Requests that allow partial results get their own keys, so that a result that lacks a cell reaches no other request.
+ */
 export const getClientCacheKey = (client: ClientContext | undefined = clientStorage.getStore()): string =>
   createHash('sha256')
-    .update(JSON.stringify(client?.headers ?? {}))
+    .update(JSON.stringify([client?.headers ?? {}, client?.isPartialAllowed === true]))
     .digest('base64url');
 
 export interface CellResponse {

@@ -50,21 +50,16 @@ export interface ShowTraceOptions {
  * Fetches and prints a trace. Sets the exit code to 1 if part of the archive could not be read. Throws CommandError.
  */
 export async function showTrace(url: string, { traceId, consistency, format }: ShowTraceOptions): Promise<void> {
-  const { trace, incompleteReason, skippedFiles, missingCells } = await fetchTrace(url, {
+  const { trace, incompleteReason, skippedFiles } = await fetchTrace(url, {
     traceId,
     consistency,
     includesRecords: format !== 'json',
   });
-  const storageMessage =
+  const message =
     skippedFiles.length > 0
       ? `Part of this trace may be missing: ${describeFaults(skippedFiles)}. ${archiveRepairHint}`
       : incompleteReason && incompleteMessages[incompleteReason];
-  const cellMessage =
-    missingCells.length === 0
-      ? null
-      : `This trace may be incomplete, because these cells are unavailable: ${sanitizeForTerminal(missingCells.join(', '))}.`;
-  const message = [storageMessage, cellMessage].filter((line) => line !== null).join('\n') || null;
-  if (incompleteReason === 'archive' || missingCells.length > 0) process.exitCode = 1;
+  if (incompleteReason === 'archive') process.exitCode = 1;
   if (format !== 'tree') {
     const options = { includesProvenance: true };
     const chunks =
