@@ -62,6 +62,7 @@ export interface ApiOptions extends ServerOptions {
     | 'getPurgeProgress'
     | 'files'
     | 'holds'
+    | 'hasUnprotectedSpans'
     | 'integrity'
     | 'latestEntryIndex'
     | 'prover'

@@ -9,6 +9,7 @@ import { limits } from '../common/limits.ts';
 import { Sleeper, withTimeout } from '../platform/timers.ts';
 import { minFormatLevelForTenants } from '../raft/format-level.ts';
 import { type ArchiveState, emptyLog, type LogIndex } from '../raft/types.ts';
+import { computeFingerprint } from '../store/blocks/fingerprint.ts';
 import type { ArchivedFile, ArchiveSettings, Hold } from '../store/log/archive-record.ts';
 import { getArchiveState } from '../store/log/log-metadata.ts';
 import type { ArchiveChange, ArchiveChangeResult } from '../replication/transport/transport.ts';
@@ -27,7 +28,9 @@ import {
   estimateTimeToFillMs,
   idleProgress,
 } from './archive-status.ts';
+import type { ArchiveReader } from './archive-reader.ts';
 import { findCompleteFromMs } from './coverage.ts';
+import { hasUnarchivedBlock } from './legal-holds.ts';
 import { type ArchivePurgeProgress, computePurgeProgress, listLiveFiles } from './live-files.ts';
 import { encodeFileRecords } from './write-delegator.ts';
 import { type ArchiveOptions, Archiver } from './archiver.ts';
@@ -56,6 +59,7 @@ export class Archive {
   readonly takeOverService: TakeOverService;
   readonly #node: RaftNode;
   readonly #archiver: Archiver | null;
+  readonly #reader: ArchiveReader | null;
   readonly #location: string | null;
   readonly #settings: ArchiveSettings | null;
   readonly #pollSleeper: Sleeper;
@@ -69,6 +73,7 @@ export class Archive {
     this.#pollSleeper = new Sleeper(node.context.platform.clock);
     this.prover = new Prover(node, () => this.loadFiles(), options?.reader ?? null);
     const { reader = null, worker = null } = options ?? {};
+    this.#reader = reader;
     this.integrity = new ArchiveIntegrity(node, { archive: this, reader, worker });
     this.#archiver = options && new Archiver(node, { ...options, fileAcceptor: this.integrity.fileAcceptor });
     this.takeOverService = new TakeOverService(node, options?.worker.control ?? null, (change) =>
@@ -117,6 +122,20 @@ export class Archive {
   /** The legal holds known to this node. Call `loadFiles` first to make sure that the list is complete. */
   get holds(): readonly Hold[] {
     return this.#node.context.archiveJournal.holds;
+  }
+
+  /** Whether the trace has spans in the log that are in no archive file and never will be. See `hasUnarchivedBlock`. */
+  async hasUnprotectedSpans(traceId: Uint8Array): Promise<boolean> {
+    const { archiveJournal, log, platform } = this.#node.context;
+    const indexedBlocks = await this.#node.requireGroup().index.lookup(computeFingerprint(traceId));
+    await this.loadFiles();
+    const { entries } = archiveJournal;
+    const [baseIndex, archivedThrough] = [log.base?.position.index ?? 0, entries.at(-1)?.to ?? 0];
+    const blocks = indexedBlocks.filter((block) => block > baseIndex && block <= archivedThrough);
+    return withTimeout(platform.clock, hasUnarchivedBlock({ traceId, blocks, entries, reader: this.#reader }), {
+      timeoutMs: limits.archiveReadMs,
+      createError: () => new QuorateError('unavailable', 'timed out reading the archive: retry later'),
+    });
   }
 
   /** The index of the latest `archive` entry that this node has applied. */

@@ -1,15 +1,18 @@
 /**
  * Legal holds: validates `quorate trace hold` and `release`, and finds the held traces that skipping a log range would
- * lose.
+ * lose, and the spans that a hold cannot protect.
  */
 import type { LogIndex } from '../raft/types.ts';
 import { limits } from '../common/limits.ts';
 import { computeFingerprint } from '../store/blocks/fingerprint.ts';
 import type { TraceIndexer } from '../store/index/trace-indexer.ts';
-import type { Hold } from '../store/log/archive-record.ts';
+import type { ArchivedFile, Hold } from '../store/log/archive-record.ts';
 import { createHoldsUpdate, formatTenantSuffix, selectTraceHolds, toHeldTrace } from '../store/log/hold-list.ts';
-import type { ArchiveJournal } from '../store/log/archive-journal.ts';
+import type { ArchiveJournal, JournalEntry } from '../store/log/archive-journal.ts';
 import type { ArchiveChange, ArchiveChangeResult } from '../replication/transport/transport.ts';
+import type { ArchiveReader } from './archive-reader.ts';
+import { parseFileRange } from './file-name.ts';
+import { listLiveFiles } from './live-files.ts';
 
 type HoldRequest = Extract<ArchiveChange, { readonly what: 'hold' | 'release' }>;
 type Rejection = Extract<ArchiveChangeResult, { readonly outcome: 'refused' }>;
@@ -84,6 +87,34 @@ export async function findHoldsInRange(
     );
   }
   return affectedHolds;
+}
+
+export interface ArchivedBlocks {
+  readonly traceId: Uint8Array;
+  /** The trace's blocks that are still in the log, and that the archiver has passed. */
+  readonly blocks: readonly LogIndex[];
+  readonly entries: readonly JournalEntry[];
+  readonly reader: Pick<ArchiveReader, 'locateTrace'> | null;
+}
+
+/**
+ * Whether one of the blocks is in no archive file, because its range was skipped or its file has expired. A hold copies
+ * spans only from files, so it cannot keep that block from expiring.
+ */
+export async function hasUnarchivedBlock({ traceId, blocks, entries, reader }: ArchivedBlocks): Promise<boolean> {
+  const liveFiles = listLiveFiles(entries);
+  const isCovered = (block: LogIndex, ranges: readonly (Pick<ArchivedFile, 'first' | 'last'> | null)[]): boolean =>
+    ranges.some((range) => range !== null && range.first <= block && block <= range.last);
+  if (blocks.some((block) => !isCovered(block, liveFiles))) return true;
+  // A range has a file for each retention rule, and the remaining ones may hold only other traces.
+  const expiredRanges = entries.flatMap((entry) =>
+    entry.what === 'expire' && entry.index > (blocks[0] ?? Infinity) ? entry.names.map(parseFileRange) : [],
+  );
+  const doubtfulBlocks = blocks.filter((block) => isCovered(block, expiredRanges));
+  if (doubtfulBlocks.length === 0 || reader === null) return false;
+  const files = liveFiles.filter((file) => doubtfulBlocks.some((block) => isCovered(block, [file])));
+  const filesWithTrace = (await reader.locateTrace(traceId, files, liveFiles)).map(({ file }) => file);
+  return doubtfulBlocks.some((block) => !isCovered(block, filesWithTrace));
 }
 
 /** Explains that an operator cannot skip a range or stop the archive, because held traces would lose spans. */

@@ -9,6 +9,7 @@ import { maxHoldChanges, toHeldTrace } from '../../src/store/log/hold-list.ts';
 import { parseEntryKey, journalKey } from '../../src/store/log/log-keys.ts';
 import { makeTraceId } from '../store/export-fixtures.ts';
 import { type ClusterNode, StoreCluster, type StoreClusterOptions } from '../service/store-cluster.ts';
+import { FakeArchive } from './fake-archive.ts';
 import { hasTrace, MemoryWorker } from './memory-worker.ts';
 
 const everyMs = 5_000;
@@ -263,6 +264,55 @@ test('rejects a skip or stop that would lose spans of a held trace', async () =>
   expect(await abandon('stop')).toContain('held for "case 12" would lose spans');
   expect(await cluster.release(1)).toBeNull();
   expect(await abandon('stop')).toBeNull();
+});
+
+test.each([
+  ['is not archived yet', false, async () => undefined],
+  ['is in a live file', false, (cluster: HoldCluster) => cluster.runFor(2 * everyMs + 2_000)],
+  ['is in a file that has expired', true, (cluster: HoldCluster) => archiveAndExpire(cluster)],
+  [
+    'is in a held copy',
+    false,
+    (cluster: HoldCluster) => cluster.hold(1, 'case 12').then(() => archiveAndExpire(cluster)),
+  ],
+  ['was skipped', true, (cluster: HoldCluster) => skipNextRange(cluster)],
+])('a trace that %s has unprotected spans: %s', async (_, expected, prepare) => {
+  const cluster = new HoldCluster(new MemoryWorker());
+  await cluster.startAll();
+  await cluster.write(cluster.nodes[0], [1]);
+  await prepare(cluster);
+  const { archive } = cluster.follower.runningStore;
+  expect(await cluster.scheduler.complete(archive.hasUnprotectedSpans(makeTraceId(1)))).toBe(expected);
+});
+
+async function archiveAndExpire(cluster: HoldCluster): Promise<void> {
+  await cluster.runFor(2 * everyMs + 2_000);
+  await cluster.advanceDays(3, 10);
+}
+
+async function skipNextRange(cluster: HoldCluster): Promise<void> {
+  cluster.worker.failureMessage = 'the bucket is unreachable';
+  await cluster.runFor(2 * everyMs + 2_000);
+  const { archive } = cluster.follower.runningStore;
+  const expected = asIndex(archive.status?.archivedTo ?? 0);
+  await cluster.scheduler.complete(archive.requestChange({ what: 'skip', expected }));
+}
+
+test("another trace's held copy of the same range does not protect a trace", async () => {
+  const cluster = new HoldCluster(new MemoryWorker());
+  const reader = new FakeArchive([]);
+  reader.locateTrace = async (traceId, files) =>
+    files
+      .filter(({ name }) => parseHeldTraceId(name) === Buffer.from(traceId).toString('hex'))
+      .map((file) => ({ file, groups: [0] }));
+  for (const node of cluster.nodes) node.archiveReader = reader;
+  await cluster.startAll();
+  await cluster.write(cluster.nodes[0], [1, 2]);
+  expect(await cluster.hold(1, 'case 12')).toBeNull();
+  await archiveAndExpire(cluster);
+  const { archive } = cluster.follower.runningStore;
+  const results = Promise.all([1, 2].map((trace) => archive.hasUnprotectedSpans(makeTraceId(trace))));
+  expect(await cluster.scheduler.complete(results)).toEqual([false, true]);
 });
 
 test('the journal drops old hold records, and a restarted node still has all active holds', async () => {

@@ -57,6 +57,12 @@ export async function holdRoutes(
       await archive.requestChange({ what: 'release', ...trace, ticket });
       throw new QuorateError('conflict', `cannot place a legal hold on trace ${traceId}: it has been deleted`);
     }
+    // The index does not distinguish tenants, so also check that this tenant has the trace.
+    if ((await archive.hasUnprotectedSpans(Buffer.from(traceId, 'hex'))) && (await isStored(traceId, principal)))
+      throw new QuorateError(
+        'conflict',
+        `the hold on trace ${traceId} was placed, but cannot protect spans that were skipped by the archive or have expired from it: save a copy with \`quorate trace get --json\` before they expire from the log`,
+      );
     return { holds: selectTraceHolds(archive.holds, trace) };
   });
 

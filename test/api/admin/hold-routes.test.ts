@@ -2,7 +2,8 @@
 import { createHash } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, test, vi } from 'vitest';
+import { Archive } from '../../../src/archive/archive.ts';
 import { createTestDirectory } from '../../support/fixtures.ts';
 import { createSmallExport } from '../../support/otlp-workload.ts';
 import { eventually } from '../../support/quorate-client.ts';
@@ -111,4 +112,13 @@ test('rejects clients that are not admins of all services', async () => {
       ['DELETE', `${path}/${traceId}`, undefined],
     ] as const)
       expect(await send(method, route, requestBody, token)).toMatchObject({ status: 403 });
+});
+
+test('a hold that cannot protect all spans is placed, but the request fails', async () => {
+  vi.spyOn(Archive.prototype, 'hasUnprotectedSpans').mockResolvedValueOnce(true);
+  expect(await send('POST', path, { traceId, ticket: 'late' })).toEqual({
+    status: 409,
+    summary: expect.stringContaining('was placed, but cannot protect') as string,
+  });
+  expect((await send('GET', path)).summary).toContain('late by ada');
 });
