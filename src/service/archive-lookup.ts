@@ -52,9 +52,12 @@ export const skipArchiveHeader = 'quorate-skip-archive';
 
 export const isArchiveCursor = (after: PageCursor | null): boolean => after?.origin === archiveOrigin;
 
-/** False for a later page from the log, unless entries after its cursor have expired since the previous page. */
-export const mayFollowArchivedSpans = ({ base }: TraceLookupPage, after: PageCursor | null): boolean =>
-  after === null || isArchiveCursor(after) || (after.origin === null && base > after.index);
+const isRaftCursor = (after: PageCursor | null): after is PageCursor & { readonly origin: null } =>
+  after?.origin === null;
+
+/** True for the first page, for pages in the archive, and for a page whose cursor has expired from the Raft log. */
+export const needsArchiveLookup = ({ base }: TraceLookupPage, after: PageCursor | null): boolean =>
+  after === null || isArchiveCursor(after) || (isRaftCursor(after) && base > after.index);
 
 export interface ArchiveLookupRequest {
   readonly traceId: Uint8Array;
@@ -81,7 +84,7 @@ const selectCandidateFiles = (
   { after, firstIndexedEntry, maxIndex }: ArchiveLookupRequest,
 ): readonly ArchivedFile[] =>
   files
-    .filter((file) => after?.origin !== null || file.last > after.index)
+    .filter((file) => !isRaftCursor(after) || file.last > after.index)
     .filter(
       (file) =>
         file.first <= (maxIndex ?? Infinity) && (file.first < firstIndexedEntry || coversAny(file, expiredBlocks)),
@@ -101,7 +104,7 @@ class SnapshotExpiredError extends QuorateError {
 }
 
 /**
- * Adds the archived spans that precede `page`, a page from the log for which `mayFollowArchivedSpans` holds. Rejects
+ * Adds the archived spans that precede `page`, a page from the log for which `needsArchiveLookup` holds. Rejects
  * with `conflict` if the result would include one of the page's `laterBlocks`.
  */
 export async function addArchivedSpans<Page extends TraceLookupPage>(
@@ -145,7 +148,14 @@ export async function addArchivedSpans<Page extends TraceLookupPage>(
         ...describeGaps(page.trace, { traceLocations, skipped: [], visibility }),
       };
     uncheckedFiles = null;
-    const archivePage = await withArchiveTimeout(readPage(lookup, locations, { archive, clock, executor }), clock);
+    // The cursor must not depend on the kind of content, because a client can change that between pages.
+    const cursorFiles = allLocations.locations
+      .map(({ file }) => file)
+      .filter(({ name }) => !isForeignHeldCopy(name, visibility.tenants));
+    const archivePage = await withArchiveTimeout(
+      readPage(lookup, { locations, cursorFiles }, { archive, clock, executor }),
+      clock,
+    );
     await requireStillArchived(archive, files, archivePage.skipped);
     if (archivePage.slices.length > 0 && locations.some(({ file }) => coversAny(file, page.laterBlocks ?? [])))
       throw new SnapshotExpiredError();
@@ -191,7 +201,7 @@ export async function addArchivedSpans<Page extends TraceLookupPage>(
       );
     throw new QuorateError(
       'unavailable',
-      `this trace is not in the log, and the archive is unavailable (${toError(error).message}): retry later`,
+      `${after === null ? 'this trace' : 'the next page of this trace'} is not in the log, and the archive is unavailable (${toError(error).message}): retry later`,
     );
   }
 }
@@ -270,7 +280,10 @@ interface ArchivePage {
 /** Reads row groups in log order until the page is full. */
 async function readPage(
   { traceId, visibility, after }: ArchiveLookupRequest,
-  locations: readonly TraceLocation[],
+  {
+    locations,
+    cursorFiles,
+  }: { readonly locations: readonly TraceLocation[]; readonly cursorFiles: readonly ArchivedFile[] },
   { archive: { reader }, clock, executor }: Omit<ArchiveLookupDeps, 'largeLookupSemaphore'>,
 ): Promise<ArchivePage> {
   // Reading a trace that is spread over many files can exceed the time limit of one response, so the page ends early.
@@ -278,7 +291,7 @@ async function readPage(
   const groups = locations.flatMap(({ file, groups: groupIndexes }) =>
     groupIndexes.map((group) => ({ file, group, position: toCursorPosition(file, group) })),
   );
-  const resumeAfter = after !== null && isArchiveCursor(after) ? findResumePosition(after, locations) : 0;
+  const resumeAfter = after !== null && isArchiveCursor(after) ? findResumePosition(after, cursorFiles) : 0;
   const remainingGroups = groups
     .filter(({ position }) => position > resumeAfter)
     .toSorted((a, b) => a.position - b.position);
@@ -302,7 +315,7 @@ async function readPage(
     readCount += batch.length;
     const isFull = bytes >= limits.lookupBytesMax || (bytes > 0 && clock.monotonicMs() >= deadlineMs);
     if (isFull && readCount < remainingGroups.length)
-      return { slices, next: createCursor(lastPosition, locations), skipped };
+      return { slices, next: createCursor(lastPosition, cursorFiles), skipped };
   }
   return { slices, next: null, skipped };
 }
@@ -339,15 +352,15 @@ const toFileFirst = (position: LogIndex): number => Math.floor((position - 1) / 
  * Hashes the names of the files at a position. Returns 0 unless one of them may be the result of a rewrite, because
  * versions before 1.0 reject a cursor with a hash.
  */
-function hashFileNames(position: LogIndex, locations: readonly TraceLocation[]): number {
-  const names = locations
-    .flatMap(({ file }) => (file.first === toFileFirst(position) ? [file.name] : []))
+function hashFileNames(position: LogIndex, files: readonly ArchivedFile[]): number {
+  const names = files
+    .flatMap(({ first, name }) => (first === toFileFirst(position) ? [name] : []))
     .filter((name) => parseRevision(name) > 0 || parseHeldTrace(name) !== null);
   return crc32(Buffer.from(names.toSorted().join(' ')));
 }
 
-function createCursor(position: LogIndex, locations: readonly TraceLocation[]): PageCursor {
-  const filesHash = hashFileNames(position, locations);
+function createCursor(position: LogIndex, files: readonly ArchivedFile[]): PageCursor {
+  const filesHash = hashFileNames(position, files);
   return { origin: archiveOrigin, index: position, ...(filesHash !== 0 && { filesHash }) };
 }
 
@@ -355,8 +368,8 @@ function createCursor(position: LogIndex, locations: readonly TraceLocation[]): 
  * A rewrite moves spans into earlier row groups. If one has happened since the previous page, the files are read again
  * from their start, which repeats spans instead of skipping them.
  */
-const findResumePosition = ({ index, filesHash = 0 }: PageCursor, locations: readonly TraceLocation[]): number =>
-  filesHash === hashFileNames(index, locations) ? index : toFileFirst(index) * maxRowGroups;
+const findResumePosition = ({ index, filesHash = 0 }: PageCursor, files: readonly ArchivedFile[]): number =>
+  filesHash === hashFileNames(index, files) ? index : toFileFirst(index) * maxRowGroups;
 
 /** Treats a hung archive like an unreachable one. */
 function withArchiveTimeout<Result>(promise: Promise<Result>, clock: Clock): Promise<Result> {

@@ -28,7 +28,7 @@ import {
   type SearchResults,
 } from '../query/search/search.ts';
 import { sampleSliceCount, sampleTraces, type TraceSample } from '../query/search/trace-sample.ts';
-import { type TimeRangeNs, toRecordTimeRange } from '../query/time-range.ts';
+import { getStartUpperBound, type TimeRangeNs, toRecordTimeRange } from '../query/time-range.ts';
 import { asIndex, emptyLog, type LogIndex } from '../raft/types.ts';
 import type { LocalBlockId } from '../store/blocks/block-format.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';
@@ -236,10 +236,12 @@ export class SearchService {
     if (files.length === 0) return false;
     if (dependsOnWholeTrace(query.traces) || estimateArchiveScan(files, time).files > 0) return true;
     // Without its span, which may be archived and start before `time`, a log record could match through a placeholder.
-    const { hasRecords } = await this.#views.withView(null, { kind: 'search' }, async (view) => ({
-      hasRecords: view.windows(toRecordTimeRange(time), 'records').length > 0,
-    }));
-    return hasRecords;
+    const { index, localWrites } = this.#views.node.requireGroup();
+    const { localLog, replicatedThrough = emptyLog.index } = localWrites.readSource ?? {};
+    return [
+      ...(localLog?.getSearchableWindowsAfter(replicatedThrough) ?? []),
+      ...index.getSearchableWindowsAfter(this.#baseIndex),
+    ].some(({ times }) => getStartUpperBound(times, toRecordTimeRange(time), 'records') !== null);
   }
 
   /** Returns the archive files with entries that have expired from the log, oldest first. */
@@ -267,7 +269,10 @@ export class SearchService {
     return Math.max(oldestMs, this.#archiveDeps.archive?.getCompleteFromMs() ?? 0);
   }
 
-  /** Whether `time` starts before the data in `files` and in the log. Entries that expire during a read may be missed. */
+  /**
+   * Whether `time` starts before the data in `files` and in the log. Uses the current base, because a search can miss
+   * entries that expire while it runs.
+   */
   #isPartlyExpired(files: readonly ArchivedFile[], time: TimeRangeNs): boolean {
     return this.#baseIndex > emptyLog.index && this.#getOldestCoveredMs(files) * nsPerMsNumber > Number(time.fromNs);
   }

@@ -19,7 +19,7 @@ import { ClusterAdmin } from '../replication/cluster-admin.ts';
 import type { LogGroup } from '../replication/log-group.ts';
 import { RaftNode, type RaftNodeOptions } from '../replication/raft-node.ts';
 import type { Limiter } from '../platform/semaphore.ts';
-import { isArchiveCursor, mayFollowArchivedSpans, addArchivedSpans } from './archive-lookup.ts';
+import { isArchiveCursor, needsArchiveLookup, addArchivedSpans } from './archive-lookup.ts';
 import { ChangeService } from './changes/change-service.ts';
 import { ChangePublisher } from './changes/change-publisher.ts';
 import { type Consistency, type Freshness, type ReadContext, readWithConsistency } from './consistency.ts';
@@ -279,7 +279,7 @@ export class TraceStore {
         skippedFiles.push(...listSkippedFiles(error));
         return null;
       });
-      // The pages that remain unread have spans and records from readable files, which `skippedFiles` does not convey.
+      // Discard the earlier pages: the trace also lacks all later pages, so `skippedFiles` understates what is missing.
       if (page === null) return { slices: [], isArchived, skippedFiles };
       page.release();
       if (page.lacksArchive === true && page.skippedFiles === undefined)
@@ -347,7 +347,7 @@ export class TraceStore {
     };
     const page = await readWithConsistency(this.#node, requestedConsistency, lookUp, ({ release }) => release());
     const archive = this.#readableArchive;
-    if (archive === null || skipsArchive || !mayFollowArchivedSpans(page, after)) return page;
+    if (archive === null || skipsArchive || !needsArchiveLookup(page, after)) return page;
     const visibility = getVisibility();
     if (visibility === null) return page;
     // Read this after the lookup, because the index can drop entries in the meantime.

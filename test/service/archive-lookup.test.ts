@@ -222,6 +222,23 @@ test.each([
   expect([...foundNames]).toEqual(spanNames);
 });
 
+test('repeats no spans if a later page omits the log records that the first page included', async () => {
+  const [file] = archive.archivedFiles as [ArchivedFile];
+  const range = '687f40c2-000000000001-000000000009-c000000000030';
+  vi.spyOn(archive, 'locateTrace').mockResolvedValue([
+    { file: { ...file, name: `keep=30d/date=2026-12-17/${range}` }, groups: [0, 1, 2] },
+    { file: { ...file, name: `keep=30d/date=2026-12-17/logs-${range}` }, groups: [2] },
+  ]);
+  vi.spyOn(archive, 'readTrace').mockImplementation(async (_traceId, locations) => {
+    archive.requests.push('read');
+    return locations.map(({ groups }) => encodeSpan(`group ${groups.join()}`));
+  });
+  const request = { trace: null, readMs: limits.archiveReadMs / 2 };
+  const first = await lookUp({ ...request, visibility: Visibility.all.select('both') });
+  const second = await lookUp({ ...request, after: first.next });
+  expect([first, second].map(listSpanNames)).toEqual([['group 0', 'group 1'], ['group 2']]);
+});
+
 test('paginates a trace that is spread over many files before the time limit is reached', async () => {
   const archivedNames = Array.from({ length: 9 }, (_, index) => `span ${index}`);
   archive = createArchive(...archivedNames.map((name) => encodeSpan(name)));

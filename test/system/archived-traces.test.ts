@@ -143,6 +143,11 @@ test('returns a partial result or 503, never 404, while the archive is unavailab
     503,
     expect.stringContaining('the archive is unavailable') as string,
   ]);
+  const jaegerList = await get(`/jaeger/api/traces?traceID=${lateTraceId}`);
+  expect([jaegerList.status, await jaegerList.text()]).toEqual([
+    200,
+    expect.stringContaining('may be missing') as string,
+  ]);
   // These APIs cannot mark a trace as partial.
   for (const path of ['/zipkin/api/v2/trace/', '/jaeger/api/v3/traces/'])
     expect([path, (await get(path + lateTraceId)).status]).toEqual([path, 503]);

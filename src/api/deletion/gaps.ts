@@ -47,7 +47,7 @@ export function readGaps({ gaps }: Partial<Pick<DeletionCoverage, 'gaps'>>): rea
  */
 export function requireDecidable(condition: TraceCondition, gaps: readonly DeletionGap[]): void {
   if (gaps.length === 0 || !canMissingDataPreventMatch(condition)) return;
-  const reasons = [...new Set(gaps.map(({ reason }) => reason))].join(', ');
+  const reasons = [...new Set(gaps.map(({ reason, names }) => [reason, ...names].join(' ')))].join(', ');
   throw new QuorateError(
     'conflict',
     `nothing was deleted, because data that cannot be read now (${reasons}) could exclude traces from this condition: retry when it is available, or use a condition without negations and upper bounds`,

@@ -110,7 +110,7 @@ export async function jaegerV1Routes(server: FastifyInstance, { store, clock, js
     const result =
       traceIds.length > 0 ? null : await findJaegerTraces(reads.searches, parseSearch(query, clock.nowMs()));
     if (result !== null) setSearchHeaders(reply, store.id, result);
-    const traces = result === null ? openTraces(reads, traceIds, null) : openFoundTraces(reads, result);
+    const traces = result === null ? openTraces(reads, traceIds, null, 'open') : openFoundTraces(reads, result);
     const warning = result?.isTruncated === true ? truncationWarning : null;
     return sendJsonStream(reply, encodeV1Traces(traces, { ...options, warning }, json), () => void traces.return());
   });

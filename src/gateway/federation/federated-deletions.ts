@@ -118,7 +118,7 @@ export function createFederatedDeletions({
     if (gaps.some(({ reason }) => redactionReasons.has(reason)))
       throw new QuorateError(
         'conflict',
-        'nothing was deleted, because the condition depends on redacted values in log records that are in a different cell than their spans: use a single test, such as user.id=4711, without a time range',
+        'nothing was deleted, because the condition depends on redacted values in log records whose span is not in the same cell: delete by ID, or use a single key=value test, such as user.id=4711, without a time range',
       );
     const createPermissionError = (): QuorateError =>
       new QuorateError(
