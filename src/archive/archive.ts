@@ -124,9 +124,10 @@ export class Archive {
     return this.#node.context.archiveJournal.holds;
   }
 
-  /** Whether the trace has spans in the log that are in no archive file and never will be. See `hasUnarchivedBlock`. */
+  /** Whether the trace has spans that will expire from the log without being in the archive. See `hasUnarchivedBlock`. */
   async hasUnprotectedSpans(traceId: Uint8Array): Promise<boolean> {
-    const { archiveJournal, log, platform } = this.#node.context;
+    const { archiveJournal, log, platform, retention } = this.#node.context;
+    if (retention.ageMs === null && retention.bytes === null) return false;
     const indexedBlocks = await this.#node.requireGroup().index.lookup(computeFingerprint(traceId));
     await this.loadFiles();
     const { entries } = archiveJournal;

@@ -11,7 +11,7 @@ import { createHoldsUpdate, formatTenantSuffix, selectTraceHolds, toHeldTrace } 
 import type { ArchiveJournal, JournalEntry } from '../store/log/archive-journal.ts';
 import type { ArchiveChange, ArchiveChangeResult } from '../replication/transport/transport.ts';
 import type { ArchiveReader } from './archive-reader.ts';
-import { parseFileRange } from './file-name.ts';
+import { parseFileRange, parseHeldTraceId } from './file-name.ts';
 import { listLiveFiles } from './live-files.ts';
 
 type HoldRequest = Extract<ArchiveChange, { readonly what: 'hold' | 'release' }>;
@@ -105,12 +105,18 @@ export async function hasUnarchivedBlock({ traceId, blocks, entries, reader }: A
   const liveFiles = listLiveFiles(entries);
   const isCovered = (block: LogIndex, ranges: readonly (Pick<ArchivedFile, 'first' | 'last'> | null)[]): boolean =>
     ranges.some((range) => range !== null && range.first <= block && block <= range.last);
-  if (blocks.some((block) => !isCovered(block, liveFiles))) return true;
+  // A held copy that a take-over adopted has its range only in its name.
+  const hexId = Buffer.from(traceId).toString('hex');
+  const copiedRanges = liveFiles.flatMap(({ name }) =>
+    parseHeldTraceId(name) === hexId ? [parseFileRange(name)] : [],
+  );
+  const uncopiedBlocks = blocks.filter((block) => !isCovered(block, copiedRanges));
+  if (uncopiedBlocks.some((block) => !isCovered(block, liveFiles))) return true;
   // A range has a file for each retention rule, and the remaining ones may hold only other traces.
   const expiredRanges = entries.flatMap((entry) =>
     entry.what === 'expire' && entry.index > (blocks[0] ?? Infinity) ? entry.names.map(parseFileRange) : [],
   );
-  const doubtfulBlocks = blocks.filter((block) => isCovered(block, expiredRanges));
+  const doubtfulBlocks = uncopiedBlocks.filter((block) => isCovered(block, expiredRanges));
   if (doubtfulBlocks.length === 0 || reader === null) return false;
   const files = liveFiles.filter((file) => doubtfulBlocks.some((block) => isCovered(block, [file])));
   const filesWithTrace = (await reader.locateTrace(traceId, files, liveFiles)).map(({ file }) => file);

@@ -1,10 +1,12 @@
 /** A held trace stays in the archive until it is released, regardless of the retention rules. */
 import { expect, test } from 'vitest';
-import { parseHeldTrace, parseHeldTraceId } from '../../src/archive/file-name.ts';
+import { parseHeldTrace, parseHeldTraceId, toHeldCopyName } from '../../src/archive/file-name.ts';
+import { hasUnarchivedBlock } from '../../src/archive/legal-holds.ts';
 import { toError } from '../../src/common/errors.ts';
 import { minFormatLevelForTenants } from '../../src/raft/format-level.ts';
 import { asIndex } from '../../src/raft/types.ts';
-import type { Hold } from '../../src/store/log/archive-record.ts';
+import type { JournalEntry } from '../../src/store/log/archive-journal.ts';
+import type { ArchivedFile, Hold } from '../../src/store/log/archive-record.ts';
 import { maxHoldChanges, toHeldTrace } from '../../src/store/log/hold-list.ts';
 import { parseEntryKey, journalKey } from '../../src/store/log/log-keys.ts';
 import { makeTraceId } from '../store/export-fixtures.ts';
@@ -266,6 +268,9 @@ test('rejects a skip or stop that would lose spans of a held trace', async () =>
   expect(await abandon('stop')).toBeNull();
 });
 
+/** Longer than the archive's retention. */
+const retention = { ageMs: 30 * dayMs, bytes: null };
+
 test.each([
   ['is not archived yet', false, async () => undefined],
   ['is in a live file', false, (cluster: HoldCluster) => cluster.runFor(2 * everyMs + 2_000)],
@@ -277,12 +282,35 @@ test.each([
   ],
   ['was skipped', true, (cluster: HoldCluster) => skipNextRange(cluster)],
 ])('a trace that %s has unprotected spans: %s', async (_, expected, prepare) => {
-  const cluster = new HoldCluster(new MemoryWorker());
+  const cluster = new HoldCluster(new MemoryWorker(), { retention });
   await cluster.startAll();
   await cluster.write(cluster.nodes[0], [1]);
   await prepare(cluster);
   const { archive } = cluster.follower.runningStore;
   expect(await cluster.scheduler.complete(archive.hasUnprotectedSpans(makeTraceId(1)))).toBe(expected);
+});
+
+test('a log that never expires protects a trace whose file has expired', async () => {
+  const cluster = new HoldCluster(new MemoryWorker());
+  await cluster.startAll();
+  await cluster.write(cluster.nodes[0], [1]);
+  await archiveAndExpire(cluster);
+  expect(cluster.findFilesWithTrace(1)).toEqual([]);
+  const { archive } = cluster.follower.runningStore;
+  expect(await cluster.scheduler.complete(archive.hasUnprotectedSpans(makeTraceId(1)))).toBe(false);
+});
+
+test('a held copy protects its trace after a take-over has adopted it', async () => {
+  const cluster = new HoldCluster(new MemoryWorker());
+  await cluster.startAll();
+  await cluster.write(cluster.nodes[0], [1]);
+  await cluster.runFor(2 * everyMs + 2_000);
+  const [file] = cluster.follower.runningStore.archive.files as [ArchivedFile];
+  const copy = { ...file, name: toHeldCopyName(file.name, toHexTraceId(1)), first: asIndex(0), last: asIndex(0) };
+  const entries = [{ what: 'adopt', names: [], files: [copy] }] as unknown as JournalEntry[];
+  const check = (trace: number): Promise<boolean> =>
+    hasUnarchivedBlock({ traceId: makeTraceId(trace), blocks: [file.last], entries, reader: null });
+  expect([await check(1), await check(2)]).toEqual([false, true]);
 });
 
 async function archiveAndExpire(cluster: HoldCluster): Promise<void> {
@@ -299,7 +327,7 @@ async function skipNextRange(cluster: HoldCluster): Promise<void> {
 }
 
 test("another trace's held copy of the same range does not protect a trace", async () => {
-  const cluster = new HoldCluster(new MemoryWorker());
+  const cluster = new HoldCluster(new MemoryWorker(), { retention });
   const reader = new FakeArchive([]);
   reader.locateTrace = async (traceId, files) =>
     files

@@ -3,7 +3,7 @@
  * Each request applies to one tenant, and neither changes nor reveals the holds of another.
  */
 import type { FastifyInstance } from 'fastify';
-import { QuorateError } from '../../common/errors.ts';
+import { QuorateError, toError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { getHoldTenant, selectTenantHolds, selectTraceHolds, toHeldTrace } from '../../store/log/hold-list.ts';
 import type { StatusOptions } from '../api-options.ts';
@@ -27,6 +27,10 @@ export async function holdRoutes(
     release();
     return trace !== null;
   };
+
+  /** The index does not distinguish tenants, so a client must not learn about a trace that its tenant lacks. */
+  const isFullyProtected = async (traceId: string, principal: Principal): Promise<boolean> =>
+    !(await archive.hasUnprotectedSpans(Buffer.from(traceId, 'hex'))) || !(await isStored(traceId, principal));
 
   serve(routes.listHolds, async ({ principal, query }) => {
     if (query.consistency === 'linearizable') await cluster.linearize();
@@ -57,13 +61,19 @@ export async function holdRoutes(
       await archive.requestChange({ what: 'release', ...trace, ticket });
       throw new QuorateError('conflict', `cannot place a legal hold on trace ${traceId}: it has been deleted`);
     }
-    // The index does not distinguish tenants, so also check that this tenant has the trace.
-    if ((await archive.hasUnprotectedSpans(Buffer.from(traceId, 'hex'))) && (await isStored(traceId, principal)))
-      throw new QuorateError(
-        'conflict',
-        `the hold on trace ${traceId} was placed, but cannot protect spans that were skipped by the archive or have expired from it: save a copy with \`quorate trace get --json\` before they expire from the log`,
-      );
-    return { holds: selectTraceHolds(archive.holds, trace) };
+    const holds = selectTraceHolds(archive.holds, trace);
+    const createPlacedError = (code: 'conflict' | 'unavailable', problem: string): QuorateError =>
+      new QuorateError(code, `the hold on trace ${traceId} was placed, but ${problem}`, {
+        details: { isPlaced: true, holds },
+      });
+    const isProtected = await isFullyProtected(traceId, principal).catch((error: unknown) => {
+      throw createPlacedError('unavailable', `it may not protect every span (${toError(error).message}): retry later`);
+    });
+    if (isProtected) return { holds };
+    throw createPlacedError(
+      'conflict',
+      'it cannot protect spans that were skipped by the archive or have expired from it: save a copy with `quorate trace get --json` before they expire from the log',
+    );
   });
 
   serve(routes.releaseHold, async ({ query: { ticket }, params: { traceId }, principal }) => {

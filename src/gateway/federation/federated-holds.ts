@@ -43,7 +43,17 @@ export async function placeHold(
   admin: CellAdmin,
   body: Pick<Hold, 'traceId' | 'ticket'>,
 ): Promise<HoldList<FederatedHold>> {
-  const firstRound = await admin.runOnCells((cell) => cell.requestJson<HoldList>({ method: 'POST', path, body }));
+  /** The errors of cells that have recorded the hold, but may be unable to protect every span. */
+  const warnings: CellFailure[] = [];
+  const acceptWarning = (cell: AdminCellClient, response: Promise<HoldList>): Promise<HoldList> =>
+    response.catch((error: unknown) => {
+      if (!(error instanceof QuorateError) || error.details['isPlaced'] !== true) throw error;
+      warnings.push({ cell: cell.name, error });
+      return { holds: error.details['holds'] as HoldList['holds'] };
+    });
+  const firstRound = await admin.runOnCells((cell) =>
+    acceptWarning(cell, cell.requestJson({ method: 'POST', path, body })),
+  );
   if (firstRound.results.length === 0) {
     const allFailures = [...firstRound.failures.filter((failure) => !hasNoSpans(failure)), ...admin.goneFailures];
     if (allFailures.length > 0) throw createCellsError(`no hold on trace ${body.traceId} was confirmed`, allFailures);
@@ -58,7 +68,10 @@ export async function placeHold(
     (failure) => hasNoSpans(failure) || listSkippedFiles(failure.error).length > 0,
   );
   const retriedCells = admin.cells.filter(({ name }) => lookupFailures.some(({ cell }) => cell === name));
-  const secondRound = await admin.runOnCells((cell) => placeHoldWithoutLookup(cell, body), retriedCells);
+  const secondRound = await admin.runOnCells(
+    (cell) => acceptWarning(cell, placeHoldWithoutLookup(cell, body)),
+    retriedCells,
+  );
   // A cell that has no span of the trace and accepts no exports has nothing to protect.
   const isUnaffected = (name: string): boolean =>
     lookupFailures.some((failure) => failure.cell === name && hasNoSpans(failure)) &&
@@ -72,11 +85,13 @@ export async function placeHold(
   );
   const holds = mergeHolds(results);
   const allFailures = [...remainingFailures, ...admin.goneFailures];
-  if (allFailures.length === 0) return { holds };
+  if (allFailures.length === 0 && warnings.length === 0) return { holds };
+  if (allFailures.length === 0)
+    throw createCellsError('the legal hold may not protect every span', warnings, { isPlaced: true, holds });
   const holdingCellsLabel = formatCells(results.map(({ cell }) => cell.name));
   throw createCellsError(
     `the legal hold on trace ${body.traceId} was placed only in ${holdingCellsLabel}`,
-    allFailures,
+    [...allFailures, ...warnings],
     { holds },
   );
 }

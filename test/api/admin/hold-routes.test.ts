@@ -118,7 +118,7 @@ test('a hold that cannot protect all spans is placed, but the request fails', as
   vi.spyOn(Archive.prototype, 'hasUnprotectedSpans').mockResolvedValueOnce(true);
   expect(await send('POST', path, { traceId, ticket: 'late' })).toEqual({
     status: 409,
-    summary: expect.stringContaining('was placed, but cannot protect') as string,
+    summary: expect.stringContaining('was placed, but it cannot protect') as string,
   });
   expect((await send('GET', path)).summary).toContain('late by ada');
 });

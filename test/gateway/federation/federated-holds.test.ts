@@ -1,5 +1,6 @@
 /** Legal holds through a gateway cover every cell, or name the cells that they missed. */
-import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, expect, test, vi } from 'vitest';
+import { Archive } from '../../../src/archive/archive.ts';
 import { runCli } from '../../cli/run-quorate.ts';
 import {
   requestJson,
@@ -57,6 +58,19 @@ test.each([
   expect(await requestJson(url, 'DELETE', `${path}/${traceId}`)).toEqual({ status: 200, body: { holds: [] } });
   expect(await listTickets(traceId)).toEqual([[], []]);
   expect((await requestJson(url, 'DELETE', `${path}/${traceId}`)).status).toBe(404);
+});
+
+test.each([
+  [409, () => Promise.resolve(true)],
+  [503, () => Promise.reject(new Error('the bucket is unreachable'))],
+])('a hold is placed in every cell although the cell with the trace responds with %i', async (status, check) => {
+  const traceId = await storeIn(a);
+  vi.spyOn(Archive.prototype, 'hasUnprotectedSpans').mockImplementationOnce(check);
+  expect(await requestJson(url, 'POST', path, { traceId, ticket: 'late' })).toMatchObject({
+    status,
+    body: { error: { isPlaced: true, cells: [{ cell: 'a' }], holds: [{ cells: ['a', 'b'] }] } },
+  });
+  expect(await listTickets(traceId)).toEqual([['late'], ['late']]);
 });
 
 test('rejects an unknown trace or a malformed request, and places no hold', async () => {

@@ -19,6 +19,7 @@ const error = object({
   oldest: [string.optional(), 'For an expired event cursor, the oldest cursor that is still valid.'],
   skippedFiles: [z.array(fileFault).optional(), 'The archive files that could not be read.'],
   isStored: [boolean.optional(), 'For a rejected hold, false if no span of the trace is stored.'],
+  isPlaced: [boolean.optional(), 'For a hold, true if it was placed but may not protect every span.'],
   isComputing: [
     boolean.optional(),
     'For a digest, true if the node is still computing it. Repeat the request immediately.',
@@ -27,7 +28,7 @@ const error = object({
     z.array(object({ cell: [string, 'The name of the cell.'], ...cause })).optional(),
     'On a gateway with several cells, those that failed.',
   ],
-  holds: [holdList.shape.holds.optional(), 'The holds of the cells that did not fail.'],
+  holds: [holdList.shape.holds.optional(), 'The holds that were placed or found despite the error.'],
   deletedIn: [strings.optional(), 'For an interrupted deletion, the cells that have recorded it.'],
   checkpoint: [string.optional(), 'The checkpoint of the cells that did not fail.'],
 }).extend(deletionCoverage.shape);
