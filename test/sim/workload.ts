@@ -181,10 +181,10 @@ export class SimWorkload {
         // checks.
         if (!this.#isRunning) return;
         if (searches.isDue) await searches.runRandomSearch(client);
-        if (counters.isDue) await counters.sendOrCount(client);
-        if (changes.isDue) this.#pollChanges();
-        if (deletions.isDue) await deletions.runRandomOperation(client);
-        if (this.#holds.isDue) await this.#holds.changeRandomHold();
+        if (this.#isRunning && counters.isDue) await counters.sendOrCount(client);
+        if (this.#isRunning && changes.isDue) this.#pollChanges();
+        if (this.#isRunning && deletions.isDue) await deletions.runRandomOperation(client);
+        if (this.#isRunning && this.#holds.isDue) await this.#holds.changeRandomHold();
         await this.#sleep(maxThinkTimeMs);
       }
       await this.#sleep(maxBurstGapMs);
