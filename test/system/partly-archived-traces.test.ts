@@ -65,7 +65,11 @@ test.each([
 
 test('a deletion does not select an archived span from before its time range through a late log record', async () => {
   const timeNs = toNs(startMs + recentOffsetMs + 1);
-  await sendLogs(node.url, [{ trace: 'rated', span: 'rated 0', timeNs, values: { score: 'low' } }]);
+  await sendLogs(node.url, [
+    { trace: 'rated', span: 'rated 0', timeNs, eventName: 'rating', values: { score: 'low' } },
+  ]);
+  const { traces } = await getJson<SearchPage>(`${node.url}/api/v1/traces`, { q: 'score=low', from });
+  expect(traces, 'without the archive, the record matches through a placeholder').toHaveLength(1);
   const response = await requestJson(node.url, 'POST', '/api/v1/deletions/found', { where: 'score=low', from });
   expect(response).toMatchObject({ status: 200, body: { traces: 0, complete: true } });
 });
