@@ -34,19 +34,21 @@ import type { TimeRangeNs } from '../../query/time-range.ts';
 import type { Visibility } from '../../query/visibility.ts';
 import { asIndex, type LogIndex } from '../../raft/types.ts';
 import type { Consistency, Freshness } from '../../service/consistency.ts';
+import {
+  createInvalidTokenError,
+  decodePageToken,
+  encodePageToken,
+  type SearchContinuation,
+} from '../../service/page-token.ts';
 import { isMonotoneCondition } from '../../service/partial-match.ts';
 import { createNodeBehindError } from '../../service/read-views.ts';
 import {
-  type SearchContinuation,
-  decodePageToken,
   sampleHistogram,
   type TraceStream,
   markArchived,
-  createInvalidTokenError,
   prependResult,
   type SampledHistogram,
   type SearchPageRequest,
-  encodePageToken,
 } from '../../service/searches.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
 import {

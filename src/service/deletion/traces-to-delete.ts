@@ -20,7 +20,8 @@ import {
   TraceSetSearch,
 } from '../../query/search/trace-set-search.ts';
 import type { TimeRangeNs } from '../../query/time-range.ts';
-import { decodePageToken, type SearchContinuation, type SearchService, type SearchPageRequest } from '../searches.ts';
+import { decodePageToken, type SearchContinuation } from '../page-token.ts';
+import type { SearchService, SearchPageRequest } from '../searches.ts';
 
 export interface DeletionCriteria {
   readonly query: Query;

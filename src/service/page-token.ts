@@ -1,0 +1,100 @@
+/** The `after` and `next` tokens of a paginated search. They hold all of its state, so any node can serve the next page. */
+import { QuorateError } from '../common/errors.ts';
+import { crc32 } from '../platform/digest.ts';
+import { formatQuery } from '../query/language/format-query.ts';
+import type { Query } from '../query/language/query.ts';
+import { areOperandIndexesValid, ensureRanked } from '../query/search/ranking.ts';
+import type { SearchPosition } from '../query/search/search.ts';
+import type { TimeRangeNs } from '../query/time-range.ts';
+import { asIndex } from '../raft/types.ts';
+import type { LocalBlockId } from '../store/blocks/block-format.ts';
+import type { ReadSnapshot } from './read-snapshot.ts';
+
+/** The content of a page token. */
+export interface SearchContinuation {
+  readonly snapshot: ReadSnapshot;
+  readonly time: TimeRangeNs;
+  readonly position: SearchPosition;
+}
+
+const tokenVersion = 1;
+const noLocalBlocksSuffix = '0';
+const hashQuery = (query: Query): number => crc32(Buffer.from(formatQuery({ ...query, lastMs: null })));
+
+export function encodePageToken(query: Query, { snapshot, time, position }: SearchContinuation): string {
+  const { lastIndex, localEnds } = snapshot;
+  const { rankNs, traceId, scanToNs, operandIndexes } = position;
+  const fields = [
+    tokenVersion,
+    hashQuery(query),
+    lastIndex,
+    time.fromNs,
+    time.toNs,
+    rankNs,
+    traceId,
+    scanToNs,
+    operandIndexes.join('.'),
+  ];
+  const token = Buffer.from(fields.join(' ')).toString('base64url');
+  if (localEnds === null) return token;
+  const suffix = localEnds.map(({ origin, start, number }) => `${origin}.${start}.${number}`).join('=');
+  // Base64 decoding stops at `=`, so versions before 1.0 ignore the suffix and accept the token in a rolling upgrade.
+  return `${token}=${suffix === '' ? noLocalBlocksSuffix : suffix}`;
+}
+
+/** Decodes the suffix of a page token. Returns null if there is none. */
+function decodeLocalEnds(token: string): LocalBlockId[] | null {
+  // Empty parts are Base64 padding.
+  const [, ...parts] = token.split('=').filter((part) => part !== '');
+  if (parts.length === 0) return null;
+  if (parts.length === 1 && parts[0] === noLocalBlocksSuffix) return [];
+  return parts.map((part) => {
+    const [, origin, start, number] = /^([\da-f]{16})\.(\d{1,16})\.(\d{1,15})$/.exec(part) ?? [];
+    if (origin === undefined) throw createInvalidTokenError();
+    return { origin, start: Number(start), number: Number(number) };
+  });
+}
+
+/** Returns null for the first page. Throws `bad-request` if the token is malformed or belongs to another query. */
+export function decodePageToken({
+  query,
+  after,
+}: {
+  readonly query: Query;
+  readonly after: string | null;
+}): SearchContinuation | null {
+  if (after === null) return null;
+  const text = Buffer.from(after, 'base64url').toString('latin1');
+  const [, hash, lastIndex, fromNs, toNs, rankNs, traceId = '', scanToNs, operands = ''] =
+    /^1 (\d{1,10}) (\d{1,15}) (\d{1,20}) (\d{1,20}) (\d{1,20}) ([\da-f]{32})? (\d{1,20}) ((?:\d{1,4}(?:\.\d{1,4})*)?)$/.exec(
+      text,
+    ) ?? [];
+  if (
+    hash === undefined ||
+    fromNs === undefined ||
+    toNs === undefined ||
+    rankNs === undefined ||
+    scanToNs === undefined
+  )
+    throw createInvalidTokenError();
+  if (Number(hash) !== hashQuery(query))
+    throw new QuorateError(
+      'bad-request',
+      'the `after` cursor belongs to a different query: omit it, or repeat the query from the previous page',
+    );
+  const operandIndexes = operands === '' ? [] : operands.split('.').map(Number);
+  if (!areOperandIndexesValid(ensureRanked(query.traces), operandIndexes)) throw createInvalidTokenError();
+  return {
+    snapshot: { lastIndex: asIndex(Number(lastIndex)), localEnds: decodeLocalEnds(after) },
+    time: { fromNs: BigInt(fromNs), toNs: BigInt(toNs) },
+    position: {
+      rankNs: BigInt(rankNs),
+      traceId,
+      scanToNs: BigInt(scanToNs),
+      operandIndexes,
+    },
+  };
+}
+
+export const createInvalidTokenError = (): QuorateError =>
+  new QuorateError('bad-request', 'invalid `after` cursor: use the `next` value from the previous page');
