@@ -3,6 +3,7 @@
  * lose, and the spans that a hold cannot protect.
  */
 import type { LogIndex } from '../raft/types.ts';
+import { QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
 import { computeFingerprint } from '../store/blocks/fingerprint.ts';
 import type { TraceIndexer } from '../store/index/trace-indexer.ts';
@@ -99,9 +100,12 @@ export interface ArchivedBlocks {
 
 /**
  * Whether one of the blocks is in no archive file, because its range was skipped or its file has expired. A hold copies
- * spans only from files, so it cannot keep that block from expiring.
+ * spans only from files, so it cannot keep that block from expiring. Throws `unavailable` if only the contents of the
+ * files can tell, and there is no reader.
  */
 export async function hasUnarchivedBlock({ traceId, blocks, entries, reader }: ArchivedBlocks): Promise<boolean> {
+  const [firstBlock] = blocks;
+  if (firstBlock === undefined) return false;
   const liveFiles = listLiveFiles(entries);
   const isCovered = (block: LogIndex, ranges: readonly (Pick<ArchivedFile, 'first' | 'last'> | null)[]): boolean =>
     ranges.some((range) => range !== null && range.first <= block && block <= range.last);
@@ -114,10 +118,12 @@ export async function hasUnarchivedBlock({ traceId, blocks, entries, reader }: A
   if (uncopiedBlocks.some((block) => !isCovered(block, liveFiles))) return true;
   // A range has a file for each retention rule, and the remaining ones may hold only other traces.
   const expiredRanges = entries.flatMap((entry) =>
-    entry.what === 'expire' && entry.index > (blocks[0] ?? Infinity) ? entry.names.map(parseFileRange) : [],
+    entry.what === 'expire' && entry.index > firstBlock ? entry.names.map(parseFileRange) : [],
   );
   const doubtfulBlocks = uncopiedBlocks.filter((block) => isCovered(block, expiredRanges));
-  if (doubtfulBlocks.length === 0 || reader === null) return false;
+  if (doubtfulBlocks.length === 0) return false;
+  if (reader === null)
+    throw new QuorateError('unavailable', 'this node runs without --archive and cannot read the files');
   const files = liveFiles.filter((file) => doubtfulBlocks.some((block) => isCovered(block, [file])));
   const filesWithTrace = (await reader.locateTrace(traceId, files, liveFiles)).map(({ file }) => file);
   return doubtfulBlocks.some((block) => !isCovered(block, filesWithTrace));

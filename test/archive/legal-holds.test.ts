@@ -343,6 +343,22 @@ test("another trace's held copy of the same range does not protect a trace", asy
   expect(await cluster.scheduler.complete(results)).toEqual([false, true]);
 });
 
+test('a node without --archive cannot confirm a hold if only some files of a range have expired', async () => {
+  const cluster = new HoldCluster(new MemoryWorker());
+  await cluster.startAll();
+  await cluster.write(cluster.nodes[0], [1]);
+  await cluster.runFor(2 * everyMs + 2_000);
+  const [file] = cluster.follower.runningStore.archive.files as [ArchivedFile];
+  const expiredFile = { ...file, name: `expired/${file.name}` };
+  const entries = [
+    { what: 'archive', index: file.last + 1, files: [file, expiredFile] },
+    { what: 'expire', index: file.last + 2, names: [expiredFile.name], held: [] },
+  ] as unknown as JournalEntry[];
+  const blocks = { traceId: makeTraceId(1), blocks: [file.last], reader: null };
+  expect(await hasUnarchivedBlock({ ...blocks, entries: entries.slice(0, 1) })).toBe(false);
+  await expect(hasUnarchivedBlock({ ...blocks, entries })).rejects.toThrow('runs without --archive');
+});
+
 test('the journal drops old hold records, and a restarted node still has all active holds', async () => {
   const cluster = new HoldCluster(new MemoryWorker());
   await cluster.startAll();

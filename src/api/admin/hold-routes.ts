@@ -29,8 +29,8 @@ export async function holdRoutes(
   };
 
   /** The index does not distinguish tenants, so a client must not learn about a trace that its tenant lacks. */
-  const isFullyProtected = async (traceId: string, principal: Principal): Promise<boolean> =>
-    !(await archive.hasUnprotectedSpans(Buffer.from(traceId, 'hex'))) || !(await isStored(traceId, principal));
+  const hasUnprotectedSpans = async (traceId: string, principal: Principal): Promise<boolean> =>
+    (await archive.hasUnprotectedSpans(Buffer.from(traceId, 'hex'))) && isStored(traceId, principal);
 
   serve(routes.listHolds, async ({ principal, query }) => {
     if (query.consistency === 'linearizable') await cluster.linearize();
@@ -66,13 +66,13 @@ export async function holdRoutes(
       new QuorateError(code, `the hold on trace ${traceId} was placed, but ${problem}`, {
         details: { isPlaced: true, holds },
       });
-    const isProtected = await isFullyProtected(traceId, principal).catch((error: unknown) => {
+    const isIncomplete = await hasUnprotectedSpans(traceId, principal).catch((error: unknown) => {
       throw createPlacedError('unavailable', `it may not protect every span (${toError(error).message}): retry later`);
     });
-    if (isProtected) return { holds };
+    if (!isIncomplete) return { holds };
     throw createPlacedError(
       'conflict',
-      'it cannot protect spans that were skipped by the archive or have expired from it: save a copy with `quorate trace get --json` before they expire from the log',
+      'it cannot protect spans or log records that were skipped by the archive or have expired from it: before they expire from the log, save the spans with `quorate trace get --format json`, and the log records with `--format logs`',
     );
   });
 
