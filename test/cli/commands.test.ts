@@ -198,6 +198,19 @@ describe('quorate trace get', () => {
     );
   });
 
+  deepTest('returns to an earlier page if the node asks for it after spans have expired', async () => {
+    const [archivePage, logPage] = ['a', '7'].map((cursor) => `/api/v1/traces/${traceId}?after=${cursor}`);
+    const pages = [
+      createPage([1], archivePage),
+      createPage([2], logPage),
+      createPage([], archivePage),
+      createPage([3]),
+    ];
+    const { url } = await startMockNode(...pages);
+    const { code, stdout } = await runCli(['trace', 'get', traceId, '--url', url]);
+    expect([code, stdout.match(/GET \/\d/g)]).toEqual([0, ['GET /1', 'GET /2', 'GET /3']]);
+  });
+
   deepTest('reports a trace as not found if all pages are empty', async () => {
     const { url } = await startMockNode(createPage([], `/api/v1/traces/${traceId}?after=7`), createPage([]));
     const { code, stderr } = await runCli(['trace', 'get', traceId, '--url', url]);

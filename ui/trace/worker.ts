@@ -5,6 +5,7 @@
  * A log record can be on any page, so a trace with records is decoded again once all its pages are joined. Joining
  * preserves the order of spans, so span indexes in the partial trace remain valid.
  */
+import { listPartialReasons } from '../../src/common/partial-reasons.ts';
 import { joinRecords } from '../../src/otlp/logs/record-joiner.ts';
 import { mayHaveRecords, storedRecordsHeader } from '../../src/otlp/logs/stored-record.ts';
 import { sendRequest, setAuthToken, setTenant } from '../api.ts';
@@ -121,8 +122,8 @@ function parseSourceHeaders(headers: Headers, requestedAtMs: number): TraceSourc
     mode: headers.get('quorate-mode') ?? '',
     isLinearizable: headers.get('quorate-consistency') === 'linearizable',
     askedMs: requestedAtMs,
-    hasExpired: headers.get('quorate-partial')?.includes('expired') === true,
-    lacksArchive: headers.get('quorate-partial')?.includes('archive') === true,
+    hasExpired: listPartialReasons(headers).includes('expired'),
+    lacksArchive: listPartialReasons(headers).includes('archive'),
     unsettled: headers.get('quorate-unsettled') ?? '',
   };
 }

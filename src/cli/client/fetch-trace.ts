@@ -9,6 +9,7 @@ import { mergeTraceSync } from '../../otlp/trace-merge.ts';
 import { WireError } from '../../otlp/wire.ts';
 import { CommandError } from '../command.ts';
 import { limits } from '../../common/limits.ts';
+import { listPartialReasons } from '../../common/partial-reasons.ts';
 import { fetchResponse, createNotANodeError, clientTimeoutMs } from './fetch-json.ts';
 
 const protobufContentType = 'application/x-protobuf';
@@ -68,7 +69,7 @@ export async function fetchTrace(
     lastHeaders = headers;
     skippedFiles.push(...parseSkippedHeader(headers.get('quorate-skipped-files')));
     path = parseNextLink(headers);
-    const partialReasons = headers.get('quorate-partial')?.split(/\s*,\s*/) ?? [];
+    const partialReasons = listPartialReasons(headers);
     incompleteReason = partialReasons.includes('archive')
       ? 'archive'
       : partialReasons.includes('expired')

@@ -1,5 +1,6 @@
 /** Adapters that search and read the traces of a running Jaeger, Tempo, Zipkin or Quorate. */
 import { z } from 'zod';
+import { listPartialReasons } from '../../common/partial-reasons.ts';
 import { defaultTenant, type TenantList } from '../../common/tenants.ts';
 import { CommandError } from '../command.ts';
 import { makeTag, WireError, WireReader, wireTypes } from '../../otlp/wire.ts';
@@ -82,9 +83,7 @@ async function probeQuorate(client: SourceClient, onGap: GapListener): Promise<S
       const response = await client.getOrNull(path, 'application/x-protobuf');
       if (response === null) return null;
       pages.push(response.body);
-      const partialReasons = (response.headers.get('quorate-partial')?.split(/\s*,\s*/) ?? []).filter(
-        (reason) => reason !== 'page',
-      );
+      const partialReasons = listPartialReasons(response.headers).filter((reason) => reason !== 'page');
       if (partialReasons.length > 0) onGap(`returned only part of trace ${id} (${partialReasons.join(', ')})`);
       path = /<([^>]*)>\s*;\s*rel="?next"?/.exec(response.headers.get('link') ?? '')?.[1];
     }

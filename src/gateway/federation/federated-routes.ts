@@ -8,6 +8,7 @@ import type { ApiOptions } from '../../api/api-options.ts';
 import { compressResponse } from '../../api/http/compression.ts';
 import { registerReadRoutes } from '../../api/node-routes.ts';
 import { tempoTraceRoutes } from '../../api/tempo/tempo-routes.ts';
+import { toMissingCellReasons } from '../../common/partial-reasons.ts';
 import { asNodeId } from '../../raft/types.ts';
 import type { QueryService } from '../../service/trace-store.ts';
 import { createCancelSignal, createDisconnectSignal } from '../client-signal.ts';
@@ -47,7 +48,10 @@ export async function federatedRoutes(server: FastifyInstance, options: Federate
     const client = clients.get(request);
     if (client === undefined) return;
     client.hasSentHeaders = true;
-    const partialReasons = [reply.getHeader('quorate-partial') ?? [], ...client.missingCells].flat();
+    const partialReasons = [
+      reply.getHeader('quorate-partial') ?? [],
+      ...[...client.missingCells].map(toMissingCellReasons),
+    ].flat();
     if (partialReasons.length > 0) void reply.header('quorate-partial', partialReasons.join(', '));
   });
   const routeOptions = { ...options, store, prices: createFederatedPrices(options) };

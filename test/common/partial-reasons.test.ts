@@ -1,0 +1,15 @@
+import { expect, test } from 'vitest';
+import { listMissingCells, listPartialReasons, toMissingCellReasons } from '../../src/common/partial-reasons.ts';
+
+const toHeaders = (...reasons: string[]): Headers => new Headers({ 'quorate-partial': reasons.join(', ') });
+
+test.each(['b', 'archive', 'limit', 'sample', 'archive-eu'])('a missing cell named %s is reported once', (name) => {
+  const headers = toHeaders('page', ...toMissingCellReasons(name));
+  expect(listMissingCells(headers)).toEqual([name]);
+  expect(listPartialReasons(headers)).toContain(name);
+});
+
+test('keywords are not reported as cells', () => {
+  expect(listMissingCells(toHeaders('archive', 'limit', 'sample'))).toEqual([]);
+  expect(listMissingCells(new Headers())).toEqual([]);
+});
