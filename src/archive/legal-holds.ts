@@ -123,7 +123,7 @@ export async function hasUnarchivedBlock({ traceId, blocks, entries, reader }: A
   const doubtfulBlocks = uncopiedBlocks.filter((block) => isCovered(block, expiredRanges));
   if (doubtfulBlocks.length === 0) return false;
   if (reader === null)
-    throw new QuorateError('unavailable', 'this node runs without --archive and cannot read the files');
+    throw new QuorateError('unavailable', 'only a node that runs with --archive can check the archive files');
   const files = liveFiles.filter((file) => doubtfulBlocks.some((block) => isCovered(block, [file])));
   const filesWithTrace = (await reader.locateTrace(traceId, files, liveFiles)).map(({ file }) => file);
   return doubtfulBlocks.some((block) => !isCovered(block, filesWithTrace));

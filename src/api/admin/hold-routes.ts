@@ -29,8 +29,12 @@ export async function holdRoutes(
   };
 
   /** The index does not distinguish tenants, so a client must not learn about a trace that its tenant lacks. */
-  const hasUnprotectedSpans = async (traceId: string, principal: Principal): Promise<boolean> =>
-    (await archive.hasUnprotectedSpans(Buffer.from(traceId, 'hex'))) && isStored(traceId, principal);
+  const hasUnprotectedSpans = async (traceId: string, principal: Principal): Promise<boolean> => {
+    const result = await archive.hasUnprotectedSpans(Buffer.from(traceId, 'hex')).catch(toError);
+    if (result === false || !(await isStored(traceId, principal))) return false;
+    if (result instanceof Error) throw result;
+    return true;
+  };
 
   serve(routes.listHolds, async ({ principal, query }) => {
     if (query.consistency === 'linearizable') await cluster.linearize();
@@ -67,7 +71,10 @@ export async function holdRoutes(
         details: { isPlaced: true, holds },
       });
     const isIncomplete = await hasUnprotectedSpans(traceId, principal).catch((error: unknown) => {
-      throw createPlacedError('unavailable', `it may not protect every span (${toError(error).message}): retry later`);
+      throw createPlacedError(
+        'unavailable',
+        `it may not protect every span (${toError(error).message}): repeat the request to check`,
+      );
     });
     if (!isIncomplete) return { holds };
     throw createPlacedError(

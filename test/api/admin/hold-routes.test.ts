@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test, vi } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { Archive } from '../../../src/archive/archive.ts';
 import { createTestDirectory } from '../../support/fixtures.ts';
 import { createSmallExport } from '../../support/otlp-workload.ts';
@@ -121,4 +121,15 @@ test('a hold that cannot protect all spans is placed, but the request fails', as
     summary: expect.stringContaining('was placed, but it cannot protect') as string,
   });
   expect((await send('GET', path)).summary).toContain('late by ada');
+});
+
+test.each([
+  ['finds unprotected spans', () => Promise.resolve(true), 409],
+  ['fails', () => Promise.reject(new Error('the archive is unreachable')), 503],
+])("if the check %s, the error does not reveal another tenant's trace", async (_, check, status) => {
+  const spy = vi.spyOn(Archive.prototype, 'hasUnprotectedSpans').mockImplementation(check);
+  onTestFinished(() => spy.mockRestore());
+  const hold = (id: string) => send('POST', `${path}?allowMissing=true`, { traceId: id, ticket: 'late' });
+  expect(await hold(traceId)).toEqual({ status, summary: expect.stringContaining('was placed') as string });
+  expect(await hold('f'.repeat(32))).toMatchObject({ status: 200 });
 });
