@@ -8,8 +8,11 @@ interface HeaderReader {
   get(name: string): string | null;
 }
 
-export const listPartialReasons = (headers: HeaderReader): string[] =>
-  (headers.get('quorate-partial') ?? '').split(/\s*,\s*/).filter((reason) => reason !== '');
+/** Returns the header's items. A keyword is included only if it is not just the name of a missing cell. */
+export function listPartialReasons(headers: HeaderReader): string[] {
+  const items = (headers.get('quorate-partial') ?? '').split(/\s*,\s*/).filter((item) => item !== '');
+  return items.filter((item, i) => items[i + 1] !== cellPrefix + item);
+}
 
 /** Returns the header items for a missing cell. A name that is also a keyword is repeated in an unambiguous form. */
 export const toMissingCellReasons = (name: string): string[] =>

@@ -6,7 +6,12 @@ const toHeaders = (...reasons: string[]): Headers => new Headers({ 'quorate-part
 test.each(['b', 'archive', 'limit', 'sample', 'archive-eu'])('a missing cell named %s is reported once', (name) => {
   const headers = toHeaders('page', ...toMissingCellReasons(name));
   expect(listMissingCells(headers)).toEqual([name]);
-  expect(listPartialReasons(headers)).toContain(name);
+  expect(listPartialReasons(headers)).not.toContain('archive');
+});
+
+test('an archive failure is still reported if a cell named archive is missing', () => {
+  const headers = toHeaders('archive', ...toMissingCellReasons('archive'));
+  expect(listPartialReasons(headers)).toEqual(['archive', 'cell:archive']);
 });
 
 test('keywords are not reported as cells', () => {

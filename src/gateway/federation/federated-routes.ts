@@ -69,7 +69,7 @@ export async function federatedRoutes(server: FastifyInstance, options: Federate
 }
 
 function createClientContext(
-  { query, principal }: FastifyRequest,
+  { query, principal, routeOptions }: FastifyRequest,
   reply: FastifyReply,
   headers: Readonly<Record<string, string>>,
 ): ClientContext {
@@ -77,7 +77,8 @@ function createClientContext(
   return {
     headers,
     permitOwner: principal.tenants,
-    isPartialAllowed: consistency === 'stale',
+    // An MCP client does not see the header that names the missing cells.
+    isPartialAllowed: consistency === 'stale' && routeOptions.url?.endsWith('/mcp') !== true,
     missingCells: new Set(),
     hasSentHeaders: false,
     signal: archive === 'true' ? createCancelSignal(reply) : createDisconnectSignal(reply),
