@@ -19,6 +19,7 @@ import {
   getContentKind,
   isForeignHeldCopy,
   parseHeldTrace,
+  parseHeldTraceId,
   parseRevision,
   toParquetKey,
 } from '../archive/file-name.ts';
@@ -50,6 +51,9 @@ const readConcurrency = 2;
 /** With this header, a gateway asks a node to look up a trace only in its logs. */
 export const skipArchiveHeader = 'quorate-skip-archive';
 
+/** With this header, a gateway asks a node for a lookup with `requiresAllFiles`. */
+export const requireAllFilesHeader = 'quorate-require-all-files';
+
 export const isArchiveCursor = (after: PageCursor | null): boolean => after?.origin === archiveOrigin;
 
 const isRaftCursor = (after: PageCursor | null): after is PageCursor & { readonly origin: null } =>
@@ -68,6 +72,11 @@ export interface ArchiveLookupRequest {
   readonly firstIndexedEntry: LogIndex;
   /** If set, files that start after this entry are ignored. */
   readonly maxIndex?: LogIndex | null;
+  /**
+   * If true, a file that cannot be checked marks the result as incomplete even if it predates the root span, because
+   * the trace may have an earlier root. A search needs this if missing spans can cause a false match.
+   */
+  readonly requiresAllFiles?: boolean;
 }
 
 export interface ArchiveLookupDeps {
@@ -145,7 +154,7 @@ export async function addArchivedSpans<Page extends TraceLookupPage>(
       return {
         ...page,
         expired: hasExpiredBlocks,
-        ...describeGaps(page.trace, { traceLocations, skipped: [], visibility }),
+        ...describeGaps(page.trace, { traceLocations, skipped: [], lookup }),
       };
     uncheckedFiles = null;
     // The cursor must not depend on the kind of content, because a client can change that between pages.
@@ -176,7 +185,7 @@ export async function addArchivedSpans<Page extends TraceLookupPage>(
       trace: pageTrace,
       next,
       isArchived: archivePage.slices.length > 0,
-      ...describeGaps(pageTrace, { traceLocations, skipped: archivePage.skipped, visibility }),
+      ...describeGaps(pageTrace, { traceLocations, skipped: archivePage.skipped, lookup }),
       expired: hasExpiredBlocks,
       release: () => {
         releasePermit();
@@ -190,7 +199,7 @@ export async function addArchivedSpans<Page extends TraceLookupPage>(
       throw error;
     }
     if (page.trace !== null && after === null)
-      return uncheckedFiles === null || selectFilesWithPossibleSpans(page.trace, uncheckedFiles).length > 0
+      return uncheckedFiles === null || selectFilesWithPossibleSpans(page.trace, uncheckedFiles, lookup).length > 0
         ? { ...page, lacksArchive: true }
         : page;
     page.release();
@@ -225,16 +234,16 @@ interface GapInputs {
   readonly traceLocations: TraceLocations;
   /** Files that contain the trace according to their Bloom filters, but could not be read. */
   readonly skipped: readonly FileFault[];
-  readonly visibility: Visibility;
+  readonly lookup: ArchiveLookupRequest;
 }
 
 /** Marks a page that may lack spans. Throws if `trace` is null, because "not found" might then be wrong. */
 function describeGaps(
   trace: Uint8Array | null,
-  { traceLocations: { uncheckedFiles, error }, skipped, visibility }: GapInputs,
+  { traceLocations: { uncheckedFiles, error }, skipped, lookup }: GapInputs,
 ): Pick<TraceLookupPage, 'lacksArchive' | 'skippedFiles'> {
   const relevantFileNames = new Set(
-    selectFilesWithPossibleSpans(trace, uncheckedFiles).map(({ name }) => toParquetKey(name)),
+    selectFilesWithPossibleSpans(trace, uncheckedFiles, lookup).map(({ name }) => toParquetKey(name)),
   );
   if (error !== null && relevantFileNames.size > 0 && error.faults.length === 0) {
     if (trace === null) throw error;
@@ -246,7 +255,7 @@ function describeGaps(
   ]);
   if (fileErrors.length === 0) return {};
   if (trace === null) throw new ArchiveFileError(fileErrors);
-  return { lacksArchive: true, skippedFiles: visibility.maskFaults(fileErrors) };
+  return { lacksArchive: true, skippedFiles: lookup.visibility.maskFaults(fileErrors) };
 }
 
 /** The assumed maximum clock skew between clients and nodes. */
@@ -259,6 +268,7 @@ const maxClockSkewMs = 3_600_000;
 function selectFilesWithPossibleSpans(
   trace: Uint8Array | null,
   uncheckedFiles: readonly ArchivedFile[],
+  { traceId, requiresAllFiles = false }: ArchiveLookupRequest,
 ): readonly ArchivedFile[] {
   if (uncheckedFiles.length === 0) return uncheckedFiles;
   // A stored log record has no parent, but is not a root.
@@ -267,7 +277,9 @@ function selectFilesWithPossibleSpans(
     ({ parentSpanId }) => parentSpanId === '',
   );
   const traceStartMs = roots.length === 1 ? Number((roots[0]?.startTimeUnixNano ?? 0n) / 1_000_000n) : 0;
-  return uncheckedFiles.filter(({ lastMs }) => lastMs >= traceStartMs - maxClockSkewMs);
+  const hexId = Buffer.from(traceId).toString('hex');
+  const isRequired = (name: string): boolean => requiresAllFiles && (parseHeldTraceId(name) ?? hexId) === hexId;
+  return uncheckedFiles.filter(({ name, lastMs }) => isRequired(name) || lastMs >= traceStartMs - maxClockSkewMs);
 }
 
 interface ArchivePage {

@@ -25,7 +25,7 @@ import type { ArchivedFile } from '../store/log/archive-record.ts';
 import { createArchiveFinder, estimateArchiveScan } from './archive-finder.ts';
 import { type Consistency, type Freshness, type ReadContext, readWithConsistency } from './consistency.ts';
 import { decodePageToken, encodePageToken, type SearchContinuation } from './page-token.ts';
-import { canMatchPartialTrace, dependsOnWholeTrace } from './partial-match.ts';
+import { canMatchPartialTrace, canMissingDataPreventMatch, dependsOnWholeTrace } from './partial-match.ts';
 import type { ReadSnapshot } from './read-snapshot.ts';
 import type { ReadViewFactory } from './read-views.ts';
 import { TraceTail } from './trace-tail.ts';
@@ -77,6 +77,12 @@ export interface CombinedTrace {
   readonly skippedFiles: readonly FileFault[];
 }
 
+export interface CombinedTraceOptions {
+  readonly snapshot: ReadSnapshot;
+  /** See `ArchiveLookupRequest`. */
+  readonly requiresAllFiles: boolean;
+}
+
 /** Information about the archive that is collected while a page is searched. */
 interface ArchivePageState {
   /** The IDs of traces that have archived spans. */
@@ -87,7 +93,7 @@ interface ArchivePageState {
 export interface ArchiveSearchDeps {
   /** Null if no archive is configured. */
   readonly archive: ReadableArchive | null;
-  readonly readCombinedTrace: (traceId: Uint8Array, snapshot: ReadSnapshot) => Promise<CombinedTrace>;
+  readonly readCombinedTrace: (traceId: Uint8Array, options: CombinedTraceOptions) => Promise<CombinedTrace>;
 }
 
 export class SearchService {
@@ -286,8 +292,9 @@ export class SearchService {
   ): Pick<SearchOptions, 'remote'> {
     const { archive, readCombinedTrace } = this.#archiveDeps;
     if (signal === undefined || archive === null) return {};
+    const options = { snapshot, requiresAllFiles: canMissingDataPreventMatch(query.traces) };
     const read = async (traceId: Uint8Array): Promise<readonly Uint8Array[]> => {
-      const { slices, isArchived, skippedFiles } = await readCombinedTrace(traceId, snapshot);
+      const { slices, isArchived, skippedFiles } = await readCombinedTrace(traceId, options);
       if (isArchived) archivedIds.add(Buffer.from(traceId).toString('hex'));
       for (const fileError of skippedFiles) skipped.set(fileError.name, fileError);
       return skippedFiles.length === 0 || canMatchPartialTrace(query.traces, slices, skippedFiles) ? slices : [];

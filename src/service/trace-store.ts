@@ -35,9 +35,8 @@ import {
   type TraceLookupPage,
 } from './lookup.ts';
 import { LookupPacks } from './lookup-packs.ts';
-import type { ReadSnapshot } from './read-snapshot.ts';
 import { createNodeBehindError, ReadResources, ReadViewFactory } from './read-views.ts';
-import { SearchService, type CombinedTrace } from './searches.ts';
+import { SearchService, type CombinedTrace, type CombinedTraceOptions } from './searches.ts';
 import { StatisticsService } from './statistics.ts';
 import { defaultTenant } from '../common/tenants.ts';
 
@@ -65,6 +64,8 @@ export interface ReadOptions {
   readonly localEnds?: LookupRequest['localEnds'];
   /** If true, only the logs are read, even if the archive has more spans of the trace. */
   readonly skipsArchive?: boolean;
+  /** See `ArchiveLookupRequest`. */
+  readonly requiresAllFiles?: boolean;
 }
 
 /** A page of a trace, with its freshness. */
@@ -247,7 +248,7 @@ export class TraceStore {
     const views = new ReadViewFactory(this.#node, this.#resources, visibility);
     const searches = new SearchService(views, {
       archive: this.#readableArchive,
-      readCombinedTrace: (traceId, snapshot) => this.#readCombinedTrace(traceId, visibility, snapshot),
+      readCombinedTrace: (traceId, options) => this.#readCombinedTrace(traceId, visibility, options),
     });
     return {
       read: (traceId, consistency, options) => this.read(traceId, consistency, { ...options, visibility }),
@@ -261,7 +262,7 @@ export class TraceStore {
   async #readCombinedTrace(
     traceId: Uint8Array,
     visibility: Visibility,
-    { lastIndex, localEnds }: ReadSnapshot,
+    { snapshot: { lastIndex, localEnds }, requiresAllFiles }: CombinedTraceOptions,
   ): Promise<CombinedTrace> {
     const slices: Uint8Array[] = [];
     const skippedFiles: FileFault[] = [];
@@ -273,6 +274,7 @@ export class TraceStore {
         visibility,
         maxIndex: lastIndex,
         localEnds,
+        requiresAllFiles,
         contents: 'both',
       }).catch((error: unknown) => {
         if (listSkippedFiles(error).length === 0) throw error;
@@ -315,6 +317,7 @@ export class TraceStore {
       maxIndex = null,
       localEnds,
       skipsArchive = false,
+      requiresAllFiles = false,
     }: ReadOptions = {},
   ): Promise<TraceReadResult> {
     const { platform, limits, log, filteredLog } = this.#node.context;
@@ -356,7 +359,7 @@ export class TraceStore {
     const hasLocalBlocks = (localEnds ?? []).length > 0;
     return addArchivedSpans(
       page,
-      { traceId, visibility, after, firstIndexedEntry, maxIndex: hasLocalBlocks ? null : maxIndex },
+      { traceId, visibility, after, firstIndexedEntry, requiresAllFiles, maxIndex: hasLocalBlocks ? null : maxIndex },
       { ...platform, archive, largeLookupSemaphore: this.#largeLookupSemaphore },
     );
   }

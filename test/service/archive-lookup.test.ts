@@ -61,6 +61,7 @@ interface TestLookup {
   readonly base?: number;
   /** The duration of each archive read. */
   readonly readMs?: number;
+  readonly requiresAllFiles?: boolean;
 }
 
 /** Completes a lookup from the archive. `trace` is the part that was found in the log. */
@@ -74,6 +75,7 @@ function lookUp({
   base = 25,
   firstIndexedEntry = base + 1,
   readMs = 0,
+  requiresAllFiles = false,
 }: TestLookup): Promise<TraceLookupPage> {
   const { platform } = new SimulatedMachine(1);
   const largeLookupSemaphore = createLargeLookupSemaphore(platform.clock, 1);
@@ -97,7 +99,7 @@ function lookUp({
   };
   return addArchivedSpans(
     page,
-    { traceId, visibility, after, firstIndexedEntry: asIndex(firstIndexedEntry) },
+    { traceId, visibility, after, requiresAllFiles, firstIndexedEntry: asIndex(firstIndexedEntry) },
     { archive, clock, largeLookupSemaphore, executor },
   );
 }
@@ -174,6 +176,30 @@ test('marks a trace as partial only if an unindexed file could contain more of i
   const complete = await lookUp({ trace: encodeSpan('four', 'cart', 0, twoHoursNs) });
   expect([listSpanNames(complete), complete.lacksArchive]).toEqual([['four'], undefined]);
   expect(await lookUp({ trace: encodeSpan('four') })).toMatchObject({ lacksArchive: true });
+});
+
+test.each([
+  [
+    'is unindexed',
+    (files: readonly ArchivedFile[]) => new UnindexedFilesError(new Error('the disk is full'), [], files),
+  ],
+  ['cannot be checked', () => new Error('the index is unavailable')],
+])('if all files are required, marks a trace as partial when a file older than its root %s', async (_, createError) => {
+  archive.locateTrace = (_traceId, files) => Promise.reject(createError(files));
+  const trace = encodeSpan('four', 'cart', 0, 7_200_000_000_000n);
+  expect((await lookUp({ trace })).lacksArchive).toBeUndefined();
+  expect((await lookUp({ trace, requiresAllFiles: true })).lacksArchive).toBe(true);
+});
+
+test.each([
+  ['the trace', traceIdA, true],
+  ['another trace', traceIdB, undefined],
+])('if all files are required, an old held copy counts only for its own trace: %s', async (_, heldId, expected) => {
+  const name = toHeldCopyName('keep=1d/date=2026-12-17/687f40c2-1-2', Buffer.from(heldId).toString('hex'));
+  const file = { ...archive.archivedFiles[0], name } as ArchivedFile;
+  archive.locateTrace = () => Promise.reject(new UnindexedFilesError(new Error('the disk is full'), [], [file]));
+  const trace = encodeSpan('four', 'cart', 0, 7_200_000_000_000n);
+  expect((await lookUp({ trace, requiresAllFiles: true })).lacksArchive).toBe(expected);
 });
 
 test("paginates a large trace, with the archive's pages before the log's", async () => {

@@ -15,7 +15,7 @@ import { storedRecordsHeader } from '../../otlp/logs/stored-record.ts';
 import { LatencyHistogram } from '../../platform/latency-histogram.ts';
 import type { TraceContents } from '../../query/visibility.ts';
 import type { LogIndex } from '../../raft/types.ts';
-import { skipArchiveHeader } from '../../service/archive-lookup.ts';
+import { requireAllFilesHeader, skipArchiveHeader } from '../../service/archive-lookup.ts';
 import type { Consistency } from '../../service/consistency.ts';
 import type { PageCursor } from '../../service/lookup.ts';
 import type { TraceReadResult } from '../../service/trace-store.ts';
@@ -57,10 +57,15 @@ export async function traceRoutes(
   ): Promise<TraceReadResult> => {
     const { consistency, after: cursor, asOf: maxIndex } = query;
     const skipsArchive = request.headers[skipArchiveHeader] !== undefined;
+    const requiresAllFiles = request.headers[requireAllFilesHeader] !== undefined;
     const startMs = clock.monotonicMs();
-    const result = await store
-      .getScopedReadApi(request.principal)
-      .read(Buffer.from(traceId, 'hex'), consistency, { after: cursor, maxIndex, contents, skipsArchive });
+    const result = await store.getScopedReadApi(request.principal).read(Buffer.from(traceId, 'hex'), consistency, {
+      after: cursor,
+      maxIndex,
+      contents,
+      skipsArchive,
+      requiresAllFiles,
+    });
     durations.add(clock.monotonicMs() - startMs);
     const { trace, next: nextCursor, expired: hasExpired, lacksArchive, skippedFiles = [], release } = result;
     // A large lookup holds its permit until the response has been sent.

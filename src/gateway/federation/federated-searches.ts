@@ -40,7 +40,7 @@ import {
   encodePageToken,
   type SearchContinuation,
 } from '../../service/page-token.ts';
-import { isMonotoneCondition } from '../../service/partial-match.ts';
+import { canMissingDataPreventMatch } from '../../service/partial-match.ts';
 import { createNodeBehindError } from '../../service/read-views.ts';
 import {
   sampleHistogram,
@@ -230,7 +230,12 @@ export class FederatedSearchService implements NodeSearches {
       const results = search(
         { traces: request.query.traces, time, limit: request.limit, after: continuation?.position ?? null },
         {
-          ...this.#createSearchOptions(fanOut, request.timeBudgetMs, state, isMonotoneCondition(request.query.traces)),
+          ...this.#createSearchOptions(
+            fanOut,
+            request.timeBudgetMs,
+            state,
+            !canMissingDataPreventMatch(request.query.traces),
+          ),
           ...(request.visit === undefined ? {} : { visit: request.visit }),
         },
       );
@@ -270,14 +275,12 @@ export class FederatedSearchService implements NodeSearches {
           (cell) => (_records, time, spans) => findSplitRecordsInCell(cell, { spans, time }, fanOut, state),
         ),
         read: async (traceId) => {
-          const { slices, skippedFiles } = await readAllPages(
-            fanOut,
-            traceId,
-            state.snapshot,
+          const { slices, skippedFiles } = await readAllPages(fanOut, traceId, state.snapshot, {
             // Spans that the candidate search does not cover must not count, because they could raise the rank of a
             // trace above the pages that have been returned (rule S4).
-            state.archivedTraceIds === null ? 'skipped' : 'required',
-          );
+            archives: state.archivedTraceIds === null ? 'skipped' : 'required',
+            requiresAllFiles: !isPartialTraceAllowed,
+          });
           for (const fault of skippedFiles) state.skippedFiles.set(fault.name, fault);
           return skippedFiles.length === 0 || isPartialTraceAllowed ? slices : [];
         },

@@ -12,6 +12,7 @@ import { extractFromMessages } from '../../query/scan/trace-spans.ts';
 import { TraceTallies } from '../../query/search/trace-tallies.ts';
 import type { TimeRangeNs } from '../../query/time-range.ts';
 import { Visibility } from '../../query/visibility.ts';
+import { canMissingDataPreventMatch } from '../../service/partial-match.ts';
 import { CellFanOut, type FanOutOptions } from './fan-out.ts';
 import { readAllPages } from './trace-pages.ts';
 
@@ -51,7 +52,10 @@ export async function evaluateJoinedTraces(
   const evaluateTrace = (traceId: string): Promise<void> =>
     CellFanOut.run(options, null, async (fanOut) => {
       const id = Buffer.from(traceId, 'hex');
-      const { slices, skippedFiles } = await readAllPages(fanOut, id, new Map(), 'required');
+      const { slices, skippedFiles } = await readAllPages(fanOut, id, new Map(), {
+        archives: 'required',
+        requiresAllFiles: canMissingDataPreventMatch(selection.traces),
+      });
       if (skippedFiles.length > 0) results.set(traceId, { isMatch: false, spans: 0, matching: 0, skippedFiles });
       else results.set(traceId, await options.executor.run(tallyTrace(slices, id, selection)));
     });

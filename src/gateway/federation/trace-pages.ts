@@ -9,7 +9,7 @@ import {
 import { QuorateError } from '../../common/errors.ts';
 import { storedRecordsHeader } from '../../otlp/logs/stored-record.ts';
 import type { LogIndex } from '../../raft/types.ts';
-import { skipArchiveHeader } from '../../service/archive-lookup.ts';
+import { requireAllFilesHeader, skipArchiveHeader } from '../../service/archive-lookup.ts';
 import type { CellFanOut, CellResponse } from './fan-out.ts';
 
 /** The start of each cell's next page, or null for its first page. A cell that is absent has no more pages. */
@@ -32,6 +32,8 @@ interface PageOptions {
   readonly includesRecords: boolean;
   /** Whether the cells read only their logs. Versions before 1.0 read their archives regardless. */
   readonly skipsArchive?: boolean;
+  /** See `ArchiveLookupRequest`. Versions before 1.0 ignore it. */
+  readonly requiresAllFiles?: boolean;
 }
 
 /** Reads the next page from each cell. `cursors` is null for the first page. */
@@ -39,13 +41,14 @@ export async function readTracePage(
   fanOut: CellFanOut,
   traceId: Uint8Array,
   cursors: PageCursors | null,
-  { snapshotIndexes, includesRecords, skipsArchive = false }: PageOptions,
+  { snapshotIndexes, includesRecords, skipsArchive = false, requiresAllFiles = false }: PageOptions,
 ): Promise<TracePage> {
   const request = {
     accept: 'application/x-protobuf',
     headers: {
       ...(includesRecords && { [storedRecordsHeader]: '1' }),
       ...(skipsArchive && { [skipArchiveHeader]: '1' }),
+      ...(requiresAllFiles && { [requireAllFilesHeader]: '1' }),
     },
   };
   const path = `/api/v1/traces/${Buffer.from(traceId).toString('hex')}`;
@@ -97,6 +100,10 @@ export function addCellToFaults(target: string, faults: readonly FileFault[]): r
   }));
 }
 
+interface ArchiveOptions extends Pick<PageOptions, 'requiresAllFiles'> {
+  readonly archives?: 'required' | 'optional' | 'skipped';
+}
+
 /**
  * Reads all pages of a trace, including its stored log records. If the archives are `required`, rejects with
  * `unavailable` if one is down, and returns faulty files in `skippedFiles` instead of rejecting because of them.
@@ -105,10 +112,10 @@ export async function readAllPages(
   fanOut: CellFanOut,
   traceId: Uint8Array,
   snapshotIndexes: ReadonlyMap<string, LogIndex>,
-  archives: 'required' | 'optional' | 'skipped' = 'optional',
+  { archives = 'optional', requiresAllFiles = false }: ArchiveOptions = {},
 ): Promise<{ readonly slices: readonly Uint8Array[]; readonly skippedFiles: readonly FileFault[] }> {
   const isArchiveRequired = archives === 'required';
-  const options = { snapshotIndexes, includesRecords: true, skipsArchive: archives === 'skipped' };
+  const options = { snapshotIndexes, includesRecords: true, skipsArchive: archives === 'skipped', requiresAllFiles };
   const slices: Uint8Array[] = [];
   const skippedFiles: FileFault[] = [];
   try {

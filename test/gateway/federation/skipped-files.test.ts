@@ -55,13 +55,15 @@ test('a search reports the files that the search of a cell skipped', async () =>
   expect(await search('user.id=nobody')).toMatchObject({ traces: [], skippedFiles: [faultInCell] });
 });
 
-test('a partial trace matches a search only if the missing spans cannot change the result', async () => {
-  const excluding = '{user.id=ada} !{error}';
-  expect(await search(excluding)).toMatchObject({ traces: [{ traceId }] });
-  failLookups();
-  expect(await search('user.id=ada')).toMatchObject({ traces: [{ traceId }], skippedFiles: [faultInCell] });
-  expect(await search(excluding)).toMatchObject({ traces: [], skippedFiles: [faultInCell] });
-});
+test.each(['{user.id=ada} !{error}', 'user.id=ada -log.severity=ERROR'])(
+  'a partial trace does not match %s, which the missing data could change',
+  async (excluding) => {
+    expect(await search(excluding)).toMatchObject({ traces: [{ traceId }] });
+    failLookups();
+    expect(await search('user.id=ada')).toMatchObject({ traces: [{ traceId }], skippedFiles: [faultInCell] });
+    expect(await search(excluding)).toMatchObject({ traces: [], skippedFiles: [faultInCell] });
+  },
+);
 
 test('a cell that cannot look up a trace still holds it', async () => {
   const path = '/api/v1/cluster/holds';
