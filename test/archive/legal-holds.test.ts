@@ -356,7 +356,7 @@ test('a node without --archive cannot confirm a hold if only some files of a ran
   ] as unknown as JournalEntry[];
   const blocks = { traceId: makeTraceId(1), blocks: [file.last], reader: null };
   expect(await hasUnarchivedBlock({ ...blocks, entries: entries.slice(0, 1) })).toBe(false);
-  await expect(hasUnarchivedBlock({ ...blocks, entries })).rejects.toThrow('runs without --archive');
+  await expect(hasUnarchivedBlock({ ...blocks, entries })).rejects.toMatchObject({ code: 'unavailable' });
 });
 
 test('the journal drops old hold records, and a restarted node still has all active holds', async () => {
