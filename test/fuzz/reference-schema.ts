@@ -24,6 +24,8 @@ root.resolveAll();
 
 // The default recursion limit would hide errors in deeply nested messages. Inputs are too small to overflow the stack.
 protobuf.Reader.recursionLimit = 5_000;
+// `toObject` has a separate limit.
+protobuf.util.recursionLimit = protobuf.Reader.recursionLimit;
 
 export function lookupReferenceType(name: string): protobuf.Type {
   return root.lookupType(name);
