@@ -75,12 +75,15 @@ export class ApChecker {
     const disk = this.#options.disks.get(node);
     const epoch = disk?.hardState()?.modeEpoch ?? 0;
     const lastSwitch = this.#appliedEpochs.get(this.#options.getBootName(node)) ?? { epoch, step: 0 };
-    assertInvariant(epoch % 2 === 1, () => `N1: ${node} acknowledged alone, but its hard state names epoch ${epoch}`);
+    assertInvariant(
+      epoch % 2 === 1,
+      () => `N1: ${node} acknowledged locally, but its hard state records epoch ${epoch}`,
+    );
     // The response may have been sent in the same step in which the node applied the switch, just before it did so. A
     // later epoch in the hard state arrived with an installed base, which is not observed as an applied entry.
     assertInvariant(
       lastSwitch.epoch % 2 === 1 || lastSwitch.epoch < epoch || lastSwitch.step === this.#options.getStep(),
-      () => `N1: ${node} acknowledged alone, but has applied epoch ${lastSwitch.epoch}`,
+      () => `N1: ${node} acknowledged locally, but has applied epoch ${lastSwitch.epoch}`,
     );
     this.#epoch = Math.max(this.#epoch, epoch);
     this.#sequence += 1;
@@ -102,7 +105,7 @@ export class ApChecker {
     const persistedEpoch = this.#options.disks.get(node)?.hardState()?.modeEpoch ?? 0;
     assertInvariant(
       epoch <= persistedEpoch,
-      () => `N8: ${node} says that it is in epoch ${epoch}, but its hard state names ${persistedEpoch}`,
+      () => `N8: ${node} reports epoch ${epoch}, but its hard state records ${persistedEpoch}`,
     );
   }
 
@@ -125,18 +128,18 @@ export class ApChecker {
     assertInvariant(
       !isLinearizable || epoch > start.epoch || epoch === 0,
       () =>
-        `N4: ${node} calls a read linearizable in epoch ${epoch}, after a node acknowledged alone in epoch ${start.epoch}`,
+        `N4: ${node} reported a read as linearizable in epoch ${epoch}, after a node acknowledged locally in epoch ${start.epoch}`,
     );
     for (const [spanId, span] of this.#acked.get(trace) ?? []) {
       if (span.sequence > start.sequence || spanIds.has(spanId)) continue;
       assertInvariant(
         span.node !== node || span.isLostLocally === true || this.#options.isDamaged(node),
-        () => `N3: ${node} does not show span ${spanId}, which it acknowledged alone`,
+        () => `N3: ${node} did not return span ${spanId}, which it acknowledged locally`,
       );
       assertInvariant(
         !isLinearizable || !span.isFromMember || undrainedMembers.has(span.node) || span.node === node,
         () =>
-          `N5: a linearizable read on ${node} lacks span ${spanId}, and does not name ${span.node}, which acknowledged it alone`,
+          `N5: a linearizable read on ${node} lacks span ${spanId}, and does not name ${span.node}, which acknowledged it locally`,
       );
     }
   }
@@ -146,7 +149,7 @@ export class ApChecker {
     for (const [spanId, span] of this.#acked.get(trace) ?? [])
       assertInvariant(
         !span.isFromMember || spanIds.has(spanId),
-        () => `N7: span ${spanId}, which ${span.node} acknowledged alone, is not on ${node}`,
+        () => `N7: span ${spanId}, which ${span.node} acknowledged locally, is not on ${node}`,
       );
   }
 
@@ -172,7 +175,7 @@ export class ApChecker {
     assertInvariant(
       latest === undefined || !isAtOrBefore(block, latest),
       () =>
-        `N6: entry ${index} is own block ${start}/${number} of ${origin}, but ${latest?.start}/${latest?.number} is in the log already`,
+        `N6: entry ${index} is local block ${start}/${number} of ${origin}, but ${latest?.start}/${latest?.number} is already in the log`,
     );
     this.#latestBlocks.set(origin, { start, number });
   }

@@ -136,7 +136,7 @@ async function runWorker(
     env: { ...process.env, SIM_FIXED: JSON.stringify(options.fixedOptions) },
   });
   const exited = once(worker, 'exit').then(([code]: unknown[]) => {
-    if (code !== 0) throw new Error(`a worker of the simulator ended with code ${String(code)}`);
+    if (code !== 0) throw new Error(`a simulator worker exited with code ${String(code)}`);
   });
   const sendNextSeed = (): void => {
     const seed = takeSeed();
@@ -180,17 +180,16 @@ export function formatFailures(failures: readonly SeedFailure[]): string {
 
 export function describeTotals(totals: CampaignTotals, from: number): string {
   const { seeds, simulatedMs, wallMs, acked, reads, marks, faults, failures } = totals;
-  const verdict = failures.length === 0 ? 'no violation' : `${failures.length} failed`;
+  const verdict = failures.length === 0 ? 'no violations' : `${failures.length} failed`;
   const hours = simulatedMs / 3_600_000;
-  const formatShare = (mark: CoverageMark): string =>
-    `${mark} ${((100 * (marks.get(mark) ?? 0)) / seeds).toFixed(0)} %`;
+  const formatShare = (mark: CoverageMark): string => `${mark} ${((100 * (marks.get(mark) ?? 0)) / seeds).toFixed(0)}%`;
   const injected = [...faults].toSorted(([, left], [, right]) => right - left);
   const total = injected.reduce((sum, [, count]) => sum + count, 0);
   return [
     `${seeds} seeds from ${from}, ${hours.toFixed(2)} simulated hours in ${(wallMs / 1_000).toFixed(0)} s ` +
       `(${((1_000 * seeds) / wallMs).toFixed(2)} seeds/s), ${acked} writes acknowledged, ${reads} reads, ` +
       verdict,
-    `reached by: ${coverageMarks.map(formatShare).join(', ')}`,
+    `coverage: ${coverageMarks.map(formatShare).join(', ')}`,
     `${total} faults: ${injected.map(([name, count]) => `${name} ${count}`).join(', ')}`,
   ].join('\n');
 }

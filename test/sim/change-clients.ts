@@ -135,7 +135,7 @@ export class ChangeClients {
     }
     if (actual.join() !== expected.join())
       this.#options.reportViolation(
-        `Q7: ${target.id} has events of entries ${actual.join()}, and the notices are ${expected.join()}`,
+        `Q7: ${target.id} has events for entries ${actual.join()}, but the notice entries are ${expected.join()}`,
       );
     return true;
   }
@@ -144,7 +144,20 @@ export class ChangeClients {
 const parseEntryIndex = (eventId: string): number => Number(eventId.split('-')[1]);
 
 const createChange = (number: number): DetectedChange => ({
-  ...{ kind: 'failed', service: `changed ${number}`, operation: null, to: null, attribute: null },
-  ...{ sinceMs: [epochMs, epochMs], untilMs: null, q: 'error', qOf: '', time: { from: '1', to: '2' } },
-  ...{ spans: 1, of: 2, counted: 'all', usual: 0, tookMs: 1, usualMs: 1 },
+  kind: 'failed',
+  service: `changed ${number}`,
+  operation: null,
+  to: null,
+  attribute: null,
+  sinceMs: [epochMs, epochMs],
+  untilMs: null,
+  q: 'error',
+  qOf: '',
+  time: { from: '1', to: '2' },
+  spans: 1,
+  of: 2,
+  counted: 'all',
+  usual: 0,
+  tookMs: 1,
+  usualMs: 1,
 });

@@ -56,7 +56,9 @@ export class CountClients {
     const result = await awaitResponse(target, target.store.write(request.body));
     if (result === null) this.#pendingRetries.push(request);
     else if (result.mode === 'cp' && !spans.isCommitted(request))
-      reportViolation(`R12: ${target.id} acknowledged ${request.spans} spans to count, which are not all committed`);
+      reportViolation(
+        `R12: ${target.id} acknowledged ${request.spans} counted spans, but not all of them are committed`,
+      );
     recordOperation({
       client,
       node: target.id,
@@ -106,7 +108,7 @@ export class CountClients {
       if (count === undefined || min === undefined || max === undefined || (count >= min && count <= max)) continue;
       const [from, to] = [time.fromNs, time.toNs];
       reportViolation(
-        `Q6: ${target.id} counts ${count} spans of service and minute "${key}" in ${from} to ${to}, and there are ${min} to ${max}`,
+        `Q6: ${target.id} counted ${count} spans for service and minute "${key}" between ${from} and ${to}, expected ${min} to ${max}`,
       );
     }
     return true;

@@ -98,8 +98,11 @@ export class CountedSpans {
       this.#spans.push({ service, startNs });
       this.#recipients.push([]);
       return messageField(2, [
-        ...[bytesField(1, traceId), bytesField(2, id), bytesField(5, `name ${name}`)],
-        ...[fixed64Field(7, startNs), fixed64Field(8, startNs + 1_000n)],
+        bytesField(1, traceId),
+        bytesField(2, id),
+        bytesField(5, `name ${name}`),
+        fixed64Field(7, startNs),
+        fixed64Field(8, startNs + 1_000n),
       ]);
     });
     const resource = messageField(1, [encodeAttribute(1, 'service.name', service)]);

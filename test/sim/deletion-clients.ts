@@ -122,7 +122,7 @@ export class DeletionClients {
     if (target === undefined) return;
     for (const trace of this.#findTraces(keys))
       this.#write('a queue', target, trace).catch((error: unknown) =>
-        reportViolation(`L6: a client was answered with ${toError(error).stack}`),
+        reportViolation(`L6: a client received an unexpected error: ${toError(error).stack}`),
       );
   }
 
@@ -187,7 +187,7 @@ export class DeletionClients {
         const index = store.deletions.completedDeletions.find((record) => record.deletion === deletion)?.index;
         if (!process.alive) return;
         if (index === undefined)
-          return reportViolation(`Y1: ${id} does not know deletion ${deletion}, which it has just made`);
+          return reportViolation(`Y1: ${id} has no record of deletion ${deletion}, which it just acknowledged`);
         for (const trace of traces) trace.deletedBy = index;
         this.counts.deleted += traces.length;
       },
@@ -244,7 +244,7 @@ export class DeletionClients {
     this.counts.lookups += 1;
     if (result.isVisible)
       reportViolation(
-        `Y1: a ${consistency} ${isSearch ? 'search' : 'lookup'} on ${target.id} shows trace ${trace.key}, which entry ${trace.deletedBy} deleted`,
+        `Y1: a ${consistency} ${isSearch ? 'search' : 'lookup'} on ${target.id} returned trace ${trace.key}, which entry ${trace.deletedBy} deleted`,
       );
     return true;
   }

@@ -48,17 +48,18 @@ export function checkWrittenFormat(
 ): void {
   assertInvariant(
     node.formats.newest >= formatLevel,
-    () => `U4: entry ${index}, ${kind}, is on the disk of ${node.id}, whose binary does not read it`,
+    () => `U4: entry ${index} (${kind}) is on the disk of ${node.id}, whose binary cannot read it`,
   );
   const recordedLevel = node.view.hardState()?.formatLevelWritten ?? 0;
   assertInvariant(
     recordedLevel >= formatLevel,
-    () => `U3: entry ${index}, ${kind}, is on the disk of ${node.id} before its hard state says so`,
+    () => `U3: entry ${index} (${kind}) is on the disk of ${node.id} before its hard state records the format level`,
   );
   const outdatedMembers = kind === 'format-level' ? members.filter(({ formats }) => formats.newest < formatLevel) : [];
   assertInvariant(
     outdatedMembers.length === 0,
-    () => `U1: entry ${index} raises the level, which ${outdatedMembers.map(({ id }) => id).join(', ')} cannot read`,
+    () =>
+      `U1: entry ${index} raises the format to a level that ${outdatedMembers.map(({ id }) => id).join(', ')} cannot read`,
   );
 }
 
@@ -66,6 +67,6 @@ export function checkWrittenFormat(
 export function checkReceivedFormat(node: SimNode, message: PeerMessage): void {
   assertInvariant(
     getMessageFormatLevel(message) <= node.formats.newest,
-    () => `U4: a message (${message.kind}) reached ${node.id}, whose binary does not read it`,
+    () => `U4: a message (${message.kind}) reached ${node.id}, whose binary cannot read it`,
   );
 }

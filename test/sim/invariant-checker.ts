@@ -156,7 +156,7 @@ export class InvariantChecker {
     }
     assertInvariant(
       existing === undefined || (existing.hash === entry.hash && existing.previousHash === entry.previousHash),
-      () => `O8: two disks hold different entries ${position}`,
+      () => `O8: two disks hold different entries at ${position}`,
     );
     if (existing === undefined && entry.configuration !== null) this.#checkPromotion(entry, entry.configuration);
   }
@@ -168,7 +168,7 @@ export class InvariantChecker {
       const node = toNodeId(voter);
       assertInvariant(
         this.#damaged.has(node) || this.#hasIndex(node, previousConfiguration),
-        () => `M2: entry ${index} makes ${voter} a voter, which does not even hold entry ${previousConfiguration}`,
+        () => `M2: entry ${index} promotes ${voter} to voter, but that replica lacks entry ${previousConfiguration}`,
       );
     }
   }
@@ -202,7 +202,7 @@ export class InvariantChecker {
     for (const spanId of spanIds)
       assertInvariant(
         this.isCommitted(spanId),
-        () => `R12: ${node} acknowledged span ${spanId}, which is in no committed block`,
+        () => `R12: ${node} acknowledged span ${spanId}, which is not in any committed block`,
       );
   }
 
@@ -243,7 +243,7 @@ export class InvariantChecker {
       throw createViolation(`W2: ${from} sent a Raft message without a durable hard state`);
     const raft = peerMessage.message;
     if (raft.type === 'append') for (const { hash } of raft.entries) this.#recordFirstSeen(hash);
-    const describeMessage = (): string => `${raft.type} of ${from} in term ${raft.term}`;
+    const describeMessage = (): string => `${raft.type} from ${from} in term ${raft.term}`;
     assertInvariant(
       hardState.term >= raft.term,
       () => `Z1: ${describeMessage()} was sent before the term was durable (${hardState.term})`,
@@ -403,7 +403,7 @@ export class InvariantChecker {
       for (const id of readAllBlockIds(entry.payload)) {
         assertInvariant(
           !this.#blockIds.has(id),
-          () => `R3: entry ${index} holds block ${id}, which is in the log already`,
+          () => `R3: entry ${index} holds block ${id}, which is already in the log`,
         );
         this.#blockIds.add(id);
       }
@@ -411,7 +411,7 @@ export class InvariantChecker {
     this.#onCommitted(entry);
     assertInvariant(
       entry.timeMs >= this.#lastTimeMs,
-      () => `O9: the time of entry ${index} is before that of the entry before it`,
+      () => `O9: entry ${index} has an earlier timestamp than the previous entry`,
     );
     this.#lastTimeMs = entry.timeMs;
     this.#configurations.onCommitted(entry);
@@ -419,7 +419,7 @@ export class InvariantChecker {
     assertInvariant(
       this.#isHeldByQuorum(index, hash),
       () =>
-        `O5: entry ${index} is committed, but only ${this.#findHolders(index, hash).join(', ') || 'nobody'} has it on disk`,
+        `O5: entry ${index} is committed, but is not durable on a quorum (held by ${this.#findHolders(index, hash).join(', ') || 'no node'})`,
     );
   }
 
@@ -458,7 +458,7 @@ export class InvariantChecker {
       appliedIndex <= commit && commit <= last,
       () => `O1: ${id} has applied ${appliedIndex}, commit ${commit}, last ${last}`,
     );
-    assertInvariant(term >= (this.#lastTermByBoot.get(boot) ?? 0), () => `O1: the term of ${id} went back to ${term}`);
+    assertInvariant(term >= (this.#lastTermByBoot.get(boot) ?? 0), () => `O1: the term of ${id} regressed to ${term}`);
     this.#lastTermByBoot.set(boot, term);
     assertInvariant(
       status.lostTail === null || role === 'follower',
@@ -533,7 +533,7 @@ export class InvariantChecker {
     assertInvariant(
       ageMs >= this.#minAgeMs,
       () =>
-        `K5: entry ${youngest.index} is trimmed ${Math.round(ageMs)} ms after it was seen first, and is to be kept for ${this.#minAgeMs} ms`,
+        `K5: entry ${youngest.index} was trimmed ${Math.round(ageMs)} ms after it was first seen, but must be retained for ${this.#minAgeMs} ms`,
     );
   }
 
@@ -633,7 +633,7 @@ export class InvariantChecker {
     assertInvariant(
       stored?.hash === existing.hash,
       () =>
-        `Z8: the hard state of ${id} says that ${commit} is committed, but its disk holds ${stored === null ? 'no' : 'another'} entry there`,
+        `Z8: the hard state of ${id} records commit index ${commit}, but its disk holds ${stored === null ? 'no' : 'a different'} entry there`,
     );
   }
 
@@ -644,7 +644,7 @@ export class InvariantChecker {
   #checkNoRegression(id: NodeId, previous: HardState, hardState: HardState): void {
     assertInvariant(
       hardState.term >= previous.term,
-      () => `Z5: the hard state of ${id} went back from term ${previous.term} to ${hardState.term}`,
+      () => `Z5: the hard state of ${id} regressed from term ${previous.term} to ${hardState.term}`,
     );
     const [oldTail, newTail] = [previous.promised, hardState.promised];
     assertInvariant(
@@ -674,7 +674,7 @@ export class InvariantChecker {
       [...this.#disks.values()].map((disk) => disk.entry(commit)).find((stored) => stored?.term === term);
     assertInvariant(
       entry?.term === term,
-      () => `O7: ${id} leads term ${term} and committed entry ${commit} of term ${entry?.term} by counting`,
+      () => `O7: ${id} leads term ${term} and committed entry ${commit} of term ${entry?.term} by counting replicas`,
     );
   }
 

@@ -59,9 +59,12 @@ export class RecordGenerator {
       this.#spanIds.set(recordId, spanId);
       recordIds.push(recordId);
       return messageField(2, [
-        ...[fixed64Field(1, random.pick(recordTimesNs)), messageField(5, [bytesField(1, 'a message')])],
+        fixed64Field(1, random.pick(recordTimesNs)),
+        messageField(5, [bytesField(1, 'a message')]),
         encodeAttribute(6, 'record', recordId),
-        ...[bytesField(9, traceId), bytesField(10, Buffer.from(spanId, 'hex')), bytesField(12, name)],
+        bytesField(9, traceId),
+        bytesField(10, Buffer.from(spanId, 'hex')),
+        bytesField(12, name),
       ]);
     });
     const resource = messageField(1, [encodeAttribute(1, 'service.name', random.pick(countedServices))]);

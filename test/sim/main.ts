@@ -47,8 +47,7 @@ function getPositiveInteger(name: keyof typeof values): number | undefined {
   const text = values[name];
   if (text === undefined) return undefined;
   const value = Number(text);
-  if (!Number.isSafeInteger(value) || value < 1)
-    throw new Error(`--${name}: "${text}" is not a whole number from 1 on`);
+  if (!Number.isSafeInteger(value) || value < 1) throw new Error(`--${name}: "${text}" is not a positive integer`);
   return value;
 }
 
@@ -83,7 +82,7 @@ async function runOneSeed(seed: number): Promise<boolean> {
     print(
       `seed ${seed}: ${report.nodes} nodes, ${(report.simulatedMs / 1_000).toFixed(1)} s simulated, ${report.steps} steps, ` +
         `${report.acked} acked, ${report.unknown} unknown, ${report.reads} reads\nfaults: ${faults}\n` +
-        `reached: ${[...report.marks].join(', ')}\ntrace hash ${report.traceHash}`,
+        `coverage: ${[...report.marks].join(', ')}\ntrace hash ${report.traceHash}`,
     );
     return true;
   } catch (error) {
@@ -99,12 +98,12 @@ async function runOneSeed(seed: number): Promise<boolean> {
 async function reportFailure(options: SimulationOptions, failure: SimulationFailure): Promise<void> {
   print(failure.message);
   if (values['no-shrink']) return;
-  process.stderr.write('making it smaller...\n');
+  process.stderr.write('shrinking the failure...\n');
   const shrunk = await shrink(options, failure, shrinkLimits);
   print(
-    `\nafter ${shrunk.runs} runs, the smallest that breaks the same rule, with ${shrunk.failure.faultIds.length} of ${failure.faultIds.length} faults:\n` +
+    `\nsmallest case that violates the same invariant after ${shrunk.runs} runs (${shrunk.failure.faultIds.length} of ${failure.faultIds.length} faults):\n` +
       `  ${formatCommand(shrunk.options)}\n${shrunk.failure.message}\n` +
-      `every step of it: VERBOSE=1; for a trace viewer: TIMELINE=file.json`,
+      `add VERBOSE=1 to print every event, or TIMELINE=file.json to write a timeline for a trace viewer`,
   );
 }
 
@@ -123,14 +122,14 @@ async function runManySeeds(): Promise<boolean> {
     lastProgressMs = wallMs;
     const totalSuffix = Number.isFinite(seeds) ? `/${seeds}` : '';
     process.stderr.write(
-      `${done}${totalSuffix} seeds, ${((1_000 * done) / wallMs).toFixed(2)} a second, ` +
+      `${done}${totalSuffix} seeds, ${((1_000 * done) / wallMs).toFixed(2)} seeds/s, ` +
         `${(simulatedMs / 3_600_000).toFixed(2)} simulated hours, ${failures.length} failed\n`,
     );
   };
   const stopInvariants = values['keep-going'] ? [] : values.until?.split(',');
   const controller = new AbortController();
   process.once('SIGINT', () => {
-    process.stderr.write('finishing the seeds under way; Ctrl-C again ends at once\n');
+    process.stderr.write('waiting for running seeds to finish; press Ctrl-C again to exit immediately\n');
     controller.abort();
   });
   const totals = await runCampaign({
@@ -151,7 +150,8 @@ async function runManySeeds(): Promise<boolean> {
     return false;
   }
   const rareMarks = findRareMarks(totals, fixedOptions);
-  if (rareMarks.length > 0) print(`fewer than ${100 * minMarkShare} % of the seeds reached: ${rareMarks.join(', ')}`);
+  if (rareMarks.length > 0)
+    print(`coverage marks reached by fewer than ${100 * minMarkShare}% of seeds: ${rareMarks.join(', ')}`);
   return rareMarks.length === 0;
 }
 
@@ -161,7 +161,7 @@ async function checkPlantedBug(id: string): Promise<boolean> {
   if (bug === undefined) {
     const width = Math.max(...plantedBugs.map((planted) => planted.id.length));
     const list = plantedBugs.map((planted) => `  ${planted.id.padEnd(width)}  ${planted.name}`).join('\n');
-    throw new Error(`${id === '' ? '' : `There is no planted bug "${id}". `}Choose one: make sim PLANT=id\n${list}`);
+    throw new Error(`${id === '' ? '' : `Unknown planted bug "${id}". `}Choose one: make sim PLANT=id\n${list}`);
   }
   const { caught, verdict, output } = await runPlantedBug(bug);
   print(

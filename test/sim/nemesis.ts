@@ -271,5 +271,5 @@ function pickWeighted(random: SimRandom, table: readonly Fault[]): Fault {
     remaining -= fault.weight;
     if (remaining < 0) return fault;
   }
-  throw new Error('the weights do not add up');
+  throw new Error('weighted selection failed: check the fault weights');
 }

@@ -45,7 +45,7 @@ export class PurgeChecker {
     const latestTombstone = this.#tombstoneIndexes.findLast((tombstoneIndex) => tombstoneIndex <= position.index) ?? 0;
     if ((facts?.erased?.newest.index ?? 0) < latestTombstone)
       throw createViolation(
-        `Y3: entry ${index} trims the log up to ${position.index}, and forgets the deletion of entry ${latestTombstone}`,
+        `Y3: entry ${index} trims the log up to ${position.index}, but does not reference the tombstone at entry ${latestTombstone}`,
       );
   }
 
@@ -92,7 +92,7 @@ export class PurgeChecker {
       const entry = trace === null ? null : disk.entry(index);
       if (entry !== null && this.#deleted.findDeleted([entry.payload], cleanTo) !== null)
         throw createViolation(
-          `Y2: ${node} says that it is clean up to entry ${cleanTo}, and its entry ${index} has ${trace}`,
+          `Y2: ${node} reports that it has purged up to entry ${cleanTo}, but its entry ${index} contains ${trace}`,
         );
     }
     this.#checked.set(node, { cleanTo, last });
@@ -110,7 +110,7 @@ export class PurgeChecker {
         const trace = this.#deleted.findDeleted([payload], cleanTo);
         if (trace === null || (this.#everDamaged.has(node) && this.hasPurged(node, index))) continue;
         throw createViolation(
-          `Y2: ${node} reports that it has purged up to entry ${cleanTo}, but entry ${index} in its ${describePack(pack)} has ${trace}`,
+          `Y2: ${node} reports that it has purged up to entry ${cleanTo}, but entry ${index} in its ${describePack(pack)} contains ${trace}`,
         );
       }
       this.#checkedPacks.set(pack, cleanTo);

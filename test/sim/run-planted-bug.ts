@@ -34,7 +34,8 @@ export async function runPlantedBug(
 ): Promise<PlantedBugResult> {
   const { code, output } = await runPlanted(bug, 'test/sim/main.ts', [
     ...(bug.modes === true ? ['--modes'] : []),
-    ...['--features', formatFeatures(getFeatureOverrides(bug))],
+    '--features',
+    formatFeatures(getFeatureOverrides(bug)),
     ...(bug.faultMs === undefined ? [] : ['--fault-ms', String(bug.faultMs)]),
     ...(overrides.options ?? ['--seed', String(readPlantSeeds()[bug.id] ?? 1)]),
     ...(overrides.shouldShrink === true ? [] : ['--no-shrink']),

@@ -128,12 +128,12 @@ export class SearchClients {
       result.traces.some((found) => found.key !== trace) ||
       extraMatches.some((repeat, index) => !isRepeatedAfterExpiry(repeat, result.traces[index]))
     )
-      return reportViolation(`Q1: ${description} finds ${result.traces.map((found) => found.key).join(', ')}`);
+      return reportViolation(`Q1: ${description} returned ${result.traces.map((found) => found.key).join(', ')}`);
     const { consistency, undrainedMembers, epoch } = result;
     const isFound = match !== undefined || filterExpired([spanId, ...ownerIds]).length > 0;
     if (consistency === 'linearizable') {
       if (!isFound && isCommitted)
-        return reportViolation(`Q4: ${description} finds nothing, but the ${key} was acknowledged before`);
+        return reportViolation(`Q4: ${description} returned nothing, but the ${key} was already acknowledged`);
       if (match !== undefined) this.recordCommitted(trace, [spanId], contents);
     }
     if (start !== undefined) {
@@ -153,7 +153,7 @@ export class SearchClients {
     if (otherTenant === tenant) return;
     const leaked = await this.#search(client, target, condition, { ...options, tenant: otherTenant });
     if (leaked !== null && leaked.traces.length > 0)
-      reportViolation(`R14: ${description} finds it in the tenant ${otherTenant}`);
+      reportViolation(`R14: ${description} returned a match in tenant ${otherTenant}`);
   }
 
   /**
@@ -182,22 +182,22 @@ export class SearchClients {
       limit,
     });
     if (result === null) return null;
-    const description = `a search for all traces, in ${result.pages} pages,`;
+    const description = `a search for all traces (${result.pages} pages)`;
     const matchesByTrace = Map.groupBy(result.traces, ({ key }) => key);
     for (const [trace, { length }] of matchesByTrace) {
       if (tenants.isForeign(trace))
-        reportViolation(`R14: ${description} finds trace ${trace}, which is another tenant's`);
+        reportViolation(`R14: ${description} returned trace ${trace}, which belongs to another tenant`);
       // If a trace's newest spans expire between two pages, the rest of the trace can be returned again.
       const spanIds = sent.get(trace);
       if (length > 1 && spanIds !== undefined && filterExpired(spanIds).length === 0)
-        reportViolation(`Q3: ${description} finds trace ${trace} twice`);
+        reportViolation(`Q3: ${description} returned trace ${trace} twice`);
     }
     if (result.consistency === 'linearizable')
       for (const { key, spans } of result.traces) {
         const maxSpans = result.sentBefore.get(key) ?? 0;
         if (sent.has(key) && spans > maxSpans)
           reportViolation(
-            `Q3: ${description} finds ${spans} spans of trace ${key}, but ${maxSpans} were sent before the first page came`,
+            `Q3: ${description} returned ${spans} spans of trace ${key}, but only ${maxSpans} were sent before the first page arrived`,
           );
       }
     for (const [trace, spanIds] of committedBefore) {
@@ -206,7 +206,7 @@ export class SearchClients {
       const minSpans = spanIds.length - filterExpired(spanIds).length;
       if (spans < minSpans)
         reportViolation(
-          `Q3: ${description} finds ${spans} spans of trace ${trace}, but ${minSpans} were acknowledged before`,
+          `Q3: ${description} returned ${spans} spans of trace ${trace}, but ${minSpans} were already acknowledged`,
         );
     }
     return true;
@@ -270,7 +270,7 @@ export class SearchClients {
       await new Promise<void>((resolve) => void scheduler.after(random.pick([0, 30]), resolve));
       target = this.#pick(options.getOtherTargets()) ?? target;
     }
-    reportViolation(`Q5: a search on ${first.id} does not end within ${maxPages} pages`);
+    reportViolation(`Q5: a search on ${first.id} did not finish within ${maxPages} pages`);
     return null;
   }
 }

@@ -90,13 +90,13 @@ export const coverageMarks = [
   'unknown outcome',
   'index rebuild',
   'repaired entry',
-  'damage met by the scrub',
+  'corruption found by scrub',
   'full disk',
-  'data refused for space',
-  'handed over for health',
+  'write rejected for low disk space',
+  'leadership transfer for disk health',
   'paged read',
   'split export',
-  'joint change',
+  'joint consensus',
   'promotion',
   'replacement',
   'trim',
@@ -104,15 +104,15 @@ export const coverageMarks = [
   'expired read',
   'clock jump',
   'TCP transport',
-  'majority alone',
+  'majority-only convergence',
   'format upgrade',
-  'acknowledged alone',
+  'local acknowledgment',
   'mode switch',
-  'read in mode ap',
+  'read in AP mode',
   'search',
-  'search in pages',
+  'paged search',
   'counted spans',
-  'told change',
+  'published change',
   'archived file',
   'deleted trace',
   'log record',
@@ -126,8 +126,8 @@ export const coverageMarks = [
   'trim inside a pack',
   'purged pack',
   'corrupt pack dropped',
-  'pack listed again',
-  'new member fed from packs',
+  'pack restored to catalog',
+  'new member catch-up from packs',
   'pack transferred',
 ] as const;
 export type CoverageMark = (typeof coverageMarks)[number];
@@ -423,7 +423,7 @@ class Simulation {
           this.#recordCounter(from, to, message);
           if (this.#isUpgrading) this.#captureViolation(() => checkReceivedFormat(this.#getNode(to), message));
           if (message.kind === 'packed-append') this.#marks.add('pack transferred');
-          if (this.#isFedFromPacks(from, to, message)) this.#marks.add('new member fed from packs');
+          if (this.#isFedFromPacks(from, to, message)) this.#marks.add('new member catch-up from packs');
           this.#journal.add({ kind: 'message', from, to, name: getMessageName(message), sentMs });
         },
         onWritten: (entry) => {
@@ -452,7 +452,7 @@ class Simulation {
       const { state, first, last } = record;
       this.#journal.add({ kind: 'note', text: `${node.id} marks entries ${first} to ${last} as ${state}` });
       if (state === 'skipped') this.#marks.add('skipped range');
-      else if (state === 'packed' && deletedIndexes.size === 0) this.#marks.add('pack listed again');
+      else if (state === 'packed' && deletedIndexes.size === 0) this.#marks.add('pack restored to catalog');
       else if (state === 'packed') {
         this.#marks.add('pack');
         checkPackAllowed(node, record, { commitIndex: this.#checker.highestCommitted, members: this.#members });
@@ -481,7 +481,7 @@ class Simulation {
   async run(): Promise<SimulationReport> {
     try {
       for (const node of this.#nodes) node.start();
-      await this.#runUntil(bootstrapTimeoutMs, 'the cluster is founded', () =>
+      await this.#runUntil(bootstrapTimeoutMs, 'the cluster to bootstrap', () =>
         this.#nodes.some(({ store }) => store?.cluster.replicaStatus?.leader != null),
       );
       this.#workload.start();
@@ -497,13 +497,13 @@ class Simulation {
       await this.#converge(
         (node) => healthyNodes.includes(node),
         isWholeCluster,
-        `${names} are ready and equal by themselves`,
+        `the healthy nodes (${names}) to become ready and converge`,
       );
       this.#nemesis.healAll();
-      if (!isWholeCluster) await this.#converge(() => true, true, 'all members are ready and equal');
+      if (!isWholeCluster) await this.#converge(() => true, true, 'all members to become ready and converge');
       await this.#runUntil(
         archivePurgeTimeoutMs,
-        'deleted traces have left the archive',
+        'deleted traces to be purged from the archive',
         () => this.#archive.isPurged,
         'V3',
       );
@@ -512,7 +512,7 @@ class Simulation {
         this.#nemesis.restoreOriginalPayload((index) => this.#purgeChecker.getOriginalPayload(index));
       await this.#runUntil(
         scrubTimeoutMs,
-        'every disk of a member holds every committed entry, and nothing that was trimmed',
+        'every member to have all committed entries and no trimmed entries on disk',
         this.#whenLogsChange(() => this.#areDisksIntact(this.#members)),
         'X7',
       );
@@ -542,7 +542,7 @@ class Simulation {
         await this.#advance(random.below(500));
       }
     }
-    await this.#runUntil(formatUpgradeTimeoutMs, 'the format level is raised', () =>
+    await this.#runUntil(formatUpgradeTimeoutMs, 'the format level to be raised', () =>
       initialMembers.every(({ store }) => store?.cluster.replicaStatus?.formatLevel === this.#newFormats.newest),
     );
     this.#isUpgrading = false;
@@ -556,23 +556,23 @@ class Simulation {
       ['re-proposed block', this.#checker.sawReproposal],
       ['unknown outcome', unknown > 0],
       ['full disk', this.#nodes.some(({ disk }) => disk.wasFull)],
-      ['data refused for space', this.#workload.counts.refusedForSpace > 0],
+      ['write rejected for low disk space', this.#workload.counts.refusedForSpace > 0],
       ['paged read', pagedReads > 0],
       ['split export', splitExports > 0],
       ['trim', this.#checker.trimCount > 0],
       ['base install', this.#checker.sawBaseInstall],
       ['expired read', this.#workload.counts.expiredReads > 0],
       ['clock jump', this.#nemesis.counts.has('clock jump')],
-      ['joint change', this.#configurations.sawJoint],
+      ['joint consensus', this.#configurations.sawJoint],
       ['promotion', this.#configurations.sawPromotion],
       ['replacement', this.#configurations.sawReplacement],
-      ['acknowledged alone', (this.#apChecker?.ackedSpanCount ?? 0) > 0],
+      ['local acknowledgment', (this.#apChecker?.ackedSpanCount ?? 0) > 0],
       ['mode switch', this.#nemesis.counts.has('mode switch')],
-      ['read in mode ap', this.#workload.counts.staleReads > 0],
+      ['read in AP mode', this.#workload.counts.staleReads > 0],
       ['search', this.#workload.searches.counts.searches > 0],
-      ['search in pages', this.#workload.searches.counts.pagedSearches > 0],
+      ['paged search', this.#workload.searches.counts.pagedSearches > 0],
       ['counted spans', this.#workload.counters.counts.responses > 0],
-      ['told change', this.#workload.changes.counts.published > 0],
+      ['published change', this.#workload.changes.counts.published > 0],
       ['archived file', this.#archive.fileCount > 0],
       ['deleted trace', this.#workload.deletions.counts.lookups > 0],
       ['log record', this.#workload.counts.recordsRead > 0],
@@ -607,7 +607,7 @@ class Simulation {
     isWholeCluster: boolean,
     description: string,
   ): Promise<void> {
-    if (!isWholeCluster) this.#marks.add('majority alone');
+    if (!isWholeCluster) this.#marks.add('majority-only convergence');
     const members = (): readonly SimNode[] => this.#members.filter(isAvailable);
     const areEqual = (): boolean =>
       members().every(({ store }) => store?.ready === true && store.getAdmissionError() === null) &&
@@ -618,7 +618,7 @@ class Simulation {
     if (this.#apChecker !== null)
       await this.#runUntil(
         convergenceTimeoutMs,
-        'every node that is there has copied what it took in mode ap',
+        'every available member to replicate the writes that it accepted in AP mode',
         () => members().every(({ store }) => store?.cluster.unreplicated.blocks === 0) && areEqual(),
       );
     for (const node of isWholeCluster ? nodes : [this.#random.pick(nodes)]) {
@@ -629,7 +629,7 @@ class Simulation {
         await this.#retryFinalCheck(node, 'search', (target) => searches.listAll('at last', tenant, target, others));
       await this.#retryFinalCheck(node, 'count spans', (target) => counters.countAll(target));
       await this.#retryFinalCheck(node, 'list its events', (target) => changes.checkEvents(target));
-      await this.#retryFinalCheck(node, 'look for deleted traces', (target) => deletions.checkAllHidden(target));
+      await this.#retryFinalCheck(node, 'query deleted traces', (target) => deletions.checkAllHidden(target));
       for (const contents of this.#hasRecords ? (['spans', 'records'] as const) : (['spans'] as const))
         for (const trace of this.#workload.traces) {
           const setName = toSetName(trace, contents);
@@ -657,7 +657,7 @@ class Simulation {
     };
     await this.#runUntil(
       convergenceTimeoutMs,
-      'all files are clean of deleted traces',
+      'deleted traces to be purged from all files',
       () => nodes.every(isPurged),
       'Y2',
     );
@@ -672,7 +672,7 @@ class Simulation {
             deletedKeys.includes(trace),
           );
           if (leaked !== undefined)
-            throw createViolation(`Y2: the store ${name} of ${id} has spans of trace ${leaked}, which was deleted`);
+            throw createViolation(`Y2: store ${name} on ${id} contains spans of deleted trace ${leaked}`);
         }
     }
   }
@@ -742,7 +742,7 @@ class Simulation {
     const isSettled = (): boolean =>
       !this.#isMember(node) || (node.store?.ready === true && node.store.getAdmissionError() === null);
     if (node.store === null && !isSettled())
-      await this.#runUntil(convergenceTimeoutMs, `${node.id} is ready again`, isSettled);
+      await this.#runUntil(convergenceTimeoutMs, `${node.id} to become ready again`, isSettled);
     return this.#isMember(node) ? (toTargets([node])[0] ?? null) : null;
   }
 
@@ -810,7 +810,7 @@ class Simulation {
     this.#throwIfFailed();
     if (!done)
       throw createViolation(
-        `${invariant}: within ${timeoutMs} ms it did not come true that ${description}${this.#describeNodes()}`,
+        `${invariant}: timed out after ${timeoutMs} ms waiting for ${description}${this.#describeNodes()}`,
       );
   }
 
@@ -827,7 +827,7 @@ class Simulation {
   #checkAfterEvent(): boolean {
     this.#captureViolation(() => {
       if (this.#scheduler.eventCount > maxSteps)
-        throw createViolation(`L3: it does not come to rest within ${maxSteps} steps`);
+        throw createViolation(`L3: possible livelock: the run exceeded ${maxSteps} steps`);
       for (const node of this.#nodes) this.#inspectNode(node);
     });
     return this.#failure !== null;
@@ -848,7 +848,7 @@ class Simulation {
     if (boot == null || status == null) return;
     const incarnation = node.view.hardState()?.incarnation ?? '';
     if (this.#atlas.retiredIncarnations.has(incarnation))
-      throw createViolation(`W3: ${id} lost all that it had promised, and takes part again as ${id}#${incarnation}`);
+      throw createViolation(`W3: ${id} lost its hard state, but rejoined as ${id}#${incarnation}`);
     this.#checker.checkStatus(id, boot.name, status, boot.process);
     const mode = boot.store?.cluster.mode;
     if (mode !== undefined) this.#apChecker?.checkReportedEpoch(id, mode.epoch);
@@ -896,7 +896,7 @@ class Simulation {
     this.#journal.add({ kind: 'note', text: `stopped ${node.id}: ${error.message}` });
     if (node.disk.hasWriteFailed) return this.#nemesis.onStoppedByWriteFailure(node);
     if (this.#atlas.lostVoters.has(node.id)) return;
-    this.#failure ??= createViolation(`L5: ${node.id} stopped by itself: ${error.stack ?? error.message}`);
+    this.#failure ??= createViolation(`L5: ${node.id} stopped unexpectedly: ${error.stack ?? error.message}`);
   }
 
   #createLogger(id: NodeId): Logger {
@@ -905,7 +905,7 @@ class Simulation {
       if (message === 'transferred leadership') this.#onLeadershipTransferred(id, fields);
       if (message === 'repaired a corrupt log entry') this.#marks.add('repaired entry');
       if (message === 'deleting traces') this.#archive.onTombstoneAppended();
-      if (message.startsWith('log scrub found a corrupt entry')) this.#marks.add('damage met by the scrub');
+      if (message.startsWith('log scrub found a corrupt entry')) this.#marks.add('corruption found by scrub');
       if (message.startsWith('a pack failed verification')) this.#onVerificationFailed(id, fields);
       if (/bootstrapped a new cluster|joined the new cluster|initial members/.test(message))
         this.#nemesis.onBootstrapStarted(this.#getNode(id));
@@ -930,12 +930,12 @@ class Simulation {
     this.#marks.add('leadership transfer');
     const reason = 'why' in fields ? fields.why : null;
     if (reason !== 'slow disk' && reason !== 'low space') return;
-    this.#marks.add('handed over for health');
+    this.#marks.add('leadership transfer for disk health');
     const boot = this.#getNode(id).boot?.name ?? '';
     const previous = this.#healthTransferTimesMs.get(boot);
     this.#healthTransferTimesMs.set(boot, this.#scheduler.nowMs);
     if (previous !== undefined && this.#scheduler.nowMs - previous < minHealthTransferGapMs)
-      this.#failure ??= createViolation(`T5: ${id} handed over for ${reason} twice within a minute`);
+      this.#failure ??= createViolation(`T5: ${id} transferred leadership because of ${reason} twice within a minute`);
   }
 
   #createFailure(error: unknown): SimulationFailure {

@@ -166,7 +166,7 @@ export class SimWorkload {
     const clientCount = 2 + this.#options.random.below(4);
     for (let clientNumber = 1; clientNumber <= clientCount; clientNumber += 1) {
       this.#runClient(`client ${clientNumber}`).catch((error: unknown) =>
-        this.#options.reportViolation(`L6: a client was answered with ${toError(error).stack}`),
+        this.#options.reportViolation(`L6: a client received an unexpected error: ${toError(error).stack}`),
       );
     }
   }
@@ -194,7 +194,9 @@ export class SimWorkload {
   #pollChanges(): void {
     this.changes
       .pollRandomNode()
-      .catch((error: unknown) => this.#options.reportViolation(`L6: a look failed with ${toError(error).stack}`));
+      .catch((error: unknown) =>
+        this.#options.reportViolation(`L6: polling for changes failed with ${toError(error).stack}`),
+      );
   }
 
   #sleep(maxMs: number): Promise<void> {
@@ -386,7 +388,7 @@ export class SimWorkload {
       const mayLackWriter = this.#options.isUpgraded && tenant === defaultTenant && provenance.writer === null;
       if (sentTenant !== tenant || provenance.tenant !== tenant || !(isKnownWriter || mayLackWriter))
         this.#options.reportViolation(
-          `R14: a lookup of ${trace} on ${target.id} returns ${id}, which was sent to the tenant ${sentTenant}, as ${JSON.stringify(provenance)}`,
+          `R14: a lookup of ${trace} on ${target.id} returned ${id}, which was sent to tenant ${sentTenant}, as ${JSON.stringify(provenance)}`,
         );
     }
     const sameIdTraces = items.length > 0 ? this.tenants.listTracesWithSameId(trace) : [];
@@ -407,7 +409,9 @@ export class SimWorkload {
     const { filterExpired, reportViolation } = this.#options;
     const visibleIds = items.filter((item) => item.contents === contents).map(({ id }) => id);
     if (new Set(visibleIds).size < items.length)
-      reportViolation(`R13: a lookup of the ${contents} of ${trace} on ${target.id} has duplicates or other contents`);
+      reportViolation(
+        `R13: a lookup of the ${contents} of ${trace} on ${target.id} returned duplicates or items of another type`,
+      );
     if (contents === 'records') this.counts.recordsRead += visibleIds.length;
     const expiredIds = base === 0 ? [] : filterExpired(this.#getSentIds(contents).get(trace) ?? [], base);
     if (expired) this.counts.expiredReads += 1;
@@ -418,7 +422,7 @@ export class SimWorkload {
       expired &&
       filterExpired([trace, ...this.tenants.listTracesWithSameId(trace)].flatMap(listSentIds), base).length === 0
     )
-      reportViolation(`R6: ${target.id} says that part of ${trace} has expired, but none of it has`);
+      reportViolation(`R6: ${target.id} reports that part of ${trace} has expired, but none of it has`);
     return [...visibleIds, ...expiredIds.filter((spanId) => !visibleIds.includes(spanId))];
   }
 
@@ -470,7 +474,7 @@ export class SimWorkload {
     return new Promise((resolve, reject) => {
       const cancel = scheduler.after(timeoutMs, () => {
         if (target.process.hasRunSince(startMs))
-          reportViolation(`L2: ${target.id} ran all the time and did not answer within ${timeoutMs} ms`);
+          reportViolation(`L2: ${target.id} stayed up but did not respond within ${timeoutMs} ms`);
         resolve(timeoutResult);
       });
       operation.then(

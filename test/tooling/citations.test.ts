@@ -46,7 +46,7 @@ it('every invariant is cited by a simulator check or a test', () => {
     .filter(({ file }) => file.startsWith('test/') && !tables.includes(file))
     .flatMap(({ file, text }) => [
       ...findCitedNames('invariant', text),
-      // Matches a message such as `N1: n2 acknowledged alone, ...`, or a bare name passed as an argument.
+      // Matches a message such as `N1: n2 acknowledged locally, ...`, or a bare name passed as an argument.
       ...(file.startsWith('test/sim/') && !file.endsWith('.test.ts')
         ? [...text.matchAll(/['`]([A-Z]\d+)(?:: |')/g)].map(([, name = '']) => name)
         : []),

@@ -225,7 +225,7 @@ export function rollBackHardState(ctx: FaultContext): void {
   ctx.atlas.banned.add(node.id);
   ctx.schedule(rejectionTimeoutMs, () => {
     if (node.store?.cluster.replicaStatus?.leader != null)
-      ctx.reportViolation(`W4: ${node.id} came back with less than it had promised, and is not refused`);
+      ctx.reportViolation(`W4: ${node.id} restarted with a rolled-back hard state, but was not rejected`);
     node.crash('process');
   });
 }

@@ -16,7 +16,7 @@ export function transferLeadership(ctx: FaultContext): void {
   ctx.record(`asked to make ${target ?? 'another one'} the leader`, node);
   const cancel = ctx.scheduler.after(timeoutMs, () => {
     if (process.hasRunSince(startMs))
-      ctx.reportViolation(`L2: ${node.id} ran all the time, was asked for another leader and did not answer`);
+      ctx.reportViolation(`L2: ${node.id} stayed up but did not respond to a leadership transfer request`);
   });
   store.cluster.transferLeadership(target).then(
     ({ leader, term }) => {
@@ -28,7 +28,7 @@ export function transferLeadership(ctx: FaultContext): void {
       if (!process.alive) return;
       cancel();
       if (!(error instanceof QuorateError))
-        ctx.reportViolation(`L6: ${node.id} was asked for another leader: ${toError(error).stack}`);
+        ctx.reportViolation(`L6: a leadership transfer on ${node.id} failed with ${toError(error).stack}`);
     },
   );
 }

@@ -28,7 +28,7 @@ function switchMode(ctx: FaultContext): void {
   ctx.record(`asked for mode ${mode}`, node);
   const cancel = ctx.scheduler.after(timeoutMs, () => {
     if (process.hasRunSince(startMs))
-      ctx.reportViolation(`L2: ${node.id} ran all the time, was asked for mode ${mode} and did not answer`);
+      ctx.reportViolation(`L2: ${node.id} stayed up but did not respond to a request to switch to mode ${mode}`);
   });
   store.cluster.changeMode({ mode, expected }).then(
     ({ epoch }) => {
@@ -40,7 +40,7 @@ function switchMode(ctx: FaultContext): void {
       if (!process.alive) return;
       cancel();
       if (!(error instanceof QuorateError))
-        ctx.reportViolation(`L6: ${node.id} was asked for mode ${mode}: ${toError(error).stack}`);
+        ctx.reportViolation(`L6: a switch to mode ${mode} on ${node.id} failed with ${toError(error).stack}`);
     },
   );
 }

@@ -56,7 +56,7 @@ describe('scheduler', () => {
       throw new Error('an invariant broke');
     });
     await expect(scheduler.run()).rejects.toThrow('an invariant broke');
-    await expect(scheduler.complete(new Promise(() => {}))).rejects.toThrow(/nothing is left to happen at 1 ms/);
+    await expect(scheduler.complete(new Promise(() => {}))).rejects.toThrow(/ran out of events at 1 ms/);
   });
 });
 

@@ -92,7 +92,7 @@ export class SimScheduler {
 
   /** Runs events in order. Rejects if an event or `afterEvent` throws. */
   async run(options: RunOptions = {}): Promise<void> {
-    if (this.#running) throw new Error('the scheduler is running already');
+    if (this.#running) throw new Error('the scheduler is already running');
     this.#running = true;
     try {
       await new Promise<void>((resolve, reject) => this.#loop(options, resolve, reject));
@@ -141,7 +141,7 @@ export class SimScheduler {
     await drainMicrotasks();
     if (!isSettled) await this.run({ afterEvent: () => isSettled || shouldStop() });
     if (!isSettled)
-      throw new Error(`stopped, or nothing is left to happen at ${this.#nowMs} ms, and the promise is still open`);
+      throw new Error(`the scheduler stopped or ran out of events at ${this.#nowMs} ms with the promise still pending`);
     return promise;
   }
 
