@@ -33,14 +33,14 @@ export interface BudgetRow {
 }
 
 const seeModesNote = 'see `make bench ONLY=modes`';
-const notRunNote = 'not measured in this run (ONLY)';
+const notRunNote = 'not measured in this run (excluded by ONLY)';
 /** The lookup and restart targets assume a store with this many spans. */
 const targetStoreSpans = 10_000_000;
 
 export function buildBudgetRows(result: BenchResult): BudgetRow[] {
   return [
     ...buildLoadRows(result),
-    { label: 'AP: ack p50', unit: 'ms', target: "<= 0.7 x CP's", note: seeModesNote },
+    { label: 'AP: ack p50', unit: 'ms', target: '<= 0.7 x CP', note: seeModesNote },
     ...buildStorageRows(result.storage),
     buildFailoverRow(result),
     { label: 'AP: replication lag', unit: 'ms', target: 'p50 < 50, p99 < 1,000', note: seeModesNote },
@@ -93,18 +93,18 @@ function buildLoadRows({ load }: BenchResult): BudgetRow[] {
       ...compareSystems(phaseNames.peak(n), getMegabytesPerSecond),
     })),
     buildUpperBoundRow(
-      'CPU a span, all nodes, at peak',
+      'CPU per span, all nodes, at peak',
       'us',
       6,
       compareSystems(phaseNames.peak(inFlight), getCpuUsPerSpan),
     ),
     buildUpperBoundRow(
-      'CPU a span, at half of its own peak',
+      "CPU per span, at half of Quorate's peak",
       'us',
       9,
       summarizeQuorate(phaseNames.half, getCpuUsPerSpan),
     ),
-    buildUpperBoundRow('CPU a span, one serial writer', 'us', 12, compareSystems(phaseNames.serial, getCpuUsPerSpan)),
+    buildUpperBoundRow('CPU per span, one serial writer', 'us', 12, compareSystems(phaseNames.serial, getCpuUsPerSpan)),
     {
       ...buildUpperBoundRow(
         "ack p50 at half of etcd's peak",
@@ -126,24 +126,24 @@ function buildLoadRows({ load }: BenchResult): BudgetRow[] {
       };
     })(),
     buildUpperBoundRow(
-      "leader's loop delay p99, at peak",
+      'leader event-loop delay p99, at peak',
       'ms',
       25,
       summarizeQuorate(phaseNames.peak(inFlight), getLoopDelayMs),
     ),
     buildUpperBoundRow(
-      "leader's loop delay p99, at half load",
+      'leader event-loop delay p99, at half load',
       'ms',
       8,
       summarizeQuorate(phaseNames.half, getLoopDelayMs),
     ),
     buildUpperBoundRow(
-      "leader's loop delay p99, half load and a large read",
+      'leader event-loop delay p99, at half load with a large read',
       'ms',
       8,
       summarizeQuorate(phaseNames.largeRead, getLoopDelayMs),
     ),
-    buildUpperBoundRow('memory of a node, highest', 'MB', 200, {
+    buildUpperBoundRow('peak memory per node', 'MB', 200, {
       ours: summarizeRounds(peakMemory.ours),
       theirs: summarizeRounds(peakMemory.theirs),
       ratio: summarizeRatios(peakMemory.ours, peakMemory.theirs),
@@ -156,7 +156,7 @@ function buildStorageRows(storage: StorageResult | undefined): BudgetRow[] {
   const { spans, otlpBytes = Number.NaN, storedBytes = [], writtenBytes = [] } = storage ?? {};
   const sizeSuffix = spans === undefined ? '' : `, ${(spans / 1e6).toFixed(1)} M spans`;
   const smallStoreNote =
-    spans !== undefined && spans < targetStoreSpans ? { note: 'the bar is meant for 10 M spans' } : {};
+    spans !== undefined && spans < targetStoreSpans ? { note: 'the target assumes 10 M spans' } : {};
   const warm = storage?.warm ?? [];
   const cold = storage?.cold ?? [];
   const summarizeP50 = (rounds: readonly { p50: number }[]): { ours: RoundStats } => ({
@@ -172,29 +172,29 @@ function buildStorageRows(storage: StorageResult | undefined): BudgetRow[] {
     {
       ...buildUpperBoundRow(`lookup p99, cold${sizeSuffix}`, 'ms', 50, summarizeP99(cold)),
       ...smallStoreNote,
-      ...(cold.length === 0 ? { note: 'needs a user who may write /proc/sys/vm/drop_caches' } : {}),
+      ...(cold.length === 0 ? { note: 'requires write access to /proc/sys/vm/drop_caches' } : {}),
     },
     buildUpperBoundRow(
-      'stored bytes of OTLP bytes, a node',
+      'stored bytes relative to OTLP bytes, per node',
       '%',
       25.5,
       summarizeValues(storedBytes.map((bytes) => (100 * bytes) / otlpBytes)),
     ),
     buildUpperBoundRow(
-      'bytes written for a stored byte, a node',
+      'bytes written per stored byte, per node',
       'x',
       2.2,
       summarizeValues(storedBytes.map((bytes, node) => (writtenBytes[node] ?? Number.NaN) / bytes)),
     ),
     buildUpperBoundRow(
-      `memory of a node at rest${sizeSuffix}`,
+      `idle memory per node${sizeSuffix}`,
       'MB',
       200,
       summarizeValues((storage?.memoryMiB ?? []).map(toMegabytes)),
     ),
     {
       ...buildUpperBoundRow(
-        `restart to ready, stopped${sizeSuffix}`,
+        `restart to ready, after a clean shutdown${sizeSuffix}`,
         'ms',
         1_000,
         summarizeValues(storage?.restartMs.clean ?? []),
@@ -203,7 +203,7 @@ function buildStorageRows(storage: StorageResult | undefined): BudgetRow[] {
     },
     {
       ...buildUpperBoundRow(
-        `restart to ready, killed${sizeSuffix}`,
+        `restart to ready, after SIGKILL${sizeSuffix}`,
         'ms',
         1_000,
         summarizeValues(storage?.restartMs.killed ?? []),
@@ -223,14 +223,14 @@ export function buildAmplificationRows({ load, storage }: BenchResult): BudgetRo
     summarizeRounds((bytes ?? []).map((nodeBytes) => nodeBytes / (storage?.otlpBytes ?? Number.NaN)));
   return [
     {
-      label: 'stored for an OTLP byte, a node',
+      label: 'bytes stored per OTLP byte, per node',
       unit: 'x',
       target: '',
       ours: summarizeAmplification(storage?.storedBytes),
       theirs: summarizeRounds(etcdAmplification.map(({ storedShare }) => storedShare)),
     },
     {
-      label: 'written for an OTLP byte, a node',
+      label: 'bytes written per OTLP byte, per node',
       unit: 'x',
       target: '',
       ours: summarizeAmplification(storage?.writtenBytes),
@@ -240,7 +240,7 @@ export function buildAmplificationRows({ load, storage }: BenchResult): BudgetRo
 }
 
 function buildFailoverRow({ failover }: BenchResult): BudgetRow {
-  const row = { label: 'leader killed (-9) to first ack, p99', unit: 'ms', target: '< 1,000' };
+  const row = { label: 'leader killed (SIGKILL) to first ack, p99', unit: 'ms', target: '< 1,000' };
   if (failover === undefined) return { ...row, note: notRunNote };
   const { p50, p99, max } = summarizeLatency(failover.firstAckMs);
   const stats = { median: p99, min: percentile(failover.firstAckMs, 0), max, rounds: failover.rounds.length };

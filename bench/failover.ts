@@ -24,10 +24,10 @@ const { values } = parseArgs({
 });
 if (values.help) {
   console.log(`make failover KILLS=50, or node bench/failover.ts with:
-  --kills 50    leaders to kill
-  --nodes 3
-  --dir DIR     where the data goes (default: the temp directory)
-  --verbose     a line for each kill`);
+  --kills 50    the number of leaders to kill
+  --nodes 3     the number of nodes in the cluster
+  --dir DIR     the directory for the data (default: the temp directory)
+  --verbose     print the timings of each failover`);
   process.exit(0);
 }
 const kills = parsePositiveInteger(values, 'kills');
@@ -38,31 +38,34 @@ await Testbed.run({ parentDirectory: values.dir, nodeCount }, async (testbed) =>
   let completedKills = 0;
   const result = await killLeaders(await testbed.startCluster(), kills, (id, round) => {
     completedKills += 1;
-    if (values.verbose) console.log(`kill ${completedKills} of ${id}: ${formatRound(round)}`);
+    if (values.verbose) console.log(`kill ${completedKills} (${id}): ${formatRound(round)}`);
   });
   console.log(formatReport(result, machineInfo));
   process.exitCode = result.missing.length === 0 ? 0 : 1;
 });
 
 function formatRound({ firstAckMs, noticedMs, electedMs, terms }: Failover): string {
-  const acks = [...firstAckMs].map(([id, ms]) => `${id} acks after ${ms.toFixed(0)} ms`);
+  const acks = [...firstAckMs].map(([id, ms]) => `${id} acked after ${ms.toFixed(0)} ms`);
   const termsSuffix = terms === 1 ? '' : ` in ${terms} terms`;
-  return `noticed after ${noticedMs.toFixed(0)} ms, elected after ${electedMs.toFixed(0)} ms${termsSuffix}, ${acks.join(', ')}`;
+  return `detected after ${noticedMs.toFixed(0)} ms, elected after ${electedMs.toFixed(0)} ms${termsSuffix}, ${acks.join(', ')}`;
 }
 
 function formatReport({ rounds, ...verification }: LeaderKillResult, machineInfo: MachineInfo): string {
   const getLastAckMs = ({ firstAckMs }: Failover): number => Math.max(...firstAckMs.values());
   const rows: readonly [string, readonly number[]][] = [
-    ['killed to first ack, through each survivor', rounds.flatMap(({ firstAckMs }) => [...firstAckMs.values()])],
-    ['... through the later of them', rounds.map(getLastAckMs)],
-    ['ack of the export sent at the kill', rounds.flatMap(({ firstExportMs }) => [...firstExportMs.values()])],
-    ['killed to noticed', rounds.map(({ noticedMs }) => noticedMs)],
-    ['noticed to elected', rounds.map(({ noticedMs, electedMs }) => electedMs - noticedMs)],
-    ['elected to acks through all', rounds.map((round) => getLastAckMs(round) - round.electedMs)],
+    ['kill to first ack, per survivor', rounds.flatMap(({ firstAckMs }) => [...firstAckMs.values()])],
+    ['kill to first ack, slowest survivor', rounds.map(getLastAckMs)],
+    [
+      'ack latency of the first export after the kill',
+      rounds.flatMap(({ firstExportMs }) => [...firstExportMs.values()]),
+    ],
+    ['kill to detection', rounds.map(({ noticedMs }) => noticedMs)],
+    ['detection to election', rounds.map(({ noticedMs, electedMs }) => electedMs - noticedMs)],
+    ['election to acks from all survivors', rounds.map((round) => getLastAckMs(round) - round.electedMs)],
   ];
   const splitVoteCount = rounds.filter(({ terms }) => terms > 1).length;
   return [
-    `${rounds.length} leaders of ${nodeCount} nodes killed (-9) under load; ${machineInfo.cpus} CPUs (${machineInfo.cpuModel}), shared by ` +
+    `${rounds.length} leaders killed (SIGKILL) under load in a ${nodeCount}-node cluster; ${machineInfo.cpus} CPUs (${machineInfo.cpuModel}), shared by ` +
       `nodes and clients; ${machineInfo.fileSystem}; load average before the run ${machineInfo.loadAverage.toFixed(1)}`,
     '',
     ...formatTable(

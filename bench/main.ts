@@ -38,19 +38,19 @@ import { isBrowserMissing, measureUi } from './sections/ui.ts';
 import { measureTenants } from './tenants.ts';
 
 const usage = `make bench ROUNDS=5 SECONDS=10 ONLY=load,matrix, or node bench/main.ts with:
-  --rounds 5        alternating rounds, Quorate, etcd, Quorate, etcd, of every row
-  --seconds 10      length of each phase; of those of the load matrix half of that
-  --only PARTS      of ${sections.join(',')}; the default is all
-  --spans 2000000   at least so many are stored before anything is looked up or restarted; 10000000 for searches and the archive.
-                    Half of them are deleted. 1000000 for packs and for the backlog in latency, 200000 for tenants
-  --parts PARTS     the parts of the packs section to run, of ${packsParts.join(',')}; the default is all
+  --rounds 5        the number of rounds per measurement; Quorate and etcd alternate in each round
+  --seconds 10      the duration of each phase; phases of the load matrix last half as long
+  --only SECTIONS   the sections to run, from ${sections.join(',')}; the default is all
+  --spans 2000000   the minimum number of spans to store before measuring lookups and restarts; the deletion section deletes half.
+                    Other defaults: 10000000 for search and archive, 1000000 for packs and for the backlog in latency, 200000 for tenants
+  --parts PARTS     the parts of the packs section to run, from ${packsParts.join(',')}; the default is all
   --recording FILE  a recording for the packs section to store instead of generated spans (see bench/README.md)
   --baseline DIR    another checkout for the packs and tenants sections to compare with; the default is this one with packing off
-  --kills 10        leaders to kill
-  --nodes 3
-  --dir DIR         where the data goes (default: the temp directory); must be on the disk to be measured.
-                    The store for the searches stays there, and the next run uses it again
-  --json FILE       where the figures go (default: bench/results/local/), the text beside them`;
+  --kills 10        the number of leaders to kill
+  --nodes 3         the number of nodes in the cluster
+  --dir DIR         the directory for the data (default: the temp directory); must be on the disk to be measured.
+                    If set, the search section keeps its store there for reuse by the next run
+  --json FILE       the file for the JSON result (default: in bench/results/local/); the text report is written next to it`;
 
 const { values } = parseArgs({
   options: {
@@ -87,7 +87,9 @@ const packsSettings = parsePacksFlags(values);
 const startedAt = new Date().toISOString();
 const etcdVersion = isSelected('load') ? getEtcdVersion() : undefined;
 if (isSelected('ui') && isBrowserMissing())
-  exitWithUsageError("Chromium is missing: install Debian's package chromium, or name the other parts with --only.");
+  exitWithUsageError(
+    "Chromium was not found: install Debian's chromium package, or exclude the ui section with --only.",
+  );
 
 await Testbed.run({ parentDirectory: values.dir ?? tmpdir(), nodeCount }, async (testbed) => {
   const result = await measure(testbed);
@@ -97,7 +99,7 @@ await Testbed.run({ parentDirectory: values.dir ?? tmpdir(), nodeCount }, async 
   mkdirSync(dirname(path), { recursive: true });
   writeFileSync(path, `${JSON.stringify(result, null, 2)}\n`);
   writeFileSync(path.replace(/(\.json)?$/, '.txt'), `${text}\n`);
-  console.log(`\nwritten to ${path}, and the text beside it`);
+  console.log(`\nresults written to ${path}, with the text report in the same directory`);
 });
 
 async function measure(testbed: Testbed): Promise<BenchResult> {
@@ -173,7 +175,7 @@ async function measure(testbed: Testbed): Promise<BenchResult> {
 }
 
 async function measureFailover(cluster: LocalCluster): Promise<FailoverResult> {
-  const outcome = await killLeaders(cluster, kills, (id) => logProgress(`${id} killed while it led`));
+  const outcome = await killLeaders(cluster, kills, (id) => logProgress(`killed the leader ${id}`));
   return {
     rounds: outcome.rounds.map(({ noticedMs, electedMs, terms }) => ({ noticedMs, electedMs, terms })),
     firstAckMs: outcome.rounds.flatMap(({ firstAckMs }) => [...firstAckMs.values()]),
@@ -183,5 +185,5 @@ async function measureFailover(cluster: LocalCluster): Promise<FailoverResult> {
 }
 
 function rejectUnknownSection(name: string): never {
-  return exitWithUsageError(`--only takes ${sections.join(', ')}, with commas between, not ${name}.`);
+  return exitWithUsageError(`--only must be a comma-separated list of ${sections.join(', ')}, not ${name}.`);
 }

@@ -47,10 +47,11 @@ export function renderReport(result: BenchResult): string {
 }
 
 function renderConditions({ machine, load, ...result }: BenchResult): string[] {
-  const busyWarning = machine.loadAverage > 0.25 * machine.cpus ? ' (busy with other work: worse than it is)' : '';
+  const busyWarning =
+    machine.loadAverage > 0.25 * machine.cpus ? ' (the machine was busy, so results may understate performance)' : '';
   const lines = [
-    `${result.nodes === 1 ? '1 node' : `${result.nodes} nodes`}, CP, OTLP/protobuf over HTTP to all of them in turn, ${result.spansPerBatch} spans an export, ` +
-      `${result.bytesPerSpan.toFixed(0)} bytes a span; ${result.seconds} s a phase, ${result.rounds} rounds`,
+    `${result.nodes === 1 ? '1 node' : `${result.nodes} nodes`}, CP, OTLP/protobuf over HTTP, round-robin across nodes, ${result.spansPerBatch} spans per export, ` +
+      `${result.bytesPerSpan.toFixed(0)} bytes per span; ${result.seconds} s per phase, ${result.rounds} rounds`,
     `commit ${result.commit}, ${result.startedAt}; ${machine.cpus} CPUs (${machine.cpuModel}), shared by servers and generator; ` +
       `${(machine.memoryMiB / 1024).toFixed(0)} GiB; ${machine.fileSystem}; Node ${machine.node}; Linux ${machine.kernel}; ` +
       `load average before the run ${machine.loadAverage.toFixed(1)}${busyWarning}`,
@@ -79,12 +80,12 @@ function renderConditions({ machine, load, ...result }: BenchResult): string[] {
     );
   return [
     ...lines,
-    `${result.etcd ?? 'etcd'}, 3 members, the same bytes as values of 64 KiB over gRPC to its leader, as many bytes in flight ` +
+    `${result.etcd ?? 'etcd'}, 3 members, the same data sent to the leader over gRPC as 64 KiB values, with equal bytes in flight ` +
       `(${peakConcurrencies.map((inFlight) => `${toEquivalentPuts(inFlight, result)} puts for ${inFlight} exports`).join(', ')}); ` +
       `half of its peak is ${formatFigure(load.halfOfEtcdBytesPerSecond / 1e6)} MB/s`,
-    `append and fdatasync on this disk, alone, p50 / p99: ${probeSummaries.join(', ')}`,
-    `CPU of the load generator at peak, not counted: ${formatGeneratorCores('Quorate')} cores for Quorate, ${formatGeneratorCores('etcd')} for etcd; ` +
-      `of the one that waits for its turn: ${formatIdleCores('Quorate')} Quorate, ${formatIdleCores('etcd')} etcd`,
+    `append and fdatasync latency on the idle disk, p50 / p99: ${probeSummaries.join(', ')}`,
+    `load generator CPU at peak (excluded from results): ${formatGeneratorCores('Quorate')} cores for Quorate, ${formatGeneratorCores('etcd')} for etcd; ` +
+      `idle CPU while the other system is measured: ${formatIdleCores('Quorate')} cores for Quorate, ${formatIdleCores('etcd')} for etcd`,
   ];
 }
 
@@ -113,7 +114,11 @@ function renderBudget(result: BenchResult): string[] {
     formatRowVerdict(row),
     row.note ?? '',
   ]);
-  return formatTable(['', '', 'bar', 'Quorate', 'min..max', 'etcd', 'min..max', 'ratio', 'min..max', '', ''], rows, 10);
+  return formatTable(
+    ['', '', 'target', 'Quorate', 'min..max', 'etcd', 'min..max', 'ratio', 'min..max', '', ''],
+    rows,
+    10,
+  );
 }
 
 function renderMatrix(phases: readonly Phase[]): string[] {
@@ -124,8 +129,8 @@ function renderMatrix(phases: readonly Phase[]): string[] {
     'CPU us/span',
     'ack p50 / p99 ms',
     'lookup p50 / p99 ms',
-    'loop p99 ms',
-    'cores',
+    'loop delay p99 ms',
+    'cores: nodes + generator',
     'busiest node',
   ];
   const rows = phases.map((phase) => {
@@ -140,7 +145,7 @@ function renderMatrix(phases: readonly Phase[]): string[] {
       formatP50P99(load.lookup),
       formatFigure(phase.leaderLoopDelayP99Ms),
       `${formatFigure(phase.cpuCores)} + ${formatFigure(load.generatorCores)}`,
-      `${(100 * Math.max(...Object.values(phase.cpuSharePerServer))).toFixed(0)} %`,
+      `${(100 * Math.max(...Object.values(phase.cpuSharePerServer))).toFixed(0)}%`,
     ];
   });
   return formatTable(header, rows);
@@ -180,11 +185,11 @@ function renderAnomalies({ load, matrix: matrixPhases = [], storage, badSearch, 
   const largeReads = summarizeLatency(load?.largeTraceReads ?? []);
   return [
     `elections under load        Quorate ${countElections('Quorate') + (storage?.elections ?? 0)}, etcd ${countElections('etcd')}`,
-    `sent again after            ${formatCounts((phase) => phase.load.retries)}`,
-    `refused for good            ${formatCounts((phase) => phase.load.refused)}`,
+    `retries by status           ${formatCounts((phase) => phase.load.retries)}`,
+    `rejected without retry      ${formatCounts((phase) => phase.load.refused)}`,
     `errors                      ${formatCounts((phase) => phase.load.errors)}`,
-    `acked but not shown         ${wrongLookupCount} of ${lookupCount.toLocaleString('en')} lookups`,
-    `open loop fell behind       ${sum((phase) => phase.load.skipped)} requests not begun`,
+    `acked but not found         ${wrongLookupCount} of ${lookupCount.toLocaleString('en')} lookups`,
+    `skipped by the open loop    ${sum((phase) => phase.load.skipped)} requests`,
     ...(load === undefined
       ? []
       : [

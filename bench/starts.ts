@@ -29,7 +29,7 @@ interface StartupCost {
 async function measureStartup(program: string, dataDir: string): Promise<StartupCost> {
   const cluster = await LocalCluster.prepare({ data: dataDir, nodes: 1 });
   const [node] = cluster.nodes;
-  if (node === undefined) throw new Error('a cluster without a node');
+  if (node === undefined) throw new Error('the cluster has no nodes');
   node.program = program;
   const startedMs = performance.now();
   try {
@@ -41,7 +41,7 @@ async function measureStartup(program: string, dataDir: string): Promise<Startup
   }
 }
 
-const programs = { 'the sources': currentProgramPath, 'a package': join(directory, 'bin/quorate') };
+const programs = { 'from source': currentProgramPath, 'packaged build': join(directory, 'bin/quorate') };
 const results = Object.entries(programs).map(([name, program]) => ({ name, program, starts: [] as StartupCost[] }));
 try {
   // Round 0 warms the caches and is discarded.
@@ -59,4 +59,4 @@ const rows = results.map(({ name, starts }) => [
     summarizeRounds(starts.map((cost) => cost[field])).median.toFixed(0),
   ),
 ]);
-console.log(formatTable(['median to /readyz', 'ms', 'ms of CPU', 'MiB'], rows).join('\n'));
+console.log(formatTable(['startup to /readyz, median', 'ms', 'CPU ms', 'MiB'], rows).join('\n'));

@@ -283,7 +283,7 @@ export function renderTenants({ baseline, spans, costs, ingestPhases, isolation 
   const errors = sum(ingestPhases.flatMap(({ load }) => Object.values(load.errors)));
   return [
     `Tenants. The baseline is ${baseline}. Searches cover ${spans} spans. Ingest had ${elections} elections and ${errors} errors.`,
-    `The ratio to the baseline may be ${maxRatios.plain} without tenants, and ${maxRatios.tenants} with ${tenants.length} tenants:`,
+    `The target ratio to the baseline is at most ${maxRatios.plain} without tenants, and ${maxRatios.tenants} with ${tenants.length} tenants:`,
     ...formatTable(
       [
         '',

@@ -7,7 +7,7 @@ export function parsePositiveInteger<Name extends string>(
 ): number {
   const value = Number(values[name]);
   if (Number.isSafeInteger(value) && value >= 1) return value;
-  return exitWithUsageError(`--${name} must be a natural number, not ${String(values[name])}.`);
+  return exitWithUsageError(`--${name} must be a positive integer, not ${String(values[name])}.`);
 }
 
 export function exitWithUsageError(message: string): never {

@@ -37,7 +37,7 @@ export function getEtcdVersion(): string {
     return execFileSync('etcd', ['--version'], { encoding: 'utf8' }).split('\n')[0] ?? '';
   } catch {
     return exitWithUsageError(
-      'etcd is missing: install it (apt-get install etcd-server), or run only parts without it (ONLY=storage,matrix,failover).',
+      'etcd was not found: install it (apt-get install etcd-server), or select sections that do not need it (ONLY=storage,matrix,failover).',
     );
   }
 }
@@ -171,7 +171,7 @@ export class EtcdCluster implements SystemUnderTest {
         const logTails = this.#members
           .map(({ dataDir }) => readFileSync(`${dataDir}.log`, 'utf8').slice(-500))
           .join('\n');
-        throw new Error(`etcd had no leader after ${startTimeoutMs / 1_000} s; its last lines:\n${logTails}`);
+        throw new Error(`etcd did not elect a leader within ${startTimeoutMs / 1_000} s; last log lines:\n${logTails}`);
       }
       await delay(pollIntervalMs);
     }

@@ -98,7 +98,7 @@ const fileSystems: Readonly<Record<number, string>> = {
   0xef53: 'ext4',
   0x58465342: 'xfs',
   0x9123683e: 'btrfs',
-  0x01021994: 'tmpfs (a sync costs nothing here: the figures mean little)',
+  0x01021994: 'tmpfs (fsync is a no-op, so results are not representative)',
   0x794c7630: 'overlayfs',
 };
 
@@ -119,7 +119,10 @@ export function getMachineInfo(directory: string): MachineInfo {
 export function getCommit(): string {
   const runGit = (...args: string[]): string => execFileSync('git', args, { encoding: 'utf8' }).trim();
   try {
-    return runGit('rev-parse', '--short', 'HEAD') + (runGit('status', '--porcelain') === '' ? '' : ' with changes');
+    return (
+      runGit('rev-parse', '--short', 'HEAD') +
+      (runGit('status', '--porcelain') === '' ? '' : ' with uncommitted changes')
+    );
   } catch {
     return 'unknown';
   }

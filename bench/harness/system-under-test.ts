@@ -80,7 +80,7 @@ export class QuorateUnderTest implements SystemUnderTest {
 
   get servers(): { id: string; pid: number }[] {
     return this.cluster.nodes.map(({ id, process: server }) => {
-      if (server?.pid === undefined) throw new Error(`${id} does not run`);
+      if (server?.pid === undefined) throw new Error(`${id} is not running`);
       return { id, pid: server.pid };
     });
   }

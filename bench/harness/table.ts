@@ -30,4 +30,4 @@ export function formatFigure(value: number): string {
 export const formatRoundStats = ({ median, min, max }: RoundStats): string =>
   `${formatFigure(median)} (${formatFigure(min)}..${formatFigure(max)})`;
 
-export const formatVerdict = (meetsTarget: boolean): string => (meetsTarget ? 'holds' : 'MISSED');
+export const formatVerdict = (meetsTarget: boolean): string => (meetsTarget ? 'met' : 'MISSED');

@@ -40,7 +40,7 @@ export class Testbed {
     try {
       this.directory = mkdtempSync(join(options.parentDirectory, 'quorate-bench-'));
     } catch {
-      exitWithUsageError(`--dir must be a directory that can be written to, not ${options.parentDirectory}.`);
+      exitWithUsageError(`--dir must be a writable directory, not ${options.parentDirectory}.`);
     }
     // A last resort at exit, because a benchmark may restart nodes while they are being stopped.
     process.once('exit', () => {
@@ -119,7 +119,7 @@ export class Testbed {
 
   /** Runs `body` with a new, empty etcd cluster, and then removes that cluster. */
   async withEtcd<T>(body: (etcd: EtcdCluster) => Promise<T>): Promise<T> {
-    if (this.#closing !== undefined) throw new Error('the bench was told to stop');
+    if (this.#closing !== undefined) throw new Error('the benchmark is shutting down');
     this.#etcdCount += 1;
     this.#etcd = EtcdCluster.start(join(this.directory, `etcd-${this.#etcdCount}`));
     try {

@@ -77,7 +77,8 @@ class BankMonitor {
     const missed = this.result.faults.filter((fault) => !this.result.delays.has(fault));
     console.log(`bank ${this.#bank.name}`);
     for (const change of this.#latestChanges) console.log(`  ${this.#describe(change)}`);
-    for (const { name, names, minute } of missed) console.log(`  MISSED ${name}: ${names.join(', ')}, from ${minute}`);
+    for (const { name, names, minute } of missed)
+      console.log(`  MISSED ${name}: ${names.join(', ')}, from minute ${minute}`);
   }
 
   async #runLive(): Promise<void> {
@@ -133,7 +134,9 @@ class BankMonitor {
   #toReportedChange({ kind, service, operation, to, attribute, time, sinceMs }: DetectedChange): ReportedChange {
     const { toScenarioMinute } = this.#bank;
     return {
-      ...{ kind, service, operation },
+      kind,
+      service,
+      operation,
       callee: to?.replace('.bank.svc', '') ?? null,
       value: attribute?.value ?? null,
       startMinute: toScenarioMinute(Number(BigInt(time.from) / nsPerMs)),

@@ -48,7 +48,7 @@ async function investigateBank(browser: TestBrowser, { name, faults }: Bank, url
   const investigation = new UiInvestigation(user);
   await investigation
     .run()
-    .catch((error: unknown) => logProgress(`bank ${name}: the routine ended early: ${String(error)}`));
+    .catch((error: unknown) => logProgress(`bank ${name}: the investigation ended early: ${String(error)}`));
   await user.page.close();
   const isExplainedBy = ({ names }: HiddenFault, cause: Cause): boolean =>
     names.every((part) => cause.names.includes(part));
@@ -75,7 +75,7 @@ function formatReport(allOutcomes: readonly FaultOutcome[]): string {
     const [clicks, seconds] = [causes.map((cause) => cause.clicks), causes.map((cause) => cause.seconds)].map(
       summarizeRounds,
     );
-    return `${name}: ${causes.length} of ${outcomes.length}, half within ${clicks?.median} clicks and ${seconds?.median.toFixed(0)} s`;
+    return `${name}: ${causes.length} of ${outcomes.length}, median ${clicks?.median} clicks and ${seconds?.median.toFixed(0)} s`;
   };
   const outcomesByFault = Map.groupBy(allOutcomes, ({ fault }) => fault.name);
   return [
@@ -100,7 +100,7 @@ try {
     const bank = new Bank(node, { seed: firstSeed + index, hasFaults: true, backfillMinutes: minutes - liveMinutes });
     runningBanks.push({ bank, node, url: node.url, work: bank.run(() => isDone) });
   }
-  logProgress(`${bankCount} banks run`);
+  logProgress(`${bankCount} banks are running`);
   const outcomes: FaultOutcome[] = [];
   for (const { bank, url } of runningBanks) {
     await delay(Math.max(0, (minutes - bank.minute) * minuteMs));

@@ -55,7 +55,7 @@ export class HeadlineChecker {
     const claim = parseClaim(formatChange(change));
     const { kind, service, operation, to, attribute, time, baseline } = change;
     if (claim === null || baseline === undefined) {
-      yield 'it states no rise';
+      yield 'the headline reports no increase';
       return;
     }
     const selectPeriod = (range: DetectedChange['time']): readonly Call[] => {
@@ -85,7 +85,7 @@ export class HeadlineChecker {
     const tolerance = kind === 'slow' ? maxPercentileError : maxRoundingError;
     const isClose = (stated: number, truth: number): boolean => Math.abs(stated - truth) <= tolerance * truth + 1e-4;
     if (BigInt(baseline.time.to) >= BigInt(time.from)) yield 'the baseline does not precede the change';
-    if (!(claim.after > claim.before && actual > actualBaseline)) yield 'nothing rose';
+    if (!(claim.after > claim.before && actual > actualBaseline)) yield 'the value did not increase';
     if (!isClose(claim.after, actual)) yield `the value was ${actual}`;
     if (!isClose(claim.before, actualBaseline)) yield `the baseline was ${actualBaseline}`;
     const calls = during.filter(isDescribed);
@@ -111,16 +111,17 @@ function* checkTimes(
       : Math.abs(minute - toScenarioMinute(estimateMs)) <= maxExactErrorMinutes;
   const causes = faults.filter((fault) => fault.minute < lastMinute && fault.canCause(kind, service));
   if (causes.length === 0) {
-    yield 'no fault explains it';
+    yield 'no injected fault explains the change';
     return;
   }
   const startMs = Number(BigInt(time.from) / nsPerMs);
   if (!causes.some(({ minute }) => isStatedTime(minute, startMs, sinceMs)))
-    yield `it began in minute ${causes.map(({ minute }) => minute).join(' or ')}`;
+    yield `the fault began in minute ${causes.map(({ minute }) => minute).join(' or ')}`;
   if (untilMs === null) {
-    if (causes.every(({ endMinute }) => lastMinute > endMinute + maxRecoveryLagMinutes)) yield 'it has ended';
+    if (causes.every(({ endMinute }) => lastMinute > endMinute + maxRecoveryLagMinutes))
+      yield 'the fault has already ended';
   } else if (!causes.some(({ endMinute }) => isStatedTime(endMinute, untilMs, untilRangeMs ?? [untilMs, untilMs])))
-    yield `it ended in minute ${causes.map(({ endMinute }) => endMinute).join(' or ')}`;
+    yield `the fault ended in minute ${causes.map(({ endMinute }) => endMinute).join(' or ')}`;
 }
 
 /** Rates are fractions, and durations are in ms. */

@@ -37,7 +37,7 @@ export class SimulatedUser {
   static async open(browser: TestBrowser, url: string): Promise<SimulatedUser> {
     const user = new SimulatedUser(await browser.open('about:blank'));
     await user.page.goto(url);
-    await user.#finishStep('opened the first page');
+    await user.#finishStep('opened the home page');
     return user;
   }
 

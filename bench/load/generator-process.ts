@@ -234,6 +234,6 @@ process.on('message', (message: GeneratorRequest) => {
     reply({ kind: 'ready', bytesPerSpan, bytesPerRequest });
     return;
   }
-  if (runner === undefined) throw new Error('the load generator was told to run before it was set up');
+  if (runner === undefined) throw new Error('the load generator received a run request before setup');
   void runner.run(message.spec).then((result) => reply({ kind: 'result', result }));
 });

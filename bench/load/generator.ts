@@ -25,7 +25,7 @@ export class LoadGenerator {
 
   async run(spec: LoadSpec): Promise<LoadResult> {
     const response = await this.#request({ kind: 'run', spec });
-    if (response.kind !== 'result') throw new Error(`the load generator answered ${response.kind}`);
+    if (response.kind !== 'result') throw new Error(`unexpected response from the load generator: ${response.kind}`);
     return response.result;
   }
 
@@ -36,7 +36,7 @@ export class LoadGenerator {
   async #request(message: GeneratorRequest): Promise<GeneratorResponse> {
     const controller = new AbortController();
     const exited = once(this.#process, 'exit', { signal: controller.signal }).then(() => {
-      throw new Error('the load generator ended');
+      throw new Error('the load generator exited unexpectedly');
     });
     const response = once(this.#process, 'message', { signal: controller.signal });
     this.#process.send(message);

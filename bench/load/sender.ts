@@ -177,7 +177,7 @@ export class EtcdSender implements Sender {
     const client = this.#clients[connection % etcdConnections] as GrpcClient;
     const response = await client.call('/etcdserverpb.KV/Put', message.body, { timeoutMs: exportTimeoutMs });
     const status = httpStatusByGrpcCode[response.code];
-    if (status === undefined) throw new Error(`etcd answered gRPC status ${response.code}: ${response.message}`);
+    if (status === undefined) throw new Error(`etcd returned gRPC status ${response.code}: ${response.message}`);
     // The caller treats a non-empty body as a partial success. A PutResponse is never empty, so discard it.
     return { status, body: Buffer.alloc(0) };
   }

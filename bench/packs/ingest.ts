@@ -105,10 +105,10 @@ const measures: Readonly<Record<string, (run: IngestRun) => number>> = {
   'fixed rate, spans/s': ({ fixedRate }) => fixedRate.load.spansPerSecond,
   'ack p50 ms at that rate': ({ fixedRate }) => fixedRate.load.ack.p50,
   'ack p99 ms at that rate': ({ fixedRate }) => fixedRate.load.ack.p99,
-  'MB packed per node meanwhile': ({ packedBytesAtFixedRate }) => packedBytesAtFixedRate / 1e6,
+  'MB packed per node at that rate': ({ packedBytesAtFixedRate }) => packedBytesAtFixedRate / 1e6,
   'CPU us/span overall, including the backlog': ({ totalCpuUsPerSpan }) => totalCpuUsPerSpan,
-  '% of the log packed by then': ({ packedShare }) => 100 * packedShare,
-  'peak memory of a node, MiB': ({ memoryMiB }) => memoryMiB,
+  '% of the log packed at the end': ({ packedShare }) => 100 * packedShare,
+  'peak memory per node, MiB': ({ memoryMiB }) => memoryMiB,
   'elections, errors and skipped exports': ({ peak, fixedRate }) => countAnomalies(peak) + countAnomalies(fixedRate),
 };
 

@@ -123,9 +123,13 @@ export function createQueryCases(
   ];
   const startNs = BigInt(fromMs + 1) * nsPerMs;
   const span = messageField(2, [
-    ...[bytesField(1, Buffer.from(needle.traceId, 'hex')), bytesField(2, Buffer.alloc(8, 1)), bytesField(5, 'added')],
-    ...[fixed64Field(7, startNs), fixed64Field(8, startNs + nsPerMs)],
-    ...[encodeAttribute(9, textKey, needle.text), encodeAttribute(9, numberKey, needle.number)],
+    bytesField(1, Buffer.from(needle.traceId, 'hex')),
+    bytesField(2, Buffer.alloc(8, 1)),
+    bytesField(5, 'added'),
+    fixed64Field(7, startNs),
+    fixed64Field(8, startNs + nsPerMs),
+    encodeAttribute(9, textKey, needle.text),
+    encodeAttribute(9, numberKey, needle.number),
   ]);
   return { cases, needleExport: messageField(1, [messageField(2, [span])]) };
 }

@@ -59,7 +59,7 @@ export async function measureSizes(
 export const renderSizes = (rows: readonly SizeRow[]): string[] => [
   'Bytes per span on one node, including the index:',
   ...formatTable(
-    ['exports of', 'spans', 'baseline', 'packed', 'of which index', 'packing CPU us/span, cold'],
+    ['spans per export', 'spans', 'baseline', 'packed', 'of which index', 'packing CPU us/span, cold'],
     rows.map(({ exportSize, spans, bytesPerSpan: { baseline, packed }, indexBytesPerSpan, packingCpuUsPerSpan }) => [
       exportSize,
       spans.toLocaleString('en'),

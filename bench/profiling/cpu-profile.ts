@@ -134,9 +134,9 @@ async function callInspector(socket: WebSocket, id: number, method: string, para
     const response = JSON.parse(String(data)) as { id?: number; result?: unknown; error?: { message: string } };
     if (response.id !== id) return;
     if (response.error === undefined) resolve(response.result);
-    else reject(new Error(`the inspector refused ${method}: ${response.error.message}`));
+    else reject(new Error(`the inspector rejected ${method}: ${response.error.message}`));
   };
-  const onClose = (): void => reject(new Error(`the inspector closed before it answered ${method}`));
+  const onClose = (): void => reject(new Error(`the inspector closed before responding to ${method}`));
   socket.addEventListener('message', onMessage);
   socket.addEventListener('close', onClose);
   socket.send(JSON.stringify({ id, method, params }));

@@ -35,20 +35,21 @@ const { values } = parseArgs({
 });
 if (values.help) {
   console.log(`make profile SECONDS=10, or node bench/profiling/profile.ts with:
-  --seconds 10       of load, for each of two profiles
-  --in-flight 16     exports under way at any time
-  --batch 512        spans an export
-  --format protobuf  or ${formats.filter((name) => name !== 'protobuf').join(', ')}
-  --top 25           functions a table
-  --dir DIR          where the data goes (default: the temp directory)
-  --out FILE         the flame graph (default: bench/results/local/)`);
+  --seconds 10       the duration of the load for each of the two profiles
+  --in-flight 16     the number of concurrent exports
+  --batch 512        the number of spans per export
+  --format protobuf  the export format; alternatives: ${formats.filter((name) => name !== 'protobuf').join(', ')}
+  --top 25           the number of functions per table
+  --dir DIR          the directory for the data (default: the temp directory)
+  --out FILE         the file for the flame graph (default: in bench/results/local/)`);
   process.exit(0);
 }
 
 const seconds = parsePositiveInteger(values, 'seconds');
 const maxRows = parsePositiveInteger(values, 'top');
 const format =
-  formats.find((name) => name === values.format) ?? exitWithUsageError(`--format takes ${formats.join(', ')}.`);
+  formats.find((name) => name === values.format) ??
+  exitWithUsageError(`--format must be one of ${formats.join(', ')}.`);
 const spec = { seconds, format, ...closedLoop(parsePositiveInteger(values, 'in-flight')) };
 const warmUpSeconds = 4;
 /** Symbols are truncated, because C++ template names are long. */
@@ -64,11 +65,11 @@ async function profileLeader(testbed: Testbed): Promise<void> {
   const { leader } = await quorate.getLeader();
   const pid = quorate.servers.find(({ id }) => id === leader)?.pid ?? 0;
 
-  logProgress(`${leader} leads; V8's profile of its main thread`);
+  logProgress(`capturing a V8 profile of the main thread of the leader ${leader}`);
   const cpuProfile = await captureCpuProfile(quorate.cluster.node(leader), async () => {
     await quorate.runLoad(spec);
   });
-  logProgress('native functions of all its threads');
+  logProgress('capturing a native profile of all threads of the leader');
   const startCpuUsByGroup = readCpuUsByGroup(pid);
   const [nativeSamples, load] = await Promise.all([
     captureNativeProfile(pid, Math.max(1, seconds - 1), join(testbed.directory, 'perf.data')),
@@ -83,7 +84,7 @@ async function profileLeader(testbed: Testbed): Promise<void> {
   mkdirSync(dirname(path), { recursive: true });
   writeFileSync(path, renderFlameGraph(tree, `${title} (commit ${getCommit()})`));
 
-  console.log(`${title}; CPU of the leader alone, us for each span acked\n`);
+  console.log(`${title}; leader CPU time only, in us per acked span\n`);
   const groups = [...endCpuUsByGroup].map(([name, us]): [string, number] => [
     name,
     us - (startCpuUsByGroup.get(name) ?? 0),
@@ -92,7 +93,7 @@ async function profileLeader(testbed: Testbed): Promise<void> {
   const formatGroupRow = ([name, us]: [string, number]): string[] => [
     name,
     formatFigure(us / load.spansAcked),
-    `${((100 * us) / totalUs).toFixed(1)} %`,
+    `${((100 * us) / totalUs).toFixed(1)}%`,
   ];
   const activeGroups = groups.filter(([, us]) => us > 0).toSorted((a, b) => b[1] - a[1]);
   print(
@@ -103,10 +104,10 @@ async function profileLeader(testbed: Testbed): Promise<void> {
   );
   print(
     formatTable(
-      ["main thread, V8's profile: function itself", 'share'],
+      ['main thread, self time by function (V8)', 'share'],
       sumSelfTimes(tree)
         .slice(0, maxRows)
-        .map(([name, us]) => [name, `${((100 * us) / tree.totalUs).toFixed(1)} %`]),
+        .map(([name, us]) => [name, `${((100 * us) / tree.totalUs).toFixed(1)}%`]),
     ),
   );
   for (const [group] of activeGroups) {
@@ -117,12 +118,12 @@ async function profileLeader(testbed: Testbed): Promise<void> {
       .slice(0, maxRows)
       .map(({ symbol, percent }) => [
         symbol.slice(0, maxSymbolLength),
-        `${((100 * percent) / groupTotal).toFixed(1)} %`,
+        `${((100 * percent) / groupTotal).toFixed(1)}%`,
       ]);
     print(formatTable([`${group}, native functions (perf)`, 'share'], rows));
   }
   if (nativeSamples.length === 0)
-    console.log('native functions: none, perf is missing or may not look (apt-get install linux-perf)\n');
+    console.log('native profile unavailable: perf is not installed or lacks permission (apt-get install linux-perf)\n');
   console.log(`flame graph: ${path}`);
 }
 

@@ -9,11 +9,11 @@ import { isMainThread } from 'node:worker_threads';
 import { Level } from 'level';
 
 export const stallCauses = {
-  loop: 'its event loop was late',
-  gc: 'it collected garbage',
-  write: 'it wrote its log, synced',
-  flush: 'it flushed its index',
-  table: 'LevelDB made or deleted a file of its log',
+  loop: 'event-loop delay',
+  gc: 'garbage collection',
+  write: 'synced log write',
+  flush: 'index flush',
+  table: 'LevelDB file created or deleted in the log store',
 } as const;
 
 export interface StallEvent {

@@ -27,11 +27,11 @@ const { values } = parseArgs({
 });
 if (values.help) {
   console.log(`make tail RATE=31, or node bench/profiling/tail.ts with:
-  --rate 31        MB of OTLP bytes offered a second, to all three nodes in turn
-  --seconds 20     of load
-  --late-ms 25     an ack that took longer is late
-  --top 10         episodes to show, the longest first
-  --dir DIR        where the data goes (default: the temp directory)`);
+  --rate 31        the offered load in MB/s of OTLP data, sent round-robin to all three nodes
+  --seconds 20     the duration of the load
+  --late-ms 25     the latency above which an ack counts as slow
+  --top 10         the number of episodes of slow acks to show, longest first
+  --dir DIR        the directory for the data (default: the temp directory)`);
   process.exit(0);
 }
 
@@ -76,10 +76,15 @@ async function analyzeTailLatency(testbed: Testbed): Promise<void> {
   const slowAckCount = episodes.reduce((sum, episode) => sum + episode.ackCount, 0);
   const startMs = Math.min(...acks.map(({ dueMs }) => dueMs));
   console.log(
-    `${ack.count} acks: p50 ${formatFigure(ack.p50)} ms, p99 ${formatFigure(ack.p99)}, highest ${formatFigure(ack.max)}; ` +
-      `${slowAckCount} took longer than ${slowThresholdMs} ms, in ${episodes.length} episodes; ${leader} leads; errors ${JSON.stringify(errors)}\n`,
+    `${ack.count} acks: p50 ${formatFigure(ack.p50)} ms, p99 ${formatFigure(ack.p99)}, max ${formatFigure(ack.max)}; ` +
+      `${slowAckCount} took longer than ${slowThresholdMs} ms, in ${episodes.length} episodes; leader ${leader}; errors ${JSON.stringify(errors)}\n`,
   );
-  const header = ['at ms', 'late acks', 'longest, ms', ...nodes.map(({ id }) => `${id}: longest of each, ms`)];
+  const header = [
+    'start, ms',
+    'slow acks',
+    'max latency, ms',
+    ...nodes.map(({ id }) => `${id}: longest event per type, ms`),
+  ];
   const rows = episodes
     .slice(0, maxRows)
     .map((episode) => [
@@ -100,7 +105,7 @@ async function analyzeTailLatency(testbed: Testbed): Promise<void> {
       ...[1, 2, 3].map((count) => String(affectedNodeCounts.filter((affected) => affected === count).length)),
     ];
   });
-  console.log(formatTable(['episodes in which a node did so', 'one node', 'two', 'all three'], causeRows).join('\n'));
+  console.log(formatTable(['episodes with this event', 'on 1 node', 'on 2 nodes', 'on 3 nodes'], causeRows).join('\n'));
 }
 
 function readEvents(path: string): StallEvent[] {
@@ -147,7 +152,7 @@ function formatLongestEvents(events: readonly StallEvent[]): string {
     if (event.forMs >= (longest.get(event.cause)?.forMs ?? 0)) longest.set(event.cause, event);
   const parts = [...longest.values()].map(({ cause, forMs, waitedMs }) => {
     if (cause === 'table') return 'table';
-    return `${cause} ${formatFigure(forMs)}${waitedMs === undefined ? '' : ` (${formatFigure(waitedMs)} for a CPU)`}`;
+    return `${cause} ${formatFigure(forMs)}${waitedMs === undefined ? '' : ` (${formatFigure(waitedMs)} waiting for a CPU)`}`;
   });
   return parts.join(', ');
 }

@@ -111,9 +111,13 @@ export class Dataset {
   #encodeNeedle(): Buffer {
     const startNs = BigInt(this.#checkpoint.state.startMs) * nsPerMs;
     const span = messageField(2, [
-      ...[bytesField(1, Buffer.from(needle.traceId, 'hex')), bytesField(2, needleSpanId), bytesField(5, 'needle')],
-      ...[fixed64Field(7, startNs), fixed64Field(8, startNs + nsPerMs)],
-      ...[encodeAttribute(9, 'user.id', needle.userId), encodeAttribute(9, 'db.rows', needle.rows)],
+      bytesField(1, Buffer.from(needle.traceId, 'hex')),
+      bytesField(2, needleSpanId),
+      bytesField(5, 'needle'),
+      fixed64Field(7, startNs),
+      fixed64Field(8, startNs + nsPerMs),
+      encodeAttribute(9, 'user.id', needle.userId),
+      encodeAttribute(9, 'db.rows', needle.rows),
     ]);
     const resource = messageField(1, [encodeAttribute(1, 'service.name', 'frontend')]);
     return messageField(1, [resource, messageField(2, [span])]);

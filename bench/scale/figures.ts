@@ -13,7 +13,7 @@ const flatRatioMax = 1.5;
 const linearToleranceRatio = 1.25;
 
 const definitions = {
-  storedMiB: ['Disk usage of a node, MiB', 'linear'],
+  storedMiB: ['Disk usage per node, MiB', 'linear'],
   memoryMiB: ['Memory after a restart and queries, MiB', 'flat'],
   ingestMemoryMiB: ['Peak memory during ingest, MiB', 'flat'],
   idleCpuPercent: ['CPU usage when idle, % of a core', { max: 10 }],

@@ -60,7 +60,8 @@ if (!isAscending(requestedSpans))
   exitWithUsageError(`--spans must list at least two ascending sizes above ${minSpans}, not ${values.spans}.`);
 
 function planRun(): RunState {
-  if (readdirSync(directory).length > 0) exitWithUsageError(`${directory} is not empty, and holds no run to continue.`);
+  if (readdirSync(directory).length > 0)
+    exitWithUsageError(`${directory} is not empty, and contains no run to resume.`);
   const { bavail, bsize } = statfsSync(directory);
   const maxSpans = 1e5 * Math.floor(((bavail * bsize * diskPercent) / 100 - fixedDiskBytes) / diskBytesPerSpan / 1e5);
   const sizes = requestedSpans.map((spans) => Math.min(spans, maxSpans));
@@ -83,7 +84,7 @@ const checkpoint = new Checkpoint(directory, planRun);
 const { state } = checkpoint;
 if (state.requestedSpans.join() !== requestedSpans.join())
   exitWithUsageError(
-    `${directory} holds a run with --spans ${state.requestedSpans.join()}: pass these sizes, or delete it.`,
+    `${directory} contains a run with --spans ${state.requestedSpans.join()}: pass these sizes, or delete it.`,
   );
 const largestSpans = state.stages.at(-1)?.spans ?? 0;
 const capNotes =

@@ -130,7 +130,7 @@ async function searchTraceql(client: HttpClient, query: string): Promise<readonl
     timeoutMs: requestTimeoutMs,
   });
   if (headers['quorate-partial'] !== undefined || status === 503) return null;
-  if (status !== 200) throw new Error(`${query} was answered with ${status}: ${body.toString('utf8')}`);
+  if (status !== 200) throw new Error(`${query} returned ${status}: ${body.toString('utf8')}`);
   const { traces } = JSON.parse(body.toString('utf8')) as { traces: readonly { readonly traceID: string }[] };
   return traces.map(({ traceID }) => traceID.padStart(32, '0')).toSorted();
 }
@@ -172,19 +172,19 @@ export function renderGrafana({
   ];
   return [
     '',
-    "Traces Drilldown's first page over one hour, six metrics at once:",
+    "Traces Drilldown's first page over one hour, six concurrent metrics queries:",
     ...formatTable(
-      ['', 'p50 ms', 'p95 ms', 'bar', 'CPU ms', ''],
+      ['', 'p50 ms', 'p95 ms', 'target', 'CPU ms', ''],
       [
-        formatPageRow('after the start of the node', [firstPage]),
-        formatPageRow(`again, ${reloads.length} times`, reloads),
+        formatPageRow('first load after node startup', [firstPage]),
+        formatPageRow(`${reloads.length} reloads`, reloads),
       ],
     ),
     `${partialResponses} responses were sampled or incomplete.`,
     '',
-    `${completedFilters.length} random filters, in TraceQL and in the query language of Quorate:`,
+    `${completedFilters.length} random filters, in TraceQL and in Quorate's query language:`,
     ...formatTable(
-      ['95th percentile', 'TraceQL', 'Quorate', 'ratio', 'bar', ''],
+      ['95th percentile', 'TraceQL', 'Quorate', 'ratio', 'target', ''],
       [
         formatRatioRow(
           'CPU ms',
@@ -199,8 +199,8 @@ export function renderGrafana({
       ],
     ),
     mismatches.length === 0
-      ? 'Both found the same traces.'
-      : `WRONG: ${mismatches.length} found other traces, for example ${mismatches[0]}`,
-    `${traceqlTimeouts} took more than ${searchTimeoutMs / 1_000} s in TraceQL only. ${sharedTimeouts} others took so long in both, and do not count.`,
+      ? 'Both languages returned the same traces.'
+      : `WRONG: ${mismatches.length} filters returned different traces, for example ${mismatches[0]}`,
+    `${traceqlTimeouts} filters timed out after ${searchTimeoutMs / 1_000} s in TraceQL only. ${sharedTimeouts} others timed out in Quorate's query language and are excluded.`,
   ];
 }

@@ -39,6 +39,6 @@ export async function runSearch(client: HttpClient, query: string, maxMs = Infin
 export async function fetchTracesApi<Body>(client: HttpClient, path: string): Promise<Body> {
   const { status, body } = await client.send({ path: `/api/v1/traces${path}`, timeoutMs: requestTimeoutMs });
   const text = body.toString('utf8');
-  if (status !== 200) throw new Error(`${path} was answered with ${status}: ${text}`);
+  if (status !== 200) throw new Error(`${path} returned ${status}: ${text}`);
   return JSON.parse(text) as Body;
 }

@@ -78,7 +78,7 @@ export async function measureReach({ dataDir, spanCount }: ReachOptions): Promis
   const source = await readWindows(index);
   await index.close();
   const copyCount = Math.ceil(targetSpans / spanCount);
-  logProgress(`copying ${source.length} windows of the index ${copyCount} times`);
+  logProgress(`copying ${source.length} index windows ${copyCount} times`);
   await platform.disk.destroyKeyValue(copyStoreName);
   const store = await platform.disk.openKeyValue(copyStoreName);
   const log = await BlockLog.open({ kvStore: await platform.disk.openKeyValue('log') });
@@ -122,8 +122,8 @@ export async function measureReach({ dataDir, spanCount }: ReachOptions): Promis
 
 export function renderReach({ spans, windows, hours, cpuMs, blocksOpened }: ReachResult): string[] {
   return [
-    `A rare value in ${(spans / 1e9).toFixed(1)} billion spans, ${spansPerSecond.toLocaleString('en')} a second (${windows.toLocaleString('en')} windows made of copies): ` +
-      `in 2 s a search looks back ${formatRoundStats(hours)} hours, with ${formatRoundStats(cpuMs)} ms of CPU time and ${formatRoundStats(blocksOpened)} blocks opened`,
+    `Search for a rare value in ${(spans / 1e9).toFixed(1)} billion spans at ${spansPerSecond.toLocaleString('en')} spans/s (${windows.toLocaleString('en')} copied index windows): ` +
+      `covers ${formatRoundStats(hours)} hours of history in 2 s, with ${formatRoundStats(cpuMs)} ms of CPU time and ${formatRoundStats(blocksOpened)} blocks opened`,
   ];
 }
 
@@ -153,7 +153,7 @@ async function measureHoursSearched(condition: SpanCondition, log: PinnedLog, pl
     }),
   );
   const step = await results.next();
-  if (step.done !== true) throw new Error('a search found a value that no span has');
+  if (step.done !== true) throw new Error('a search for a nonexistent value returned a match');
   const oldestSearchedNs = step.value.searchedToNs ?? BigInt(log.windows[0]?.times.near.min ?? 0) * nsPerMs;
   return Number((nowNs - oldestSearchedNs) / nsPerMs) / 3_600_000;
 }
@@ -161,7 +161,8 @@ async function measureHoursSearched(condition: SpanCondition, log: PinnedLog, pl
 async function readWindows(index: KeyValueStore): Promise<SourceWindow[]> {
   const [[key, flush] = []] = await index.range({ gte: firstKey, lt: endKey, reverse: true, limit: 1 });
   const last = key === undefined ? null : parseFlushKey(key);
-  if (key === undefined || flush === undefined || last === null) throw new Error('the index of the store is not whole');
+  if (key === undefined || flush === undefined || last === null)
+    throw new Error('the index of the search store is incomplete');
   const windows: SourceWindow[] = [];
   for (let windowNumber = decodeFlushRecord(key, flush).firstWindow; windowNumber <= last; windowNumber += 1) {
     const keys = [

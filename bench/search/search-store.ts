@@ -34,7 +34,7 @@ export async function fillSearchStore(directory: string, spans: number): Promise
   // Written last, so its presence marks the store as complete.
   const metadataPath = join(directory, 'store.json');
   if (existsSync(metadataPath)) {
-    logProgress(`the store in ${directory} is used again`);
+    logProgress(`reusing the store in ${directory}`);
     return JSON.parse(readFileSync(metadataPath, 'utf8')) as SearchStore;
   }
   rmSync(directory, { recursive: true, force: true });
@@ -51,7 +51,7 @@ export async function fillSearchStore(directory: string, spans: number): Promise
 }
 
 async function fill(url: string, targetSpans: number): Promise<SearchStore> {
-  logProgress(`making ${targetSpans.toLocaleString('en')} spans`);
+  logProgress(`generating ${targetSpans.toLocaleString('en')} spans`);
   const batchCount = Math.ceil(targetSpans / repetitions / spansPerBlock);
   const blockCount = batchCount * repetitions;
   // Make the newest span start now, so that no timestamp is in the future.
@@ -67,7 +67,7 @@ async function fill(url: string, targetSpans: number): Promise<SearchStore> {
       otlpBytes += body.length;
       body = workload.body(block);
       const status = await response;
-      if (status !== 200) throw new Error(`an export was answered with ${status}`);
+      if (status !== 200) throw new Error(`an export failed with ${status}`);
       if (block % batchCount === 0 && (block / batchCount) % 5 === 0)
         logProgress(`${(block * spansPerBlock).toLocaleString('en')} spans stored`);
     }

@@ -118,29 +118,33 @@ function createSearchCases(orderIds: readonly string[], requestIds: readonly str
   return [
     { what: 'service, newest 20', tracesMin: searchLimit, query: () => 'service:payment' },
     { what: 'service + operation + at least 100 ms', query: () => `${operation} >=100ms` },
-    { what: 'the same, at least 1 s (none)', query: () => `${operation} >=1s` },
-    { what: 'the same, at least 100 s (none)', query: () => `${operation} >=100s` },
-    { what: 'errors of a service', tracesMin: searchLimit, query: () => 'service:payment error' },
+    { what: 'service + operation + at least 1 s (no matches)', query: () => `${operation} >=1s` },
+    { what: 'service + operation + at least 100 s (no matches)', query: () => `${operation} >=100s` },
+    { what: 'service + error', tracesMin: searchLimit, query: () => 'service:payment error' },
     { what: 'http.status = 500', tracesMin: searchLimit, query: () => 'http.status=500' },
     { what: 'service + operation + http.status = 404', query: () => `${operation} http.status=404` },
-    { what: 'user.id (1 in 10,000 HTTP requests and rarer)', query: (run) => `user.id=u${1_000 * (run + 1)}` },
+    { what: 'user.id (at most 1 in 10,000 HTTP requests)', query: (run) => `user.id=u${1_000 * (run + 1)}` },
     {
-      what: 'order.id (20 traces, all wanted)',
+      what: 'order.id (all 20 matching traces)',
       barMs: slowTargetMs,
       tracesMin: searchLimit,
       query: (run) => `order.id="${pick(orderIds, run)}"`,
     },
-    { what: 'request.id (the same)', tracesMin: searchLimit, query: (run) => `request.id="${pick(requestIds, run)}"` },
     {
-      what: 'a request.id without its name',
+      what: 'request.id (all 20 matching traces)',
+      tracesMin: searchLimit,
+      query: (run) => `request.id="${pick(requestIds, run)}"`,
+    },
+    {
+      what: 'request.id value in any attribute',
       barMs: 4_000,
       tracesMin: searchLimit,
       query: (run) => `*="${pick(requestIds, run)}"`,
     },
-    { what: 'order.id that does not exist', query: (run) => `order.id=none${run}` },
+    { what: 'nonexistent order.id', query: (run) => `order.id=none${run}` },
     { what: 'unknown service', query: (run) => `service:none${run}` },
     {
-      what: 'service and tag never on one span',
+      what: 'service + attribute, never on the same span',
       barMs: slowTargetMs,
       query: () => 'service:payment http.route=/home/{id}',
     },
@@ -169,11 +173,11 @@ export function renderSearches({ spans, rows, loadAverage, reach, grafana }: Sea
       formatFigure(row.cpuMs),
       `${row.traces}`,
       `${row.pages}`,
-      row.traces < row.tracesMin ? `WRONG: must be ${row.tracesMin}` : formatVerdict(p95 < row.barMs),
+      row.traces < row.tracesMin ? `WRONG: expected at least ${row.tracesMin} traces` : formatVerdict(p95 < row.barMs),
       row.query,
     ];
   });
-  const header = ['search', 'p50 ms', 'p95 ms', 'bar', 'CPU ms', 'traces', 'pages', '', ''];
+  const header = ['search', 'p50 ms', 'p95 ms', 'target', 'CPU ms', 'traces', 'pages', '', ''];
   return [
     `Searches over HTTP in ${(spans / 1e6).toFixed(1)} M spans on one node, ${runCount} runs each, load average ${loadAverage.toFixed(1)}:`,
     ...formatTable(header, lines, header.length - 1),

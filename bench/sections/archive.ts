@@ -140,7 +140,7 @@ async function measureLookups(
   for (const traceId of traceIds) {
     const startedMs = performance.now();
     // All sampled traces are in the first row group.
-    if ((await readTraceFromFile(file, traceId, [0])) === null) throw new Error('the archive lacks a trace');
+    if ((await readTraceFromFile(file, traceId, [0])) === null) throw new Error('a trace is missing from the archive');
     latenciesMs.push(performance.now() - startedMs);
   }
   return latenciesMs;
@@ -151,7 +151,7 @@ async function measureQueries(archiveDirectory: string, traceId: string): Promis
   const minuteCondition = `Timestamp BETWEEN '2026-12-17 00:00:10+00' AND '2026-12-17 00:01:10+00'`;
   const newestClause = 'GROUP BY 1 ORDER BY max(Timestamp) DESC LIMIT 20';
   const queries = {
-    'a trace by its id': `SELECT * ${fromClause} WHERE TraceId = '${traceId}'`,
+    'trace lookup by ID': `SELECT * ${fromClause} WHERE TraceId = '${traceId}'`,
     'the newest 20 traces of a service in a minute': `SELECT TraceId ${fromClause} WHERE ServiceName = 'payment' AND ${minuteCondition} ${newestClause}`,
     'the newest 20 failed traces of a service': `SELECT TraceId ${fromClause} WHERE ServiceName = 'payment' AND StatusCode = 'Error' ${newestClause}`,
     'the newest 20 traces with an attribute value': `SELECT TraceId ${fromClause} WHERE SpanAttributes['user.id'] = 'u0' ${newestClause}`,
@@ -172,11 +172,14 @@ async function measureQueries(archiveDirectory: string, traceId: string): Promis
 
 export function renderArchive({ lookupMs, queries, ...result }: ArchiveResult): string[] {
   const rows = [
-    ['bytes a span', formatFigure(result.bytesPerSpan)],
-    ['bytes a span, of the filters', formatFigure(result.filterBytesPerSpan)],
-    ['CPU us a span', formatFigure(result.cpuUsPerSpan)],
-    ['memory of the process at most, MiB', formatFigure(result.memoryMiB)],
-    ['a trace from its row group, p50 / max, ms', `${formatFigure(lookupMs.p50)} / ${formatFigure(lookupMs.max)}`],
+    ['bytes per span', formatFigure(result.bytesPerSpan)],
+    ['filter bytes per span', formatFigure(result.filterBytesPerSpan)],
+    ['CPU us per span', formatFigure(result.cpuUsPerSpan)],
+    ['peak memory of the writer process, MiB', formatFigure(result.memoryMiB)],
+    [
+      'trace lookup in a known row group, p50 / max, ms',
+      `${formatFigure(lookupMs.p50)} / ${formatFigure(lookupMs.max)}`,
+    ],
     ...(queries ?? []).map(({ what: label, ms }) => [`DuckDB with one thread: ${label}, ms`, formatFigure(ms)]),
   ];
   return [

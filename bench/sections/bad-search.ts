@@ -38,12 +38,12 @@ export async function measureBadSearch(
   const withSearch: Phase[] = [];
   let totalPageCount = 0;
   for (let round = 1; round <= rounds; round += 1) {
-    baseline.push(await measure('half of the peak, with lookups', round));
+    baseline.push(await measure('half of peak load, with lookups', round));
     const { leader } = await quorate.getLeader();
     let isDone = false;
     const [pageCount, phase] = await Promise.all([
       searchContinuously(quorate.cluster.node(leader).http, () => isDone),
-      measure(`the same, and a search for ${query}`, round).finally(() => (isDone = true)),
+      measure(`half of peak load, with lookups and a search for ${query}`, round).finally(() => (isDone = true)),
     ]);
     totalPageCount += pageCount;
     withSearch.push(phase);
@@ -59,7 +59,7 @@ async function searchContinuously(url: string, isDone: () => boolean): Promise<n
     for (let cursor = ''; !isDone(); pageCount += 1) {
       const path = `/api/v1/traces?${new URLSearchParams({ q: query, ...(cursor === '' ? {} : { after: cursor }) }).toString()}`;
       const { status, body } = await client.send({ path, timeoutMs });
-      if (status !== 200) throw new Error(`a search was answered with ${status}: ${body.toString('utf8')}`);
+      if (status !== 200) throw new Error(`a search failed with ${status}: ${body.toString('utf8')}`);
       cursor = (JSON.parse(body.toString('utf8')) as { next: string | null }).next ?? '';
     }
     return pageCount;
@@ -89,7 +89,7 @@ export function renderBadSearch({
   });
   const elections = [...baseline, ...withSearch].reduce((sum, phase) => sum + phase.elections, 0);
   return [
-    `Beside a search that never ends (${query}, ${pageCount} pages, ${elections} elections), ms; the p99 may rise to ${maxSlowdown} times:`,
-    ...formatTable(['', 'without', 'with', 'ratio', ''], rows),
+    `Latency in ms during a continuous full-scan search (${query}, ${pageCount} pages, ${elections} elections); target p99 ratio <= ${maxSlowdown}:`,
+    ...formatTable(['', 'without search', 'with search', 'ratio', ''], rows),
   ];
 }

@@ -59,7 +59,7 @@ export async function measureBesideArchive(
   // Wait for the writer to catch up, or it would slow down the baseline cluster too.
   const waitForArchive = (): Promise<boolean> =>
     eventually(
-      'the archive has all spans',
+      'all spans to be archived',
       async () => (await fetchArchivedSpanCount(archivingCluster)) >= archivingCluster.acked.spans,
       {
         timeoutMs: 120_000,
@@ -70,12 +70,12 @@ export async function measureBesideArchive(
   let archivedSpanCount = 0;
   for (let round = 1; round <= rounds; round += 1) {
     await waitForArchive();
-    alternating.without.push(await measure('without an archive', round, baselineCluster, fullBytesPerSecond));
+    alternating.without.push(await measure('without archiving', round, baselineCluster, fullBytesPerSecond));
     const startArchivedCount = await fetchArchivedSpanCount(archivingCluster);
-    alternating.beside.push(await measure('with an archive at work', round, archivingCluster, fullBytesPerSecond));
+    alternating.beside.push(await measure('with archiving', round, archivingCluster, fullBytesPerSecond));
     const [baseline, withArchive] = await Promise.all([
-      measure('half of the load without an archive', round, baselineCluster, fullBytesPerSecond / 2),
-      measure('and half of it with one', round, archivingCluster, fullBytesPerSecond / 2),
+      measure('half load, without archiving', round, baselineCluster, fullBytesPerSecond / 2),
+      measure('half load, with archiving', round, archivingCluster, fullBytesPerSecond / 2),
     ]);
     concurrent.without.push(baseline);
     concurrent.beside.push(withArchive);
@@ -104,11 +104,11 @@ export function renderBesideArchive({
     phases.reduce((total, phase) => total + pick(phase), 0);
   const ackedSpans = sum(({ load }) => load.spansAcked, [...alternating.beside, ...concurrent.beside]);
   return [
-    `Beside an archive at work, with a file every ${archiveInterval}, ms:`,
-    ...renderComparison('by turns', alternating),
-    ...renderComparison('at the same time', concurrent),
-    `${archivedSpanCount.toLocaleString('en')} of ${ackedSpans.toLocaleString('en')} spans were archived meanwhile. ` +
-      `${sum(({ elections }) => elections)} elections, ${sum(({ load }) => load.lookupsWrong)} wrong lookups.`,
+    `Latency in ms while archiving one file every ${archiveInterval}:`,
+    ...renderComparison('alternating, full load', alternating),
+    ...renderComparison('concurrent, half load each', concurrent),
+    `${archivedSpanCount.toLocaleString('en')} of ${ackedSpans.toLocaleString('en')} spans were archived during the measurement. ` +
+      `${sum(({ elections }) => elections)} elections, ${sum(({ load }) => load.lookupsWrong)} incorrect lookups.`,
   ];
 }
 
@@ -118,8 +118,8 @@ function renderComparison(name: string, { without: baseline, beside: withArchive
     ['lookup p99', ({ load }) => load.lookup.p99],
     ['export p50', ({ load }) => load.ack.p50],
     ['export p99', ({ load }) => load.ack.p99],
-    ["leader's loop delay p99", ({ leaderLoopDelayP99Ms }) => leaderLoopDelayP99Ms],
+    ['leader event-loop delay p99', ({ leaderLoopDelayP99Ms }) => leaderLoopDelayP99Ms],
   ];
   const rows = metrics.map(([label, pick]) => [label, ...formatComparison(baseline, withArchive, pick)]);
-  return formatTable([name, 'without', 'with', 'ratio'], rows);
+  return formatTable([name, 'without archiving', 'with archiving', 'ratio'], rows);
 }

@@ -112,12 +112,12 @@ export function renderCells({ rounds }: CellsResult): string[] {
       formatMetric(({ spansPerSecond }) => spansPerSecond / 1_000),
       formatMetric(({ cpuUsPerSpan }) => cpuUsPerSpan),
       formatMetric(({ busiest }) => busiest),
-      `${formatRoundStats(summarizeRounds(efficiency))} %`,
+      `${formatRoundStats(summarizeRounds(efficiency))}%`,
     ];
   });
   return [
     'Cells of three nodes behind a gateway, with the same steady load for each cell:',
-    ...formatTable(['cells', '1,000 spans/s', 'CPU us a span', 'busiest cell, x the mean', 'efficiency'], rows),
-    'The efficiency is computed from CPU time, and not seen on nine machines.',
+    ...formatTable(['cells', '1,000 spans/s', 'CPU us per span', 'busiest cell / mean', 'efficiency'], rows),
+    'Efficiency is estimated from CPU time on one machine, not measured on nine separate machines.',
   ];
 }

@@ -48,22 +48,22 @@ export async function measureDeletion(testbed: Testbed, traceCount: number): Pro
   const quorate = await testbed.startQuorate({}, { name: 'deleting' });
   const clients = quorate.cluster.nodes.map(({ id, http }) => new QuorateClient({ id, url: http }));
   const [client] = clients as [QuorateClient];
-  logProgress(`storing ${traceCount.toLocaleString('en')} traces of one person, and as many of others`);
+  logProgress(`storing ${traceCount.toLocaleString('en')} traces for one user, and an equal number for other users`);
   const { targeted: targetedIds, unrelated: unrelatedIds } = await storeTraces(client, traceCount);
   const { term } = await quorate.getLeader();
   let isDone = false;
   const probing = runProbes(quorate, client, () => isDone);
-  logProgress('deleting them');
+  logProgress("deleting the user's traces");
   const startedMs = Date.now();
   const args = ['trace', 'delete', '--where', userFilter, '--confirm', `${traceCount}`, '--url', client.url];
   const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('QUORATE_')));
   await promisify(execFile)(currentProgramPath, args, { env });
   const hiddenMs = Date.now();
-  logProgress('waiting until all disks are clean');
+  logProgress('waiting for all nodes to purge the traces');
   const fetchDeletion = async (): Promise<Deletion> =>
     (await (await fetch(`${client.url}/api/v1/deletions/1`)).json()) as Deletion;
   await eventually(
-    'all are clean',
+    'all nodes to purge the traces',
     async () => (await fetchDeletion()).nodes.every(({ state }) => state === 'clean'),
     waitOptions,
   );
@@ -96,8 +96,11 @@ async function storeTraces(
     const nowNs = BigInt(Date.now()) * nsPerMs;
     const spans = ids.map((id, index) =>
       messageField(2, [
-        ...[bytesField(1, id), bytesField(2, random.bytes(8)), bytesField(5, 'checkout')],
-        ...[fixed64Field(7, nowNs - BigInt(1_000_000 + index)), fixed64Field(8, nowNs)],
+        bytesField(1, id),
+        bytesField(2, random.bytes(8)),
+        bytesField(5, 'checkout'),
+        fixed64Field(7, nowNs - BigInt(1_000_000 + index)),
+        fixed64Field(8, nowNs),
         encodeAttribute(9, 'user.id', index % 2 === 0 ? '4711' : `u${random.below(10_000)}`),
       ]),
     );
@@ -152,11 +155,13 @@ async function verifyDeletion(
   unrelatedIds: readonly string[],
 ): Promise<void> {
   const { json } = await client.sendAdminRequest('POST', '/api/v1/deletions/found', { where: userFilter });
-  if ((json as DeletionPreview).traces !== 0) throw new Error(`${client.id} still finds ${JSON.stringify(json)}`);
+  if ((json as DeletionPreview).traces !== 0)
+    throw new Error(`${client.id} still finds deleted traces: ${JSON.stringify(json)}`);
   for (const id of targetedIds)
-    if ((await client.fetchSpanIds(id)).length > 0) throw new Error(`${client.id} shows trace ${id}`);
+    if ((await client.fetchSpanIds(id)).length > 0) throw new Error(`${client.id} still returns deleted trace ${id}`);
   for (const id of unrelatedIds)
-    if ((await client.fetchSpanIds(id)).length !== 1) throw new Error(`${client.id} lacks ${id}`);
+    if ((await client.fetchSpanIds(id)).length !== 1)
+      throw new Error(`${client.id} is missing trace ${id}, which was not deleted`);
 }
 
 export function renderDeletion({
@@ -172,9 +177,9 @@ export function renderDeletion({
     `${failureCount} of ${ms.count}`,
   ]);
   return [
-    `${traceCount.toLocaleString('en')} traces of one person, among as many of others: found after ${formatFigure(seconds.found)} s, ` +
-      `hidden after ${formatFigure(seconds.hidden)} s, gone from all disks after ${formatFigure(seconds.clean)} s.`,
-    `${elections} elections; a node took at most ${formatFigure(result.memoryMiB)} MiB. Meanwhile, ms:`,
+    `Deletion of one user's ${traceCount.toLocaleString('en')} traces, stored with an equal number of other traces: found after ${formatFigure(seconds.found)} s, ` +
+      `hidden after ${formatFigure(seconds.hidden)} s, purged from all disks after ${formatFigure(seconds.clean)} s.`,
+    `${elections} elections; peak memory per node ${formatFigure(result.memoryMiB)} MiB. Latency in ms during the deletion:`,
     ...formatTable(['', 'p50', 'p99', 'max', 'failed'], rows),
   ];
 }

@@ -66,7 +66,7 @@ export async function compareWithEtcd(
   };
 
   await quorate.setBatchSize(spansPerBatch);
-  logProgress('warm-up, and a trace of 100,000 spans');
+  logProgress('warming up and storing a trace of 100,000 spans');
   await quorate.runLoad({ seconds: warmUpSeconds, ...closedLoop(peakConcurrencies[0]) });
   const leaderUrl = quorate.cluster.node((await quorate.getLeader()).leader).http;
   quorate.recordAcked(await storeLargeTrace(leaderUrl));
@@ -162,7 +162,7 @@ async function storeLargeTrace(url: string): Promise<{ spans: number; otlpBytes:
       const { spanCount, spans } = walkExportSync(body, limits);
       for (const offset of spans.traceIdOffset.subarray(0, spanCount)) body.write(traceId, offset, 'hex');
       const status = await postExport(client, body, timeoutMs);
-      if (status !== 200) throw new Error(`an export of the large trace was answered ${status}`);
+      if (status !== 200) throw new Error(`an export of the large trace failed with ${status}`);
       otlpBytes += body.length;
     }
   };
@@ -186,7 +186,7 @@ async function readLargeTrace(url: string, isStopped: () => boolean): Promise<nu
       let path: string | undefined = `/api/v1/traces/${traceId}`;
       while (path !== undefined) {
         const { status, headers }: BufferedResponse = await client.send({ path, timeoutMs });
-        if (status !== 200) throw new Error(`a page of the large trace was answered ${status}`);
+        if (status !== 200) throw new Error(`reading a page of the large trace failed with ${status}`);
         path = /<([^>]+)>/.exec([headers['link']].join())?.[1];
       }
       durationsMs.push(performance.now() - startedMs);

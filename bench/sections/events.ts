@@ -24,13 +24,13 @@ export async function measureEvents(quorate: QuorateUnderTest, { rounds, seconds
   const measure = (name: string, round: number): Promise<Phase> =>
     runPhase({ name, round }, quorate, { seconds, ...peakLoad });
   for (let round = 1; round <= rounds; round += 1) {
-    baseline.push(await measure('nobody listens to events', round));
+    baseline.push(await measure('no event subscribers', round));
     const controller = new AbortController();
     const subscriptions = Array.from({ length: subscriberCount }, async (_, index) => {
       const { nodes } = quorate.cluster;
       receivedBytes += await subscribe(nodes[index % nodes.length]?.http ?? '', controller.signal);
     });
-    withSubscribers.push(await measure(`${subscriberCount} listeners to events`, round));
+    withSubscribers.push(await measure(`${subscriberCount} event subscribers`, round));
     controller.abort();
     await Promise.all(subscriptions);
   }
@@ -57,9 +57,9 @@ export function renderEvents({
   const getCpuUsPerSpan = ({ cpuUsPerSpan }: Phase): number => cpuUsPerSpan;
   const { median } = summarizeRatios(withSubscribers.map(getCpuUsPerSpan), baseline.map(getCpuUsPerSpan));
   return [
-    `CPU us a span at peak, beside ${subscriberCount} listeners to events, which got ${formatFigure(receivedBytes / 1e6)} MB:`,
+    `CPU us per span at peak, with ${subscriberCount} event subscribers that received ${formatFigure(receivedBytes / 1e6)} MB:`,
     ...formatTable(
-      ['nobody listens', `${subscriberCount} listeners`, `ratio (bar ${maxCpuRatio})`, ''],
+      ['no subscribers', `${subscriberCount} subscribers`, `ratio (target <= ${maxCpuRatio})`, ''],
       [[...formatComparison(baseline, withSubscribers, getCpuUsPerSpan), formatVerdict(median <= maxCpuRatio)]],
     ),
   ];

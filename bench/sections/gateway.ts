@@ -127,14 +127,14 @@ export function renderGateway({ peakBytesPerSecond, rounds }: GatewayResult): st
     formatRoundStats(summarize(({ cpuUsPerSpan }) => cpuUsPerSpan)),
   ];
   const header = [
-    'ack ms, to a node',
+    'ack ms, direct to a node',
     'through the gateway',
-    `added (bar ${maxAddedMs})`,
+    `added ms (target < ${maxAddedMs})`,
     '',
-    'CPU us a span of the gateway',
+    'gateway CPU us per span',
   ];
   return [
-    `A gateway at half of its peak, which is ${formatFigure(peakBytesPerSecond / 1e6)} MB/s; medians of pairs of exports:`,
+    `Gateway at half of its peak throughput of ${formatFigure(peakBytesPerSecond / 1e6)} MB/s; medians of paired exports:`,
     ...formatTable(header, [row]),
   ];
 }

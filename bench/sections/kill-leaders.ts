@@ -167,7 +167,7 @@ class AckLedger {
     const remaining = this.#acked.entries();
     const lookUpRemaining = async (): Promise<void> => {
       for (const [traceId, spanIds] of remaining) {
-        const returnedIds = await eventually(`${client.id} to answer`, async () =>
+        const returnedIds = await eventually(`${client.id} to respond`, async () =>
           client.fetchSpanIds(traceId).catch(() => undefined),
         );
         const stored = new Set(returnedIds);

@@ -22,8 +22,8 @@ interface NodeSelection {
 /** Returns the sets of nodes to send load to. The argument lists node indexes, with the leader first. */
 function createNodeSelections([leader = 0, ...followers]: readonly number[]): NodeSelection[] {
   return [
-    { name: 'through the leader alone', nodeIndexes: [leader] },
-    { name: 'through a follower alone', nodeIndexes: followers.slice(0, 1) },
+    { name: 'through the leader only', nodeIndexes: [leader] },
+    { name: 'through a follower only', nodeIndexes: followers.slice(0, 1) },
     ...(followers.length > 2 ? [{ name: 'through three nodes', nodeIndexes: [leader, ...followers.slice(0, 2)] }] : []),
   ];
 }
@@ -36,9 +36,12 @@ function createCases(orderedNodeIndexes: readonly number[]): MatrixCase[] {
       name,
       spec: { ...peakLoad, nodeIndexes },
     })),
-    ...(['grpc', 'gzip', 'json'] as const).map((format) => ({ name: `as ${format}`, spec: { ...peakLoad, format } })),
+    ...(['grpc', 'gzip', 'json'] as const).map((format) => ({
+      name: `${format} format`,
+      spec: { ...peakLoad, format },
+    })),
     { name: 'with lookups', spec: { ...peakLoad, ...lookupLoad } },
-    { name: 'lookups alone', spec: continuousLookupLoad },
+    { name: 'lookups only', spec: continuousLookupLoad },
     ...createNodeSelections(orderedNodeIndexes).map(({ name, nodeIndexes }) => ({
       name: `lookups ${name}`,
       spec: { ...continuousLookupLoad, nodeIndexes },
@@ -49,7 +52,7 @@ function createCases(orderedNodeIndexes: readonly number[]): MatrixCase[] {
 }
 
 const formatBatchSize = (batchSize: number): string =>
-  `${batchSize.toLocaleString('en')} ${batchSize === 1 ? 'span' : 'spans'} an export`;
+  `${batchSize.toLocaleString('en')} ${batchSize === 1 ? 'span' : 'spans'} per export`;
 
 export async function measureMatrix(quorate: QuorateUnderTest, seconds: number): Promise<Phase[]> {
   const { leader } = await quorate.getLeader();

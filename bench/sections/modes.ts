@@ -103,12 +103,12 @@ export function renderModes(results: readonly ModesResult[]): string[] {
     ];
   });
   const header = [
-    'offered',
-    'cp ack p50 / p99 ms',
-    'ap ack p50 / p99 ms',
-    `ap : cp, ack p50 (bar ${targets.ack})`,
-    `ap : cp, CPU (bar ${targets.cpu})`,
-    'ap lag p50 / p99 ms (bar 1,000)',
+    'offered load',
+    'CP ack p50 / p99 ms',
+    'AP ack p50 / p99 ms',
+    `AP / CP, ack p50 (target <= ${targets.ack})`,
+    `AP / CP, CPU (target <= ${targets.cpu})`,
+    'AP lag p50 / p99 ms (target p99 <= 1,000)',
   ];
-  return ['Mode AP beside mode CP, in turns:', ...formatTable(header, rows)];
+  return ['AP mode compared with CP mode, in alternating phases:', ...formatTable(header, rows)];
 }

@@ -61,7 +61,7 @@ export async function measureSecurity(
   const overhead = overheadLoads.map(({ name }) => ({ load: name, open: [] as Phase[], locked: [] as Phase[] }));
   for (let round = 1; round <= rounds; round += 1)
     for (const [n, { name, spec }] of overheadLoads.entries()) {
-      overhead[n]?.open.push(await measure(`${name}, open`, round, plain, spec));
+      overhead[n]?.open.push(await measure(`${name}, unsecured`, round, plain, spec));
       overhead[n]?.locked.push(await measure(`${name}, with TLS and a token`, round, secured, spec));
     }
 
@@ -81,7 +81,7 @@ export async function measureSecurity(
           const bytesPerSecond = factor * limitBytesPerSecond * secured.cluster.nodes.length;
           const model = { kind: 'open', bytesPerSecond, isCoarse: true } as const;
           const [phase, greedyResult] = await Promise.all([
-            measure(`${name}, beside a client at ${factor} x its limit`, round, secured, spec),
+            measure(`${name}, with a client at ${factor} x its rate limit`, round, secured, spec),
             greedyGenerator.run({ seconds, ingest: model, noRetry: true }),
           ]);
           goodputResults[n]?.[key].push(phase);
@@ -127,7 +127,7 @@ export function renderSecurity({
 }: SecurityResult): string[] {
   const metrics: readonly (readonly [string, (phase: Phase) => number])[] = [
     ['MB/s', getMegabytesPerSecond],
-    ['CPU us a span', ({ cpuUsPerSpan }) => cpuUsPerSpan],
+    ['CPU us per span', ({ cpuUsPerSpan }) => cpuUsPerSpan],
     ['ack p50 ms', ({ load }) => load.ack.p50],
     ['ack p99 ms', ({ load }) => load.ack.p99],
   ];
@@ -147,10 +147,10 @@ export function renderSecurity({
     ];
   });
   return [
-    'TLS for clients and between nodes, and a token, beside neither:',
-    ...formatTable(['', 'neither', 'both', 'ratio'], rows),
+    'Overhead of TLS (client and peer connections) and token authentication:',
+    ...formatTable(['', 'unsecured', 'secured', 'ratio'], rows),
     '',
-    `MB/s of the others, beside a client that keeps to its limit, and at ${overloadFactor} x its limit (${rejectedCount} exports refused; it took up to ${formatFigure(greedyCores)} cores itself):`,
-    ...formatTable(['', 'within', 'above', `ratio (bar ${minGoodputRatio})`, ''], goodputRows),
+    `Goodput of other clients in MB/s, while one client sends at its rate limit and at ${overloadFactor} x that limit (${rejectedCount} exports rejected; that client used up to ${formatFigure(greedyCores)} cores):`,
+    ...formatTable(['', 'at limit', 'over limit', `ratio (target >= ${minGoodputRatio})`, ''], goodputRows),
   ];
 }

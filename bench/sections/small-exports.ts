@@ -69,13 +69,13 @@ export async function measureSmallExports(
       servers.push(createServer('Collector', [`http://${host}:${port}`], () => [collector?.pid ?? 0]));
     } else
       logProgress(
-        'the Collector is missing, so its column stays empty: build it as bench/sections/collector/build.yaml says, and put otelcol into the PATH',
+        'otelcol was not found, so the Collector column will be empty: build it as described in bench/sections/collector/build.yaml, and add it to the PATH',
       );
     const results: SmallExportsResult[] = [];
     for (const spans of exportSizes) {
       for (const [index, server] of servers.entries()) await warmUpServer(server, spans, index);
       for (const inFlight of concurrencies) {
-        logProgress(`${spans} spans an export, ${inFlight} in flight`);
+        logProgress(`${spans} spans per export, ${inFlight} in flight`);
         const cpuUsByServer: Partial<Record<ServerName, number[]>> = {};
         for (let round = 0; round < rounds; round += 1) {
           for (const server of round % 2 === 0 ? servers : servers.toReversed())
@@ -138,7 +138,7 @@ async function startCollector(port: number): Promise<ChildProcess> {
   const deadlineMs = performance.now() + startTimeoutMs;
   while (!(await isListening(port))) {
     if (child.exitCode !== null || performance.now() > deadlineMs)
-      throw new Error(`${child.spawnfile} does not start: ${stderrTail}`);
+      throw new Error(`${child.spawnfile} failed to start: ${stderrTail}`);
     await delay(50);
   }
   return child;
@@ -168,6 +168,14 @@ export function renderSmallExports(results: readonly SmallExportsResult[]): stri
       verdict,
     ];
   });
-  const header = ['CPU us an export', 'Collector', 'through a gateway', 'Quorate', 'Quorate : Collector', 'bar', ''];
+  const header = [
+    'CPU us per export',
+    'Collector',
+    'through a gateway',
+    'Quorate',
+    'Quorate / Collector',
+    'target',
+    '',
+  ];
   return formatTable(header, rows);
 }

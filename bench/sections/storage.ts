@@ -62,13 +62,13 @@ export async function measureStorage(quorate: QuorateUnderTest, options: Storage
   await fill(quorate, traces, options);
   const elections = (await quorate.getLeader()).term - initialLeader.term;
 
-  logProgress('waiting until the stored bytes settle');
+  logProgress('waiting for disk usage to stabilize');
   const storedBytes = await waitForStableSizes(cluster.nodes.map(({ data }) => data));
   const { spans, otlpBytes } = quorate.acked;
   const writtenBytes = quorate.servers.map(({ pid }) => readWrittenBytes(pid));
   const memoryMiB = quorate.servers.map(({ pid }) => readMemoryMiB(pid));
 
-  logProgress(`lookups of traces over ${passCount} blocks, ${spans.toLocaleString('en')} spans stored`);
+  logProgress(`looking up traces spread over ${passCount} blocks, ${spans.toLocaleString('en')} spans stored`);
   const warm: LatencyStats[] = [];
   let lookupsWrong = 0;
   const measureLookups = async (selectedTraces: Iterable<ScatteredTrace>): Promise<LatencyStats> => {
@@ -89,7 +89,7 @@ export async function measureStorage(quorate: QuorateUnderTest, options: Storage
   let canDropCache = true;
   for (let round = 0; round < rounds; round += 1) {
     const node = cluster.nodes[round % cluster.nodes.length] as LocalNode;
-    logProgress(`round ${round + 1} of ${rounds}: ${node.id} stopped and started, killed and started`);
+    logProgress(`round ${round + 1} of ${rounds}: restarting ${node.id} after a clean shutdown and after SIGKILL`);
     await node.stop();
     restartMs.clean.push(await measureTimeToReady(node));
     await quorate.runLoad({ ...fillSpec, seconds: tailSeconds });
@@ -268,5 +268,5 @@ async function sendWithRetry(client: HttpClient, body: Buffer): Promise<void> {
   for (let attempt = 0; attempt < maxAttempts; attempt += 1) {
     if ((await postExport(client, body, timeoutMs)) === 200) return;
   }
-  throw new Error(`an export of the traces to look up was refused ${maxAttempts} times`);
+  throw new Error(`an export of the lookup traces was rejected ${maxAttempts} times`);
 }

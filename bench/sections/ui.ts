@@ -41,7 +41,7 @@ export async function measureUi(url: string, rounds: number): Promise<UiResult> 
     } finally {
       await browser.close();
     }
-    logProgress(`opened it ${round} of ${rounds} times`);
+    logProgress(`round ${round} of ${rounds}: opened the trace`);
   }
   const collect = (pick: (sample: UiSample) => number): number[] => samples.map(pick);
   return {
@@ -141,13 +141,13 @@ export function renderUi({ loadAverage, ...result }: UiResult): string[] {
   return [
     `The web UI with a trace of ${spanCount.toLocaleString('en')} spans, opened ${result.wholeMs.length} times, load average ${loadAverage.toFixed(1)}:`,
     ...formatTable(
-      ['', '', 'bar', 'median', 'min..max', ''],
+      ['', '', 'target', 'median', 'min..max', ''],
       [
-        formatRow('first rows, after the first page of data', 'ms', result.firstRowsMs, 300),
-        formatRow('all of it, from the click', 'ms', result.wholeMs, 1_500),
-        formatRow('CPU of the main thread a frame, scrolling', 'ms', result.scrollFrameMs, 8),
-        formatRow('the same, zooming', 'ms', result.zoomFrameMs, 8),
-        formatRow('memory of the page', 'MiB', result.memoryMiB, 200),
+        formatRow('first page of data to first rows', 'ms', result.firstRowsMs, 300),
+        formatRow('navigation to complete trace', 'ms', result.wholeMs, 1_500),
+        formatRow('main-thread CPU per frame, scrolling', 'ms', result.scrollFrameMs, 8),
+        formatRow('main-thread CPU per frame, zooming', 'ms', result.zoomFrameMs, 8),
+        formatRow('page memory', 'MiB', result.memoryMiB, 200),
       ],
     ),
   ];

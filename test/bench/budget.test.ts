@@ -114,11 +114,11 @@ describe('budget targets', () => {
 
   test("applies an absolute CPU target, regardless of etcd's CPU time", () => {
     expect(
-      findRow(createResult(peak, { cpuUsPerSpan: 6 }, { cpuUsPerSpan: 1 }), 'CPU a span, all nodes'),
+      findRow(createResult(peak, { cpuUsPerSpan: 6 }, { cpuUsPerSpan: 1 }), 'CPU per span, all nodes'),
     ).toMatchObject({
       meetsTarget: true,
     });
-    expect(findRow(createResult(peak, { cpuUsPerSpan: 6.01 }), 'CPU a span, all nodes')).toMatchObject({
+    expect(findRow(createResult(peak, { cpuUsPerSpan: 6.01 }), 'CPU per span, all nodes')).toMatchObject({
       meetsTarget: false,
     });
   });
@@ -140,7 +140,7 @@ describe('budget targets', () => {
   });
 
   test('reports the memory of the largest node in the worst phase, in MB', () => {
-    const { ours } = findRow(createResult(phaseNames.half, { memoryMiB: { n1: 10, n2: 250 } }), 'memory');
+    const { ours } = findRow(createResult(phaseNames.half, { memoryMiB: { n1: 10, n2: 250 } }), 'peak memory');
     expect(ours?.median).toBeCloseTo(262.1, 1);
   });
 
@@ -168,10 +168,10 @@ describe('budget targets', () => {
     const result = { ...createResult(), storage };
     expect(findRow(result, 'lookup p50, warm, 2.0 M')).toMatchObject({
       meetsTarget: true,
-      note: 'the bar is meant for 10 M spans',
+      note: 'the target assumes 10 M spans',
     });
     expect(findRow(result, 'lookup p99, cold')).not.toHaveProperty('meetsTarget');
-    expect(findRow(result, 'restart to ready, killed')).toMatchObject({ meetsTarget: false });
+    expect(findRow(result, 'restart to ready, after SIGKILL')).toMatchObject({ meetsTarget: false });
     expect(findRow(result, 'stored bytes')).toMatchObject({ ours: { median: 25 }, meetsTarget: true });
     expect(findRow(result, 'bytes written')).toMatchObject({ ours: { median: 2 }, meetsTarget: true });
   });
@@ -201,6 +201,6 @@ test('requires other clients to keep 90% of their goodput next to a rate-limited
     const others = [{ load: 'some load', within: createPhases(10), above: createPhases(above) }];
     return renderReport({ ...createResult(), lock: { price: [], others, refused: 7, greedyCores: 0.1 } });
   };
-  expect(renderWithGoodput(9)).toMatch(/some load +10\.0 +9\.00 +0\.90 \(0\.90\.\.0\.90\) +holds/);
+  expect(renderWithGoodput(9)).toMatch(/some load +10\.0 +9\.00 +0\.90 \(0\.90\.\.0\.90\) +met/);
   expect(renderWithGoodput(8.9)).toMatch(/some load .* MISSED/);
 });

@@ -13,24 +13,42 @@ for (const trace of generateCartTraffic(roundStartMs, () => ({ queries: 20 }))) 
 const at = (minute: number): number => roundStartMs + minute * minuteMs;
 const between = (from: number, to: number) => ({ from: `${at(from)}000000`, to: `${at(to) - 1}999999` });
 const fault: HiddenFault = {
-  ...{ name: 'repeats', minute: faultMinute, endMinute: Infinity, names: [] },
-  ...{ isDetectedBy: () => true, canCause: () => true },
+  name: 'repeats',
+  minute: faultMinute,
+  endMinute: Infinity,
+  names: [],
+  isDetectedBy: () => true,
+  canCause: () => true,
 };
 const trueChange: DetectedChange = {
-  ...{ kind: 'calls', service: 'cart', operation: 'SELECT items', to: 'db', attribute: null, counted: 'all' },
-  ...{ sinceMs: [at(24), at(26)], untilMs: null, q: '', qOf: '', time: between(25, 40), spans: 7_200, of: 360 },
-  ...{ usual: 2, baseline: { q: '', qOf: '', time: between(0, 25), spans: 1_200, of: 600 }, tookMs: 1, usualMs: 1 },
+  kind: 'calls',
+  service: 'cart',
+  operation: 'SELECT items',
+  to: 'db',
+  attribute: null,
+  counted: 'all',
+  sinceMs: [at(24), at(26)],
+  untilMs: null,
+  q: '',
+  qOf: '',
+  time: between(25, 40),
+  spans: 7_200,
+  of: 360,
+  usual: 2,
+  baseline: { q: '', qOf: '', time: between(0, 25), spans: 1_200, of: 600 },
+  tookMs: 1,
+  usualMs: 1,
 };
 
 test.each<[Partial<DetectedChange>, readonly HiddenFault[], readonly string[]]>([
   [{}, [fault], []],
-  [{ of: 7_200 }, [fault], ['it states no rise']],
+  [{ of: 7_200 }, [fault], ['the headline reports no increase']],
   [{ spans: 6_000 }, [fault], ['the value was 20']],
   [{ usual: 1 }, [fault], ['the baseline was 2']],
-  [{ time: between(30, 40), sinceMs: [at(29), at(31)] }, [fault], ['it began in minute 25']],
-  [{ untilMs: at(36) }, [fault], ['it ended in minute Infinity']],
-  [{}, [{ ...fault, endMinute: 30 }], ['it has ended']],
-  [{}, [], ['no fault explains it']],
+  [{ time: between(30, 40), sinceMs: [at(29), at(31)] }, [fault], ['the fault began in minute 25']],
+  [{ untilMs: at(36) }, [fault], ['the fault ended in minute Infinity']],
+  [{}, [{ ...fault, endMinute: 30 }], ['the fault has already ended']],
+  [{}, [], ['no injected fault explains the change']],
 ])('checks the claims of %o', (overrides, faults, falseClaims) => {
   const scenario = { faults, toScenarioMinute: (ms: number): number => (ms - roundStartMs) / minuteMs };
   expect(checker.check({ ...trueChange, ...overrides }, scenario, trafficMinutes)).toEqual(falseClaims);

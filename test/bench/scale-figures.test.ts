@@ -8,12 +8,12 @@ function findRow(label: string, small: Figures, large: Figures): string | undefi
 }
 
 test.each([
-  ['Lookup p50', { lookupP50Ms: 2 }, { lookupP50Ms: 2.5 }, 'holds'],
+  ['Lookup p50', { lookupP50Ms: 2 }, { lookupP50Ms: 2.5 }, 'met'],
   ['Lookup p50', { lookupP50Ms: 2 }, { lookupP50Ms: 4 }, 'MISSED'],
   ['Lookup p50', { lookupP50Ms: 2 }, {}, 'MISSED'],
-  ['Backup', { backupSeconds: 1 }, { backupSeconds: 11 }, 'holds'],
+  ['Backup', { backupSeconds: 1 }, { backupSeconds: 11 }, 'met'],
   ['Backup', { backupSeconds: 1 }, { backupSeconds: 15 }, 'MISSED'],
-  ['elections', { elections: 0 }, { elections: 0 }, 'holds'],
+  ['elections', { elections: 0 }, { elections: 0 }, 'met'],
   ['elections', { elections: 1 }, { elections: 0 }, 'MISSED'],
   ['elections', {}, { elections: 0 }, 'MISSED'],
 ])('%s from %j to %j: %s', (label, small, large, verdict) => {
