@@ -2,10 +2,13 @@
  * Handles operator requests on the leader: skipping a range, stopping the archive, placing or releasing a hold, and
  * requesting a take-over.
  */
+import { QuorateError } from '../common/errors.ts';
 import { hourMs } from '../common/units.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
 import { minFormatLevelForTakeOver } from '../raft/format-level.ts';
-import { asIndex } from '../raft/types.ts';
+import { asIndex, type LogIndex } from '../raft/types.ts';
+import type { ArchiveJournal } from '../store/log/archive-journal.ts';
+import { selectTraceHolds } from '../store/log/hold-list.ts';
 import { getArchiveState } from '../store/log/log-metadata.ts';
 import type { ArchiveChange, ArchiveChangeResult } from '../replication/transport/transport.ts';
 import type { Archiver, ArchiveStep } from './archiver.ts';
@@ -31,6 +34,10 @@ export const leaderTimeoutRejection = createRejection(
   'unavailable',
   `timed out waiting for the leader: ${checkStatusHint}`,
 );
+const unconfirmedRejection = createRejection(
+  'unavailable',
+  'the leader could not confirm the current legal holds with a majority: retry or try another node',
+);
 export const slowChangeMessage = `timed out waiting for the change to be applied: ${checkStatusHint}`;
 
 /** Validates a change and proposes it if this node is the leader. `archiver` is null without --archive. */
@@ -38,6 +45,7 @@ export async function proposeArchiveChange(
   node: RaftNode,
   archiver: Archiver | null,
   change: ArchiveChange,
+  hasPassedBarrier = false,
 ): Promise<ArchiveChangeResult> {
   const { group, context } = node;
   const { archiveJournal, log, logger } = context;
@@ -57,8 +65,14 @@ export async function proposeArchiveChange(
   // The archive is not active yet, but the leader is about to append its `begin` entry.
   if ((isTakeOver || change.what === 'hold') && archiver !== null && archive?.holdsBack !== true) return busyResult;
   const isHoldChange = change.what === 'hold' || change.what === 'release';
+  // No entry is committed for such a result, so only a barrier can show that it is current.
+  const confirmUnchanged = async (result: ArchiveChangeResult): Promise<ArchiveChangeResult> => {
+    if (hasPassedBarrier) return result;
+    if (!(await group.requestRouter.awaitBarrier())) return unconfirmedRejection;
+    return proposeArchiveChange(node, archiver, change, true);
+  };
   // A hold can be released after the archive has been stopped.
-  if (archive === null && change.what === 'release') return createNotHeldRejection(change);
+  if (archive === null && change.what === 'release') return confirmUnchanged(createNotHeldRejection(change));
   if (archive === null || (!archive.holdsBack && change.what !== 'release'))
     return createRejection(
       'conflict',
@@ -76,8 +90,8 @@ export async function proposeArchiveChange(
   let { links } = archiveJournal;
   if (isHoldChange) {
     const holdChange = planHoldChange(archiveJournal, change, context.platform.clock.nowMs());
-    if (holdChange === null) return { outcome: 'begun', index: latestEntry.index };
-    if ('outcome' in holdChange) return holdChange;
+    if (holdChange === null) return confirmUnchanged({ outcome: 'begun', index: latestEntry.index });
+    if ('outcome' in holdChange) return confirmUnchanged(holdChange);
     const { isSnapshot, ...changes } = holdChange;
     if (isSnapshot) links = { previous: links.previous };
     step = { what: 'holds', to: archivedThrough, holdsBack, ...changes };
@@ -108,6 +122,30 @@ export async function proposeArchiveChange(
   if (!isHoldChange && !isTakeOver) logger.warn({ ...step }, "abandoning unarchived entries at an operator's request");
   archiver?.wake();
   return { outcome: 'begun', index: group.replica.status.last };
+}
+
+/**
+ * Throws `unavailable` unless the journal reflects a change that was proposed at `index`. Having applied that index
+ * proves nothing, because a new leader may have overwritten the entry (rule G5).
+ */
+export function checkChangeApplied(
+  { entries, holds }: Pick<ArchiveJournal, 'entries' | 'holds'>,
+  change: ArchiveChange,
+  index: LogIndex,
+): void {
+  const createError = (command: string): QuorateError =>
+    new QuorateError(
+      'unavailable',
+      `the change was lost in a leader election, or reverted by another request: check \`${command}\` and retry if needed`,
+    );
+  if (change.what === 'hold' || change.what === 'release') {
+    const isHeld = selectTraceHolds(holds, change).some(
+      ({ ticket }) => change.ticket === null || ticket === change.ticket,
+    );
+    if (isHeld !== (change.what === 'hold')) throw createError('quorate trace holds');
+  } else if (entries.findLast((entry) => entry.index === index)?.what !== change.what) {
+    throw createError('quorate archive');
+  }
 }
 
 /** An operator's decision not to archive spans: skipping one range, or stopping the archive. */

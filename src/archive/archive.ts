@@ -14,6 +14,7 @@ import type { ArchivedFile, ArchiveSettings, Hold } from '../store/log/archive-r
 import { getArchiveState } from '../store/log/log-metadata.ts';
 import type { ArchiveChange, ArchiveChangeResult } from '../replication/transport/transport.ts';
 import {
+  checkChangeApplied,
   proposeArchiveChange,
   slowChangeMessage,
   leaderTimeoutRejection,
@@ -213,7 +214,8 @@ export class Archive {
   }
 
   /**
-   * Submits an operator's change. Any node accepts it and forwards it to the leader. Rejects if the leader rejects it.
+   * Submits an operator's change. Any node accepts it and forwards it to the leader. Resolves once it is committed and
+   * applied on this node.
    */
   requestChange(change: ArchiveChange): Promise<void> {
     // The journal is read from disk, which may hang.
@@ -232,7 +234,7 @@ export class Archive {
         'unavailable',
         `tenants require format level ${minFormatLevelForTenants}, but the cluster is at level ${formatLevel}: retry after all nodes have been upgraded`,
       );
-    await group.requestRouter.requestChange<ArchiveChangeResult>(
+    const proposal = await group.requestRouter.requestChange<ArchiveChangeResult>(
       {
         executeLocally: () => proposeArchiveChange(this.#node, this.#archiver, change),
         createMessage: (requestId) => ({ kind: 'change-archive', requestId, change }),
@@ -242,8 +244,8 @@ export class Archive {
       ({ index }) => group.replica.status.applied >= index,
       slowChangeMessage,
     );
-    // Load the journal, so that `holds` reflects the change.
     await this.loadFiles();
+    checkChangeApplied(this.#node.context.archiveJournal, change, proposal.index);
   }
 
   /** Starts the background work. Call this once the node is running. */

@@ -22,7 +22,7 @@ export interface LeaderRequestRouterOptions {
   readonly self: ReplicaId;
   readonly clock: Clock;
   readonly random: Random;
-  readonly replica: Pick<Replica, 'status'>;
+  readonly replica: Pick<Replica, 'status' | 'linearize'>;
   readonly link: Pick<PeerLink, 'send' | 'register'>;
 }
 
@@ -42,6 +42,8 @@ export interface LeaderRequest<Reply> {
 }
 
 const pollIntervalMs = 20;
+/** Shorter than the requester's timeout, so that a change does not start after the requester has given up. */
+const barrierTimeoutMs = limits.writeDeadlineMs / 2;
 
 export class LeaderRequestRouter {
   readonly #options: LeaderRequestRouterOptions;
@@ -92,7 +94,7 @@ export class LeaderRequestRouter {
     request: LeaderRequest<Result>,
     isApplied: (started: Extract<Result, { readonly outcome: 'begun' }>) => boolean,
     timeoutMessage: string,
-  ): Promise<void> {
+  ): Promise<Extract<Result, { readonly outcome: 'begun' }>> {
     const { clock } = this.#options;
     const deadlineMs = clock.monotonicMs() + limits.writeDeadlineMs;
     let result = await this.send(request);
@@ -105,6 +107,26 @@ export class LeaderRequestRouter {
     const started = result as Parameters<typeof isApplied>[0];
     if (!(await waitUntil(clock, () => isApplied(started), { deadlineMs, pollIntervalMs })))
       throw new QuorateError('unavailable', timeoutMessage);
+    return started;
+  }
+
+  /**
+   * Resolves with true once a quorum has confirmed this leader, and it has applied every entry that was in its log at
+   * the time of the call. A leader needs this barrier before it reports that there is nothing to change: it may have
+   * been deposed, or an opposite change may still be uncommitted (rule G5 in docs/protocol.md).
+   */
+  async awaitBarrier(): Promise<boolean> {
+    const { clock, replica } = this.#options;
+    const { last, term } = replica.status;
+    let isConfirmed = false;
+    replica.linearize().then(
+      () => (isConfirmed = true),
+      () => undefined,
+    );
+    const isDeposed = (): boolean => replica.status.role !== 'leader' || replica.status.term !== term;
+    const isDone = (): boolean => isDeposed() || (isConfirmed && replica.status.applied >= last);
+    const deadlineMs = clock.monotonicMs() + barrierTimeoutMs;
+    return (await waitUntil(clock, isDone, { deadlineMs, pollIntervalMs })) && !isDeposed();
   }
 
   /** Settles all pending requests with their timeout result. */

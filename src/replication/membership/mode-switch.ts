@@ -29,6 +29,9 @@ const rejectAsUnavailable = (message: string): ModeChangeResult => ({
 const noLeaderResult = rejectAsUnavailable(
   'no leader is reachable, so the mode was not changed: retry or try another node',
 );
+const unconfirmedResult = rejectAsUnavailable(
+  'the leader could not confirm the current mode with a majority: retry or try another node',
+);
 const unknownOutcomeMessage =
   'the mode may or may not have changed. Check `quorate cluster status` and retry if needed';
 const timeoutResult = rejectAsUnavailable(`timed out waiting for the leader: ${unknownOutcomeMessage}`);
@@ -40,7 +43,9 @@ export class ModeSwitch {
     this.#options = options;
     options.link.register({
       'change-mode': ({ requestId, change }, from) =>
-        options.link.send(from.node, { kind: 'mode-changed', requestId, result: this.#startChange(change) }),
+        void this.#startChange(change).then((result) =>
+          options.link.send(from.node, { kind: 'mode-changed', requestId, result }),
+        ),
     });
   }
 
@@ -48,9 +53,9 @@ export class ModeSwitch {
    * Resolves once this node acknowledges in the new mode. Rejects with `conflict`, or with `unavailable`, in which case
    * the mode may still change.
    */
-  change(change: ModeChange): Promise<void> {
+  async change(change: ModeChange): Promise<void> {
     const { hardState, requestRouter } = this.#options;
-    return requestRouter.requestChange<ModeChangeResult>(
+    await requestRouter.requestChange<ModeChangeResult>(
       {
         executeLocally: () => this.#startChange(change),
         createMessage: (requestId) => ({ kind: 'change-mode', requestId, change }),
@@ -63,8 +68,9 @@ export class ModeSwitch {
   }
 
   /** Starts a change if this node is the leader. */
-  #startChange({ mode, expected: expectedEpoch }: ModeChange): ModeChangeResult {
-    const { replica, metadata, logger } = this.#options;
+  async #startChange(change: ModeChange, hasPassedBarrier = false): Promise<ModeChangeResult> {
+    const { mode, expected: expectedEpoch } = change;
+    const { replica, metadata, logger, requestRouter } = this.#options;
     if (replica.status.role !== 'leader') return noLeaderResult;
     const { modeEpoch: epoch } = metadata.current;
     const currentMode: Mode = isApMode(metadata.current) ? 'ap' : 'cp';
@@ -74,7 +80,10 @@ export class ModeSwitch {
         code: 'conflict',
         sentence: `the mode was changed concurrently (now ${currentMode}, epoch ${epoch}): check \`quorate cluster status\`, then retry`,
       };
-    if (mode === currentMode) return { outcome: 'begun', epoch };
+    if (mode === currentMode) {
+      if (hasPassedBarrier) return { outcome: 'begun', epoch };
+      return (await requestRouter.awaitBarrier()) ? this.#startChange(change, true) : unconfirmedResult;
+    }
     if (replica.status.formatLevel < minFormatLevelForApMode)
       return {
         outcome: 'refused',
