@@ -4,8 +4,8 @@
  * F2). Corruption is repaired as for any other read: entries by `LogReader`, and the index by `TraceIndexer`.
  *
  * To avoid delaying other work, the scrub reads a limited number of bytes per tick, yields after each entry, and pauses
- * while writes are queued. After a restart it begins with the oldest entry, because startup has verified the log's
- * tail.
+ * while writes are queued. A pass over a large log takes days, and its position is not stored. Each pass therefore
+ * starts at a random segment and wraps around, so that restarts do not confine the scrub to the oldest entries.
  *
  * A pack's checksum covers all of its entries, so only some of them are rebuilt.
  */
@@ -26,7 +26,7 @@ import { PackedBlock } from '../../store/packs/packed-block.ts';
 import type { PackedLogStore } from '../../store/packs/packed-log-store.ts';
 
 export interface ScrubberOptions {
-  readonly platform: Pick<Platform, 'clock' | 'codec' | 'executor'>;
+  readonly platform: Pick<Platform, 'clock' | 'codec' | 'executor' | 'random'>;
   readonly log: Pick<BlockLog, 'base'>;
   readonly logReader: Pick<LogReader, 'readStoredEntry'>;
   readonly packs: Pick<PackedLogStore, 'catalog' | 'openPack'>;
@@ -96,13 +96,21 @@ export class Scrubber {
     }
   }
 
-  /** Scrubs from the oldest entry to the last one that was applied when the pass started. */
+  /** Scrubs every entry that was applied when the pass started, unless it is trimmed first. */
   async #runPass(): Promise<void> {
-    const { getAppliedIndex, bytesPerSecond, isBusy, log, platform } = this.#options;
+    const { getAppliedIndex, log, platform } = this.#options;
+    const [baseIndex, lastIndex] = [log.base?.position.index ?? 0, getAppliedIndex()];
+    const segmentCount = Math.ceil((lastIndex - baseIndex) / entriesPerSegment);
+    const startIndex = baseIndex + 1 + (segmentCount > 1 ? platform.random.below(segmentCount) * entriesPerSegment : 0);
+    await this.#scrubRange(startIndex, lastIndex);
+    await this.#scrubRange(baseIndex + 1, startIndex - 1);
+  }
+
+  async #scrubRange(firstIndex: number, lastIndex: number): Promise<void> {
+    const { bytesPerSecond, isBusy, log, platform } = this.#options;
     const bytesPerTick = (bytesPerSecond * limits.scrubTickMs) / 1_000;
-    const lastIndex = getAppliedIndex();
     let budgetBytes = 0;
-    for (let nextIndex = 1; nextIndex <= lastIndex && !this.#stopped;) {
+    for (let nextIndex = firstIndex; nextIndex <= lastIndex && !this.#stopped;) {
       await this.#sleeper.sleep(limits.scrubTickMs);
       if (isBusy()) continue;
       // If a large entry exceeds the tick's budget, the following ticks read less.
@@ -186,6 +194,8 @@ export class Scrubber {
   }
 }
 
+/** A pass starts at a multiple of this many entries after the log's base. */
+const entriesPerSegment = 1_024;
 /** The scrub verifies the summary of every Nth block against its spans. */
 const summaryCheckInterval = 16;
 /** The fixed cost of reading an entry, expressed in bytes. */

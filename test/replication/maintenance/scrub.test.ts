@@ -18,6 +18,14 @@ import { noPacks } from '../../support/no-packs.ts';
 const traces = Array.from({ length: 12 }, (_, i) => i + 1);
 /** Long enough for one pass over this small log, and for the repair. */
 const passMs = 10_000;
+const defaultOptions = {
+  ...noPacks,
+  index: { verifyBlock: async () => true },
+  logger: silentLogger,
+  isBusy: () => false,
+  bytesPerSecond: 1_000_000,
+  passDelayMs: 1_000_000,
+};
 
 async function startClusterWithTraces(): Promise<{
   cluster: StoreCluster;
@@ -104,7 +112,7 @@ test('skips entries that are trimmed during a pass, without reporting corruption
     formatLevel: 1,
   });
   const scrub = Scrubber.start({
-    ...noPacks,
+    ...defaultOptions,
     platform: machine.platform,
     log: {
       get base() {
@@ -119,17 +127,39 @@ test('skips entries that are trimmed during a pass, without reporting corruption
         return entries[index - 1] ?? null;
       },
     },
-    index: { verifyBlock: async () => true },
-    logger: silentLogger,
     getAppliedIndex: () => asIndex(12),
-    isBusy: () => false,
-    bytesPerSecond: 1_000_000,
-    passDelayMs: 1_000_000,
   });
   await machine.scheduler.run({ afterEvent: () => scrub.status.lastPassMs !== null });
   expect(readIndexes).toEqual([1, 2, 3, 9, 10, 11, 12]);
   expect(scrub.status.findings).toBe(0);
   scrub.stop();
+});
+
+test('starts at different entries after restarts, and reads every entry once per pass', async () => {
+  const [baseIndex, entryCount] = [500, 3_500];
+  const allIndexes = Array.from({ length: entryCount }, (_, offset) => baseIndex + 1 + offset);
+  const startIndexes = new Set<number | undefined>();
+  for (let seed = 1; seed <= 8; seed += 1) {
+    const machine = new SimulatedMachine(seed);
+    const readIndexes: number[] = [];
+    const scrub = Scrubber.start({
+      ...defaultOptions,
+      platform: machine.platform,
+      log: { base: { position: { index: baseIndex } } as BaseRecord },
+      logReader: {
+        readStoredEntry: async (index) => {
+          readIndexes.push(index);
+          return null;
+        },
+      },
+      getAppliedIndex: () => asIndex(baseIndex + entryCount),
+    });
+    await machine.scheduler.run({ afterEvent: () => scrub.status.lastPassMs !== null });
+    scrub.stop();
+    expect(readIndexes.toSorted((a, b) => a - b)).toEqual(allIndexes);
+    startIndexes.add(readIndexes[0]);
+  }
+  expect(startIndexes.size).toBeGreaterThan(2);
 });
 
 /** Empties the posting lists of the index's first bucket, keeping its checksum valid. */
