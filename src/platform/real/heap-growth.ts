@@ -2,9 +2,11 @@
  * Tunes how far V8's heap grows between collections. The heap is small, and external buffers count toward the limit
  * that triggers a full collection, so ingest needs generous headroom, or V8 would mark the whole heap several times per
  * second. Data read from disk, however, quickly becomes garbage, and statistics queries read hundreds of megabytes.
- * Read-heavy phases therefore get little headroom and frequent minor collections: most of that garbage is in the young
- * generation, where the size of buffers does not trigger a collection. With this tuning, running all statistics over 60
- * million spans peaks at 215 MiB instead of 370 MiB.
+ * Read-heavy phases therefore get less headroom and frequent minor collections: most of that garbage is in the young
+ * generation, where the size of buffers does not trigger a collection.
+ *
+ * A forced minor collection finishes any incremental marking in one long pause, so the headroom must still keep full
+ * collections rare. Without the forced collections, statistics queries need about 100 MiB more.
  */
 import { setFlagsFromString } from 'node:v8';
 import { limits } from '../../common/limits.ts';
