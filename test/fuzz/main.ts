@@ -38,8 +38,7 @@ const { values } = parseArgs({
 
 function parsePositiveInteger(name: string, text: string): number {
   const value = Number(text);
-  if (!Number.isSafeInteger(value) || value < 1)
-    throw new Error(`--${name}: "${text}" is not a whole number from 1 on`);
+  if (!Number.isSafeInteger(value) || value < 1) throw new Error(`--${name}: "${text}" is not a positive integer`);
   return value;
 }
 

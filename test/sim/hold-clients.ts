@@ -1,5 +1,7 @@
-/** Simulated clients that place and release holds on traces while archive files expire (invariant V2). */
-import { toHeldTrace } from '../../src/store/log/hold-list.ts';
+/** Simulated clients that place and release holds on traces while archive files expire (invariants V2, V5). */
+import type { ArchiveChange } from '../../src/replication/transport/transport.ts';
+import type { Hold } from '../../src/store/log/archive-record.ts';
+import { formatHoldKey, toHeldTrace } from '../../src/store/log/hold-list.ts';
 import { parseTraceKey } from '../support/trace-keys.ts';
 import type { ClientOptions, ClientTarget } from './client.ts';
 import type { SimRandom } from './platform/random.ts';
@@ -10,6 +12,8 @@ export interface HoldClientsOptions extends ClientOptions {
   readonly isEnabled: boolean;
   /** See `toTraceKey`. */
   readonly traces: readonly string[];
+  /** See `SimArchive.holdHistory`. */
+  readonly holdHistory: readonly (readonly Hold[])[];
   readonly awaitResponse: (target: ClientTarget, response: Promise<void>) => Promise<void | null>;
 }
 
@@ -33,7 +37,7 @@ export class HoldClients {
     const { archive } = target.store;
     const { holds } = archive;
     if (holds.length > 0 && random.below(3) === 0) {
-      await awaitResponse(target, archive.requestChange({ what: 'release', ...random.pick(holds) }));
+      await awaitResponse(target, this.#submit(target, { what: 'release', ...random.pick(holds) }));
       return;
     }
     const ticket = `case ${random.below(3)}`;
@@ -41,7 +45,18 @@ export class HoldClients {
     const trace = toHeldTrace(traceId, tenant);
     await awaitResponse(
       target,
-      archive.requestChange({ what: 'hold', ...trace, ticket, by: 'a client', seen: archive.latestEntryIndex }),
+      this.#submit(target, { what: 'hold', ...trace, ticket, by: 'a client', seen: archive.latestEntryIndex }),
     );
+  }
+
+  async #submit(target: ClientTarget, change: ArchiveChange & Pick<Hold, 'traceId' | 'ticket'>): Promise<void> {
+    const { holdHistory, reportViolation } = this.#options;
+    const firstVersion = holdHistory.length - 1;
+    await target.store.archive.requestChange(change);
+    const key = formatHoldKey(change);
+    const reflectsChange = (holds: readonly Hold[]): boolean =>
+      holds.some((hold) => formatHoldKey(hold) === key) === (change.what === 'hold');
+    if (target.process.alive && !holdHistory.slice(firstVersion).some(reflectsChange))
+      reportViolation(`V5: ${target.id} acknowledged the ${change.what} of ${key}, but it was not committed`);
   }
 }

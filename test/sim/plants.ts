@@ -227,6 +227,16 @@ export const plantedBugs: readonly PlantedBug[] = [
     needs: ['archive'],
   },
   {
+    id: 'overwritten-hold-succeeds',
+    name: 'a hold is acknowledged although a new leader has overwritten its entry',
+    from: 'rule G5',
+    file: 'src/archive/archive.ts',
+    find: 'checkChangeApplied(this.#node.context.archiveJournal, change, proposal.index);',
+    replace: '',
+    caughtBy: ['V5'],
+    needs: ['archive'],
+  },
+  {
     id: 'archive-looks-back',
     name: 'retention trims spans that the next archive file still needs to read',
     from: 'rule J1',

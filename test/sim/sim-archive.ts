@@ -83,8 +83,8 @@ export class SimArchive {
   readonly #copies = new Map<string, string>();
   /** Files that the log has expired or replaced, and that may be removed. */
   readonly #expired = new Set<string>();
-  /** The current holds, according to the log. */
-  #holds: readonly Hold[] = [];
+  /** Every committed version of the holds, oldest first. */
+  readonly holdHistory: (readonly Hold[])[] = [[]];
   /** Number of files that the log has recorded. */
   fileCount = 0;
   readonly #deleted = new DeletedTraces();
@@ -108,6 +108,10 @@ export class SimArchive {
     this.#isEnabled = options.isEnabled ?? isDrawn;
     this.#hasRetentionRules = options.random.fork('minute').chance(0.5);
     this.#hasExpiry = options.random.fork('expiry').chance(expiryShare);
+  }
+
+  get #holds(): readonly Hold[] {
+    return this.holdHistory.at(-1) ?? [];
   }
 
   /** Whether this seed places holds on traces. */
@@ -190,7 +194,7 @@ export class SimArchive {
         remove: (archivedFiles) => {
           for (const { name } of archivedFiles)
             if (!this.#expired.has(name))
-              this.#options.reportViolation(`V2: ${name} is deleted, and the log does not say so`);
+              this.#options.reportViolation(`V2: ${name} was deleted before the log recorded its expiry`);
           return Promise.resolve();
         },
         removeRanges: (ranges) => removeRanges(bucket, ranges),
@@ -217,7 +221,7 @@ export class SimArchive {
         this.#options.reportViolation(`V1: the files ${otherName} and ${name} have the same spans`);
     if ((this.#files.get(name) ?? file).adjacentHashes !== file.adjacentHashes)
       this.#options.reportViolation(
-        `V1: two writers of ${name} looked at other spans beside it, so they sort traces differently`,
+        `V1: two writers of ${name} read different adjacent spans, so they may assign traces to different files`,
       );
     this.#files.set(name, file);
     this.#isPurgedCache = null;
@@ -229,12 +233,13 @@ export class SimArchive {
     const trace = this.#deleted.findDeleted(this.#files.get(name)?.payloads ?? [], cleanTo);
     if (trace !== null)
       this.#options.reportViolation(
-        `V4: ${occasion}. The log says that ${name} is clean up to entry ${cleanTo}, and it has ${trace}`,
+        `V4: ${occasion}. The log records ${name} as purged through entry ${cleanTo}, but it contains ${trace}`,
       );
   }
 
   #delete(name: string): void {
-    if (this.#referenced.has(name)) this.#options.reportViolation(`V1: ${name} is deleted, and the log names it`);
+    if (this.#referenced.has(name))
+      this.#options.reportViolation(`V1: ${name} was deleted while the log references it`);
     this.#files.delete(name);
     this.#copies.delete(name);
     this.#isPurgedCache = null;
@@ -289,7 +294,7 @@ export class SimArchive {
       const { first, to, files: recordedFiles } = record;
       if (first !== (this.#archivedTo ?? 0) + 1)
         this.#options.reportViolation(
-          `V1: entry ${index} archives from ${first} on, and the last one ended at ${this.#archivedTo}`,
+          `V1: entry ${index} archives from ${first}, but the previous range ended at ${this.#archivedTo}`,
         );
       const expected = [...this.#blocks].filter(([blockIndex]) => blockIndex >= first && blockIndex <= to);
       const actual = recordedFiles.flatMap(({ name }) => this.#files.get(name)?.blocks ?? []);
@@ -303,11 +308,13 @@ export class SimArchive {
     if (record.what === 'clean') {
       for (const { name } of record.files)
         if (!this.#files.has(name))
-          this.#options.reportViolation(`V1: entry ${index} names ${name}, which is not there`);
+          this.#options.reportViolation(`V1: entry ${index} references ${name}, which does not exist`);
       for (const name of record.names) this.#expired.add(name);
     }
     if (record.what === 'holds')
-      this.#holds = replayHolds([...(record.holds === undefined ? [] : [{ added: this.#holds, ended: [] }]), record]);
+      this.holdHistory.push(
+        replayHolds([...(record.holds === undefined ? [] : [{ added: this.#holds, ended: [] }]), record]),
+      );
     if (record.what === 'expire') this.#expire(index, record);
     this.#archivedTo = record.to;
   }
@@ -323,7 +330,7 @@ export class SimArchive {
         const isLost = blocks !== '' && (copy === undefined || this.#copies.get(copy.name) !== blocks);
         if (isLost || (heldTrace !== null && toKey(heldTrace) === toKey(hold)))
           this.#options.reportViolation(
-            `V2: entry ${index} lets ${name} expire, and ${toKey(hold)} is held for ${hold.ticket}`,
+            `V2: entry ${index} expires ${name}, although ${toKey(hold)} is held for ${hold.ticket}`,
           );
       }
     }
@@ -332,7 +339,7 @@ export class SimArchive {
   #checkTrim(base: LogIndex): void {
     const lost = [...this.#blocks.keys()].filter((blockIndex) => blockIndex <= base);
     if (this.#archivedTo !== null && lost.length > 0)
-      this.#options.reportViolation(`V1: ${lost.length} blocks up to ${base} expire and are not archived`);
+      this.#options.reportViolation(`V1: ${lost.length} blocks up to ${base} expired before they were archived`);
     for (const blockIndex of lost) this.#blocks.delete(blockIndex);
   }
 }
@@ -362,18 +369,24 @@ async function prepareFile(
   const [firstEntry, lastEntry] = [entries[0], entries.at(-1)];
   if (firstEntry === undefined || lastEntry === undefined) return [];
   const file: ArchivedFile = {
-    ...{
-      name: formatFileName({ epoch, keep, firstMs: firstEntry.timeMs, first, last, cleanTo }),
-      first,
-      last,
-      firstMs: firstEntry.timeMs,
-      lastMs: lastEntry.timeMs,
-    },
-    ...{ earliestNanos: '0', latestNanos: '0', spans: entries.length, bytes: 1, filterBytes: 1 },
-    ...{ sha256: '', filterSha256: '', cleanTo },
+    name: formatFileName({ epoch, keep, firstMs: firstEntry.timeMs, first, last, cleanTo }),
+    first,
+    last,
+    firstMs: firstEntry.timeMs,
+    lastMs: lastEntry.timeMs,
+    earliestNanos: '0',
+    latestNanos: '0',
+    spans: entries.length,
+    bytes: 1,
+    filterBytes: 1,
+    sha256: '',
+    filterSha256: '',
+    cleanTo,
   };
   const stored = {
-    ...{ first, last, adjacentHashes: adjacentHashes.join() },
+    first,
+    last,
+    adjacentHashes: adjacentHashes.join(),
     blocks: entries.map(({ hash }) => hash),
     payloads: entries.map(({ payload }) => payload),
   };

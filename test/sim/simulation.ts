@@ -342,6 +342,7 @@ class Simulation {
       countedSpans: this.#countedSpans,
       hasDeletions: options.features?.deletions,
       hasHolds: this.#archive.hasHolds,
+      holdHistory: this.#archive.holdHistory,
       hasRecords: this.#hasRecords,
       hasTenants,
       isUpgraded: this.#isUpgrading,

@@ -23,7 +23,7 @@ import type { SimRandom } from './platform/random.ts';
 import { CountClients } from './count-clients.ts';
 import type { CountedSpans } from './counted-spans.ts';
 import { DeletionClients, type DeletionClientsOptions } from './deletion-clients.ts';
-import { HoldClients } from './hold-clients.ts';
+import { HoldClients, type HoldClientsOptions } from './hold-clients.ts';
 import { ChangeClients } from './change-clients.ts';
 import { readRecordId, RecordGenerator } from './log-records.ts';
 import { SearchClients } from './search-clients.ts';
@@ -39,6 +39,7 @@ export interface WorkloadOptions
   readonly filterExpired: (spanIds: readonly string[], base?: LogIndex) => readonly string[];
   readonly countedSpans: CountedSpans;
   readonly hasHolds: boolean;
+  readonly holdHistory: HoldClientsOptions['holdHistory'];
   readonly hasRecords: boolean;
   readonly hasTenants: boolean;
   /** Whether the cluster starts at an older format level. */
