@@ -65,7 +65,7 @@ export async function proposeArchiveChange(
   // The archive is not active yet, but the leader is about to append its `begin` entry.
   if ((isTakeOver || change.what === 'hold') && archiver !== null && archive?.holdsBack !== true) return busyResult;
   const isHoldChange = change.what === 'hold' || change.what === 'release';
-  // No entry is committed for such a result, so only a barrier can show that it is current.
+  // A no-op or a rejection commits no entry, so only a barrier can show that it is based on current state.
   const confirmUnchanged = async (result: ArchiveChangeResult): Promise<ArchiveChangeResult> => {
     if (hasPassedBarrier) return result;
     if (!(await group.requestRouter.awaitBarrier())) return unconfirmedRejection;

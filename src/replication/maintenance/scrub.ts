@@ -5,7 +5,7 @@
  *
  * To avoid delaying other work, the scrub reads a limited number of bytes per tick, yields after each entry, and pauses
  * while writes are queued. A pass over a large log takes days, and its position is not stored. Each pass therefore
- * starts at a random segment and wraps around, so that restarts do not confine the scrub to the oldest entries.
+ * starts at a random position and wraps around, so that restarts do not confine the scrub to the oldest entries.
  *
  * A pack's checksum covers all of its entries, so only some of them are rebuilt.
  */
@@ -100,8 +100,9 @@ export class Scrubber {
   async #runPass(): Promise<void> {
     const { getAppliedIndex, log, platform } = this.#options;
     const [baseIndex, lastIndex] = [log.base?.position.index ?? 0, getAppliedIndex()];
-    const segmentCount = Math.ceil((lastIndex - baseIndex) / entriesPerSegment);
-    const startIndex = baseIndex + 1 + (segmentCount > 1 ? platform.random.below(segmentCount) * entriesPerSegment : 0);
+    const startPointCount = Math.ceil((lastIndex - baseIndex) / startPointInterval);
+    const startIndex =
+      baseIndex + 1 + (startPointCount > 1 ? platform.random.below(startPointCount) * startPointInterval : 0);
     await this.#scrubRange(startIndex, lastIndex);
     await this.#scrubRange(baseIndex + 1, startIndex - 1);
   }
@@ -195,7 +196,7 @@ export class Scrubber {
 }
 
 /** A pass starts at a multiple of this many entries after the log's base. */
-const entriesPerSegment = 1_024;
+const startPointInterval = 1_024;
 /** The scrub verifies the summary of every Nth block against its spans. */
 const summaryCheckInterval = 16;
 /** The fixed cost of reading an entry, expressed in bytes. */

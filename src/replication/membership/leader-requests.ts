@@ -42,7 +42,7 @@ export interface LeaderRequest<Reply> {
 }
 
 const pollIntervalMs = 20;
-/** Shorter than the requester's timeout, so that a change does not start after the requester has given up. */
+/** Shorter than the requester's timeout, so that the requester receives the rejection. */
 const barrierTimeoutMs = limits.writeDeadlineMs / 2;
 
 export class LeaderRequestRouter {

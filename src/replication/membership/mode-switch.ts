@@ -2,6 +2,7 @@
  * Switches the mode of a running cluster (rule H9 in docs/protocol.md). The leader appends the next epoch to the log,
  * and each node switches when it applies that entry. An operator can send the request to any node.
  */
+import { QuorateError } from '../../common/errors.ts';
 import type { Logger } from '../../common/logger.ts';
 import { minFormatLevelForApMode } from '../../raft/format-level.ts';
 import type { Mode } from '../../raft/types.ts';
@@ -65,6 +66,12 @@ export class ModeSwitch {
       ({ epoch }) => (hardState.state?.modeEpoch ?? 0) >= epoch,
       `timed out waiting for the mode switch: ${unknownOutcomeMessage}`,
     );
+    // Other requests may have advanced the epoch after a new leader overwrote this one's entry (rule G5).
+    if (isApMode({ modeEpoch: hardState.state?.modeEpoch ?? 0 }) !== (change.mode === 'ap'))
+      throw new QuorateError(
+        'conflict',
+        'the mode was changed concurrently: check `quorate cluster status`, then retry',
+      );
   }
 
   /** Starts a change if this node is the leader. */

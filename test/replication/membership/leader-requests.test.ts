@@ -109,6 +109,16 @@ test.each<{ name: string; change: Change; prepare?: (cluster: StoreCluster) => P
   await commit(cluster, change, leader);
 });
 
+test('an overwritten mode switch fails although later switches have passed its epoch', async () => {
+  const cluster = await startCluster();
+  const { leader, followers } = isolateLeader(cluster);
+  const outcome = submit(leader, switchTo('ap'));
+  await cluster.runFor(1_500);
+  for (const mode of ['ap', 'cp'] as const) await commit(cluster, switchTo(mode), followers[0]);
+  cluster.network.heal();
+  expect(await cluster.scheduler.complete(outcome)).toBe('conflict');
+});
+
 const countHolds = ({ archive }: TraceStore): number => archive.holds.length;
 const getMode = ({ cluster }: TraceStore): Mode => cluster.mode.mode;
 
