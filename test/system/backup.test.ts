@@ -138,3 +138,25 @@ test('restores a backup taken under load after all disks are lost', { timeout: 3
   });
   expect(await runCli(['backup', 'verify', backup])).toMatchObject({ code: 0 });
 });
+
+test('commands that copy cluster state still run on an isolated node, but warn and fail', async () => {
+  const cluster = await startTestCluster();
+  const { id } = await cluster.leader();
+  const [backup, deletions] = [join(cluster.directory, 'backup'), join(cluster.directory, 'deletions')];
+  const commands = [
+    { args: ['backup', '--to', backup], output: 'contains entries' },
+    { args: ['deletions', '--export', deletions], output: 'Wrote 0 deleted' },
+    { args: ['trace', 'holds'], output: 'No legal holds' },
+  ];
+  const checkCommands = async (expected: object): Promise<void> => {
+    for (const { args, output } of commands)
+      expect
+        .soft(await runCli([...args, '--url', cluster.client(id).url]), args.join(' '))
+        .toMatchObject({ ...expected, stdout: expect.stringContaining(output) });
+  };
+  await checkCommands({ code: 0, stderr: '' });
+
+  for (const other of cluster.clientsExcept(id)) await cluster.node(other.id).kill('SIGKILL');
+  await checkCommands({ code: 1, stderr: expect.stringContaining('could not confirm that it is up to date') });
+  expect(await runCli(['backup', 'verify', backup])).toMatchObject({ code: 0 });
+});

@@ -27,8 +27,10 @@ import {
 import { addBackupFile, listBackupFiles } from './backup-directory.ts';
 import { CommandError } from '../../command.ts';
 import { fetchResponse, ApiRequestError } from '../../client/fetch-json.ts';
+import { fetchLatest } from '../../client/fetch-latest.ts';
 
 const fileName = 'deletions';
+const staleBackupConsequence = 'the backup may lack recent spans and legal holds, and may still contain deleted traces';
 
 /** Returns null if the file does not exist. Throws CorruptionError if it is corrupt. */
 export async function readDeletions(path: string): Promise<ReturnType<typeof decodeDeletions> | null> {
@@ -66,10 +68,10 @@ const writeDeletions = (path: string, list: DeletionList, isPurged: boolean): Pr
     throw toDiskError(error, path, 'directory');
   });
 
-/** Returns all deletions of the cluster, or null if the node's version does not support deletion. */
-async function fetchDeletions(url: string): Promise<DeletionList | null> {
-  const accept = 'application/octet-stream';
-  const response = await fetchResponse(url, '/api/v1/deletions/traces', { accept }).catch((error: unknown) => {
+/** Returns all deletions of the cluster, or null if the node's version does not support deletion. See `fetchLatest`. */
+async function fetchDeletions(url: string, consequence = staleBackupConsequence): Promise<DeletionList | null> {
+  const download = (path: string) => fetchResponse(url, path, { accept: 'application/octet-stream' });
+  const response = await fetchLatest('/api/v1/deletions/traces', download, consequence).catch((error: unknown) => {
     if (error instanceof ApiRequestError && error.details.code === 'no-such-path') return null;
     throw error;
   });
@@ -78,7 +80,7 @@ async function fetchDeletions(url: string): Promise<DeletionList | null> {
 
 /** Implements `quorate deletions --export`. */
 export async function exportDeletions(url: string, path: string): Promise<void> {
-  const list = await fetchDeletions(url);
+  const list = await fetchDeletions(url, 'the file may lack recent deletions');
   if (list === null) throw new CommandError(`the node at ${url} runs an older version that does not support deletion`);
   await writeFileAtomically(path, encodeDeletions(list)).catch((error: unknown) => {
     throw new CommandError(`failed to write the --export file ${path}: ${toError(error).message}`);

@@ -110,6 +110,7 @@ export const backupCommand = defineCommand({
       if (addedFile.range.last >= targetIndex) break;
     }
     const purgedFileCount = await purgeBackup(directory, purgeOptions).finally(() => bar.clear());
+    // The purge has made a linearizable read, so the journal includes every hold that was placed before this run.
     await backUpJournal(url, directory);
     const allFiles = await listBackupFiles(directory);
     const range = `entries ${allFiles[0]?.first} to ${allFiles.at(-1)?.last}`;

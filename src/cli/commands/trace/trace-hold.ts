@@ -7,6 +7,7 @@ import { holdSettings, holdsSettings, releaseSettings } from '../../../config/co
 import { invalidTraceIdMessage, extractTraceId } from '../../../otlp/trace-id.ts';
 import { defineCommand, CommandError } from '../../command.ts';
 import { fetchJson, type FetchOptions, getPartialResult } from '../../client/fetch-json.ts';
+import { fetchLatest } from '../../client/fetch-latest.ts';
 import { formatShortTime } from '../../output/local-time.ts';
 import { printAll } from '../../output/print.ts';
 import { formatTable } from '../../output/table.ts';
@@ -61,7 +62,8 @@ export const traceHolds = defineCommand({
   describe: 'List traces under legal hold',
   settings: holdsSettings,
   run: async ({ url, json }) => {
-    const holds = await requestHolds(url, holdsPath, {}).catch(async (error: unknown) => {
+    const listHolds = (path: string) => requestHolds(url, path, {});
+    const holds = await fetchLatest(holdsPath, listHolds, 'the list may be outdated').catch(async (error: unknown) => {
       await printHolds(getPartialResult<HoldsResponse>(error).holds ?? [], json);
       throw error;
     });

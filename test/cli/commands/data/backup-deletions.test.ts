@@ -124,7 +124,7 @@ test('a cluster that was restored to an earlier entry still removes its deleted 
 test('backs up a node whose release does not support deletions', async () => {
   const proxy = createServer((request, response) => {
     // An older node treats this route like any other unknown route.
-    const path = request.url === '/api/v1/deletions/traces' ? '/api/v1/unknown' : request.url;
+    const path = request.url?.startsWith('/api/v1/deletions/traces') === true ? '/api/v1/unknown' : request.url;
     get(node.url + (path ?? ''), { headers: request.headers }, (upstream) =>
       upstream.pipe(response.writeHead(upstream.statusCode ?? 500, upstream.headers)),
     );

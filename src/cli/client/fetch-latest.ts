@@ -1,0 +1,25 @@
+/** Reads cluster state that must be current, but that operators also need after a cluster has lost its majority. */
+import { ApiRequestError } from './fetch-json.ts';
+
+/**
+ * Requests `path` as a linearizable read. If the node cannot serve one, returns its local state instead, prints a
+ * warning that names the `consequence`, and makes the command exit with code 1.
+ */
+export async function fetchLatest<Result>(
+  path: string,
+  request: (path: string) => Promise<Result>,
+  consequence: string,
+): Promise<Result> {
+  try {
+    return await request(`${path}?consistency=linearizable`);
+  } catch (error) {
+    const code = error instanceof ApiRequestError ? error.details.code : null;
+    if (code !== 'unavailable' && code !== 'not-ready') throw error;
+    const result = await request(path);
+    process.stderr.write(
+      `The node could not confirm that it is up to date, so ${consequence}. Retry, or use --url to select another node.\n`,
+    );
+    process.exitCode = 1;
+    return result;
+  }
+}
