@@ -261,9 +261,17 @@ export class MembershipManager {
   }
 }
 
-function isApplied({ kind, node }: MemberChange, configuration: Configuration): boolean {
+function isApplied({ kind, node, replaces }: MemberChange, configuration: Configuration): boolean {
   const isMember = listReplicas(configuration).some((replica) => toNodeId(replica) === node);
-  return isMember === (kind === 'add');
+  if (kind === 'remove') return !isMember;
+  if (!isMember) return false;
+  // A replaced voter must be gone, or be due to leave when the new node is promoted. A node can also replace its own
+  // previous incarnation, in which case its ID remains among the voters.
+  const replacedVoter = configuration.voters.find((voter) => toNodeId(voter) === replaces);
+  if (replacedVoter === undefined || replaces === node) return true;
+  return configuration.learners.some(
+    (learner) => toNodeId(learner.replica) === node && learner.replaces === replacedVoter,
+  );
 }
 
 const noLeaderResult: MemberChangeResult = {

@@ -1,7 +1,7 @@
 /** An operator's change succeeds only if the committed log reflects it (rule G5). */
 import { describe, expect, test } from 'vitest';
 import type { QuorateError } from '../../../src/common/errors.ts';
-import { asIndex, type Mode } from '../../../src/raft/types.ts';
+import { asIndex, type Mode, type NodeId } from '../../../src/raft/types.ts';
 import type { TraceStore } from '../../../src/service/trace-store.ts';
 import { toHeldTrace } from '../../../src/store/log/hold-list.ts';
 import { MemoryWorker } from '../../archive/memory-worker.ts';
@@ -117,6 +117,27 @@ test('an overwritten mode switch fails although later switches have passed its e
   for (const mode of ['ap', 'cp'] as const) await commit(cluster, switchTo(mode), followers[0]);
   cluster.network.heal();
   expect(await cluster.scheduler.complete(outcome)).toBe('conflict');
+});
+
+test.each([
+  { name: 'a replacement fails if a plain addition', isReplacement: true, expected: 'unavailable' },
+  { name: 'an addition succeeds if another addition', isReplacement: false, expected: 'ok' },
+])('$name of the same node overwrites it', async ({ isReplacement, expected }) => {
+  const cluster = await startCluster();
+  const newcomer = cluster.createJoiningNode('n4');
+  await cluster.start(newcomer);
+  await cluster.runUntil(() => cluster.nodes.every((node) => node.runningStore.cluster.status.applicants.length > 0));
+  const add =
+    (replaces: NodeId | null): Change =>
+    (store) =>
+      store.cluster.changeMembers({ kind: 'add', node: newcomer.id, replaces, expected: null });
+  const { leader, followers } = isolateLeader(cluster);
+  cluster.network.cut(leader.id, newcomer.id);
+  const outcome = submit(leader, add(isReplacement ? leader.id : null));
+  await cluster.runFor(1_500);
+  await commit(cluster, add(null), followers[0]);
+  cluster.network.heal();
+  expect(await cluster.scheduler.complete(outcome)).toBe(expected);
 });
 
 const countHolds = ({ archive }: TraceStore): number => archive.holds.length;
