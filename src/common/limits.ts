@@ -35,7 +35,7 @@ export const limits = {
   readDeadlineMs: 5_000,
   /** How long a departing node suspends local acknowledgements in ap mode, unless the pause is renewed (rule H11). */
   localAckPauseMs: 10_000,
-  /** A request for a digest waits this long for the scan of the index. It then fails with 503, and the scan continues. */
+  /** Maximum time that a digest request (sent by `quorate verify --url`) waits for the index scan to finish. The request then fails with 503, and the scan continues. */
   digestWaitMs: 60_000,
   /** After this long without a leader, a node immediately rejects exports and linearizable reads with 503. Until then, they wait for a new leader. */
   leaderlessMs: 2_000,
@@ -184,7 +184,7 @@ export const limits = {
   admissionBytesMax: 96 * MiB,
   /** Capacity of the pool of reusable request buffers. Buffers larger than an eighth of it are not pooled. */
   spareBufferBytesMax: 8 * MiB,
-  /** A node rejects new exports while an earlier one has been queued for this long. Shedding load lets the accepted exports, which queue for space in a block, meet their deadline. */
+  /** A node starts rejecting new exports when a queued export has been waiting longer than this. Shedding load lets the accepted exports, which queue for space in a block, meet their deadline. */
   queueWaitMsMax: 500,
   /** Maximum number of tenants besides `default`, both in the `--auth` file and on each node. Exports for additional tenants are rejected with 403. */
   tenantsMax: maxTenants,
@@ -297,6 +297,8 @@ export const limits = {
   heapPhaseThresholdBytes: 2 * MiB,
   /** Time for which a node continues to count as read-heavy. */
   heapReadPhaseMs: 2_000,
+  /** Number of bytes of rejected requests that are discarded between forced minor collections. */
+  heapDiscardedBytesMax: 4 * MiB,
   /** Target size of one response to `quorate backup`, and therefore of one backup file. */
   logSegmentBytesTarget: 256 * MiB,
   /** Maximum size of the log entries in one disk write. */
@@ -350,7 +352,7 @@ export const limits = {
 
   /** Interval at which a node checks its free disk space (rule A5). */
   spacePollMs: 500,
-  /** A node rejects exports when less than this share of its disk is free; `--free-space-min` overrides it. On disks above 40 GiB, `spaceLowBytesMax` is smaller and applies instead. */
+  /** A node rejects exports when free space falls below this share of its disk or 2 GiB, whichever is smaller; `--free-space-min` overrides this threshold. The cap is `spaceLowBytesMax`. */
   spaceLowPercent: 5,
   spaceLowBytesMax: 2048 * MiB,
   /** A node also rejects exports when fewer bytes than this are free. On disks below 512 MiB, the threshold is an eighth of the disk. */

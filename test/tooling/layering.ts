@@ -131,7 +131,7 @@ const rules: Readonly<Record<string, ImportRule>> = {
     packages: ['node:path'],
   },
   'src/api': {
-    allow: [...listModulesBefore('api'), 'src/platform/real/outbound-fetch.ts'],
+    allow: [...listModulesBefore('api'), 'src/platform/real/outbound-fetch.ts', 'src/platform/real/heap-growth.ts'],
     deny: realIoDirectories,
     packages: ['*'],
   },

@@ -9,6 +9,7 @@ import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { QuorateError } from '../../common/errors.ts';
 import type { Signal } from '../../otlp/constants.ts';
 import { getContentType, encodeExportResponse, type OtlpEncoding, encodeRpcStatus } from '../../otlp/responses.ts';
+import { recordDiscardedBytes } from '../../platform/real/heap-growth.ts';
 import { asQuorateError, toExportRejection } from '../http/error-responses.ts';
 import type { ServerOptions } from '../api-options.ts';
 import { negotiateCoding } from '../http/compression.ts';
@@ -246,5 +247,6 @@ export function discardBody(request: IncomingMessage, maxBytes: number): void {
   request.on('data', (chunk: Uint8Array) => {
     discardedBytes += chunk.length;
     if (discardedBytes > maxBytes) request.destroy();
+    recordDiscardedBytes(chunk.length);
   });
 }

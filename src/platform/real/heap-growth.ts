@@ -65,3 +65,17 @@ export function recordDiskRead(bytes: number): void {
   heapState.readPhaseTimer.refresh();
   gc?.({ type: 'minor' });
 }
+
+/** Bytes discarded since they last caused a collection. */
+let discardedBytes = 0;
+
+/**
+ * Accounts for bytes of a rejected request that were read and dropped. Dropping them allocates too few objects to
+ * trigger a collection, so their buffers would accumulate just when the server is rejecting exports to limit its memory.
+ */
+export function recordDiscardedBytes(bytes: number): void {
+  discardedBytes += bytes;
+  if (discardedBytes < limits.heapDiscardedBytesMax) return;
+  discardedBytes = 0;
+  gc?.({ type: 'minor' });
+}
