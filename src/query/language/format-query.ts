@@ -18,7 +18,7 @@ export function formatQuery({ traces, lastMs }: Query): string {
 function canOmitBraces(traces: TraceCondition): traces is TraceCondition & { readonly kind: 'some' } {
   if (traces.kind !== 'some') return false;
   const regrouped = applyImplicitGroups(traces.spans);
-  return regrouped.kind === 'some' && regrouped.spans === traces.spans;
+  return regrouped?.kind === 'some' && regrouped.spans === traces.spans;
 }
 
 /** The operator of the parent node, which determines whether a condition needs parentheses. */

@@ -9,50 +9,93 @@ import { findAgentKeyword } from './agent-keywords.ts';
 import { negateQuery } from './query-rewrites.ts';
 import type { SpanCondition, TraceCondition } from './query.ts';
 
-/** The conditions that are not trace-scoped form the first group, and must hold on the same span. */
-export function applyImplicitGroups(spans: SpanCondition): TraceCondition {
-  if (isTraceScoped(spans)) return toTraceCondition(spans);
-  if (isCompound(spans, 'or')) return combineAlternatives(spans, spans.operands.map(applyImplicitGroups));
-  if (!isCompound(spans, 'and')) return { kind: 'some', spans };
-  const spanScoped = spans.operands.filter((operand) => !isTraceScoped(operand));
-  const [firstOperand] = spanScoped;
-  if (spanScoped.length === spans.operands.length) return { kind: 'some', spans };
-  const spanGroup =
-    spanScoped.length === 1 && firstOperand !== undefined
-      ? firstOperand
-      : ({ kind: 'and', operands: spanScoped } as const);
-  return {
-    kind: 'and',
-    operands: [{ kind: 'some', spans: spanGroup }, ...spans.operands.filter(isTraceScoped).map(toTraceCondition)],
-  };
+/** Bounds `toAlternatives`, whose result can be exponential in the length of the query. */
+const maxAlternatives = 16;
+
+/**
+ * The conditions that are not trace-scoped form the first group, and must hold on the same span. Returns null if
+ * separating them from the trace-scoped ones would produce too many alternatives.
+ */
+export function applyImplicitGroups(condition: SpanCondition): TraceCondition | null {
+  if (isTraceScoped(condition)) return toTraceCondition(condition);
+  if (!hasMixedScopes(condition)) return { kind: 'some', spans: condition };
+  const alternatives = isCompound(condition, 'or')
+    ? condition.operands.map(applyImplicitGroups)
+    : toAlternatives(condition, false)?.map(groupByScope);
+  if (alternatives === undefined || !alternatives.every((alternative) => alternative !== null)) return null;
+  return alternatives.length === 1 ? (alternatives[0] ?? null) : combineAlternatives(condition, alternatives);
+}
+
+/** Converts a conjunction in which each operand has a single scope. */
+function groupByScope(operands: readonly SpanCondition[]): TraceCondition {
+  const spanScoped = operands.filter((operand) => !isTraceScoped(operand));
+  const groups = operands.filter(isTraceScoped).map(toTraceCondition);
+  if (spanScoped.length > 0) groups.unshift({ kind: 'some', spans: toConjunction(spanScoped) });
+  return toConjunction(groups);
+}
+
+const toConjunction = <Condition>(operands: readonly Condition[]) =>
+  operands.length === 1 ? (operands[0] as Condition) : ({ kind: 'and', operands } as const);
+
+/**
+ * Returns the disjunctive normal form, in which every subexpression with a single scope counts as one literal. Returns
+ * null if it exceeds `maxAlternatives`.
+ */
+function toAlternatives(condition: SpanCondition, isNegated: boolean): SpanCondition[][] | null {
+  if (condition.kind === 'not' && (isNegated || hasMixedScopes(condition)))
+    return toAlternatives(condition.operands, !isNegated);
+  if ((condition.kind !== 'and' && condition.kind !== 'or') || !hasMixedScopes(condition))
+    return [[isNegated ? { kind: 'not', operands: condition } : condition]];
+  const isConjunction = (condition.kind === 'and') !== isNegated;
+  let alternatives: SpanCondition[][] = isConjunction ? [[]] : [];
+  for (const operand of condition.operands) {
+    const operandAlternatives = toAlternatives(operand, isNegated);
+    if (operandAlternatives === null) return null;
+    alternatives = isConjunction
+      ? alternatives.flatMap((left) => operandAlternatives.map((right) => [...left, ...right]))
+      : alternatives.concat(operandAlternatives);
+    if (alternatives.length > maxAlternatives) return null;
+  }
+  return alternatives;
+}
+
+/** Whether the condition contains both trace-scoped keywords and conditions on a single span. */
+function hasMixedScopes(condition: SpanCondition): boolean {
+  if (condition.kind === 'not') return hasMixedScopes(condition.operands);
+  if (!(isCompound(condition, 'and') || isCompound(condition, 'or')) || isTraceScoped(condition)) return false;
+  return condition.operands.some((operand) => isTraceScoped(operand) || hasMixedScopes(operand));
 }
 
 /** Whether the condition consists only of keywords that apply to the whole trace. */
-export function isTraceScoped(spans: SpanCondition): boolean {
-  const keyword = findAgentKeyword(spans)?.keyword;
+export function isTraceScoped(condition: SpanCondition): boolean {
+  const keyword = findAgentKeyword(condition)?.keyword;
   if (keyword !== undefined) return keyword === 'agent' || keyword === 'conversation';
-  if (spans.kind === 'not') return isTraceScoped(spans.operands);
-  if (spans.kind === 'text') return spans.speaker !== undefined;
+  if (condition.kind === 'not') return isTraceScoped(condition.operands);
+  if (condition.kind === 'text') return condition.speaker !== undefined;
   return (
-    (spans.kind === 'and' || spans.kind === 'or') && spans.operands.length > 0 && spans.operands.every(isTraceScoped)
+    (condition.kind === 'and' || condition.kind === 'or') &&
+    condition.operands.length > 0 &&
+    condition.operands.every(isTraceScoped)
   );
 }
 
-function toTraceCondition(spans: SpanCondition): TraceCondition {
-  if (spans.kind === 'not') return negateQuery(toTraceCondition(spans.operands));
-  if (isCompound(spans, 'and')) return { kind: 'and', operands: spans.operands.map(toTraceCondition) };
-  return isCompound(spans, 'or')
-    ? combineAlternatives(spans, spans.operands.map(toTraceCondition))
-    : { kind: 'some', spans };
+function toTraceCondition(condition: SpanCondition): TraceCondition {
+  if (condition.kind === 'not') return negateQuery(toTraceCondition(condition.operands));
+  if (isCompound(condition, 'and')) return { kind: 'and', operands: condition.operands.map(toTraceCondition) };
+  return isCompound(condition, 'or')
+    ? combineAlternatives(condition, condition.operands.map(toTraceCondition))
+    : { kind: 'some', spans: condition };
 }
 
-/** Keeps `spans` as a single group if every alternative is a single group. */
-const combineAlternatives = (spans: SpanCondition, alternatives: readonly TraceCondition[]): TraceCondition =>
-  alternatives.every(({ kind }) => kind === 'some') ? { kind: 'some', spans } : { kind: 'or', operands: alternatives };
+/** Keeps `condition` as a single group if every alternative is a single group. */
+const combineAlternatives = (condition: SpanCondition, alternatives: readonly TraceCondition[]): TraceCondition =>
+  alternatives.every(({ kind }) => kind === 'some')
+    ? { kind: 'some', spans: condition }
+    : { kind: 'or', operands: alternatives };
 
 /** Whether the condition is an `and` or `or` that the user wrote, as opposed to the expansion of a keyword. */
 const isCompound = <Kind extends 'and' | 'or'>(
-  spans: SpanCondition,
+  condition: SpanCondition,
   kind: Kind,
-): spans is Extract<SpanCondition, { readonly operands: readonly SpanCondition[] }> & { readonly kind: Kind } =>
-  spans.kind === kind && findAgentKeyword(spans) === null;
+): condition is Extract<SpanCondition, { readonly operands: readonly SpanCondition[] }> & { readonly kind: Kind } =>
+  condition.kind === kind && findAgentKeyword(condition) === null;

@@ -132,6 +132,11 @@ class QueryParser {
     const hasTopLevelOr = this.#tokens.some(({ kind, isTopLevel }) => kind === 'or' && isTopLevel);
     const traceConditions = hasTopLevelOr ? [] : this.#extractTopLevel('traces').map(({ condition }) => condition);
     const first = applyImplicitGroups(this.#parseGroup());
+    if (first === null)
+      throw new ParseError(
+        { start: 0, end: this.#source.text.length },
+        'Too many alternatives mix `agent:`, `conversation:` or `said:` with span conditions. Use braces to group the conditions that apply to one span.',
+      );
     return traceConditions.length === 0
       ? first
       : { kind: 'and', operands: [...(first.kind === 'and' ? first.operands : [first]), ...traceConditions] };

@@ -160,10 +160,22 @@ describe('keywords that apply to the whole trace when used without braces', () =
     ['agent:a or error', '{agent:a or error}'],
     ['agent:a agent:b', '{agent:a} {agent:b}'],
     ['-agent:*', '!{agent:*}'],
+    ['(agent:a or error) tool:pay', '({tool:pay} {agent:a}) or {error tool:pay}'],
+    ['(conversation:c error) tool:pay', '{error tool:pay} {conversation:c}'],
+    ['(-said:refund or error) tool:pay', '({tool:pay} !{said:refund}) or {error tool:pay}'],
+    ['-(agent:a or error)', '{-error} !{agent:a}'],
+    ['-(agent:a error)', '!{agent:a} or {-error}'],
+    ['root -(-agent:a or -error)', '{root error} {agent:a}'],
+    ['(root or error) agent:a', '{root or error} {agent:a}'],
     ['said.user:refund tool:pay_credit error', '{tool:pay_credit error} {said.user:refund}'],
   ];
   test.each(rows)('parses %s', (text, sameAs) => {
     expect(parseQuery(text)).toEqual(parseQuery(sameAs));
+  });
+  test('requires braces if separating the scopes would produce too many alternatives', () => {
+    const text = Array.from({ length: 30 }, (_, n) => `(agent:a${n} or n=${n})`).join(' ');
+    expect(() => parseQuery(text)).toThrow('braces');
+    expect(formatQuery(parseQuery(`{${text}}`))).toBe(`{${text}}`);
   });
   test('restricts the keywords to one span inside braces', () => {
     const { traces } = parseQuery('{agent:support error}');
