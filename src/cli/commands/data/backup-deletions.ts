@@ -30,7 +30,7 @@ import { fetchResponse, ApiRequestError } from '../../client/fetch-json.ts';
 import { fetchLatest } from '../../client/fetch-latest.ts';
 
 const fileName = 'deletions';
-const staleBackupConsequence = 'the backup may lack recent spans and legal holds, and may still contain deleted traces';
+const staleBackupConsequence = 'the backup may lack recent legal holds, and may still contain deleted traces';
 
 /** Returns null if the file does not exist. Throws CorruptionError if it is corrupt. */
 export async function readDeletions(path: string): Promise<ReturnType<typeof decodeDeletions> | null> {
@@ -76,6 +76,14 @@ async function fetchDeletions(url: string, consequence = staleBackupConsequence)
     throw error;
   });
   return response && decodeDeletions(response.body, `the list of deletions from ${url}`);
+}
+
+/**
+ * Waits until the node has every committed entry, or warns as `fetchLatest` does. The log route has no read barrier, so
+ * this uses that of the list of deletions, which requires the same role.
+ */
+export async function awaitCurrentLog(url: string): Promise<void> {
+  await fetchDeletions(url, 'the backup may lack recent spans');
 }
 
 /** Implements `quorate deletions --export`. */

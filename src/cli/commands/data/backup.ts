@@ -13,7 +13,13 @@ import { getPosition } from '../../../store/log/entry.ts';
 import { readSegment } from '../../../store/log/log-segment.ts';
 import { backUpJournal, readBackupJournal } from './backup-archive.ts';
 import { addBackupFile, listBackupFiles, requireBackupFiles } from './backup-directory.ts';
-import { markBackupDirty, purgeBackup, purgeDiscontinuedBackup, readBackupDeletions } from './backup-deletions.ts';
+import {
+  awaitCurrentLog,
+  markBackupDirty,
+  purgeBackup,
+  purgeDiscontinuedBackup,
+  readBackupDeletions,
+} from './backup-deletions.ts';
 import { defineCommand, CommandError } from '../../command.ts';
 import { fetchChunks, ApiRequestError } from '../../client/fetch-json.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
@@ -96,6 +102,7 @@ export const backupCommand = defineCommand({
         reportPurgedFiles(await purgeDiscontinuedBackup(directory, purgeOptions).finally(() => bar.clear()));
       throw failure;
     };
+    await awaitCurrentLog(url);
     for (let targetIndex = Number.POSITIVE_INFINITY; ;) {
       const addedFile = await downloadNextFile(url, directory, (writtenBytes) =>
         bar.showStatus(`${formatBytes(bytes + writtenBytes)} written`),

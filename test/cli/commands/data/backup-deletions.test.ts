@@ -135,6 +135,28 @@ test('backs up a node whose release does not support deletions', async () => {
   expect(await runCli(['backup', '--url', url, '--to', join(directory, 'old-release')])).toMatchObject({ code: 0 });
 });
 
+test('fails if the node was stale when its log was copied, even if it has caught up since', async () => {
+  let isCurrent = false;
+  const proxy = createServer(({ url: path = '', headers }, response) => {
+    isCurrent ||= path.startsWith('/api/v1/log');
+    if (!isCurrent && path.includes('linearizable'))
+      response
+        .writeHead(503, { 'content-type': 'application/json' })
+        .end(JSON.stringify({ error: { code: 'unavailable', message: 'no leader' } }));
+    else
+      get(node.url + path, { headers }, (upstream) =>
+        upstream.pipe(response.writeHead(upstream.statusCode ?? 500, upstream.headers)),
+      );
+  });
+  await once(proxy.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => void proxy.close());
+  const url = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`;
+  expect(await runCli(['backup', '--url', url, '--to', join(directory, 'stale')])).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining('may lack recent spans'),
+  });
+});
+
 test('purges nothing from the backup of another cluster', async () => {
   const otherCluster = await TestNode.start();
   onTestFinished(async () => otherCluster.stop());
