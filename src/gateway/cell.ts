@@ -17,9 +17,9 @@ import { RetryBudget } from './retry-budget.ts';
 export interface CellRequest extends MemberRequest {
   /**
    * Determines whether a failed request is retried on another member. Retrying an `export` is safe, because reads
-   * deduplicate spans. A `change` is never retried.
+   * deduplicate spans. A `mutation` is never retried.
    */
-  readonly kind: 'export' | 'read' | 'change';
+  readonly kind: 'export' | 'read' | 'mutation';
   /**
    * Sends the request to the leader if it is ready. Only the leader has the followers' progress, and responses from a
    * single member are consistent with each other.
@@ -125,9 +125,12 @@ export class Cell {
     // A member that took this long to return 503 was waiting for a quorum. The next one would wait as long, and the
     // client would time out.
     const isTooLateToRetry = clock.monotonicMs() - startedMs > limits.writeDeadlineMs / 2;
-    const secondMember = kind === 'change' || isTooLateToRetry ? null : this.#pickMember(kind, firstMember);
+    const secondMember = kind === 'mutation' || isTooLateToRetry ? null : this.#pickMember(kind, firstMember);
     if (secondMember !== null && this.#retryBudget.tryAcquire()) {
-      const retryResponse = await this.#trySend(secondMember, request);
+      const retryResponse = await this.#trySend(secondMember, request).catch((error: unknown) => {
+        response?.body.resume();
+        throw error;
+      });
       if (retryResponse !== null) {
         response?.body.resume();
         return retryResponse;
@@ -152,8 +155,8 @@ export class Cell {
 
   /**
    * The targets that a trace lookup must query to provide read-your-writes. In CP mode, the only target is the cell
-   * itself. In AP mode, a span is initially stored only on the member that received it, so every member is queried. If
-   * a member fails, another one is queried in its place, since most of its spans have been replicated.
+   * itself. In AP mode, a span is initially stored only on the member that received it, so every ready member is
+   * queried. If a member fails, another one is queried in its place, since most of its spans have been replicated.
    */
   get lookupTargets(): readonly Pick<Cell, 'name' | 'request'>[] {
     const readyMembers = this.members.filter(({ hasResponded, isReady }) => hasResponded && isReady);
@@ -162,7 +165,9 @@ export class Cell {
       name: `${this.name}/${member.status?.id}`,
       request: async (request) => {
         const response = await this.#trySend(member, request);
-        return response === null || shouldTryAnotherMember(response) ? this.request(request) : response;
+        if (response !== null && !shouldTryAnotherMember(response)) return response;
+        response?.body.resume();
+        return this.request(request);
       },
     }));
   }
@@ -195,7 +200,7 @@ export class Cell {
     const eligibleMembers = untriedMembers.filter((member) =>
       kind === 'export' ? member.canAcceptSpans : member.isReady,
     );
-    // A member that was recently not ready is more likely to succeed than an unreachable one.
+    // A member that was ineligible at its last probe is still more likely to succeed than one that is down.
     const reachableMembers = untriedMembers.filter(({ isDown }) => !isDown);
     const candidates = [eligibleMembers, reachableMembers].find(({ length }) => length > 0) ?? untriedMembers;
     const pickRandom = (): Member | undefined => candidates[this.#options.random.below(Math.max(1, candidates.length))];
@@ -211,7 +216,7 @@ export class Cell {
       hasHealthyPeer: (probedMember) => this.members.some((peer) => peer !== probedMember && !peer.isDown),
       onStatus: (updatedMember) => {
         this.#syncMembership(updatedMember);
-        this.#updateRetentionRules();
+        this.#updateMayHaveServiceRetention();
       },
     });
     this.#members.set(url, member);
@@ -231,12 +236,13 @@ export class Cell {
   }
 
   /** Keeps the previous value if no member reports the rules, for example while all of them restart. */
-  #updateRetentionRules(): void {
+  #updateMayHaveServiceRetention(): void {
     const reportedFlags = this.members.flatMap(({ status }) => {
       if (status?.archive?.hasHiddenServiceRules === true) return [true];
       const rules = status?.archive?.settings?.keep;
       if (rules !== undefined) return [rules.some(({ service }) => service !== '*')];
-      // A node without --archive cannot report the rules of an archive that other members write.
+      // This member has no archive settings. If retention waits for an archive (`holdsBack`), other members write one,
+      // and its rules are unknown.
       return status?.ready === true && status.archive?.holdsBack !== true ? [false] : [];
     });
     if (reportedFlags.length > 0) this.#mayHaveServiceRetention = reportedFlags.includes(true);

@@ -80,7 +80,7 @@ export async function proxyRoutes(server: FastifyInstance, options: ProxyOptions
       return proxyWebSocket(reply, socket, response.headers);
     }
     const response = await forward({
-      kind: method === 'GET' || method === 'HEAD' ? 'read' : 'change',
+      kind: method === 'GET' || method === 'HEAD' ? 'read' : 'mutation',
       method,
       path: url,
       headers,

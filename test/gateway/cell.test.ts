@@ -60,13 +60,13 @@ test('sends fewer requests to a busy member', async () => {
   await Promise.all(pending);
 });
 
-test('retries a failed export on another member, but never retries a change', async () => {
+test('retries a failed export on another member, but never retries a mutation', async () => {
   const [broken] = members;
   broken.onRequest = (request) => void request.socket.destroy();
   for (let n = 0; n < 20; n += 1) expect(await send('export')).toBe('200 ok');
   const before = broken.requestCount;
   expect(before).toBeGreaterThan(0);
-  const changes = await Promise.allSettled(Array.from({ length: 30 }, async () => send('change')));
+  const changes = await Promise.allSettled(Array.from({ length: 30 }, async () => send('mutation')));
   expect(changes.filter(({ status }) => status === 'rejected').length).toBe(broken.requestCount - before);
 });
 
@@ -193,7 +193,7 @@ test('prefers a member that is not ready to members that are down', async () => 
   clock.advance(limits.memberProbeMs);
   await waitForHealthy('n1');
   await eventually('its status', async () => cell.members.every(({ isReady }) => !isReady));
-  for (let request = 0; request < 20; request += 1) expect(await send('change')).toBe('200 ok');
+  for (let request = 0; request < 20; request += 1) expect(await send('mutation')).toBe('200 ok');
 });
 
 test('sends requests that prefer the leader to the leader', async () => {
@@ -272,7 +272,7 @@ test('fails a request to a member that is down when the next probe fails', async
   clock.advance(limits.memberAnswerMs);
   await waitForHealthy();
   const before = sum(getRequestCounts());
-  const pending = send('change');
+  const pending = send('mutation');
   pending.catch(() => undefined);
   await eventually('the request', async () => sum(getRequestCounts()) > before);
   const probeCounts = members.map((member) => member.probeCount);
@@ -289,4 +289,16 @@ test('rejects an oversized response to a WebSocket upgrade', async () => {
     member.onRequest = (_request, response) => void response.end(Buffer.alloc(limits.socketRefusalBytesMax + 1));
   const request = { method: 'GET', path: '/api/v1/tail', headers: {}, body: null };
   await expect(cell.openWebSocket(request)).rejects.toMatchObject({ code: 'unavailable' });
+});
+
+test('releases the failed response of a lookup in ap mode that another member serves', async () => {
+  for (const member of members) member.mode = 'ap';
+  for (const member of cell.members) member.probe();
+  await eventually('one target per member', async () => cell.lookupTargets.length === members.length);
+  members[0].onRequest = respondUnavailable;
+  for (const target of cell.lookupTargets) {
+    const response = await target.request({ kind: 'read', method: 'GET', path: '/', headers: {}, body: null });
+    expect(await text(response.body)).toBe('ok');
+  }
+  await eventually('every response to be released', async () => cell.inFlightCount === 0);
 });

@@ -20,13 +20,14 @@ export class FakeMember {
   readonly id: string;
   ready = true;
   role = 'follower';
+  mode = 'cp';
   /** The member list that this member reports. */
   members: readonly { readonly id: string; readonly http: string }[] = [];
   /** Handles every request except health probes. */
   onRequest: RequestHandler = respondOk;
   onProbe: RequestHandler = (_request, response) => {
-    const { id, ready, role, members } = this;
-    response.end(JSON.stringify({ id, mode: 'cp', ready, role, disk: null, members }));
+    const { id, mode, ready, role, members } = this;
+    response.end(JSON.stringify({ id, mode, ready, role, disk: null, members }));
   };
   /** The number of requests received, excluding health probes. */
   requestCount = 0;

@@ -59,7 +59,7 @@ export class AdminCellClient {
     const isBinary = body instanceof Uint8Array;
     const contentType = isBinary ? 'application/octet-stream' : 'application/json';
     const response = await this.#cell.request({
-      kind: method === undefined ? 'read' : 'change',
+      kind: method === undefined ? 'read' : 'mutation',
       method: method ?? 'GET',
       path,
       headers: { ...this.#credentials, accept, ...(body !== undefined && { 'content-type': contentType }) },

@@ -20,7 +20,7 @@ import { FederatedReads, type FederationOptions } from './federated-reads.ts';
 /** A change, with the time range that its cell analyzed. */
 interface CellReport {
   readonly change: DetectedChange;
-  readonly looked: NonNullable<ChangesResponse['looked']>;
+  readonly analyzedRange: NonNullable<ChangesResponse['looked']>;
 }
 
 export const createFederatedChanges = (options: FederationOptions): QueryService['changes'] => ({
@@ -32,7 +32,7 @@ export const createFederatedChanges = (options: FederationOptions): QueryService
     const reads = new FederatedReads(options, access?.services ?? null);
     const context = { reads, clock, deadlineMs: clock.monotonicMs() + limits.readDeadlineMs };
     const reports = responses.flatMap(({ changes, looked }) =>
-      looked === null ? [] : changes.map((change) => ({ change, looked })),
+      looked === null ? [] : changes.map((change) => ({ change, analyzedRange: looked })),
     );
     // A single cell has already counted all calls, unless it runs an older version, which reports no baseline.
     const results =
@@ -60,8 +60,8 @@ export const createFederatedChanges = (options: FederationOptions): QueryService
 });
 
 /**
- * Confirms one change at a time, so that the home page cannot occupy all the search capacity of the cells. Changes that
- * may need a scan come last, so that they cannot use up the time of those that rollups can confirm.
+ * Confirms one change at a time, so that the home page cannot occupy all the search capacity of the cells. All changes
+ * share one deadline, so those that may need a scan come last.
  */
 async function confirmInTurn(
   reports: readonly CellReport[],
@@ -77,7 +77,7 @@ async function confirmInTurn(
 
 /** Resolves with null if the calls cannot be counted exactly. */
 async function confirmAcrossCells(
-  { change, looked }: CellReport,
+  { change, analyzedRange }: CellReport,
   context: CountContext,
 ): Promise<DetectedChange[] | null> {
   const { kind, q, qOf, time, affects } = change;
@@ -85,7 +85,10 @@ async function confirmAcrossCells(
     ...change,
     callsQuery: parseQuery(kind === 'calls' ? q : qOf).traces,
     range: { start: Number(BigInt(time.from) / nsPerMinute), end: Number(BigInt(time.to) / nsPerMinute) + 1 },
-    analyzedRange: { start: Math.ceil(looked.fromMs / minuteMs), end: Math.floor(looked.toMs / minuteMs) },
+    analyzedRange: {
+      start: Math.ceil(analyzedRange.fromMs / minuteMs),
+      end: Math.floor(analyzedRange.toMs / minuteMs),
+    },
   };
   try {
     return (await confirmChange(suspect, context)).map((confirmed) => ({ ...confirmed, ...(affects && { affects }) }));
@@ -99,9 +102,9 @@ async function confirmAcrossCells(
 function deduplicateReports(reports: readonly CellReport[]): CellReport[] {
   const unique: CellReport[] = [];
   for (const report of reports.toSorted((a, b) => b.change.spans - a.change.spans)) {
-    // The reports of one cell share their `looked` object, and are distinct changes.
-    const isRepeat = ({ change, looked }: CellReport): boolean =>
-      looked !== report.looked && isSameChange(change, report.change);
+    // The reports of one cell share their `analyzedRange` object, and are distinct changes.
+    const isRepeat = ({ change, analyzedRange }: CellReport): boolean =>
+      analyzedRange !== report.analyzedRange && isSameChange(change, report.change);
     if (!unique.some(isRepeat)) unique.push(report);
   }
   return unique;
