@@ -1,7 +1,10 @@
 /** Sanitizes untrusted text for a terminal, measures and truncates it by display width, and adds color. */
 import { stripVTControlCharacters } from 'node:util';
 
-/** Removes control characters, so that a name in a trace cannot move the cursor, change colors or break a line. */
+/**
+ * Strips escape sequences and replaces control characters with a space, so that a name in a trace cannot move the
+ * cursor, change colors or break a line.
+ */
 export function sanitizeForTerminal(text: string): string {
   return stripVTControlCharacters(text).replaceAll(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]+/gu, ' ');
 }
@@ -17,6 +20,9 @@ export function formatJsonLine(value: unknown): string {
 
 /** Matches text in which every character is one column wide, which is the common case. */
 const singleWidthPattern = /^[\u0020-\u007E\u2500-\u259F…✗µ]*$/;
+/** Matches East Asian wide and fullwidth characters, and emoji. Unicode normalization would alter literal bounds. */
+const doubleWidthPattern =
+  /[\u1100-\u115F\u2E80-\uA4CF\uAC00-\uD7A3\uF900-\uFAFF\uFE30-\uFE4F\uFF00-\uFF60\uFFE0-\uFFE6\u{20000}-\u{3FFFD}]|\p{Emoji_Presentation}/u;
 
 /**
  * Counts two columns for a wide character and none for a combining one. This approximation is good enough for
@@ -31,7 +37,7 @@ export function getDisplayWidth(text: string): number {
 
 function getCharacterWidth(character: string): number {
   if (/\p{M}/u.test(character)) return 0;
-  return /[ᄀ-ᅟ⺀-꓏가-힣豈-﫿︰-﹏＀-｠￠-￦]|\p{Emoji_Presentation}/u.test(character) ? 2 : 1;
+  return doubleWidthPattern.test(character) ? 2 : 1;
 }
 
 /** Truncates the text to `columns`, and marks the truncation with an ellipsis. */

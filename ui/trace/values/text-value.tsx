@@ -75,7 +75,8 @@ export function getExcerpt(text: string, pattern: RegExp | null): string {
       .split('\n', maxCollapsedLines)
       .join('\n');
   const matchOffset = pattern === null ? 0 : text.search(pattern);
-  if (matchOffset < maxVisibleOffset) return sliceLines(0);
+  const head = sliceLines(0);
+  if (matchOffset < maxVisibleOffset && matchOffset <= head.length) return head;
   const lineStart = text.lastIndexOf('\n', matchOffset) + 1;
   return `…${sliceLines(Math.max(lineStart, matchOffset - maxInlineChars))}`;
 }

@@ -35,6 +35,7 @@ test("shows twelve lines of a long text, starting at the filter's match", () => 
   const text = Array.from({ length: 500 }, (_, line) => `line ${line}`).join('\n');
   expect(getExcerpt(text, null).split('\n')).toHaveLength(12);
   expect(getExcerpt(text, /line 3\b/)).toBe(getExcerpt(text, null));
+  expect(getExcerpt(text, /line 20/)).toMatch(/^…line 20\n/);
   expect(getExcerpt(text, /line 333/)).toMatch(/^…line 333\nline 334\n/);
   expect(getExcerpt('x'.repeat(1_000_000), null).length).toBeLessThan(10_000);
   expect(getExcerpt(`${'x'.repeat(500_000)}needle`, /needle/)).toContain('needle');
