@@ -105,6 +105,11 @@ async function partitionByCell(history: History, cells: readonly TestCluster[]):
         partitions.add(partition);
       }
   }
+  // A span that no cell holds belongs to no partition, so the history check would not notice its loss.
+  const lostAdds = history.filter(
+    (operation) => operation.kind === 'add' && operation.outcome === 'ok' && !partitionBySpan.has(operation.element),
+  );
+  expect(lostAdds).toEqual([]);
   return history.flatMap((operation): HistoryOperation[] => {
     if (operation.kind === 'add')
       return [{ ...operation, trace: `${operation.trace} ${partitionBySpan.get(operation.element)}` }];
