@@ -2,7 +2,7 @@
 ARG BASE=gcr.io/distroless/cc-debian13:nonroot
 FROM ${BASE}
 LABEL org.opencontainers.image.title="Quorate" \
-  org.opencontainers.image.description="A trace store for OpenTelemetry that never loses an acknowledged span" \
+  org.opencontainers.image.description="A consistent trace store for OpenTelemetry, replicated with Raft" \
   org.opencontainers.image.licenses="Apache-2.0"
 
 USER 0

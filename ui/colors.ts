@@ -1,6 +1,6 @@
 /**
  * Colors for canvases and services. Hue identifies services, and red is reserved for errors. A service has the same
- * color in every view.
+ * color in every view, unless another service in the same trace already uses it.
  */
 import { computed, signal } from '@preact/signals';
 import { settings } from './settings.ts';

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: quorate
-description: A trace store for OpenTelemetry that never loses an acknowledged span
+description: A consistent trace store for OpenTelemetry, replicated with Raft
 type: application
 # packaging/chart.sh writes the version of package.json here.
 version: 0.0.0

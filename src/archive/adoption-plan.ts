@@ -46,7 +46,7 @@ export interface AdoptionPlan {
 export interface AdoptionInput {
   readonly entries: readonly JournalEntry[];
   readonly survey: LocationSurvey;
-  /** File records from a journal that this cluster does not continue. */
+  /** File records from an abandoned archive journal. */
   readonly abandonedRecords: readonly ArchivedFile[];
   readonly epoch: string;
   /** Whether another cluster owned the location before the take-over. */
@@ -77,7 +77,8 @@ export function planAdoption(input: AdoptionInput): AdoptionPlan {
   );
   const isFromThisCluster = (name: string): boolean => parseFileRange(name)?.epoch === epoch;
   const createAdoption = (names: readonly string[], replaces: ArchivedFile | null): Adoption => {
-    // If a rename was interrupted, both names exist. Repeat the rename, so that the original is removed.
+    // If a rename was interrupted, both names exist. With `shouldRename`, prefer the original name, so that the
+    // rename is repeated and removes it. Otherwise, prefer the adopted name.
     const getPreference = (name: string): number => Number(hasAdoptedPrefix(name) !== shouldRename);
     const [name = ''] = names.toSorted(
       (a, b) => parseRevision(b) - parseRevision(a) || getPreference(b) - getPreference(a),
@@ -139,7 +140,7 @@ function createCandidateFilter(
   const skippedRanges = listSkippedRanges(entries);
   return (stem) => {
     if (liveStems.has(stem)) return false;
-    // A file that was missing during an earlier take-over has reappeared.
+    // A removed file is a candidate again only if an earlier take-over (an `adopt` entry) dropped it as missing.
     if (removalKinds.has(stem)) return removalKinds.get(stem) === 'adopt';
     const range = parseFileRange(stem);
     if (
@@ -161,12 +162,7 @@ function createCandidateFilter(
  */
 export function buildAdoptedFile(
   { replaces, record }: Adoption,
-  {
-    name,
-    contents,
-    everyMs: periodMs,
-    nowMs,
-  }: { name: string; contents: FileContents; everyMs: number; nowMs: number },
+  { name, contents, periodMs, nowMs }: { name: string; contents: FileContents; periodMs: number; nowMs: number },
 ): ArchivedFile {
   const dateMs = Date.parse(/\/date=([\d-]+)\//.exec(name)?.[1] ?? '') || 0;
   const latestMs = Number(BigInt(contents.latestNanos) / nsPerMs);

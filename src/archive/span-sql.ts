@@ -20,7 +20,7 @@ const kindNames = ['Unspecified', 'Internal', 'Server', 'Client', 'Producer', 'C
 const statusNames = ['Unset', 'Ok', 'Error'];
 /** The columns contain this character in place of invalid UTF-8. */
 const replacementCharacter = '\ufffd';
-/** Longer durations do not fit in the column. */
+/** The column clamps durations at 2^63 - 1 ns. Thresholds from this value up are not translated to SQL. */
 const maxDurationNs = 1n << 62n;
 const toMicros = (ns: bigint): bigint => ns / 1_000n;
 
@@ -196,7 +196,7 @@ function buildAttributeSql(key: string | null, test: ValueTest | StringTest): st
   const scalarOrNestedSql = sqlOr([scalarSql, nestedSql]);
   const buildHasKeySql = (column: string): string =>
     key === null ? 'true' : `list_contains(map_keys(${column}), ${quoteString(key)})`;
-  const buildAnyChildSql = (column: string): string =>
+  const buildEventOrLinkSql = (column: string): string =>
     sqlAnd([
       `len(${column}) > 0`,
       buildAnyEntrySql(`flatten([map_entries(one.Attributes) FOR one IN ${column}])`, scalarOrNestedSql),
@@ -213,8 +213,8 @@ function buildAttributeSql(key: string | null, test: ValueTest | StringTest): st
       buildHasKeySql('ResourceAttributes'),
       buildAnyEntrySql('map_entries(ResourceAttributes)', scalarOrNestedSql),
     ]),
-    buildAnyChildSql('Events'),
-    buildAnyChildSql('Links'),
+    buildEventOrLinkSql('Events'),
+    buildEventOrLinkSql('Links'),
     buildScopeSql(key, test),
   ]);
 }

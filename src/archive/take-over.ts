@@ -182,7 +182,7 @@ export class TakeOverAttempt {
     return buildAdoptedFile(adoption, {
       name,
       contents,
-      everyMs: periodMs,
+      periodMs,
       nowMs: Math.round(node.context.platform.clock.nowMs()),
     });
   }

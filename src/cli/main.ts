@@ -83,7 +83,7 @@ const parser = yargs(escapeArguments(process.argv.slice(2)))
   .scriptName('quorate')
   // Otherwise yargs reports the version of the enclosing project.
   .version(version)
-  .usage('$0 <command>\n\nA trace store for OpenTelemetry that never loses an acknowledged span.')
+  .usage('$0 <command>\n\nA consistent trace store for OpenTelemetry, replicated with Raft.')
   .parserConfiguration({
     'boolean-negation': false,
     'camel-case-expansion': false,

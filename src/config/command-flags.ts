@@ -97,7 +97,7 @@ export const searchSettings = registerTable({
   by: {
     placeholder: 'KEY',
     description:
-      'Groups the matching spans from the last hour by an attribute, or by `service`, `version`, `operation`, `to`, `kind` or `status`, and counts each group.',
+      'Groups the matching spans (by default, those of the last hour) by an attribute, or by `service`, `version`, `operation`, `to`, `kind` or `status`, and counts each group.',
     parse: (text) =>
       text.trim() === ''
         ? new InvalidValue('is empty. Use a field such as service, or an attribute such as tenant.id')
@@ -390,7 +390,7 @@ export const takeOverSettings = registerTable({
   'in-place': {
     placeholder: '',
     description:
-      'Adopts the files of a previous cluster that ran Quorate 0.6.0 or older without copying them to new names. Use this flag only if that cluster will never run again, because it could still delete the files.',
+      'If the previous cluster ran Quorate 0.6.0 or older, adopts its files in place instead of copying them to new names. Use this flag only if that cluster will never run again, because it could still delete the files.',
     parse: createBooleanParser('in-place'),
     default: 'false',
   },
@@ -545,7 +545,7 @@ export const tokenSettings = registerTable({
   },
   tenants: {
     placeholder: 'TENANT,...|*',
-    description: 'Comma-separated tenants in which the roles apply. `*` grants all tenants.',
+    description: 'Comma-separated tenants in which the roles apply. `*` grants access to all tenants.',
     parse: (text) => {
       const names = text.split(',').map((name) => name.trim());
       return names.every((name) => name === anyTenant || isTenantName(name))

@@ -118,7 +118,7 @@ const clientSettings = {
   'max-connection-age': {
     placeholder: 'AGE',
     description:
-      'Approximate maximum age of a client connection. Clients then reconnect, which spreads the load to new nodes.',
+      'Approximate maximum age of a client connection. When a connection reaches this age, the client reconnects, which spreads the load to new nodes.',
     parse: parseDurationMs,
     default: '5m',
   },
@@ -166,7 +166,7 @@ const redactionSettings = {
   logs: {
     placeholder: logPolicies.join('|'),
     description:
-      'Which OTLP log records to store with their traces: exception and event records that belong to a span, all records that have a trace ID, or none. Records can contain prompts. See logs.md.',
+      'Which OTLP log records to store with their traces: exception and event records that belong to a span, all records that have a trace ID, or none. Log records can contain sensitive data, such as LLM prompts. See logs.md.',
     parse: (text) => parseChoice(text, logPolicies),
     default: 'events',
   },
@@ -230,7 +230,8 @@ export const storageSettings = {
   },
   'retention-bytes': {
     placeholder: 'BYTES',
-    description: 'Log size above which the oldest spans expire, for example 50GB. Use the same value on all nodes.',
+    description:
+      'Raft log size above which the oldest spans expire, for example 50GB. Use the same value on all nodes.',
     parse: parseBytes,
     default: '<no limit>',
   },
@@ -279,7 +280,7 @@ export const storageSettings = {
   'free-space-min': {
     placeholder: 'PERCENT|BYTES',
     description:
-      'Minimum free disk space, for example 5% or 2GiB. The node rejects exports when free space falls below this threshold. At least 64MiB is always kept free.',
+      'Minimum free disk space, for example 5% or 2GiB. The node rejects exports when free space falls below this threshold. The minimum threshold is 64MiB, or an eighth of the disk if that is smaller.',
     parse: parseFreeSpace,
     default: '<5%, but at most 2GiB>',
   },
@@ -289,7 +290,7 @@ export const telemetrySettings = {
   'self-traces': {
     placeholder: 'self|URL',
     description:
-      'Records up to ten spans per second for lookups, searches, slow exports and cluster changes on this node. `self` stores the spans in this cluster under the service name `quorate`. A URL sends them to that OTLP/HTTP endpoint.',
+      'Traces the lookups, searches, slow exports and cluster changes of this node, at up to ten spans per second. `self` stores the spans in this cluster under the service name `quorate`. A URL sends them to that OTLP/HTTP endpoint.',
     parse: (text) => {
       const url = text === 'self' ? text : parseUrl(text);
       return url instanceof InvalidValue

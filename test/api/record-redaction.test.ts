@@ -21,7 +21,7 @@ import { TestNode } from './test-node.ts';
 
 interface Scenario {
   readonly rules: Partial<RedactionRules>;
-  /** Every word that starts with `SECRET`, and `card`, must be removed. */
+  /** Redaction must remove the card number and every word that starts with `SECRET`. */
   readonly records: readonly JsonLogRecord[];
   /** Fragments of the response of `/logs`. */
   readonly kept: readonly string[];
@@ -44,14 +44,26 @@ const wholeBodies: readonly JsonLogRecord[] = [
 ];
 
 const scenarios: Readonly<Record<string, Scenario>> = {
-  '--redact of entries': { rules: { remove: ['user.email', 'password'] }, records: nestedBodies, kept: ['gold'] },
-  '--redact-hash of entries': {
+  '--redact of attributes and body keys': {
+    rules: { remove: ['user.email', 'password'] },
+    records: nestedBodies,
+    kept: ['gold'],
+  },
+  '--redact-hash of attributes and body keys': {
     rules: { hash: ['user.email', 'password'] },
     records: nestedBodies,
     kept: ['password'],
   },
-  '--redact of fields': { rules: { remove: ['log.body', 'event.name'] }, records: wholeBodies, kept: ['WARN'] },
-  '--redact-hash of fields': { rules: { hash: ['log.body', 'event.name'] }, records: wholeBodies, kept: ['"body"'] },
+  '--redact of the whole body and event name': {
+    rules: { remove: ['log.body', 'event.name'] },
+    records: wholeBodies,
+    kept: ['WARN'],
+  },
+  '--redact-hash of the whole body and event name': {
+    rules: { hash: ['log.body', 'event.name'] },
+    records: wholeBodies,
+    kept: ['"body"'],
+  },
   '--redact-cards': {
     rules: { cards: true },
     records: [
@@ -128,7 +140,7 @@ async function store(
   try {
     for (const trace of await exportEverywhere(node, records)) {
       const url = `${node.url}/api/v1/traces/${deriveTraceId(trace)}`;
-      // A record that had lost its marker would be returned as a span.
+      // If redaction removed `recordScopeMarker` from their scope, the records would be returned as spans.
       expect((await fetch(url)).status).toBe(404);
       responses.push(await (await fetch(`${url}/logs`)).text());
     }

@@ -112,7 +112,7 @@ test('a file without a record is not tied to this log, and does not expire early
   const file = buildAdoptedFile(adoption, {
     name: newerName,
     contents: createFile(newerName),
-    everyMs: 1_000,
+    periodMs: 1_000,
     nowMs: dateMs + 9 * dayMs,
   });
   expect(file).toMatchObject({ first: 0, last: 0, cleanTo: 0, firstMs: dateMs, lastMs: dateMs + dayMs + 1_000 });

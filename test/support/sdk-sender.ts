@@ -20,8 +20,9 @@ const spansPerBatch = 10;
 
 export interface SenderOptions {
   readonly kind: SenderKind;
-  /** The base URL of the node's HTTP API. `grpc` is `HOST:PORT`. */
+  /** The base URL of the node's HTTP API. */
   readonly http: string;
+  /** The node's gRPC address, as `HOST:PORT`. */
   readonly grpc: string;
 }
 

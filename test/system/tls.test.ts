@@ -35,8 +35,8 @@ class Certificates {
     for (const id of ids) this.#pairs.set(id, await authority.issueNodeCertificate(id));
   }
 
-  write(trusted: string): void {
-    for (const [id, pair] of this.#pairs) writeCertificates(this.getDirectory(id), pair, trusted);
+  write(caBundle: string): void {
+    for (const [id, pair] of this.#pairs) writeCertificates(this.getDirectory(id), pair, caBundle);
   }
 
   settings(id: string): NodeEnvironment {
@@ -112,8 +112,9 @@ test('rotating the CA in three steps under load causes no failed request and no 
   const cluster = await TestCluster.start({ settings: (id) => certificates.settings(id) });
   onTestFinished(() => cluster.stop());
   const before = await cluster.leader();
-  const [restarted, ...stableNodes] = cluster.nodes.toSorted((node) => (node.id === before.id ? 1 : -1));
-  if (restarted === undefined) throw new Error('there is no node');
+  const followerToRestart = cluster.nodes.find(({ id }) => id !== before.id);
+  const stableNodes = cluster.nodes.filter((node) => node !== followerToRestart);
+  if (followerToRestart === undefined) throw new Error('there is no node');
   const clients = new StrictClients(stableNodes);
   await clients.waitForRequests(50);
   const bundle = oldCa.certificate + newCa.certificate;
@@ -133,8 +134,8 @@ test('rotating the CA in three steps under load causes no failed request and no 
     }
     // Existing peer connections are unaffected by a reload, so restart one node to force new handshakes in both
     // directions.
-    await restarted.stop();
-    await restarted.start();
+    await followerToRestart.stop();
+    await followerToRestart.start();
     await clients.waitForRequests(50);
   }
   await clients.stop();

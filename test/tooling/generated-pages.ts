@@ -172,9 +172,9 @@ function formatLimit(name: string, value: number): string {
   return String(value);
 }
 
-const formatCode = (text: string): string => `\`${text.replaceAll('|', '\\|')}\``;
+const formatCode = (text: string): string => `\`${text}\``;
 
 function renderTable(header: readonly string[], rows: readonly (readonly string[])[]): string {
   const lines = [header, header.map(() => '---'), ...rows];
-  return lines.map((cells) => `| ${cells.join(' | ')} |`).join('\n');
+  return lines.map((cells) => `| ${cells.map((cell) => cell.replaceAll('|', '\\|')).join(' | ')} |`).join('\n');
 }

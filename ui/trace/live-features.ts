@@ -12,7 +12,7 @@ export interface LiveFeatures {
   readonly Flame: ComponentType<VisualizationProps>;
   readonly Minimap: ComponentType<MinimapViewProps>;
   /** Returns a link to all turns of a conversation. */
-  readonly buildStoryLink: (conversation: string) => string;
+  readonly buildConversationLink: (conversation: string) => string;
 }
 
 type LogFields = Parameters<typeof buildLogLink>[1];

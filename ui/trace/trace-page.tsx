@@ -124,7 +124,7 @@ function TraceHeader({ loaded, state, actions, liveFeatures }: TraceHeaderProps)
         <p class="sentence">
           {run.sentence}{' '}
           {run.conversation === null || liveFeatures === undefined ? null : (
-            <a href={liveFeatures.buildStoryLink(run.conversation)}>View all turns</a>
+            <a href={liveFeatures.buildConversationLink(run.conversation)}>View all turns</a>
           )}
         </p>
       )}

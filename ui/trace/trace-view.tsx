@@ -11,7 +11,7 @@ import type { LiveFeatures } from './live-features.ts';
 import { MinimapView } from './minimap-view.tsx';
 import { TraceReader } from './trace-reader.ts';
 import { TraceState } from './trace-state.ts';
-import { buildStoryLink } from './agents/story-link.ts';
+import { buildConversationLink } from './agents/story-link.ts';
 import { TraceViewer } from './trace-page.tsx';
 
 const LiveConversation = lazy(async () => (await import('./agents/live-conversation.tsx')).LiveConversation);
@@ -20,7 +20,7 @@ const LiveDetailsPanel = lazy(async () => (await import('./live-details-panel.ts
 const liveFeatures: LiveFeatures = {
   Flame: lazy(async () => (await import('./flame/flame-graph.tsx')).FlameGraph),
   Minimap: MinimapView,
-  buildStoryLink,
+  buildConversationLink,
 };
 
 export function TraceView({ path }: ViewProps) {

@@ -50,7 +50,7 @@ export function requireDecidable(condition: TraceCondition, gaps: readonly Delet
   const reasons = [...new Set(gaps.map(({ reason, names }) => [reason, ...names].join(' ')))].join(', ');
   throw new QuorateError(
     'conflict',
-    `nothing was deleted, because data that cannot be read now (${reasons}) could exclude traces from this condition: retry when it is available, or use a condition without negations and upper bounds`,
+    `nothing was deleted, because some data is unavailable (${reasons}) and could change which traces match: retry when it is available, or use a condition without negations or upper bounds`,
     { details: { ...summarizeGaps(gaps) } },
   );
 }

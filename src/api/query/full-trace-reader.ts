@@ -50,7 +50,7 @@ export class FullTraceReader {
     const prefix = 'part of this trace may be missing: ';
     throw this.skippedFiles.length > 0
       ? new ArchiveFileError(this.skippedFiles, prefix)
-      : new QuorateError('unavailable', `${prefix}the archive is unavailable, so retry later`);
+      : new QuorateError('unavailable', `${prefix}the archive is unavailable; retry later`);
   }
 
   /** Reads the first page. Returns null if nothing of the trace is stored. Rejects like `TraceStore.read`. */

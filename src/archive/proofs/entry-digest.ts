@@ -16,7 +16,7 @@ import { listProvableFiles } from './provable-files.ts';
 export interface FileSummary {
   /** The epoch of the cluster that listed the file. */
   readonly epoch: string;
-  /** The root of the file's Merkle tree in hex, and its number of leaves. */
+  /** The root of the file's Merkle tree, in hex. */
   readonly root: string;
   readonly leaves: number;
   readonly firstMs: number;

@@ -159,7 +159,9 @@ export function createConnectionError(url: string, error: unknown, idleTimeoutMs
     return new CommandError(
       `the certificate of ${url} does not match the host name (${message}): set --url to a name in the certificate`,
     );
-  if (/CERT|UNABLE_TO|INVALID_PURPOSE/.test(code))
+  if (/^(CERT_HAS_EXPIRED|CERT_NOT_YET_VALID|INVALID_PURPOSE)$/.test(code))
+    return new CommandError(`failed to verify the certificate of ${url}: ${describeCertificateError(code)}`);
+  if (/CERT|UNABLE_TO/.test(code))
     return new CommandError(
       `failed to verify the certificate of ${url}: ${describeCertificateError(code)}; specify the CA with --ca-file FILE`,
     );

@@ -90,14 +90,14 @@ export function checkPeerCompatibility(
   );
 }
 
-/** Returns a rejection if `node` cannot read the format level of `member`'s cluster, or null if it can. */
-export function checkFormatLevel(member: Hello, node: Hello): PeerRejection | null {
-  const level = member.formatLevel;
-  if (level === null || (level >= node.formats.oldest && level <= node.formats.newest)) return null;
-  const context = `${node.node} runs Quorate ${node.version}, but the cluster is at format level ${level} according to ${member.node}`;
+/** Returns a rejection if `reader` cannot read the format level of `reporter`'s cluster, or null if it can. */
+export function checkFormatLevel(reporter: Hello, reader: Hello): PeerRejection | null {
+  const level = reporter.formatLevel;
+  if (level === null || (level >= reader.formats.oldest && level <= reader.formats.newest)) return null;
+  const context = `${reader.node} runs Quorate ${reader.version}, but the cluster is at format level ${level} according to ${reporter.node}`;
   const message =
-    level > node.formats.newest
-      ? `${context}: start ${node.node} with Quorate ${firstReleaseByFormatLevel[level] ?? member.version} or newer`
+    level > reader.formats.newest
+      ? `${context}: start ${reader.node} with Quorate ${firstReleaseByFormatLevel[level] ?? reporter.version} or newer`
       : `${context}: upgrade the cluster to an intermediate version first (see ${getManualPagePath('upgrade')})`;
   return { code: 'format-level', sentence: message };
 }

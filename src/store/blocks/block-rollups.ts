@@ -1,6 +1,6 @@
 /**
- * Presents the rollup columns of a block summary as `Rollups`. Index windows merge the columns directly, because
- * creating an object per row would cost more than processing it.
+ * Presents the rollup columns of a block summary as `Rollups`. The indexer merges `columns` instead of iterating over
+ * `rows`, because creating an object per row would cost more than processing it.
  */
 import type { StringColumn } from '../varint.ts';
 import { type RollupColumns, getBucketsStart } from './rollup-columns.ts';

@@ -8,7 +8,7 @@
  * A late span goes into the rollup for the hour in which it arrived, in a row labeled with the hour in which it
  * started, so late data never changes an existing rollup. An hourly rollup is dropped when its first window expires,
  * and the remaining windows are then read individually. A purge deletes the rollup in the same batch that replaces one
- * of its windows, and it is built again once the purge has left that hour.
+ * of its windows, and it is built again once the purge has processed that hour's windows.
  */
 import type { LogIndex } from '../../raft/types.ts';
 import type { BlockRollups } from '../blocks/block-rollups.ts';

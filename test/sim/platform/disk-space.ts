@@ -7,7 +7,7 @@ import type { DiskSpace, DiskUsage } from '../../../src/platform/disk-space.ts';
 import type { SimProcess } from './process.ts';
 
 export class DiskSpaceState {
-  /** At this size, all free-space thresholds are absolute values and far apart. */
+  /** At this size, all free-space thresholds are fixed byte counts, rather than fractions of the disk. */
   readonly totalBytes = 1024 * 1024 * 1024;
   externalBytes = 0;
   ballastBytes = 0;
@@ -15,11 +15,6 @@ export class DiskSpaceState {
 
   get freeBytes(): number {
     return Math.max(0, this.totalBytes - this.externalBytes - this.ballastBytes - this.#dataBytes);
-  }
-
-  /** True while the external file takes up space. */
-  get isFilled(): boolean {
-    return this.externalBytes > 0;
   }
 
   /** Grows the external file until only `freeBytes` are free. */

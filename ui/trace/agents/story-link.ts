@@ -5,5 +5,5 @@ import { formatQueryValue } from '../../search-box/query-syntax.ts';
 export const formatConversationCondition = (conversation: string): string =>
   `conversation:${formatQueryValue(conversation)}`;
 
-export const buildStoryLink = (conversation: string): string =>
+export const buildConversationLink = (conversation: string): string =>
   formatUrl({ path: '/ui/story', parameters: { q: formatConversationCondition(conversation) } });

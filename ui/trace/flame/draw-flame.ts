@@ -77,12 +77,12 @@ export function getConnector(
   { rows, layout }: Pick<FlameScene, 'rows' | 'layout'>,
   row: number,
 ): { readonly from: number; readonly to: number } | null {
-  const bottomPx = layout.top[row] as number;
+  const calleeTopPx = layout.top[row] as number;
   let caller = rows.parent[row] as number;
   while (caller !== noIndex && layout.top[caller] === noIndex) caller = rows.parent[caller] as number;
-  if (bottomPx === noIndex || caller === noIndex) return null;
-  const topPx = (layout.top[caller] as number) + boxHeightPx;
-  return topPx === bottomPx ? null : { from: topPx, to: bottomPx };
+  if (calleeTopPx === noIndex || caller === noIndex) return null;
+  const callerBottomPx = (layout.top[caller] as number) + boxHeightPx;
+  return callerBottomPx === calleeTopPx ? null : { from: callerBottomPx, to: calleeTopPx };
 }
 
 function truncateToWidth(ctx: CanvasRenderingContext2D, text: string, width: number): string {

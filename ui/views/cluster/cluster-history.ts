@@ -185,6 +185,7 @@ function describeChange({
         isGood: false,
       };
     case 'clock':
+      // The state is `right` if the clock is in sync, and otherwise the text of the clock alarm.
       return newState === 'right'
         ? { text: `The clock on ${nodeId} is in sync again.`, isGood: true }
         : { text: newState ?? '', isGood: false };

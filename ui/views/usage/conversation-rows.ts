@@ -2,7 +2,7 @@
 import type { TurnOverview, RankedTrace } from '../../../src/common/api-types.ts';
 import { quoteQueryString } from '../../search-box/query-syntax.ts';
 import { pluralize, formatCount } from '../../format.ts';
-import { buildStoryLink, formatConversationCondition } from '../../trace/agents/story-link.ts';
+import { buildConversationLink, formatConversationCondition } from '../../trace/agents/story-link.ts';
 import type { UsageRow } from './usage-rows.ts';
 
 export interface ConversationRow {
@@ -52,7 +52,7 @@ export function groupConversations(traces: readonly TurnTrace[], usageRows: read
         startNs,
         traceIds: conversationTurns.map((turn) => turn.traceId),
         turnCount: hasTotals && totals.read + totals.written > tokens ? null : conversationTurns.length,
-        href: conversation === null ? `/ui/trace/${traceId}?view=conversation` : buildStoryLink(conversation),
+        href: conversation === null ? `/ui/trace/${traceId}?view=conversation` : buildConversationLink(conversation),
         agent: conversationTurns.find(({ agent }) => agent !== null)?.agent ?? null,
         firstMessage: conversationTurns.findLast(({ first }) => first !== null)?.first ?? null,
         failure: conversationTurns.find(({ failed }) => failed !== null)?.failed ?? null,

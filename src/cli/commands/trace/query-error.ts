@@ -4,7 +4,7 @@ import { sanitizeForTerminal, getDisplayWidth, truncateToWidth } from '../../out
 
 /** The number of characters of a long query that are shown before the error. */
 const contextCharacters = 30;
-/** The output width without a terminal, which fits full trace IDs and most names. */
+/** The width in columns when the output is not a terminal. It is enough for full trace IDs and most names. */
 export const defaultTableWidth = 200;
 
 /** Prints a query error, and sets the exit code to 1. Rethrows `error` if it has no position. */

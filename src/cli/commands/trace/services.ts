@@ -59,7 +59,7 @@ const minNameWidth = 15;
 export const servicesCommand = defineCommand({
   command: 'services [name]',
   describe: 'Show request rate, errors and latency by service, or by operation for one service',
-  args: { name: 'Service whose operations to show' },
+  args: { name: 'Service to break down by operation' },
   settings: servicesSettings,
   run: async ({ url, last: lookbackMs, json }, argv) => {
     const name = typeof argv['name'] === 'string' ? argv['name'] : null;

@@ -89,7 +89,7 @@ describe('quorate trace delete', () => {
     ['no match', where, 0, [], [], 0, /nothing to delete/, false],
     ['no match in a time range', where, 0, [range], [], 0, /in this time range\.\nNote: Only/, false],
     ['no match in an incomplete search', where, 0, [unreadable], [], 1, /was incomplete\.\nIncomplete/, false],
-    ['no match on a server that reports no gaps', where, 0, undefined, [], 1, /older than/, false],
+    ['no match on an older server that omits `gaps`', where, 0, undefined, [], 1, /older than/, false],
     ['an incomplete dry run', where, 2, [unreadable], [], 1, /Incomplete \(cell b\): a\.parquet/, false],
     ['an incomplete search', confirmed, 2, [unreadable], [], 1, /a\.parquet.*were deleted\. Run/s, true],
     ['a node that is down', confirmed, 2, [], [down], 0, /Note: Not connected: n3/, true],
@@ -113,7 +113,7 @@ describe('quorate trace delete', () => {
     expect(requests.at(-1)).toEqual(['POST /api/v1/deletions?spans=0', '']);
   });
 
-  it('trusts a deletion by ID on a server that reports no gaps only if it has no archive', async () => {
+  it('if an older server omits `gaps`, a deletion by ID succeeds only without an archive', async () => {
     result = deletion;
     expect((await runQuorate('trace', 'delete', ids[0] ?? '')).code).toBe(1);
     result = { ...deletion, archive: null };
