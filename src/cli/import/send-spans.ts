@@ -103,10 +103,12 @@ export class SpanSender {
     if (exports.length === 0) return;
     // Concatenated protobuf messages form a single message.
     const mergedRequest = exports.length === 1 ? (exports[0] as Uint8Array) : Buffer.concat(exports);
+    if (mergedRequest.length > maxRequestBytes) this.#recordInvalidSpans(mergedRequest);
     for (const request of runSync(splitTraces(mergedRequest, maxRequestBytes))) {
       const rejection = await this.#post(request);
       if (rejection === null) continue;
       const spanCount = this.#countSpans(request);
+      if (spanCount > 1) this.#recordInvalidSpans(request);
       // Bisect the request, so that one invalid span does not cause the others to be lost.
       const halves = runSync(splitTraces(request, request.length / 2));
       if (spanCount <= 1) incrementCount(this.rejectedSpanCounts, rejection, spanCount);
@@ -114,6 +116,13 @@ export class SpanSender {
         for (const part of halves.length > 1 ? halves : runSync(splitTraces(request, 1)))
           await this.#deliverExports([part]);
     }
+  }
+
+  /** Call this before splitting a request: `splitTraces` omits invalid spans, so the cluster cannot report them. */
+  #recordInvalidSpans(request: Uint8Array): void {
+    const rejected = tryWalkExport(request)?.rejected;
+    if (rejected === undefined || rejected.firstMessage === null) return;
+    incrementCount(this.rejectedSpanCounts, rejected.firstMessage.replace(/^span \d+: /, ''), rejected.count);
   }
 
   #countSpans(request: Uint8Array): number {

@@ -2,8 +2,8 @@
  * Splits streamed JSON into records, so that a file of many gigabytes needs little memory. A record is an element of a
  * list in which Jaeger, Tempo, Zipkin or the Collector puts traces. A value without such a list is a single record.
  *
- * A value may span any number of lines. A truncated line affects no other line, because the splitter resynchronizes at
- * the start of the next export.
+ * A value may span any number of lines. After a truncated line, the splitter resynchronizes at the next OTLP export, or
+ * at the next line that cannot continue the value.
  */
 import { MiB } from '../../common/units.ts';
 export interface JsonRecord {
@@ -21,9 +21,10 @@ const maxEnvelopeDepth = 8;
 /** Keeps a record within the maximum length of a JavaScript string. */
 export const maxRecordBytes = 256 * MiB;
 
-const lookBackBytes = 8;
 const exportPrefix = Buffer.from('{"resourceSpans"');
-const [quote, backslash, newline] = [0x22, 0x5c, 0x0a];
+/** Matches where a new value may follow a truncated one: before a line that starts with a bracket, or at an export. */
+const boundaryPattern = /\n(?=[[{])|\{"resourceSpans"/g;
+const [quote, backslash, newline, space] = [0x22, 0x5c, 0x0a, 0x20];
 const [openBrace, closeBrace, openBracket, closeBracket] = [0x7b, 0x7d, 0x5b, 0x5d];
 /**
  * The bytes allowed between values: whitespace, commas, the record separator of JSON text sequences, and the NUL bytes
@@ -82,22 +83,35 @@ export class JsonSplitter {
 
   /** Scans `bytes[0, end)`, and returns the completed records. */
   #consume(bytes: Buffer, end: number): readonly JsonRecord[] {
-    for (let offset = 0; offset < end;) {
-      const nextExportOffset = bytes.indexOf(exportPrefix, offset + 1);
-      const segmentEnd = nextExportOffset === -1 || nextExportOffset > end ? end : nextExportOffset;
-      const segment = bytes.subarray(offset, segmentEnd);
-      this.#scan(segment);
-      this.#lastCharacter =
-        /\S(?=\s*$)/.exec(segment.toString('latin1', segment.length - lookBackBytes))?.[0] ?? this.#lastCharacter;
-      offset = segmentEnd;
-      if (segmentEnd === nextExportOffset) this.#isSkippingLine = false;
-      // An export may also be nested as a member's value, as in Tempo's responses.
-      if (segmentEnd === nextExportOffset && (this.#isInString || (this.#depth > 0 && this.#lastCharacter !== ':')))
-        this.#records.push(this.#discardOpenValue('the value is truncated and followed by another'));
+    let offset = 0;
+    for (const { 0: boundary, index } of bytes.toString('latin1').matchAll(boundaryPattern)) {
+      const isNewLine = boundary === '\n';
+      const valueOffset = isNewLine ? index + 1 : index;
+      if (valueOffset > end) break;
+      if (valueOffset === offset) continue;
+      this.#scan(bytes.subarray(offset, valueOffset));
+      offset = valueOffset;
+      this.#resynchronize(isNewLine, exportPrefix.equals(bytes.subarray(offset, offset + exportPrefix.length)));
     }
+    this.#scan(bytes.subarray(offset, end));
     const records = this.#records;
     this.#records = [];
     return records;
+  }
+
+  /** Discards the open value if the value that starts at the cursor cannot be a part of it. */
+  #resynchronize(isNewLine: boolean, isExport: boolean): void {
+    this.#isSkippingLine = false;
+    // An export may also be nested as a member's value, as in Tempo's responses.
+    const canBeNested = (isExport ? /:/ : /[:,[]/).test(this.#lastCharacter);
+    const isInObject = this.#depth > 0 || (!isExport && this.#containers.at(-1) === 'object');
+    if (!this.#isInString && (!isInObject || canBeNested)) return;
+    // `#scan` does not count a line break within a string.
+    if (this.#isInString && isNewLine) this.#lineNumber += 1;
+    const { line } = this.#isInRecord ? this.#recordBuffer : this.#envelopeBuffer;
+    const lastLine = this.#lineNumber - Number(isNewLine);
+    const extent = lastLine > line ? ` (skipped through line ${lastLine})` : '';
+    this.#records.push(this.#discardOpenValue(`the value is truncated and followed by another${extent}`));
   }
 
   get #isInsideValue(): boolean {
@@ -119,6 +133,9 @@ export class JsonSplitter {
   }
 
   #scan(bytes: Buffer): void {
+    if (bytes.length === 0) return;
+    const lastByte = bytes.findLast((byte) => byte > space);
+    if (lastByte !== undefined) this.#lastCharacter = String.fromCharCode(lastByte);
     /** Bytes before this offset have already been buffered or skipped. */
     let startOffset = 0;
     for (let offset = 0; offset < bytes.length; offset += 1) {

@@ -242,13 +242,22 @@ function fromZipkin(spans: readonly JsonObject[], rejected: Map<string, number>)
   }
 }
 
+/** Returns the value of a message's first field, which must be length-delimited. Throws RecordError. */
+function readFirstField(bytes: Buffer): Buffer {
+  try {
+    const reader = new WireReader(bytes);
+    reader.readTag();
+    const length = reader.readLength();
+    return bytes.subarray(reader.offset, reader.offset + length);
+  } catch (error) {
+    throw error instanceof WireError ? new RecordError(`invalid protobuf: ${error.message}`) : error;
+  }
+}
+
 /** Accepts an OTLP message, a Tempo response that wraps one, or a Zipkin span list. All three use field 1. */
 function fromProtobuf(bytes: Buffer, collectedSpans: CollectedSpans): Uint8Array {
   if (inspectExport(bytes, collectedSpans)) return bytes;
-  const reader = new WireReader(bytes);
-  reader.readTag();
-  const length = reader.readLength();
-  const innerMessage = bytes.subarray(reader.offset, reader.offset + length);
+  const innerMessage = readFirstField(bytes);
   if (inspectExport(innerMessage, collectedSpans)) return innerMessage;
   if (hasLogRecords(bytes)) {
     incrementCount(collectedSpans.otherSignalCounts, otherSignals.resourceLogs);

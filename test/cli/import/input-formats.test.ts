@@ -337,3 +337,29 @@ test('log records are reported, and are not imported as spans', () => {
     ]);
   }
 });
+
+test('a corrupt framed message does not affect the others', async () => {
+  const { spans, problems } = await read(frameMessages(messages.with(1, Buffer.of(0x0a, 0x7f))));
+  expect([spans.length, problems]).toEqual([2, [containing('message 2')]]);
+});
+
+test.each([
+  ['Elasticsearch', JSON.stringify({ _source: elastic })],
+  ['Zipkin', JSON.stringify(zipkin.slice(0, 1))],
+])('imports or reports every line that follows a truncated %s line', async (_, line) => {
+  for (let length = 2; length < line.length - 1; length += 1) {
+    const truncatedLine = line.slice(0, length);
+    const { spans, problems } = await read([line, truncatedLine, line, line, 'junk'].join('\n'), 7);
+    // After these characters, the next line is indistinguishable from a nested value.
+    const isAmbiguous = /[:,[]$/.test(truncatedLine);
+    expect([spans.length, problems], truncatedLine).toEqual([
+      isAmbiguous ? 2 : 3,
+      [expect.stringMatching(isAmbiguous ? /^line 2: .* through line 3/ : /^line 2: /), containing('line 5')],
+    ]);
+  }
+});
+
+test('accepts JSON that spans several lines without indentation', async () => {
+  const unindentedText = JSON.stringify(exports, null, 1).replaceAll(/\n +/g, `${' '.repeat(20)}\r\n`);
+  expect(await read(unindentedText, 7)).toEqual(await read(text));
+});

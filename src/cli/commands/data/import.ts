@@ -2,7 +2,7 @@
  * `quorate import`: imports traces into a cluster, from the files of other programs or from a running Jaeger, Tempo,
  * Zipkin or Quorate.
  */
-import { globSync, statSync } from 'node:fs';
+import { accessSync, constants, globSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { importSettings } from '../../../config/command-flags.ts';
 import { fetchClusterStatus } from '../../client/cluster-api.ts';
@@ -70,7 +70,12 @@ function listInputFiles(path: string): readonly InputFile[] {
         .toSorted()
         .filter((name) => !/(^|\/)\./.test(name))
         .map((name) => join(path, name))
-        .filter((file) => statSync(file, { throwIfNoEntry: false })?.isFile() === true);
+        .filter((file) => {
+          const nestedStats = statSync(file, { throwIfNoEntry: false });
+          // `globSync` treats an unreadable directory as empty.
+          if (nestedStats?.isDirectory() === true) accessSync(file, constants.R_OK | constants.X_OK);
+          return nestedStats?.isFile() === true;
+        });
       if (nestedPaths.length === 0) throw new CommandError(`directory ${path} contains no files; nothing was imported`);
       return nestedPaths.flatMap(listInputFiles);
     }

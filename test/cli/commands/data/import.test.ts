@@ -1,10 +1,11 @@
 /** Runs `quorate import` as a user would, including resuming after an interruption and waiting for a busy cluster. */
-import { spawn } from 'node:child_process';
+import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, readdirSync, statSync, writeFileSync } from 'node:fs';
+import { chmodSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
+import { promisify } from 'node:util';
 import { afterAll, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { ImportRun } from '../../../../src/cli/import/import-run.ts';
 import { decodeTrace } from '../../../../src/otlp/read-trace.ts';
@@ -156,4 +157,28 @@ deepTest('reports a usage error before sending anything', async () => {
   expect(await getStderr()).toMatch(/^a file or --from is required/);
   expect(await getStderr(file, '--from', url)).toMatch(/^file arguments cannot be combined with --from/);
   expect(exports).toEqual([]);
+});
+
+deepTest('fails if a subdirectory is unreadable', async () => {
+  const { url } = await startMockCluster();
+  const locked = join(directory, 'tree/locked');
+  mkdirSync(locked, { recursive: true });
+  writeExportFile('tree/a.json', ['a']);
+  chmodSync(locked, 0);
+  onTestFinished(() => chmodSync(locked, 0o700));
+  // These capabilities let root ignore file permissions.
+  const wrapper = process.getuid?.() === 0 ? ['setpriv', '--bounding-set=-dac_override,-dac_read_search'] : [];
+  const args = [...wrapper, quorateExecutable, 'import', join(directory, 'tree'), '--url', url];
+  const result = promisify(execFile)('env', args, {
+    env: { ...createCleanEnvironment(), XDG_STATE_HOME: stateDirectory },
+  });
+  await expect(result).rejects.toMatchObject({ code: 1, stderr: expect.stringContaining(locked) });
+});
+
+test('reports an invalid span in a request that must be split', async () => {
+  const { url } = await startMockCluster();
+  const path = writeExportFile('split.json', ['a'], 5_000_000);
+  writeFileSync(path, readFileSync(path, 'utf8').replace(/"spanId":"\d+"/, `"spanId":"${'0'.repeat(16)}"`));
+  const { code, stdout } = await runCli(['import', path, '--url', url], { XDG_STATE_HOME: stateDirectory });
+  expect([code, stdout]).toEqual([1, expect.stringContaining('Rejected: 1 span')]);
 });
