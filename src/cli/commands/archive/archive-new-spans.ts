@@ -29,6 +29,7 @@ import type { ArchivedFile } from '../../../store/log/archive-record.ts';
 import { type LogSegment, readSegment } from '../../../store/log/log-segment.ts';
 import { fetchChunks } from '../../client/fetch-json.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
+import { awaitCurrentLog } from '../data/backup-deletions.ts';
 import { formatRowCounts } from './row-counts.ts';
 
 /**
@@ -48,6 +49,7 @@ export async function addNewSpans(url: string, location: string): Promise<void> 
   const bar = new ProgressBar();
   const files: ArchivedFile[] = [];
   const describeRows = (): string => formatRowCounts(countRows(files, 'spans'), countRows(files, 'records'));
+  await awaitCurrentLog(url, 'archive');
   let afterIndex = await findResumeIndex(url, store);
   let [targetIndex, mode] = [Number.POSITIVE_INFINITY, ''];
   for (;;) {

@@ -102,7 +102,7 @@ export const backupCommand = defineCommand({
         reportPurgedFiles(await purgeDiscontinuedBackup(directory, purgeOptions).finally(() => bar.clear()));
       throw failure;
     };
-    await awaitCurrentLog(url);
+    await awaitCurrentLog(url, 'backup');
     for (let targetIndex = Number.POSITIVE_INFINITY; ;) {
       const addedFile = await downloadNextFile(url, directory, (writtenBytes) =>
         bar.showStatus(`${formatBytes(bytes + writtenBytes)} written`),

@@ -15,6 +15,7 @@ import { decodeExportResponse } from '../../../otlp/responses.ts';
 import { withDirectoryCopy } from '../../../platform/real/directory-copy.ts';
 import { openRealPlatform } from '../../../platform/real/platform.ts';
 import { getAuthHeaders } from '../../client/credentials.ts';
+import { createNotANodeError } from '../../client/fetch-json.ts';
 import { defineCommand, CommandError } from '../../command.ts';
 import { readStatusMessage } from '../../import/send-spans.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
@@ -137,6 +138,8 @@ async function sendExport(url: string, { tenant, signal, request, count }: Local
       const { status, headers } = response;
       const body = new Uint8Array(await response.arrayBuffer());
       if (status === 200) {
+        if (headers.get('content-type')?.startsWith('application/x-protobuf') !== true)
+          throw createNotANodeError(url, 'an acknowledgment');
         if (tenant !== defaultTenant && !headers.has(strictTenantsHeader))
           return { count, reason: tenantsUnsupportedMessage };
         const { rejectedSpans, message } = decodeExportResponse(body);

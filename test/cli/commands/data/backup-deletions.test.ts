@@ -135,7 +135,7 @@ test('backs up a node whose release does not support deletions', async () => {
   expect(await runCli(['backup', '--url', url, '--to', join(directory, 'old-release')])).toMatchObject({ code: 0 });
 });
 
-test('fails if the node was stale when its log was copied, even if it has caught up since', async () => {
+test.each(['backup', 'archive write'])('%s fails if the node was stale when its log was copied', async (command) => {
   let isCurrent = false;
   const proxy = createServer(({ url: path = '', headers }, response) => {
     isCurrent ||= path.startsWith('/api/v1/log');
@@ -151,7 +151,9 @@ test('fails if the node was stale when its log was copied, even if it has caught
   await once(proxy.listen(0, '127.0.0.1'), 'listening');
   onTestFinished(() => void proxy.close());
   const url = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`;
-  expect(await runCli(['backup', '--url', url, '--to', join(directory, 'stale')])).toMatchObject({
+  expect(
+    await runCli([...command.split(' '), '--url', url, '--to', join(directory, `stale ${command}`)]),
+  ).toMatchObject({
     code: 1,
     stderr: expect.stringContaining('may lack recent spans'),
   });

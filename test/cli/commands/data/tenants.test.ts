@@ -135,7 +135,7 @@ deepTest('`export` sends only the default tenant to an earlier release', async (
   const receivedTenants = new Set<unknown>();
   member.onRequest = ({ headers }, response) => {
     if (headers['content-length'] !== '0') receivedTenants.add(headers['x-scope-orgid']);
-    response.end();
+    response.writeHead(200, { 'content-type': 'application/x-protobuf' }).end();
   };
   const { code, stderr } = await runAs('ops', member.url, 'export', '--data', dataDir);
   expect([code, stderr]).toEqual([1, expect.stringContaining('does not support tenants')]);
@@ -200,4 +200,12 @@ test('an import resumes only in the same tenant, and remembers the tenant of its
   for (const name of ['a', 'a', 'b']) await importInto(name, 'prod');
   expect(member.requestCount).toBe(2);
   await expect(importInto('a', 'prod', 'staging')).rejects.toThrow('merge');
+});
+
+test('`export` rejects an empty 200 from a server that is not a node', async () => {
+  const member = await FakeMember.start('n1');
+  onTestFinished(() => member.stop());
+  member.onRequest = (_, response) => void response.end();
+  const { stdout, stderr } = await runAs('ops', member.url, 'export', '--data', dataDir);
+  expect([stdout, stderr]).toEqual(['', expect.stringContaining('not a Quorate node')]);
 });
