@@ -35,11 +35,14 @@ export async function showGroups(
   settings: GroupSettings,
 ): Promise<void> {
   const { url, sort, json, limit } = settings;
-  const requestedLimit = String(Math.min(maxGroups, Math.max(defaultGroupLimit, limit)));
+  // The server returns the groups with the most calls, so any other order needs as many as it allows.
+  const requestedLimit = String(sort === 'calls' ? Math.min(maxGroups, Math.max(defaultGroupLimit, limit)) : maxGroups);
   const path = `/api/v1/groups${formatQueryString({ ...parameters, by: groupKey, limit: requestedLimit })}`;
   const response = (await fetchJson(url, path)) as GroupsResponse;
   const { groups, others: overflowGroup, without: unsetGroup } = response;
   const shownGroups = groups.toSorted(groupOrders[sort]).slice(0, limit);
+  if (sort !== 'calls' && overflowGroup !== null)
+    process.stderr.write(`Warning: --sort covers only the ${pluralize(groups.length, 'value')} with the most calls.\n`);
   if (json) {
     const extraGroups = [
       { group: 'others', counted: overflowGroup },

@@ -242,7 +242,7 @@ There is no term "eror". Did you mean error?
     const { url, requests } = await startMockNode([], { '/api/v1/groups': respond });
     const { code, stdout, stderr } = await search(url, 'service:loans', '--by', 'tenant.id', '--sort', 'median');
     expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
-    expect(requests).toEqual(['/api/v1/groups?q=service:loans&by=tenant.id&limit=100']);
+    expect(requests).toEqual(['/api/v1/groups?q=service:loans&by=tenant.id&limit=1000']);
     expect(`\n${stdout}`).toBe(`
 TENANT.ID  CALLS  ERRORS      P50      P95  LONGEST  CALLS OVER TIME
 kes trel      80       -   243 ms   486 ms   729 ms   █
