@@ -777,3 +777,12 @@ describe('malloc settings', () => {
     expect(await getChildSettings({ ...unset, MALLOC_ARENA_MAX: '4' })).toBe('4 1048576 8388608');
   });
 });
+
+it.each([
+  [['start'], '--redact'],
+  [['gateway', '--log-level', 'invalid'], '--members'],
+  [['token', 'create', 'ada', '--roles', 'invalid'], '--writes'],
+])('%j warns that the values of a repeated %s are not combined', async (command, flag) => {
+  const { stderr } = await runCli([...command, flag, 'a', flag, 'b']);
+  expect(stderr).toContain(`Warning: ${flag} was specified more than once`);
+});

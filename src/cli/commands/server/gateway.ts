@@ -5,7 +5,7 @@ import { gatewaySettings, readGatewayConfig } from '../../../config/gateway-flag
 import type { RunningGateway } from '../../../gateway.ts';
 import { decodeTextFile } from '../../../platform/text-file.ts';
 import { tuneHeapForIngest } from '../../../platform/real/heap-growth.ts';
-import { extractFlags, toYargsOptions } from '../../command.ts';
+import { extractFlags, toYargsOptions, warnAboutRepeatedLists } from '../../command.ts';
 import { waitForStopSignal, stopAndExit } from '../../shutdown.ts';
 
 export const gatewayCommand: CommandModule = {
@@ -23,6 +23,7 @@ export const gatewayCommand: CommandModule = {
       ),
   handler: async (argv) => {
     tuneHeapForIngest();
+    warnAboutRepeatedLists(gatewaySettings, argv);
     const config = readGatewayConfig({
       flags: extractFlags(argv),
       environment: process.env,

@@ -7,7 +7,7 @@ import { limits } from '../../../common/limits.ts';
 import type { RunningNode } from '../../../node.ts';
 import { decodeTextFile } from '../../../platform/text-file.ts';
 import { enableAdaptiveHeapTuning } from '../../../platform/real/heap-growth.ts';
-import { extractFlags, toYargsOptions } from '../../command.ts';
+import { extractFlags, toYargsOptions, warnAboutRepeatedLists } from '../../command.ts';
 import { waitForStopSignal, stopAndExit } from '../../shutdown.ts';
 
 export const startCommand: CommandModule = {
@@ -31,6 +31,7 @@ export const startCommand: CommandModule = {
     // docs/protocol.md).
     process.env['UV_THREADPOOL_SIZE'] ??= String(limits.threadPoolSize);
     enableAdaptiveHeapTuning();
+    warnAboutRepeatedLists(startSettings, argv);
     const { config, warnings } = readNodeConfig({
       flags: extractFlags(argv),
       environment: process.env,

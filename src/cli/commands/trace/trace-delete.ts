@@ -42,6 +42,8 @@ export const traceDelete = defineCommand({
   run: async (settings, argv) => {
     const traceIdArgument = typeof argv['trace-id'] === 'string' ? argv['trace-id'] : null;
     const { where: condition } = settings;
+    if (Array.isArray(argv['where']))
+      throw new ConfigError('--where must be specified only once: combine the conditions in one query');
     if ((traceIdArgument === null) === (condition === null))
       throw new ConfigError('specify either a trace ID or --where CONDITION');
     await assertServerHonorsTenant(settings.url);

@@ -168,3 +168,9 @@ Not covered: backups (run \`quorate backup\` again for each), earlier --audit lo
 `);
   });
 });
+
+it('rejects a repeated --where before sending a request', async () => {
+  const flags = ['--where', 'user.id=4711', '--where', 'service:cart', '--confirm', '2'];
+  const { code } = await runQuorate('trace', 'delete', ...flags);
+  expect([code, requests]).toEqual([1, []]);
+});
