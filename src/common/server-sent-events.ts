@@ -18,7 +18,9 @@ export async function* readServerSentEvents(
     const messages = `${buffered}${value}`.split('\n\n');
     buffered = messages.pop() ?? '';
     for (const message of messages) {
-      const readField = (name: string): string | null => new RegExp(`^${name}: (.*)$`, 'm').exec(message)?.[1] ?? null;
+      // JSON may contain U+2028 and U+2029, which `.` and the `m` flag treat as line breaks.
+      const readField = (name: string): string | null =>
+        new RegExp(`(?:^|\\n)${name}: ([^\\r\\n]*)`).exec(message)?.[1] ?? null;
       yield { id: readField('id') ?? '', data: readField('data') };
     }
   }

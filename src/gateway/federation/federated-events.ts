@@ -32,6 +32,7 @@ import { ensureRanked } from '../../query/search/ranking.ts';
 import { Visibility } from '../../query/visibility.ts';
 import { createDisconnectSignal } from '../client-signal.ts';
 import { CellFanOut, type CellParameters, createCellUnavailableError } from './fan-out.ts';
+import { mergeStreams } from './merge-streams.ts';
 import type { FederationOptions } from './federated-reads.ts';
 import { readAllPages } from './trace-pages.ts';
 import type { IncomingHttpHeaders } from 'node:http';
@@ -78,11 +79,12 @@ export async function federatedEventRoutes(
       };
       if (acceptsEventStream(request) || isUpgrade(request.raw))
         return streamEvents(request, reply, fanOut, subscription);
-      const { events, cursors } = await pollEvents(
-        fanOut,
-        await resolveCursors(request, fanOut),
-        subscription,
-        timeoutMs,
+      const startCursors = await resolveCursors(request, fanOut);
+      const { events, cursors } = await pollEvents(fanOut, startCursors, subscription, timeoutMs).catch(
+        (error: unknown): EventBatch => {
+          if (!shutdown.signal.aborted) throw error;
+          return { events: [], cursors: startCursors };
+        },
       );
       if (shutdown.signal.aborted) void reply.headers(connectionCloseHeader);
       void reply
@@ -316,28 +318,6 @@ function createTailTransform(
       ...(truncated === undefined ? {} : { truncated }),
     });
   };
-}
-
-/** Merges several streams in arrival order. Each source is read at most one value ahead. */
-async function* mergeStreams<Value>(
-  sources: readonly AsyncGenerator<Value, void, void>[],
-): AsyncGenerator<Value, void, void> {
-  const readNext = async (source: AsyncGenerator<Value, void, void>) => ({ source, step: await source.next() });
-  const pendingReads = new Map(sources.map((source) => [source, readNext(source)]));
-  try {
-    while (pendingReads.size > 0) {
-      const { source, step: result } = await Promise.race(pendingReads.values());
-      if (result.done === true) pendingReads.delete(source);
-      else {
-        pendingReads.set(source, readNext(source));
-        yield result.value;
-      }
-    }
-  } finally {
-    // These promises are no longer awaited, so suppress unhandled rejections.
-    for (const promise of pendingReads.values()) promise.catch(() => undefined);
-    for (const source of sources) source.return().catch(() => undefined);
-  }
 }
 
 /**

@@ -3,6 +3,7 @@ import type { PriceList } from '../../api/prices/prices.ts';
 import type { PricesResponse } from '../../common/api-types.ts';
 import { CellFanOut, type FanOutOptions } from './fan-out.ts';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
+import { routes } from '../../api/v1/routes.ts';
 import { createErrorHandler } from '../../api/http/error-responses.ts';
 import type { ApiOptions } from '../../api/api-options.ts';
 import { compressResponse } from '../../api/http/compression.ts';
@@ -74,11 +75,13 @@ function createClientContext(
   headers: Readonly<Record<string, string>>,
 ): ClientContext {
   const { consistency, archive } = query as { readonly consistency?: unknown; readonly archive?: unknown };
+  const isEventStream = routeOptions.url === routes.followEvents.path || routeOptions.url === routes.tailTraces.path;
   return {
     headers,
     permitOwner: principal.tenants,
-    // An MCP client does not see the header that names the missing cells.
-    isPartialAllowed: consistency === 'stale' && routeOptions.url?.endsWith('/mcp') !== true,
+    // An MCP client does not see the header that names the missing cells. An event stream needs a starting position in
+    // every cell.
+    isPartialAllowed: consistency === 'stale' && routeOptions.url?.endsWith('/mcp') !== true && !isEventStream,
     missingCells: new Set(),
     hasSentHeaders: false,
     signal: archive === 'true' ? createCancelSignal(reply) : createDisconnectSignal(reply),

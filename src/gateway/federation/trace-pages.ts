@@ -66,6 +66,12 @@ export async function readTracePage(
       return null;
     }
   };
+  const lostTarget = cursors?.keys().find((target) => !fanOut.cellNames.includes(target));
+  if (lostTarget !== undefined)
+    throw new QuorateError(
+      'unavailable',
+      'a cell or member with more of this trace is no longer available: restart the lookup from its first page',
+    );
   const targets = fanOut.cellNames.filter((cell) => cursors?.has(cell) !== false);
   const responses = (await Promise.all(targets.map(fetchPage))).filter((response) => response !== null);
   const skippedFiles = deduplicateFaults(faults);

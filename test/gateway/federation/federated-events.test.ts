@@ -114,3 +114,16 @@ test('rejects a malformed or unknown event ID', async () => {
   expect((await fetch(`${cells.url}/api/v1/events?after=12`)).status).toBe(400);
   expect((await fetch(`${cells.url}/api/v1/events?after=c1:00000000-7`)).status).toBe(410);
 });
+
+test('a long poll returns an empty batch when the gateway stops', async () => {
+  const stoppingCells = await FederatedCells.start(1);
+  const polled = Promise.withResolvers<void>();
+  stoppingCells.responseTransforms.set(0, (body) => {
+    polled.resolve();
+    return body;
+  });
+  const pending = fetch(`${stoppingCells.url}/api/v1/events?after=0&timeout=20s`);
+  await polled.promise;
+  const [response] = await Promise.all([pending, stoppingCells.stop()]);
+  expect([response.status, await response.text()]).toEqual([200, '[]']);
+});

@@ -30,3 +30,16 @@ test('an MCP tool fails instead of returning part of a trace', async () => {
     content: [{ text: expect.stringContaining('cell archive') as string }],
   });
 });
+
+test('a later page fails if its member is no longer a lookup target', async () => {
+  const origin = Buffer.from(JSON.stringify([['archive/n1', '42']])).toString('base64url');
+  expect((await fetch(`${url}/api/v1/traces/${traceId}?after=${origin}-1`)).status).toBe(503);
+});
+
+test.each(['events', 'tail'])('a new %s stream requires every cell, even with consistency=stale', async (route) => {
+  const response = await fetch(`${url}/api/v1/${route}?consistency=stale`, {
+    headers: { accept: 'text/event-stream' },
+  });
+  await response.body?.cancel();
+  expect(response.status).toBe(503);
+});
