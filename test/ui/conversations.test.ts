@@ -105,3 +105,12 @@ test('includes the date in times from another day', () => {
     '12-23 20:51',
   ]);
 });
+
+test.each([
+  ['agent:a tool:pay', '{model:*} {tool:pay} {agent:a}'],
+  ['-agent:a', '{model:*} !{agent:a}'],
+  ['said.user:"a b" text:"x agent:y"', '{model:*} {text:"x agent:y"} {said.user:"a b"}'],
+  ['conversation:a or conversation:b', '{model:*} {conversation:a or conversation:b}'],
+])('the search %s applies agent keywords to the whole trace', (q, expected) => {
+  expect(buildAgentsQuery(q, false)).toBe(expected);
+});

@@ -132,7 +132,9 @@ export function addAgentTools({ addTool, reads, loadTrace, clock, executor, pric
       const query = parseQueryParameter(queryString);
       const calls = toCallSelection(query.traces);
       if (calls === null)
-        throw badRequest('Usage is counted per call: remove braces and trace-level conditions from the query.');
+        throw badRequest(
+          'Usage is counted per call: remove braces and trace-level conditions from the query, and do not use `or` between a span condition and `agent:`, `conversation:` or `said:`.',
+        );
       const time = parseRange({}, clock.nowMs(), query.lastMs);
       const steps = createStepsWithin(time, computeCoveringStepMs(Number((time.toNs - time.fromNs) / nsPerMs)));
       const { usage, searchedToNs, hasMore } = await reads.searches.aggregateUsage(

@@ -23,7 +23,9 @@ export async function usageRoutes(
     const { traces, lastMs } = query.q;
     const calls = toCallSelection(traces);
     if (calls === null)
-      throw badRequest('usage is counted per call: remove braces and trace-level conditions from the query');
+      throw badRequest(
+        'usage is counted per call: remove braces and trace-level conditions from the query, and do not use `or` between a span condition and `agent:`, `conversation:` or `said:`',
+      );
     const steps = resolveSteps(query, resolveRange(query, nowMs, lastMs));
     const { searches } = store.getScopedReadApi(principal);
     const request = {

@@ -48,7 +48,7 @@ function toAlternatives(condition: SpanCondition, isNegated: boolean): SpanCondi
     return [[isNegated ? { kind: 'not', operands: condition } : condition]];
   const isConjunction = (condition.kind === 'and') !== isNegated;
   let alternatives: SpanCondition[][] = isConjunction ? [[]] : [];
-  for (const operand of condition.operands) {
+  for (const operand of isConjunction ? condition.operands : mergeSpanOperands(condition.kind, condition.operands)) {
     const operandAlternatives = toAlternatives(operand, isNegated);
     if (operandAlternatives === null) return null;
     alternatives = isConjunction
@@ -59,11 +59,19 @@ function toAlternatives(condition: SpanCondition, isNegated: boolean): SpanCondi
   return alternatives;
 }
 
+/** Combines the operands that have no trace-scoped keyword, so that they count as one alternative. */
+function mergeSpanOperands(kind: 'and' | 'or', operands: readonly SpanCondition[]): readonly SpanCondition[] {
+  const spanScoped = operands.filter((operand) => !hasTraceKeyword(operand));
+  return spanScoped.length < 2 ? operands : [...operands.filter(hasTraceKeyword), { kind, operands: spanScoped }];
+}
+
+const hasTraceKeyword = (condition: SpanCondition): boolean => isTraceScoped(condition) || hasMixedScopes(condition);
+
 /** Whether the condition contains both trace-scoped keywords and conditions on a single span. */
 function hasMixedScopes(condition: SpanCondition): boolean {
   if (condition.kind === 'not') return hasMixedScopes(condition.operands);
   if (!(isCompound(condition, 'and') || isCompound(condition, 'or')) || isTraceScoped(condition)) return false;
-  return condition.operands.some((operand) => isTraceScoped(operand) || hasMixedScopes(operand));
+  return condition.operands.some(hasTraceKeyword);
 }
 
 /** Whether the condition consists only of keywords that apply to the whole trace. */

@@ -166,6 +166,8 @@ describe('keywords that apply to the whole trace when used without braces', () =
     ['-(agent:a or error)', '{-error} !{agent:a}'],
     ['-(agent:a error)', '!{agent:a} or {-error}'],
     ['root -(-agent:a or -error)', '{root error} {agent:a}'],
+    ['(root or agent:a or error) tool:pay', '({tool:pay} {agent:a}) or {(root or error) tool:pay}'],
+    ['-(root agent:a error)', '!{agent:a} or {-(root error)}'],
     ['(root or error) agent:a', '{root or error} {agent:a}'],
     ['said.user:refund tool:pay_credit error', '{tool:pay_credit error} {said.user:refund}'],
   ];

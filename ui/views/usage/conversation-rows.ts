@@ -73,7 +73,20 @@ export function groupConversations(traces: readonly TurnTrace[], usageRows: read
  */
 export function buildAgentsQuery(q: string, isFailedOnly: boolean): string {
   if (q === '') return isFailedOnly ? '{(model:* or tool:*) error} {model:*}' : '{model:*}';
-  return `{model:*} ${/[{}]/.test(q) ? q : `{${q}}`}`;
+  return `{model:*} ${/[{}]/.test(q) ? q : addBraces(q)}`;
+}
+
+/**
+ * Gives `agent:`, `conversation:` and `said:` their own groups, as the server does for a query without braces. A query
+ * with `or`, parentheses or regular expressions needs the full parser, and so remains one group.
+ */
+function addBraces(q: string): string {
+  const terms: string[] = q.match(/(?:"(?:\\.|[^"\\])*"|\S)+/g) ?? [];
+  if (terms.some((term) => /^or$|^-?\(|^[^"]*[:=]\//i.test(term))) return `{${q}}`;
+  const traceTerms = terms.filter((term) => /^-?(?:agent|conversation|said(?:\.\w+)?):/.test(term));
+  const spanGroup = terms.filter((term) => !traceTerms.includes(term)).join(' ');
+  const traceGroups = traceTerms.map((term) => (term.startsWith('-') ? `!{${term.slice(1)}}` : `{${term}}`));
+  return (spanGroup === '' ? traceGroups : [`{${spanGroup}}`, ...traceGroups]).join(' ');
 }
 
 /** Treats plain words as a full-text search. */
