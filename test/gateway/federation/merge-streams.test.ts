@@ -1,3 +1,4 @@
+import { Readable } from 'node:stream';
 import { queryObjects } from 'node:v8';
 import { expect, test } from 'vitest';
 import { mergeStreams } from '../../../src/gateway/federation/merge-streams.ts';
@@ -16,10 +17,10 @@ test('a silent source does not retain the values of the others', async () => {
   for (let n = 0; n < 500; n += 1) await merged.next();
   expect(queryObjects(Item, { format: 'count' })).toBeLessThan(10);
   outage.resolve(new Item());
-  expect(await Array.fromAsync(merged)).toHaveLength(1_500);
+  expect(await Readable.from(merged).toArray()).toHaveLength(1_500);
 });
 
 test('a failed source fails the merged stream', async () => {
   const merged = mergeStreams([generate(() => new Item()), generate(() => Promise.reject(new Error('cell failed')))]);
-  await expect(Array.fromAsync(merged)).rejects.toThrow('cell failed');
+  await expect(Readable.from(merged).toArray()).rejects.toThrow('cell failed');
 });
