@@ -1,0 +1,31 @@
+/** A revocation can depend on claims that only the UserInfo endpoint returns. */
+import * as client from 'openid-client';
+import { expect, test } from 'vitest';
+import type { SignInContext } from '../../../../src/api/auth/sign-in/sign-in.ts';
+import { createUserFromTokens } from '../../../../src/api/auth/sign-in/token-response.ts';
+import type { Claims, User } from '../../../../src/api/auth/users.ts';
+
+function signIn(userInfoStatus: number): Promise<User> {
+  const url = 'https://login.invalid';
+  const configuration = new client.Configuration({ issuer: url, userinfo_endpoint: `${url}/userinfo` }, 'quorate');
+  configuration[client.customFetch] = async () => new Response(null, { status: userInfoStatus });
+  const tokens = { access_token: 'token', claims: () => ({ sub: 'f3b1', groups: ['sre'] }) };
+  const issuer = {
+    config: { nameClaim: 'email', groupsClaim: 'groups' },
+    createUser: (claims: Claims) => ({ claims }),
+  };
+  return createUserFromTokens(
+    tokens as unknown as Parameters<typeof createUserFromTokens>[0],
+    configuration,
+    { issuer, sessionMs: null } as unknown as SignInContext,
+    0,
+  );
+}
+
+test.each([429, 503])('a sign-in fails if the UserInfo endpoint returns %i', async (status) => {
+  await expect(signIn(status)).rejects.toMatchObject({ code: 'unavailable' });
+});
+
+test('a sign-in uses only the ID token if the UserInfo endpoint rejects the access token', async () => {
+  expect((await signIn(401)).claims).toEqual({ sub: 'f3b1', groups: ['sre'] });
+});
