@@ -129,7 +129,9 @@ export function parseTime(text: string): string | InvalidValue {
     .trim()
     .replace(',', '.');
   const timeMs = Date.parse(`${day}T${timeOfDay}${offset}`);
-  return Number.isNaN(timeMs)
+  // JavaScript would parse February 30 as March 2.
+  const isValidDay = new Date(day).getUTCDate() === Number(day.slice(-2));
+  return Number.isNaN(timeMs) || !isValidDay
     ? new InvalidValue('is not a valid time. Use an age such as 90m, or a timestamp such as "2026-12-21 13:52"')
     : new Date(timeMs).toISOString();
 }
@@ -256,9 +258,12 @@ export function parseNodeHosts(text: string): ReadonlyMap<string, readonly strin
     : new InvalidValue('is not a valid list of nodes. Use ID=HOST,..., for example n1=10.0.0.1');
 }
 
-/** Parses attribute names. `user.*` matches all names that start with `user.`. */
+/**
+ * Parses attribute names, separated by commas or newlines. A name may contain spaces. `user.*` matches all names that
+ * start with `user.`.
+ */
 export function parseAttributeNames(text: string): readonly string[] | InvalidValue {
-  const names = text.split(',').map((part) => part.trim());
+  const names = text.trim().split(/\s*[,\n]\s*/);
   return names.every((name) => /^[^*]+\*?$/.test(name))
     ? names
     : new InvalidValue(

@@ -159,9 +159,17 @@ describe('timestamps', () => {
     expect(nowMs).toBeGreaterThanOrEqual(beforeMs);
     expect(nowMs).toBeLessThanOrEqual(Date.now());
   });
+  test.each(['2026-02-29', '2026-11-31 23:59'])('rejects the nonexistent date %s', (to) => {
+    expect(() => readCommandSettings(searchSettings, { flags: { to }, environment: {} })).toThrow('not a valid time');
+  });
   test('restore accepts --until in nanoseconds', () => {
     expect(restoreSettings.until.parse(`${ms}000000`)).toEqual({ timeMs: ms });
   });
+});
+
+test('the attributes to redact may be on separate lines', () => {
+  const { redaction } = withVariables({ QUORATE_REDACT: 'password\nuser.email\r\nfull name,\n  card.*\n' });
+  expect(redaction?.remove).toEqual(['password', 'user.email', 'full name', 'card.*']);
 });
 
 test('the member list of a gateway may contain newlines and a trailing comma', () => {
