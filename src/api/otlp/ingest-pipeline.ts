@@ -213,7 +213,7 @@ export class IngestPipeline {
     const { store, metrics } = this.#options;
     const { request, hint, ignoredKey } = decoded;
     if (store.writeLogs == null) throw createBugError('this server does not accept log records');
-    if (!reservation.grow(request.length * recordMemoryFactor)) throw createAdmissionError();
+    this.#reserveForConversion(reservation, request.length, recordMemoryFactor);
     const result = await store.writeLogs(request, principal);
     const isEmptyWithWarnings = request.length === 0 && (hint !== null || ignoredKey !== null);
     if ('rejectedSpans' in result)
@@ -250,13 +250,20 @@ export class IngestPipeline {
     return fill(bytes).then(() => ({ bytes, receivedBytes: declaredBytes }));
   }
 
+  /** Throws `overloaded`, or `too-large` if the whole budget is insufficient, because a retry could not succeed. */
+  #reserveForConversion(reservation: Reservation, sizeBytes: number, memoryFactor: number): void {
+    const maxBytes = Math.floor(this.#options.limits.admissionBytesMax / memoryFactor);
+    if (sizeBytes > maxBytes) throw createTooLargeError(maxBytes);
+    if (!reservation.grow(sizeBytes * memoryFactor)) throw createAdmissionError();
+  }
+
   async #translate(
     bytes: Uint8Array,
     reservation: Reservation,
     translate: (body: Uint8Array) => Promise<TranslatedExport>,
   ): Promise<DecodedExport & TranslatedExport> {
     if (bytes.length > fixedLimits.translatedBytesMax) throw createTooLargeError(fixedLimits.translatedBytesMax);
-    if (!reservation.grow(bytes.length * translationMemoryFactor)) throw createAdmissionError();
+    this.#reserveForConversion(reservation, bytes.length, translationMemoryFactor);
     return { ...(await translate(bytes)), ...noFieldWarnings };
   }
 

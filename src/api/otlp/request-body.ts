@@ -294,6 +294,8 @@ export async function* readChunks(stream: Readable): AsyncGenerator<Uint8Array, 
 
 /** Fills `buffer` from `stream`. Rejects with `unavailable` unless the stream has exactly that many bytes. */
 export function fillBuffer(stream: Readable, buffer: Uint8Array): Promise<void> {
+  // If the client disconnected during authorization, the stream emits no further events.
+  if (stream.destroyed) return Promise.reject(createTruncatedRequestError());
   return new Promise((resolve, reject) => {
     let offset = 0;
     let isComplete = false;

@@ -65,6 +65,31 @@ test('reports an oversized export as too large even if the store is overloaded, 
   expect(reads()).toBe(0);
 });
 
+test.each([
+  ['log records', { signal: 'logs' }],
+  ['Zipkin spans', { translate: async () => Promise.reject(new Error('not admitted')) }],
+] as const)('reports %s that can never fit in the memory budget as too large', async (_, format) => {
+  const write = async (): Promise<Acknowledgement> => ({ mode: 'cp', rejectedSpans: 0, message: '' });
+  const ingestPipeline = new IngestPipeline({
+    tenants: { admitExport: () => null },
+    store: { getAdmissionError: () => null, write, writeLogs: write },
+    json: { decode: async () => Promise.reject(new Error('not JSON')) },
+    limits: { ...limits, requestBytesMax: 1_000, admissionBytesMax: 1_500 },
+    metrics: new ServerMetrics(),
+    warnings: { warn: () => undefined },
+  });
+  const result = ingestPipeline.ingest({
+    ...format,
+    protocol: 'http',
+    encoding: 'protobuf',
+    body: setUp().body(new Uint8Array(800)),
+    client: { address: '', userAgent: '' },
+    principal: { quota: null },
+  });
+  await expect(result).rejects.toMatchObject({ code: 'too-large' });
+  expect(ingestPipeline.admittedBytes).toBe(0);
+});
+
 test('passes protobuf through, converts JSON to protobuf, and releases the reserved memory', async () => {
   const { ingestPipeline, ingest, body, written } = setUp();
   const json = Buffer.from(

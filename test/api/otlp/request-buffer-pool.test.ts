@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import { PassThrough } from 'node:stream';
 import { describe, expect, test } from 'vitest';
 import { fillBuffer } from '../../../src/api/otlp/request-body.ts';
@@ -83,6 +84,12 @@ describe('a body with a declared length', () => {
   test('is assembled from its chunks', async () => {
     expect(await fill(7, 'ab', 'cde', 'fg')).toBe('abcdefg');
     expect(await fill(0)).toBe('');
+  });
+
+  test('is rejected if the client disconnected before it was read', async () => {
+    const stream = new PassThrough();
+    await once(stream.destroy(), 'close');
+    await expect(fillBuffer(stream, new Uint8Array(7))).rejects.toMatchObject({ code: 'unavailable' });
   });
 
   test('is rejected if it is shorter, longer or aborted', async () => {
