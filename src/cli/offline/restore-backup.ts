@@ -112,6 +112,20 @@ interface RestoreRange {
 const isAtOrBefore = ({ index, timeMs }: Entry, until: RestorePoint): boolean =>
   until === null || ('index' in until ? index <= until.index : timeMs <= until.timeMs);
 
+/** Stops without reading the entry after `until`, which may be corrupt. A time can be checked only by reading it. */
+async function* readEntriesUntil(
+  file: BackupFile,
+  entries: AsyncIterable<Entry>,
+  until: RestorePoint,
+): AsyncGenerator<Entry, void, void> {
+  for await (const entry of entries) {
+    if (!isAtOrBefore(entry, until)) return;
+    yield entry;
+    // At the end of a file, continue so that its last entry is checked against its name.
+    if (until !== null && 'index' in until && entry.index === until.index && entry.index < file.last) return;
+  }
+}
+
 /**
  * Finds the last entry to restore, and the base as of that entry. The newest trim up to that entry defines the base, so
  * the files are scanned backward until one contains a trim. Entries that the cluster had trimmed by then are not
@@ -128,8 +142,7 @@ async function findRestoreRange({ files, until }: RestoreOptions): Promise<Resto
     if (until !== null && 'index' in until && file.first > until.index) continue;
     const openedFile = await openBackupFile(file, files[fileIndex - 1] ?? null);
     let [lastEntry, trimEntry] = [null, null] as [Entry | null, Entry | null];
-    for await (const entry of openedFile.entries) {
-      if (!isAtOrBefore(entry, until)) break;
+    for await (const entry of readEntriesUntil(file, openedFile.entries, until)) {
       lastEntry = entry;
       if (entry.kind === 'trim') trimEntry = entry;
     }
@@ -177,9 +190,9 @@ async function writeLog(
   try {
     for (const [fileIndex, file] of files.entries()) {
       if (file.last <= base.position.index || file.first > endEntry.index) continue;
-      for await (const entry of (await openBackupFile(file, files[fileIndex - 1] ?? null)).entries) {
+      const { entries } = await openBackupFile(file, files[fileIndex - 1] ?? null);
+      for await (const entry of readEntriesUntil(file, entries, { index: endEntry.index })) {
         if (entry.index <= base.position.index) continue;
-        if (entry.index > endEntry.index) break;
         metadata.apply(entry);
         formatLevel = Math.max(formatLevel, getRequiredFormatLevel(entry));
         stateCollector.add(entry);

@@ -126,6 +126,7 @@ test.each<[label: string, files: readonly BackupFile[], until: RestorePoint, fir
     1,
     4,
   ],
+  ['to the last intact entry succeeds', [createFile(1, 7, (bytes) => bytes.subarray(0, -1))], { index: 6 }, 1, 6],
   ['starts at the oldest remaining file', [createFile(7, 10)], null, 7, 10],
 ])('a restore %s', async (_, files, until, first, last) => {
   const scheduler = new SimScheduler();
