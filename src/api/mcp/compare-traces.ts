@@ -65,7 +65,7 @@ function formatAttributeDiffs(firstSpans: readonly DecodedSpan[], secondSpans: r
           ] as const,
       )
       .filter(([, first, second]) => first !== second)
-      .map(([key, first, second]) => `- ${operation}: ${toSingleLine(key)} = ${first} / ${second}`);
+      .map(([key, first, second]) => `- ${operation}: ${toSingleLine(key)} = ${formatValueDiff(first, second)}`);
   });
   if (lines.length === 0) return [];
   const omittedNote = lines.length > maxAttributeDiffs ? [`… ${lines.length - maxAttributeDiffs} more`] : [];
@@ -73,7 +73,19 @@ function formatAttributeDiffs(firstSpans: readonly DecodedSpan[], secondSpans: r
 }
 
 const formatOptionalValue = (value: AttributeValue | undefined): string =>
-  value === undefined ? 'absent' : truncateWithLength(formatValueAsJson(value), maxValueLength);
+  value === undefined ? 'absent' : formatValueAsJson(value);
+
+/** Shortens two different values. Skips most of their common prefix if truncation would hide the difference. */
+function formatValueDiff(first: string, second: string): string {
+  let commonLength = 0;
+  while (commonLength < first.length && first[commonLength] === second[commonLength]) commonLength += 1;
+  const formatExcerpt = (text: string): string => {
+    if (commonLength < maxValueLength) return truncateWithLength(text, maxValueLength);
+    const end = commonLength + maxValueLength / 2;
+    return `…${text.slice(end - maxValueLength, end)}${end < text.length ? '…' : ''} (${text.length} characters)`;
+  };
+  return `${formatExcerpt(first)} / ${formatExcerpt(second)}`;
+}
 
 const abs = (ns: bigint): bigint => (ns < 0n ? -ns : ns);
 

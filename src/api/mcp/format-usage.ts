@@ -7,15 +7,15 @@ import { mergeUsage } from '../../query/analysis/usage-accumulator.ts';
 import { quoteName } from './outline.ts';
 
 /**
- * Returns one line per value of `groupKey`. Tools are sorted by their number of failures. Other values keep their input
- * order, which is by token count.
+ * Returns one line per value of `groupKey`. Tools are sorted by their number of failures, and other values by their token
+ * count across all models.
  */
 export function formatUsageLines(usage: readonly ModelUsage[], groupKey: UsageKey): string[] {
   const mergedEntries = [...Map.groupBy(usage, ({ value }) => value).values()].map(([first, ...rest]) =>
     rest.reduce(mergeUsage, first as ModelUsage),
   );
-  const sortedEntries =
-    groupKey === 'tool' ? mergedEntries.toSorted((a, b) => b.errors - a.errors || b.calls - a.calls) : mergedEntries;
+  const getSortKey = ({ errors, read, written }: ModelUsage): number => (groupKey === 'tool' ? errors : read + written);
+  const sortedEntries = mergedEntries.toSorted((a, b) => getSortKey(b) - getSortKey(a) || b.calls - a.calls);
   return sortedEntries.map(
     (entry) =>
       `- ${entry.value === null ? `(no ${groupKey})` : quoteName(entry.value)}: ${formatUsage(entry, groupKey)}`,

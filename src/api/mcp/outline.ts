@@ -59,13 +59,21 @@ export const shortenSpanId = ({ spanId }: Pick<DecodedSpan, 'spanId'>): string =
 
 /** Returns each span's self time in nanoseconds: its duration minus the time during which a child was running. */
 export function computeSelfTimes(spans: readonly DecodedSpan[]): Map<DecodedSpan, bigint> {
-  const children = Map.groupBy(spans, ({ parentSpanId }) => parentSpanId);
+  // Zipkin instrumentation gives both sides of a call the same ID. The server span is then the only child of the client
+  // span, and the parent of all spans that refer to that ID.
+  const clientsById = new Map(
+    spans.filter(({ kind }) => kindNames[kind] === 'client').map((span) => [span.spanId, span]),
+  );
+  const children = Map.groupBy(
+    spans,
+    ({ kind, spanId, parentSpanId }) => (kindNames[kind] === 'server' ? clientsById.get(spanId) : null) ?? parentSpanId,
+  );
   return new Map(
     spans.map((span) => {
       const { startTimeUnixNano, endTimeUnixNano, spanId } = span;
       let coveredNs = 0n;
       let cursorNs = startTimeUnixNano;
-      const sortedChildren = (children.get(spanId) ?? []).toSorted((a, b) =>
+      const sortedChildren = (children.get(span) ?? children.get(spanId) ?? []).toSorted((a, b) =>
         compareBigInts(a.startTimeUnixNano, b.startTimeUnixNano),
       );
       for (const child of sortedChildren) {

@@ -98,8 +98,9 @@ function parseDateTime(text: string): bigint | null {
   // oxlint-disable-next-line no-restricted-globals -- Parses a string without reading the clock.
   const parseInZone = (zone: string): number => Date.parse(`${day}T${minute}${second}${zone}`);
   const ms = parseInZone(`${sign === '-' ? '-' : '+'}${hours}:${minutes}`);
+  if (Number.isNaN(ms)) return null;
   // oxlint-disable-next-line no-restricted-globals -- JavaScript would parse February 30 as March 2.
-  const isValidDate = Number.isFinite(ms) && new Date(parseInZone('Z')).toISOString().startsWith(day);
+  const isValidDate = new Date(parseInZone('Z')).toISOString().startsWith(day);
   return isValidDate || minute.startsWith('24') ? BigInt(ms) * nsPerMs + BigInt(fraction.padEnd(9, '0')) : null;
 }
 

@@ -44,8 +44,8 @@ export async function turnRoutes(
     // `limit` has no effect on this route, but an invalid value is rejected as in a search.
     void bindParameters(routes.searchTraces.query, { ...request.query }, nowMs).limit;
     const reads = store.getScopedReadApi(principal);
-    // Fetch one extra trace to determine whether there is a next page.
-    const search = { ...baseRequest, limit: Math.min(offset + maxTurnsPerPage + 1, limits.searchResultsMax) };
+    // Fetch one extra trace to determine whether more traces match.
+    const search = { ...baseRequest, limit: Math.min(offset + maxTurnsPerPage, limits.searchResultsMax) + 1 };
     const { traces, isTruncated, ...freshness } = await findOrderedTraces('oldest', search, reads, query.consistency);
     const reader = readerFactory.open(principal.tenants);
     // Acquire the permit now: once the response has started, a timeout could only abort the connection.
@@ -63,7 +63,7 @@ async function* serializePage(
   { reader, json }: { readonly reader: TraceSpanReader } & Pick<ApiOptions, 'json'>,
 ): AsyncGenerator<string, void, void> {
   const conversation = new ConversationReader();
-  const pageTraces = traces.slice(offset, offset + maxTurnsPerPage);
+  const pageTraces = traces.slice(offset, Math.min(offset + maxTurnsPerPage, limits.searchResultsMax));
   let traceCount = 0;
   let totalBytes = 0;
   let separator = '';
@@ -86,8 +86,11 @@ async function* serializePage(
     totalBytes += decoded.bytes;
     if (totalBytes >= maxReadBytes) break;
   }
-  const nextCursor = offset + traceCount < traces.length ? String(offset + traceCount) : null;
-  yield `],"next":${JSON.stringify(nextCursor)},"truncated":${isTruncated}}`;
+  const nextOffset = offset + traceCount;
+  const hasMore = nextOffset < traces.length;
+  const isAtLimit = nextOffset >= limits.searchResultsMax;
+  const nextCursor = hasMore && !isAtLimit ? String(nextOffset) : null;
+  yield `],"next":${JSON.stringify(nextCursor)},"truncated":${isTruncated || (hasMore && isAtLimit)}}`;
 }
 
 /** Serializes one element of the response's `turns`. */

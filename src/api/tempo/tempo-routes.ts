@@ -86,6 +86,8 @@ export async function tempoTraceRoutes(
 
 /** Tempo's placeholder for the service of a missing root span. */
 const missingRootName = '<root span not yet received>';
+/** Tempo's `durationMs` is a uint32, and protobuf clients reject the whole response if one value overflows. */
+const maxDurationMs = 2 ** 32 - 1;
 
 /**
  * Formats a trace as in Tempo's SearchResponse. Grafana rejects a response with unknown fields. `includesSpanSets` is false for
@@ -98,7 +100,7 @@ function formatTrace({ summary, sets }: TraceqlResult, includesSpanSets: boolean
     rootServiceName: root === null || root.service === '' ? missingRootName : root.service,
     ...(root === null ? {} : { rootTraceName: root.name }),
     startTimeUnixNano: String(startNs),
-    durationMs: Number(durationNs / 1_000_000n),
+    durationMs: Math.min(Number(durationNs / 1_000_000n), maxDurationMs),
     ...(includesSpanSets ? { ...formatSpanSets(sets), serviceStats: formatServiceStats(services) } : {}),
   };
 }

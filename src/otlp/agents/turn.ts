@@ -24,7 +24,7 @@ export interface TurnsResponse {
   readonly turns: readonly (TraceOverview & Turn)[];
   /** The `after` parameter for the next page. Null on the last page. */
   readonly next: string | null;
-  /** True if the search timed out, so the oldest traces may be missing. */
+  /** True if the search timed out or reached its result limit, so traces may be missing. */
   readonly truncated: boolean;
 }
 

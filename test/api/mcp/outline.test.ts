@@ -106,6 +106,23 @@ test('a diff starts with the operations that failed in only one trace', () => {
   ]);
 });
 
+test('a diff shows long attribute values that differ only near their end', () => {
+  const createTrace = (id: number): DecodedSpan[] => [
+    { ...order, attributes: [['db.statement', `SELECT ${'price, '.repeat(30)}total FROM orders WHERE id = ${id}`]] },
+  ];
+  expect(formatTraceDiff(createTrace(4711), createTrace(4712))).toMatch(/db\.statement = .*4711.*4712/);
+});
+
+test('self time is counted once if a client span and a server span share an ID', () => {
+  const spans = [
+    order,
+    { ...createSpan('b', 'a', 'call', [10, 90]), kind: 3 },
+    createSpan('b', 'a', 'serve', [11, 89]),
+    createSpan('c', 'b', 'SELECT', [20, 30]),
+  ];
+  expect([...computeSelfTimes(spans).values()].map((ns) => ns / 1_000_000n)).toEqual([20n, 2n, 68n, 10n]);
+});
+
 test('a diff separates requests by server, even if they have the same span name', () => {
   const createGetSpan = (id: string, server: string, durationMs: number): DecodedSpan => ({
     ...createSpan(id, 'a', 'GET', [10, 10 + durationMs]),

@@ -64,6 +64,7 @@ describe('a time range', () => {
     [{ from: 'yesterday' }, /^from must be a time.* got "yesterday"/],
     [{ to: '2026-02-30' }, /^to must be a time.* got "2026-02-30"/],
     [{ to: '2026-13-21T00:00:00Z' }, 'must be a time'],
+    [{ to: '2026-12-21T24:30:00Z' }, 'must be a time'],
     [{ from: '12345678' }, 'such as 2026-12-21T13:52:00Z, 1798552320 or'],
     [{ from: ['0', '0'] }, 'got ["0","0"]'],
     [{ from: '2026-12-21T13:00:00Z', to: '2026-12-21T13:00:00Z' }, '"from" must be earlier than "to"'],

@@ -101,7 +101,8 @@ function Story({ parameters }: StoryProps) {
       {error === null ? null : <ErrorMessage error={error} retry={retry} />}
       {value?.truncated === true ? (
         <p class="notice warn">
-          The search timed out, so the oldest traces may be missing. Narrow it with <code>last:</code> or a service.
+          The search timed out or reached its result limit, so traces may be missing. Narrow it with <code>last:</code>{' '}
+          or a service.
         </p>
       ) : null}
       {traces.some(({ isPartial }) => isPartial) ? (

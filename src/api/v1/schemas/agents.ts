@@ -106,7 +106,7 @@ export const turnPage = schemaFor<TurnsResponse>()(
   object({
     turns: [z.array(turn), 'One turn for each trace, oldest first.'],
     next: [string.nullable(), 'The `after` cursor of the next page, or null on the last one.'],
-    truncated: [boolean, 'Whether the search ran out of time, so that older traces may be missing.'],
+    truncated: [boolean, 'Whether traces may be missing, because the search timed out or reached its result limit.'],
   }),
 );
 
