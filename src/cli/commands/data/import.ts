@@ -3,7 +3,7 @@
  * Zipkin or Quorate.
  */
 import { accessSync, constants, globSync, statSync } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { basename, join, resolve } from 'node:path';
 import { importSettings } from '../../../config/command-flags.ts';
 import { fetchClusterStatus } from '../../client/cluster-api.ts';
 import { defineCommand, CommandError, getArgumentValues } from '../../command.ts';
@@ -72,8 +72,10 @@ function listInputFiles(path: string): readonly InputFile[] {
         .map((name) => join(path, name))
         .filter((file) => {
           const nestedStats = statSync(file, { throwIfNoEntry: false });
-          // `globSync` treats an unreadable directory as empty.
-          if (nestedStats?.isDirectory() === true) accessSync(file, constants.R_OK | constants.X_OK);
+          // `globSync` treats an unreadable directory as empty. `lost+found` belongs to the file system, and only root
+          // can read it.
+          if (nestedStats?.isDirectory() === true && basename(file) !== 'lost+found')
+            accessSync(file, constants.R_OK | constants.X_OK);
           return nestedStats?.isFile() === true;
         });
       if (nestedPaths.length === 0) throw new CommandError(`directory ${path} contains no files; nothing was imported`);

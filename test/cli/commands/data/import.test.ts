@@ -159,7 +159,7 @@ deepTest('reports a usage error before sending anything', async () => {
   expect(exports).toEqual([]);
 });
 
-deepTest('fails if a subdirectory is unreadable', async () => {
+deepTest('fails if a subdirectory other than lost+found is unreadable', async () => {
   const { url } = await startMockCluster();
   const locked = join(directory, 'tree/locked');
   mkdirSync(locked, { recursive: true });
@@ -169,10 +169,17 @@ deepTest('fails if a subdirectory is unreadable', async () => {
   // These capabilities let root ignore file permissions.
   const wrapper = process.getuid?.() === 0 ? ['setpriv', '--bounding-set=-dac_override,-dac_read_search'] : [];
   const args = [...wrapper, quorateExecutable, 'import', join(directory, 'tree'), '--url', url];
-  const result = promisify(execFile)('env', args, {
-    env: { ...createCleanEnvironment(), XDG_STATE_HOME: stateDirectory },
-  });
-  await expect(result).rejects.toMatchObject({ code: 1, stderr: expect.stringContaining(locked) });
+  const runImport = () =>
+    promisify(execFile)('env', args, {
+      env: { ...createCleanEnvironment(), XDG_STATE_HOME: stateDirectory },
+    });
+  await expect(runImport()).rejects.toMatchObject({ code: 1, stderr: expect.stringContaining(locked) });
+
+  const lostAndFound = join(directory, 'tree/lost+found');
+  chmodSync(locked, 0o700);
+  mkdirSync(lostAndFound, { mode: 0 });
+  onTestFinished(() => chmodSync(lostAndFound, 0o700));
+  expect((await runImport()).stdout).toContain('Sent 1 span');
 });
 
 test('reports an invalid span in a request that must be split', async () => {
