@@ -91,7 +91,9 @@ export class JsonSplitter {
       if (valueOffset === offset) continue;
       this.#scan(bytes.subarray(offset, valueOffset));
       offset = valueOffset;
-      this.#resynchronize(isNewLine, exportPrefix.equals(bytes.subarray(offset, offset + exportPrefix.length)));
+      this.#isSkippingLine = false;
+      if (this.#isInsideValue)
+        this.#resynchronize(isNewLine, exportPrefix.equals(bytes.subarray(offset, offset + exportPrefix.length)));
     }
     this.#scan(bytes.subarray(offset, end));
     const records = this.#records;
@@ -101,7 +103,6 @@ export class JsonSplitter {
 
   /** Discards the open value if the value that starts at the cursor cannot be a part of it. */
   #resynchronize(isNewLine: boolean, isExport: boolean): void {
-    this.#isSkippingLine = false;
     // An export may also be nested as a member's value, as in Tempo's responses.
     const canBeNested = (isExport ? /:/ : /[:,[]/).test(this.#lastCharacter);
     const isInObject = this.#depth > 0 || (!isExport && this.#containers.at(-1) === 'object');
