@@ -112,7 +112,7 @@ interface RestoreRange {
 const isAtOrBefore = ({ index, timeMs }: Entry, until: RestorePoint): boolean =>
   until === null || ('index' in until ? index <= until.index : timeMs <= until.timeMs);
 
-/** Stops without reading the entry after `until`, which may be corrupt. A time can be checked only by reading it. */
+/** Yields the entries up to `until`. If that is an index, the next entry is not read, because it may be corrupt. */
 async function* readEntriesUntil(
   file: BackupFile,
   entries: AsyncIterable<Entry>,
@@ -121,7 +121,7 @@ async function* readEntriesUntil(
   for await (const entry of entries) {
     if (!isAtOrBefore(entry, until)) return;
     yield entry;
-    // At the end of a file, continue so that its last entry is checked against its name.
+    // At the end of a file, continue so that its last entry is checked against the file name.
     if (until !== null && 'index' in until && entry.index === until.index && entry.index < file.last) return;
   }
 }

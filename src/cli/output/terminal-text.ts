@@ -20,7 +20,7 @@ export function formatJsonLine(value: unknown): string {
 
 /** Matches text in which every character is one column wide, which is the common case. */
 const singleWidthPattern = /^[\u0020-\u007E\u2500-\u259F…✗µ]*$/;
-/** Matches East Asian wide and fullwidth characters, and emoji. Unicode normalization would alter literal bounds. */
+/** Matches East Asian wide characters and emoji. Uses escapes, because an editor may normalize literal characters. */
 const doubleWidthPattern =
   /[\u1100-\u115F\u2E80-\uA4CF\uAC00-\uD7A3\uF900-\uFAFF\uFE30-\uFE4F\uFF00-\uFF60\uFFE0-\uFFE6\u{20000}-\u{3FFFD}]|\p{Emoji_Presentation}/u;
 

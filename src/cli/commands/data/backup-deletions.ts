@@ -80,7 +80,7 @@ async function fetchDeletions(url: string, consequence = staleBackupConsequence)
 
 /**
  * Waits until the node has every committed entry, or warns as `fetchLatest` does. The log route has no read barrier, so
- * this uses that of the list of deletions, which requires the same role.
+ * this makes a linearizable read of the deletions, which requires the same role.
  */
 export async function awaitCurrentLog(url: string, destination: 'backup' | 'archive'): Promise<void> {
   await fetchDeletions(url, `the ${destination} may lack recent spans`);
