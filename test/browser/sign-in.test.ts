@@ -2,16 +2,17 @@
 import { mkdirSync, rmSync } from 'node:fs';
 import type { Page } from 'playwright-core';
 import { expect, onTestFinished, test } from 'vitest';
+import { allocatePort } from '../../cluster/local-ports.ts';
 import { encodeSampleExport, type SampleSpans, createSampleShop } from '../../cluster/sample/sample-traces.ts';
 import { TestNode } from '../api/test-node.ts';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 import { IdentityProvider } from '../support/identity-provider.ts';
 import { createTokenEntry, deriveTestToken, writeAuthFile } from '../support/secrets.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
-import { findFreePort, writeOidcFiles } from '../support/oidc-files.ts';
+import { writeOidcFiles } from '../support/oidc-files.ts';
 
 test('signs in, searches, restores the view after the session expires, reports revoked access, and signs out', async () => {
-  const port = await findFreePort();
+  const port = await allocatePort();
   const url = `http://127.0.0.1:${port}`;
   const provider = await IdentityProvider.start({ redirectUris: [`${url}/sign-in/callback`] });
   const files = writeOidcFiles(url, provider.url);

@@ -3,10 +3,11 @@ import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { importJWK, SignJWT } from 'jose';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { allocatePort } from '../../cluster/local-ports.ts';
 import { TestNode } from '../api/test-node.ts';
 import { audience, IdentityProvider, generateSigningKey, UserAgent } from '../support/identity-provider.ts';
 import { eventually } from '../support/quorate-client.ts';
-import { type OidcFiles, findFreePort, writeOidcFiles } from '../support/oidc-files.ts';
+import { type OidcFiles, writeOidcFiles } from '../support/oidc-files.ts';
 import { TestGateway } from './test-gateway.ts';
 
 const key = generateSigningKey();
@@ -17,7 +18,7 @@ let node: TestNode;
 let gateway: TestGateway;
 
 beforeAll(async () => {
-  const port = await findFreePort();
+  const port = await allocatePort();
   const url = `http://127.0.0.1:${port}`;
   provider = await IdentityProvider.start({ redirectUris: [`${url}/sign-in/callback`], keys: [key] });
   files = writeOidcFiles(url, provider.url);

@@ -7,13 +7,14 @@ import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { expect, onTestFinished, test } from 'vitest';
+import { allocatePort } from '../../cluster/local-ports.ts';
 import { TestNode } from '../api/test-node.ts';
 import { createCleanEnvironment, quorateExecutable, runCli } from '../cli/run-quorate.ts';
 import { createTestDirectory } from '../support/fixtures.ts';
 import { UserAgent } from '../support/identity-provider.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { writeAuthFile } from '../support/secrets.ts';
-import { findFreePort, writeOidcFiles } from '../support/oidc-files.ts';
+import { writeOidcFiles } from '../support/oidc-files.ts';
 import { install, type Skip } from './install.ts';
 
 const version = 'v3.53.0';
@@ -59,7 +60,7 @@ async function start(clientId: string, skip: Skip): Promise<{ readonly url: stri
     },
     skip,
   );
-  const [port, address] = [await findFreePort(), `127.0.0.1:${await findFreePort()}`];
+  const [port, address] = [await allocatePort(), `127.0.0.1:${await allocatePort()}`];
   const [url, issuer] = [`http://127.0.0.1:${port}`, `http://${address}`];
   const provider = spawn(join(directory, 'provider'), [address, `${url}/sign-in/callback`], { stdio: 'ignore' });
   onTestFinished(() => void provider.kill());

@@ -7,6 +7,7 @@ import { Level } from 'level';
 import { once } from 'node:events';
 import { createServer, type AddressInfo, type Socket } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { allocatePort } from '../../cluster/local-ports.ts';
 import { MiB } from '../../src/common/units.ts';
 import { allInterfaces } from '../../src/platform/hosts.ts';
 import { realClock } from '../../src/platform/real/clock.ts';
@@ -178,9 +179,10 @@ describe('behavior outside the conformance suites', () => {
   });
 
   it('listens on all interfaces, even if the port is taken at another address', async () => {
-    const other = createServer().listen(0, '127.0.0.53');
+    // A port that the kernel chooses for one address may be in use at another.
+    const port = await allocatePort();
+    const other = createServer().listen(port, '127.0.0.53');
     await once(other, 'listening');
-    const { port } = other.address() as AddressInfo;
     const network = new RealPipeNetwork({ getLocalAddresses: () => ['127.0.0.1'] });
     const listener = await network.listen({ host: allInterfaces, port }, (pipe) => pipe.close());
     (await network.connect({ host: '127.0.0.1', port }, { timeoutMs: hangTimeoutMs })).close();

@@ -2,9 +2,9 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
-import { connect as dial, createServer } from 'node:net';
-import type { AddressInfo } from 'node:net';
+import { connect as dial } from 'node:net';
 import { join } from 'node:path';
+import { allocatePort } from '../../cluster/local-ports.ts';
 import { eventually } from './quorate-client.ts';
 
 export class NatsServer {
@@ -19,11 +19,7 @@ export class NatsServer {
 
   /** `extraConfig` is appended to the configuration file. */
   static async start(directory: string, extraConfig = ''): Promise<NatsServer> {
-    const portProbe = createServer().listen(0, '127.0.0.1');
-    await once(portProbe, 'listening');
-    const address = `127.0.0.1:${(portProbe.address() as AddressInfo).port}`;
-    portProbe.close();
-    await once(portProbe, 'close');
+    const address = `127.0.0.1:${await allocatePort()}`;
     const configFile = join(directory, 'nats.conf');
     writeFileSync(
       configFile,

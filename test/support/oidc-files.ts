@@ -1,10 +1,7 @@
 /** Writes the `--auth` and `--oidc` files for tests that use a local identity provider. */
 import { mkdtempSync, writeFileSync } from 'node:fs';
-import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { once } from 'node:events';
-import type { AddressInfo } from 'node:net';
 import { audience } from './identity-provider.ts';
 import { createTokenEntry, writeAuthFile } from './secrets.ts';
 
@@ -32,14 +29,4 @@ export function writeOidcFiles(url: string, issuer: string, overrides: object = 
   const tokens = [createTokenEntry('shop', ['write']), createTokenEntry('ops', ['read'])];
   const auth = writeAuthFile(join(directory, 'auth.json'), { tokens, people: userRules });
   return { directory, auth, oidc };
-}
-
-/** Returns an unused local port. The provider needs the redirect URI before the node starts listening. */
-export async function findFreePort(): Promise<number> {
-  const server = createServer();
-  await once(server.listen(0, '127.0.0.1'), 'listening');
-  const { port } = server.address() as AddressInfo;
-  server.close();
-  await once(server, 'close');
-  return port;
 }

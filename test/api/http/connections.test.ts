@@ -5,6 +5,7 @@ import { networkInterfaces } from 'node:os';
 import { Readable } from 'node:stream';
 import Fastify, { type FastifyInstance } from 'fastify';
 import { describe, expect, test } from 'vitest';
+import { allocatePort } from '../../../cluster/local-ports.ts';
 import { limitConnections, type ConnectionManager } from '../../../src/api/http/connections.ts';
 import { ServerMetrics } from '../../../src/api/metrics/server-metrics.ts';
 import { readChunks } from '../../../src/api/otlp/request-body.ts';
@@ -77,7 +78,7 @@ describe('listening', () => {
       maxTotal: 9,
       metrics: new ServerMetrics(),
     });
-    const address = await connections.listen({ host, port: 0 }, (bindAddress) =>
+    const address = await connections.listen({ host, port: await allocatePort() }, (bindAddress) =>
       once(server.listen(bindAddress), 'listening'),
     );
     expect(address).toEqual({ host, port: (server.address() as AddressInfo).port });
@@ -127,7 +128,7 @@ describe('listening', () => {
       maxTotal: 9,
       metrics: new ServerMetrics(),
     });
-    const { port } = await connections.listen({ host: 'localhost', port: 0 }, (bindAddress) =>
+    const { port } = await connections.listen({ host: 'localhost', port: await allocatePort() }, (bindAddress) =>
       once(server.listen(bindAddress), 'listening'),
     );
     const socket = connect(port, '::1').resume().end();
@@ -136,7 +137,7 @@ describe('listening', () => {
   });
 
   test.runIf(hasIpv6)('on localhost fails if another program holds the port on ::1', async () => {
-    const blocker = createServer().listen({ host: '::1', port: 0 });
+    const blocker = createServer().listen({ host: '::1', port: await allocatePort() });
     await once(blocker, 'listening');
     const { port } = blocker.address() as AddressInfo;
     const server = createServer();

@@ -7,9 +7,10 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { expect, onTestFinished, test } from 'vitest';
+import { allocatePort } from '../../../../cluster/local-ports.ts';
 import { silentLogger } from '../../../../src/common/logger.ts';
 import { generateSigningKey, UserAgent } from '../../../support/identity-provider.ts';
-import { findFreePort, writeOidcFiles } from '../../../support/oidc-files.ts';
+import { writeOidcFiles } from '../../../support/oidc-files.ts';
 import { TestNode } from '../../test-node.ts';
 
 interface Variant {
@@ -48,7 +49,7 @@ async function start({ metadata = () => ({}), settings, tokenError }: Variant) {
     '/keys': { keys: [publicKey] },
     '/device': { device_code: 'd', user_code: 'u', verification_uri: issuer, expires_in: 600, interval: 0.01 },
   };
-  const port = await findFreePort();
+  const port = await allocatePort();
   const url = `http://127.0.0.1:${port}`;
   const secrets = writeOidcFiles(url, issuer);
   const clientSecretFile = join(secrets.directory, 'secret');

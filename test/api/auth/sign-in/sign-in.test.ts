@@ -4,12 +4,13 @@ import { join } from 'node:path';
 import { importJWK, type JWTPayload, SignJWT, UnsecuredJWT } from 'jose';
 import type { JWK } from 'oidc-provider';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { allocatePort } from '../../../../cluster/local-ports.ts';
 import { limits } from '../../../../src/common/limits.ts';
 import { GrpcClient } from '../../../support/grpc-client.ts';
 import { audience, IdentityProvider, generateSigningKey, UserAgent } from '../../../support/identity-provider.ts';
 import { eventually } from '../../../support/quorate-client.ts';
 import { deriveTestToken } from '../../../support/secrets.ts';
-import { type OidcFiles, findFreePort, writeOidcFiles } from '../../../support/oidc-files.ts';
+import { type OidcFiles, writeOidcFiles } from '../../../support/oidc-files.ts';
 import { TestNode } from '../../test-node.ts';
 
 const issuerKey = generateSigningKey();
@@ -19,7 +20,7 @@ let files: OidcFiles;
 let audit: string;
 
 beforeAll(async () => {
-  const port = await findFreePort();
+  const port = await allocatePort();
   const url = `http://127.0.0.1:${port}`;
   provider = await IdentityProvider.start({ redirectUris: [`${url}/sign-in/callback`], keys: [issuerKey] });
   files = writeOidcFiles(url, provider.url);
@@ -318,7 +319,7 @@ test('while the provider is down, sessions and static tokens keep working, but n
   );
   expect(response.status).toBe(302);
   // A node that starts now has never fetched the issuer's metadata.
-  const port = await findFreePort();
+  const port = await allocatePort();
   const lateFiles = writeOidcFiles(`http://127.0.0.1:${port}`, provider.url);
   const lateNode = await TestNode.start({
     auth: lateFiles.auth,

@@ -1,12 +1,13 @@
 /** An open event stream is closed when its client loses access. */
 import { readFileSync, rmSync } from 'node:fs';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { allocatePort } from '../../../../cluster/local-ports.ts';
 import { encodeSampleExport, type SampleSpans, createSampleShop } from '../../../../cluster/sample/sample-traces.ts';
 import { IdentityProvider, UserAgent } from '../../../support/identity-provider.ts';
 import { eventually } from '../../../support/quorate-client.ts';
 import { deriveTestToken, writeAuthFile } from '../../../support/secrets.ts';
 import { SeededRandom } from '../../../support/seeded-random.ts';
-import { type OidcFiles, findFreePort, writeOidcFiles } from '../../../support/oidc-files.ts';
+import { type OidcFiles, writeOidcFiles } from '../../../support/oidc-files.ts';
 import { TestNode } from '../../test-node.ts';
 
 let provider: IdentityProvider;
@@ -14,7 +15,7 @@ let node: TestNode;
 let files: OidcFiles;
 
 beforeAll(async () => {
-  const port = await findFreePort();
+  const port = await allocatePort();
   const url = `http://127.0.0.1:${port}`;
   provider = await IdentityProvider.start({ redirectUris: [`${url}/sign-in/callback`] });
   files = writeOidcFiles(url, provider.url, { session: '6s' });
