@@ -113,9 +113,11 @@ export class ControlProposer {
 
   /**
    * Proposes a change event for all nodes, if this replica is the leader of `term`. See `#proposeWhenReady` for `busy`.
+   * Also returns `busy` while a deletion may be pending, because the event could describe the deleted traces.
    */
   proposeChangeEvent(payload: Uint8Array, term: Term): ProposeResult {
-    return this.#core.term === term ? this.#proposeWhenReady('notice', payload) : 'not-leader';
+    if (this.#core.term !== term) return 'not-leader';
+    return this.#hasPendingExclusiveEntry ? 'busy' : this.#proposeWhenReady('notice', payload);
   }
 
   /** Returns `busy` if the format level is too low, or if this leader has not applied an entry of its own term yet. */

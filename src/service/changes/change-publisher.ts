@@ -38,19 +38,23 @@ export class ChangePublisher {
     const { replica } = this.#node.requireGroup();
     const { role, term } = replica.status;
     if (role !== 'leader' || detectedChanges.length === 0) return;
+    const { filteredLog } = this.#node.context;
+    const { tombstoneIndex } = filteredLog;
     await replica.linearize();
     const previouslyPublished = await this.#changeService.listPublished();
     if (previouslyPublished === null) return;
     const publishedChanges = [...previouslyPublished];
     for (const change of detectedChanges) {
       if (publishedChanges.some((other) => isSameChange(other, change))) continue;
+      // The change may describe deleted traces, and a deletion hides only the change events that precede it.
+      if (filteredLog.tombstoneIndex !== tombstoneIndex) return;
       if (replica.controlProposer.proposeChangeEvent(encodeChange(change), term) !== 'appended') return;
       const { last: index } = replica.status;
       const { clock } = this.#node.context.platform;
       const isDone = (): boolean => replica.status.applied >= index || this.#node.stoppingError !== null;
       await waitUntil(clock, isDone, { deadlineMs: Infinity, pollIntervalMs });
       if (this.#node.stoppingError !== null) return;
-      const entry = await this.#node.context.filteredLog.read(index, clock.monotonicMs() + limits.readDeadlineMs);
+      const entry = await filteredLog.read(index, clock.monotonicMs() + limits.readDeadlineMs);
       // Another leader has overwritten the entry.
       if (entry.term !== term) return;
       publishedChanges.push(change);

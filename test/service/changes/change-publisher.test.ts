@@ -131,3 +131,18 @@ test('publishes nothing until all nodes support the entry format', async () => {
   await cluster.waitUntilCaughtUp();
   expect(await publishOnAllNodes(cluster, [failing])).toEqual([]);
 });
+
+test.each(['appended', 'applied'])('stops publishing earlier changes once a deletion is %s', async (stage) => {
+  const { cluster, leader } = await startReadyCluster(1_000);
+  await publishOnAllNodes(cluster, []);
+  const store = leader.runningStore;
+  const publisher = store.changePublisher.publish([failing, slow]);
+  expect(await cluster.scheduler.complete(publisher.next())).toMatchObject({ done: false });
+  const getLastIndex = (): number => store.cluster.replicaStatus?.last ?? 0;
+  const lastIndexBefore = getLastIndex();
+  const deletion = store.deletions.deleteTraces({ traceIds: Buffer.alloc(16, 1), spans: 0, ticket: null, by: null });
+  if (stage === 'applied') await cluster.scheduler.complete(deletion);
+  else await cluster.runUntil(() => getLastIndex() > lastIndexBefore);
+  await cluster.scheduler.complete(Promise.all([publisher.next(), deletion]));
+  expect(await readEvents(cluster, leader)).toEqual([]);
+});
