@@ -128,8 +128,11 @@ export class Archive {
   /** Whether the trace has spans that will expire from the log without being in the archive. See `hasUnarchivedBlock`. */
   async hasUnprotectedSpans(traceId: Uint8Array): Promise<boolean> {
     const { archiveJournal, log, platform, retention } = this.#node.context;
-    if (retention.ageMs === null && retention.bytes === null) return false;
-    const indexedBlocks = await this.#node.requireGroup().index.lookup(computeFingerprint(traceId));
+    const { index, replica } = this.#node.requireGroup();
+    // The leader's limits apply. Peers do not report theirs, so a follower infers them from an earlier trim.
+    const mayLeaderTrim = replica.status.role !== 'leader' && replica.base.position.index > emptyLog.index;
+    if (retention.ageMs === null && retention.bytes === null && !mayLeaderTrim) return false;
+    const indexedBlocks = await index.lookup(computeFingerprint(traceId));
     await this.loadFiles();
     const { entries } = archiveJournal;
     const [baseIndex, archivedThrough] = [log.base?.position.index ?? 0, entries.at(-1)?.to ?? 0];

@@ -381,3 +381,20 @@ test('the journal drops old hold records, and a restarted node still has all act
     expect(copies.length).toBeLessThan(5);
   }
 });
+
+test('a follower without retention limits reports unprotected spans if the leader trims the log', async () => {
+  const cluster = new HoldCluster(new MemoryWorker(), { retention: { ageMs: 30_000, bytes: null } });
+  await cluster.startAll();
+  const { follower } = cluster;
+  await cluster.scheduler.complete(follower.stop());
+  cluster.retention = undefined;
+  await cluster.start(follower);
+  await cluster.waitUntilCaughtUp();
+  await cluster.write(follower, [2]);
+  await cluster.runFor(60_000);
+  const { archive, events } = follower.runningStore;
+  await cluster.runUntil(() => events.baseIndex > 0);
+  await cluster.write(follower, [1]);
+  await skipNextRange(cluster);
+  expect(await cluster.scheduler.complete(archive.hasUnprotectedSpans(makeTraceId(1)))).toBe(true);
+});

@@ -187,7 +187,8 @@ export class StoreCluster {
   readonly logVerifyBytes: number;
   readonly connect: (node: ClusterNode, platform: SimPlatform) => Transport;
   readonly tuning: StoreOptions['tuning'];
-  readonly retention: StoreOptions['retention'];
+  /** Takes effect at a node's next start. */
+  retention: StoreOptions['retention'];
   readonly archive: StoreOptions['archive'];
 
   constructor({
