@@ -128,11 +128,12 @@ export async function releaseHold(
     method: 'DELETE',
     path: `${path}/${traceId}?ticket=${encodeURIComponent(releasedHold.ticket)}`,
   } as const;
-  const { results, failures } = await admin.runOnCells(
-    (cell) => cell.requestJson<HoldList>(request),
-    admin.cells.filter(({ name }) => releasedHold.cells.includes(name)),
-  );
-  const allFailures = [...failures, ...admin.goneFailures];
+  // A list omits uncommitted holds, whereas a release waits for them (rule G5), so send it to every cell.
+  const { results, failures } = await admin.runOnCells((cell) => cell.requestJson<HoldList>(request));
+  // A cell responds with `conflict` if it holds the trace only for other tickets.
+  const isNotHeld = ({ cell, error: { code } }: CellFailure): boolean =>
+    !releasedHold.cells.includes(cell) && (code === 'not-found' || code === 'conflict');
+  const allFailures = [...failures.filter((failure) => !isNotHeld(failure)), ...admin.goneFailures];
   if (allFailures.length === 0) return { holds: holds.filter((hold) => hold !== releasedHold) };
   const releasingCellsLabel = results.length === 0 ? 'no cell' : formatCells(results.map(({ cell }) => cell.name));
   throw createCellsError(`the hold was released in ${releasingCellsLabel}, and may remain in others`, allFailures);

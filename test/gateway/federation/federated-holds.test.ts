@@ -157,3 +157,11 @@ test('a cell that has deleted the trace does not record a hold', async () => {
   expect(await requestJson(url, 'POST', path, { traceId, ticket: 'x' })).toMatchObject(matchCellFailure(409, ['a']));
   expect(await listTickets(traceId)).toEqual([[], ['x']]);
 });
+
+test('a release covers a cell that commits the hold after listing its holds', async () => {
+  const traceId = await storeIn(a, b);
+  await requestJson(url, 'POST', path, { traceId, ticket: 'x' });
+  b.fault = ({ method }) => (method === 'GET' ? { status: 200, body: { holds: [] } } : null);
+  expect((await requestJson(url, 'DELETE', `${path}/${traceId}`)).status).toBe(200);
+  expect(await listTickets(traceId)).toEqual([[], []]);
+});
