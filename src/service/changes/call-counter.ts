@@ -13,6 +13,8 @@ import { type CallAttribute, isOutgoingCall, isRequest, type WatchedSpan } from 
 
 /** Maximum number of callers, and of callees per caller. Service names can contain IDs, so both need a limit. */
 const maxCallGraphSize = 1_000;
+/** Longer span and service names are ignored, because the table and the call graph limit only their entry counts. */
+const maxNameLength = 4_096;
 /** Invalid parent links can form a cycle. */
 const maxDepth = 64;
 
@@ -69,12 +71,16 @@ export class CallCounter {
     this.table.add(operation, attributes, call);
   }
 
-  /** Returns null if the span is neither a request nor an outgoing call, or is outside the table's time range. */
+  /**
+   * Returns null if the span is neither a request nor an outgoing call, is outside the table's time range, or has a
+   * name that is too long.
+   */
   #getOperation(span: WatchedSpan): WatchedOperation | null {
     const isRequestSpan = isRequest(span);
     if ((!isRequestSpan && !isOutgoingCall(span)) || !this.table.coversMinute(Math.floor(span.startMs / minuteMs)))
       return null;
     const { resource, name, kind, peer } = span;
+    if (name.length > maxNameLength || resource.service.length > maxNameLength) return null;
     return this.table.getOperation({
       tenant: resource.tenant,
       service: resource.service,
@@ -125,6 +131,7 @@ export class CallCounter {
    * still active are soon recorded again.
    */
   #recordCallee(caller: string, callee: string): void {
+    if (caller.length > maxNameLength) return;
     const callees = this.callees.get(caller);
     if (callees?.has(callee) === true) return;
     if (callees !== undefined && callees.size < maxCallGraphSize) {

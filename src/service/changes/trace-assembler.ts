@@ -3,10 +3,11 @@
  * are exported separately. Timeouts use only the log's time, so all nodes assemble the same traces. All spans of
  * a trace belong to one tenant, even if other tenants use the same trace ID.
  */
-import { nsPerMs, nsPerMsNumber } from '../../common/units.ts';
+import { KiB, MiB, nsPerMs, nsPerMsNumber } from '../../common/units.ts';
 import { traceIdBytes } from '../../otlp/constants.ts';
 import { readTenant, withoutWriter } from '../../otlp/provenance.ts';
 import { getResourceAttributes, readServiceName } from '../../otlp/span-fields.ts';
+import { BoundedCache } from '../../platform/bounded-cache.ts';
 import type { StoredSpan } from '../../query/scan/block-spans.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { toTenantLabel } from '../../store/blocks/series-labels.ts';
@@ -96,11 +97,13 @@ export class TraceAssembler {
 /** The calls of a minute have all been counted once the log's time is this far past the end of that minute. */
 export const countingDelayMs = assemblyWaitMs;
 
-const maxInternedResources = 4_096;
+const maxInternedBytes = 16 * MiB;
+/** Each resource counts as at least this size, which also bounds their number. */
+const minResourceBytes = 4 * KiB;
 
 /** Interns resources by their bytes, because every block repeats them. */
 class ResourceInterner {
-  #resources = new Map<string, WatchedResource>();
+  readonly #resources = new BoundedCache<string, WatchedResource>(maxInternedBytes);
   /** Caches the scopes of the current block. */
   readonly #byScope = new Map<BlockScope, WatchedResource>();
 
@@ -110,11 +113,10 @@ class ResourceInterner {
     const { buffer, byteOffset, length } = withoutWriter(scope.resourceBytes);
     const resourceBytes = Buffer.from(buffer, byteOffset, length);
     const key = resourceBytes.toString('latin1');
-    let resource = this.#resources.get(key);
+    let resource = this.#resources.peek(key);
     if (resource === undefined) {
       resource = decodeResource(resourceBytes);
-      if (this.#resources.size >= maxInternedResources) this.#resources = new Map();
-      this.#resources.set(key, resource);
+      this.#resources.set(key, resource, Math.max(length, minResourceBytes));
     }
     this.#byScope.set(scope, resource);
     return resource;

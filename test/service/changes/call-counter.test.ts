@@ -25,3 +25,12 @@ test('bounds the number of tracked services when their names contain IDs', () =>
   counter.add(createTrace('gate', 'ledger'), 1_000);
   expect(counter.callees.get('gate')).toContain('ledger');
 });
+
+test.each([
+  ['span', { ...createSpan('gate', 3, noParent), name: 'x'.repeat(100_000) }],
+  ['service', createSpan('x'.repeat(100_000), 3, noParent)],
+])('does not retain a very long %s name', (_, span) => {
+  const counter = new CallCounter();
+  counter.add([span, createSpan('ledger', 2, 0)], 1_000);
+  expect([...counter.table.operations.keys(), ...counter.callees.keys()].join().length).toBeLessThan(1_000);
+});

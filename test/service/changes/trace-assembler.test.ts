@@ -142,3 +142,16 @@ test('keeps long names and many attributes, and evicts the oldest traces when ov
   const [next] = assembler.takeCompleted(15_000);
   expect(next?.[0]?.attributes).toEqual(attributes);
 });
+
+test('evicts cached resources by their size', () => {
+  const assembler = new TraceAssembler();
+  const intern = (resource: WatchedResource): WatchedResource | undefined => {
+    send(assembler, toJsonExport([[{ ...request, resource }]], 0), 0);
+    return [...assembler.takeCompleted(Infinity)][0]?.[0]?.resource;
+  };
+  const cached = intern(shop);
+  expect(intern(shop)).toBe(cached);
+  for (let number = 0; number < 20; number += 1)
+    intern({ service: `job-${number}`, attributes: new Map([['process.command_line', 'x'.repeat(900_000)]]) });
+  expect(intern(shop)).not.toBe(cached);
+});
