@@ -98,7 +98,8 @@ export class TraceTail {
         traces,
         skipped: Math.round(unsampledCount * (traces.length / Math.max(1, sampledIds.length))),
         isTruncated: lastIndex < snapshot.lastIndex,
-        lastIndex: snapshot.lastIndex,
+        // A client can resume from a position that this node has not reached yet.
+        lastIndex: asIndex(Math.max(afterIndex, snapshot.lastIndex)),
       };
     } finally {
       release();

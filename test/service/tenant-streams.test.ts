@@ -3,7 +3,7 @@ import { beforeAll, expect, test } from 'vitest';
 import { limits } from '../../src/common/limits.ts';
 import { decodeJsonExport } from '../../src/otlp/json/json-decode.ts';
 import { parseQuery } from '../../src/query/language/parse-query.ts';
-import type { LogIndex } from '../../src/raft/types.ts';
+import { asIndex, type LogIndex } from '../../src/raft/types.ts';
 import type { EventFeed } from '../../src/service/events.ts';
 import type { TraceStore } from '../../src/service/trace-store.ts';
 import { epochMs } from '../sim/platform/clock.ts';
@@ -73,4 +73,10 @@ test('a live tail reports a trace whose ID another tenant has since used in many
   for (let block = 0; block < 70; block += 1) await cluster.scheduler.complete(write('busy', 1, `call ${block}`));
   const tail = getReadApi('quiet').searches.startTail(parseQuery(''));
   expect((await cluster.scheduler.complete(tail.readAfter(afterIndex))).traces).toMatchObject([{ traceId, spans: 3 }]);
+});
+
+test('a live tail that resumes on a lagging node keeps its position', async () => {
+  const afterIndex = asIndex(store.events.appliedIndex + 10);
+  const tail = getReadApi().searches.startTail(parseQuery(''));
+  expect(await cluster.scheduler.complete(tail.readAfter(afterIndex))).toMatchObject({ lastIndex: afterIndex });
 });
