@@ -210,7 +210,9 @@ export class TermParser {
   #parseAlias(rawTerm: RawTerm): SpanCondition | null {
     const text = resolveKeyAlias(rawTerm.key.text);
     if (text === null) return null;
+    if (fieldKeywords.some((field) => field === text) && !canReferToField(rawTerm)) return null;
     if (text === 'error') {
+      if (!/^!?=(true|false|0|1)$/i.test(`${rawTerm.operator}${rawTerm.value.text}`)) return null;
       const isNegated = /^(false|0)$/i.test(rawTerm.value.text) !== (rawTerm.operator === '!=');
       return isNegated ? { kind: 'not', operands: { kind: 'status', value: 2 } } : { kind: 'status', value: 2 };
     }
@@ -442,6 +444,13 @@ export class TermParser {
     return totalNs;
   }
 }
+
+/**
+ * Whether a term whose key resembles a field of the span can mean that field. Every span has all fields, so a test for
+ * existence cannot. Neither can a key such as `event.name`, which describes something other than the span.
+ */
+const canReferToField = ({ key, value }: RawTerm): boolean =>
+  value.kind !== 'any' && !/^(?:event|link|instrumentation|resource(?!\.service$))\./.test(key.text);
 
 /** Matches both the current and the deprecated name of the attribute. */
 const formatHttpStatusQuery = (code: string): string =>

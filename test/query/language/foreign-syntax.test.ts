@@ -87,11 +87,30 @@ test.each([
   ['.oven=x', 'oven=x'],
   ['span.kind=server', 'kind:server'],
   ['serviceName=x', 'service:x'],
+  ['span.user.id=*', 'user.id=*'],
+  ['tags.error=true', 'error'],
+  ['hasError=0', '-error'],
 ])('treats %s as an attribute, and as %s on spans without that attribute', (text, equivalent) => {
   const key = text.slice(0, text.indexOf('='));
   expect(parseQuery(text)).toEqual(parseQuery(`"${key}"=${text.slice(key.length + 1)} or -"${key}"=* ${equivalent}`));
   expect(parseQuery(formatQuery(parseQuery(text)))).toEqual(parseQuery(text));
 });
+
+test.each([
+  ['event.name', '=*'],
+  ['event.name', '=login'],
+  ['event.name', '!=login'],
+  ['event.kind', '!=client'],
+  ['resource.name', '!=db'],
+  ['operation.name', '=*'],
+  ['service_name', '=*'],
+  ['has_error', '=*'],
+  ['has_error', '=no'],
+  ['has_error', '>0'],
+  ['tags.error', '=timeout'],
+])('%s%s does not match spans without that attribute', (key, comparison) =>
+  expect(parseQuery(`${key}${comparison}`)).toEqual(parseQuery(`"${key}"${comparison}`)),
+);
 
 test.each([`trace_id=${id}`, `traceId:"${id}"`, `trace.id=0x${id}`, `trace=${id.toUpperCase()}`])(
   'parses %s as a trace ID condition',
