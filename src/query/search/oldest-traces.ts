@@ -4,11 +4,15 @@
  * all.
  */
 import { nsPerMs } from '../../common/units.ts';
+import { TraceMatcher } from '../filter/trace-matcher.ts';
+import { getPrimarySpanCondition, hasOnlySpanConditions } from '../language/query-rewrites.ts';
+import type { TraceCondition } from '../language/query.ts';
 import type { ReadView } from '../read-view.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 import type { OrderedTraces } from './longest-traces.ts';
+import { ensureRanked } from './ranking.ts';
 import { findScoredTraces } from './scored-traces.ts';
-import type { SearchOptions, SearchRequest } from './search.ts';
+import type { RankedSummary, SearchOptions, SearchRequest } from './search.ts';
 
 /** A prefix may have up to this many times `limit` traces. */
 const overfetchFactor = 4;
@@ -27,8 +31,15 @@ export async function findOldestTraces(
     const prefixRequest = { traces, time: { fromNs: time.fromNs, toNs }, limit: maxTraces };
     const { searchedToNs, isTruncated, ...result } = await findScoredTraces(prefixRequest, computeScore, options);
     const isComplete = searchedToNs === null;
-    if (isTruncated || (isComplete && (result.traces.length >= limit || toNs === time.toNs)))
+    if (isTruncated || (isComplete && toNs === time.toNs))
       return { isTruncated, traces: result.traces.slice(0, limit) };
+    if (isComplete && result.traces.length >= limit) {
+      const isExact = hasOnlySpanConditions(traces) || countTimeBoundedGroups(ensureRanked(traces)) === 1;
+      const oldest = isExact
+        ? result.traces
+        : await findTracesStartingInPrefix({ traces, time, limit }, toNs, computeScore, options);
+      return { isTruncated: oldest === null, traces: (oldest ?? result.traces).slice(0, limit) };
+    }
     if (isComplete) lowNs = toNs;
     else highNs = toNs;
     // Assume that the rest of the range has the same density of traces as the part just searched.
@@ -40,6 +51,41 @@ export async function findOldestTraces(
     const guessNs = lowNs + nsPerTrace * BigInt(2 * limit);
     toNs = guessNs > lowNs && guessNs < highNs ? guessNs : (lowNs + highNs + 1n) / 2n;
   }
+}
+
+function countTimeBoundedGroups(query: TraceCondition): number {
+  if ('operands' in query) return query.operands.reduce((sum, operand) => sum + countTimeBoundedGroups(operand), 0);
+  return query.kind === 'some' ? 1 : 0;
+}
+
+/**
+ * Finds at least the matching traces that meet the primary span condition by `toNs`, even if they meet the other groups
+ * only later. That takes either all traces that meet the primary condition in the prefix, or all matches in `time`.
+ * Either set can be huge, so both are tried with a growing limit. Resolves with null if the deadline passes.
+ */
+async function findTracesStartingInPrefix(
+  { traces, time, limit }: Pick<SearchRequest, 'traces' | 'time' | 'limit'>,
+  toNs: bigint,
+  computeScore: (span: { readonly startNs: bigint }) => number,
+  options: SearchOptions,
+): Promise<readonly RankedSummary[] | null> {
+  const matcher = new TraceMatcher(ensureRanked(traces), time);
+  const matchingIds = new Set<string>();
+  const visit: NonNullable<SearchOptions['visit']> = function* (traceId, spans): Generator<void, void, void> {
+    yield* matcher.evaluate(spans);
+    const { rank } = matcher;
+    if (rank !== null && (yield* options.visit?.(traceId, spans, rank, time) ?? []) !== false) matchingIds.add(traceId);
+  };
+  const requests: Pick<SearchRequest, 'traces' | 'time'>[] = [
+    { traces: { kind: 'some', spans: getPrimarySpanCondition(traces) }, time: { ...time, toNs } },
+    { traces, time },
+  ];
+  for (let maxTraces = overfetchFactor ** 2 * limit; ; maxTraces *= overfetchFactor)
+    for (const request of requests) {
+      const result = await findScoredTraces({ ...request, limit: maxTraces }, computeScore, { ...options, visit });
+      if (result.isTruncated) return null;
+      if (result.searchedToNs === null) return result.traces.filter(({ traceId }) => matchingIds.has(traceId));
+    }
 }
 
 /** Returns a lower bound on the start times in `time`, according to the index. */

@@ -1,5 +1,5 @@
 /** Latency baselines (`GET /api/v1/usual`), and the order and columns of trace lists, on a real node. */
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { TestNode } from '../test-node.ts';
 
 const minuteNs = 60_000_000_000n;
@@ -104,6 +104,31 @@ test('order=oldest sorts by start time, however many traces start in one minute'
   expect(await listOldest('root >1s', 5)).toEqual([60]);
   expect(await listOldest('', 1_000)).toHaveLength(301);
   expect(await listOldest('service:nobody', 5)).toEqual([]);
+});
+
+test('order=oldest finds a trace whose second group matches much later than its first', async () => {
+  const otherNode = await TestNode.start();
+  onTestFinished(() => otherNode.stop());
+  const createSpan = (trace: number, name: 'Order' | 'Ship', minute: number): object => ({
+    traceId: `${trace}`.padStart(32, '0'),
+    spanId: (name === 'Order' ? '1' : '2').repeat(16),
+    name,
+    startTimeUnixNano: String(middleNs + BigInt(minute) * minuteNs),
+    endTimeUnixNano: String(middleNs + BigInt(minute) * minuteNs + 1n),
+  });
+  // Order 1 is never shipped, and order 2 is shipped last.
+  const spans = [createSpan(1, 'Order', 1), createSpan(2, 'Order', 2), createSpan(2, 'Ship', 100)];
+  for (let trace = 3; trace < 40; trace += 1)
+    spans.push(createSpan(trace, 'Order', trace), createSpan(trace, 'Ship', trace));
+  await fetch(`${otherNode.url}/v1/traces`, {
+    method: 'POST',
+    headers: { 'content-type': 'application/json' },
+    body: JSON.stringify({ resourceSpans: [{ scopeSpans: [{ spans }] }] }),
+  });
+  const parameters = new URLSearchParams({ q: '{operation:Order} {operation:Ship}', order: 'oldest', limit: '2' });
+  const response = await fetch(`${otherNode.url}/api/v1/traces?${parameters.toString()}`);
+  const { traces } = (await response.json()) as TraceList;
+  expect(traces.map(({ traceId }) => Number(traceId))).toEqual([2, 3]);
 });
 
 test.each(['newest', 'longest', 'oldest'])('returns the requested columns with order=%s', async (order) => {
