@@ -320,6 +320,8 @@ function matchesValue(value: AnyValue, test: ValueTest): boolean {
     case 'compare': {
       if (intValue !== undefined) return evaluateComparison(BigInt(intValue), test.operator, test.value);
       const number = doubleValue === undefined ? parseDecimal(stringValue ?? '') : Number(doubleValue);
+      if (stringValue !== undefined && Number.isFinite(number) && /^-?[1-9]\d*$/.test(stringValue))
+        return evaluateComparison(BigInt(stringValue), test.operator, test.value);
       return evaluateComparison(number, test.operator, test.value);
     }
     default:

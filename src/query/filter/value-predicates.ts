@@ -24,7 +24,7 @@ export function compileValueTest(test: Exclude<ValueTest, { kind: 'exists' }>): 
       const { operator, value } = test;
       return {
         string: (bytes, start, end) =>
-          applyComparison(parseDecimal(decodeUtf8Range(bytes, start, end)), operator, value),
+          applyComparison(parseExactNumber(decodeUtf8Range(bytes, start, end)), operator, value),
         bool: neverMatches,
         integer: (high, low) => applyComparison(joinInt64(high, low), operator, value),
         double: (number) => applyComparison(number, operator, value),
@@ -78,6 +78,12 @@ const numberPattern = /^[+-]?(\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?$/i;
 /** Returns NaN, which equals nothing, if `text` is not a decimal number. */
 export function parseDecimal(text: string): number {
   return numberPattern.test(text) ? Number(text) : Number.NaN;
+}
+
+/** Like `parseDecimal`, but returns a bigint for an integer that a double would round. */
+function parseExactNumber(text: string): number | bigint {
+  const number = parseDecimal(text);
+  return Number.isInteger(number) && !Number.isSafeInteger(number) ? (parseCanonicalInteger(text) ?? number) : number;
 }
 
 /** Whether a number or boolean can equal `text`. */

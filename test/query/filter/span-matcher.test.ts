@@ -179,6 +179,14 @@ describe('attribute values', () => {
       expect(isMatch(bytesField(1, text), greaterThan(1_000))).toBe(false);
   });
 
+  test.each([
+    ['1234567890123456789', 1234567890123456788n, true],
+    ['1234567890123456700', 1234567890123456701n, false],
+    ['-9007199254740993', -9007199254740993n, false],
+  ])('compares the numeric string %s exactly beyond 2^53', (text, bound, isGreater) =>
+    expect(isMatch(bytesField(1, text), greaterThan(bound))).toBe(isGreater),
+  );
+
   test('matches an array if any element matches, at any depth', () => {
     const nested = list(bytesField(1, 'a'), list(int(7n), varintField(2, 1)));
     for (const text of ['a', '7', 'true']) expect(isMatch(nested, valueIs(text))).toBe(true);
