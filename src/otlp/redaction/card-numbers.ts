@@ -52,6 +52,7 @@ export function maskCardNumbers(text: Uint8Array): { readonly text: Uint8Array; 
   const latin1 = Buffer.from(text.buffer, text.byteOffset, text.length).toString('latin1');
   let maskedText: Uint8Array | null = null;
   let cardCount = 0;
+  let countedEnd = 0;
   for (const { 0: run, index } of latin1.matchAll(digitGroupsPattern)) {
     const runEnd = index + run.length;
     // Other digit groups, such as the expiry date, may precede or follow a card number.
@@ -59,12 +60,14 @@ export function maskCardNumbers(text: Uint8Array): { readonly text: Uint8Array; 
       const cardEnd = findCardEnd(text, cardStart, runEnd);
       if (cardEnd !== null && !isInsideHexId(text, cardStart, cardEnd)) {
         maskedText ??= Uint8Array.from(text);
-        cardCount += 1;
+        if (cardStart >= countedEnd) {
+          cardCount += 1;
+          countedEnd = cardEnd;
+        }
         for (let offset = cardStart; offset < cardEnd; offset += 1)
           if (isDigit(maskedText[offset])) maskedText[offset] = 0x2a;
       }
-      // Skip to the next group.
-      cardStart = cardEnd ?? cardStart;
+      // Skip to the next group, not past the match: a false positive can overlap the start of a real card number.
       while (cardStart < runEnd && isDigit(text[cardStart])) cardStart += 1;
     }
   }

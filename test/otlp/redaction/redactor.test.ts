@@ -44,6 +44,7 @@ function decodeSpans({ request, walked }: ExportWithSpans): Json[] {
 
 /** Masks card numbers by applying the Luhn check to every substring. */
 function naiveMask(text: string): string {
+  let masked = text;
   for (let from = 0; from < text.length; from += 1)
     for (let to = from + 13; to <= Math.min(text.length, from + 30); to += 1) {
       const part = text.slice(from, to);
@@ -57,9 +58,10 @@ function naiveMask(text: string): string {
       if (sum % 10 !== 0) continue;
       const word = `${/[\da-z]*$/i.exec(text.slice(0, from))?.[0]}${part}${/^[\da-z]*/i.exec(text.slice(to))?.[0]}`;
       if (word.length >= 32 && /^[\da-f -]+$/i.test(word)) continue;
-      return text.slice(0, from) + part.replaceAll(/\d/g, '*') + naiveMask(text.slice(to));
+      masked = masked.slice(0, from) + part.replaceAll(/\d/g, '*') + masked.slice(to);
+      break;
     }
-  return text;
+  return masked;
 }
 
 const matchesAny = (names: readonly string[], paths: readonly string[]): boolean =>
@@ -157,6 +159,8 @@ describe('card numbers', () => {
     ['{"card":"6759649826438453"}', '{"card":"****************"}'],
     ['für 4222222222222', 'für *************'],
     ['card4111111111111111', 'card****************'],
+    // The phone number and the first group also pass the Luhn check.
+    ['2125550107 4012 8888 8888 1881', '********** **** **** **** ****'],
   ])('masks the number in %j', (text, masked) => {
     expect(Buffer.from(maskCardNumbers(Buffer.from(text))?.text ?? '').toString()).toBe(masked);
   });
