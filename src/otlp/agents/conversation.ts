@@ -238,7 +238,11 @@ export function extractLastTurn(
   const promptIndex = input.findLastIndex(
     ({ role, parts }) => role === 'user' && parts.some(({ kind }) => kind === 'text'),
   );
-  const earlierMessages = input.slice(0, Math.max(0, promptIndex));
+  // A prompt can consist of several messages, such as a document and a question about it.
+  const previousTurnEnd = input.findLastIndex(
+    ({ role }, index) => index < promptIndex && role !== 'user' && role !== 'system',
+  );
+  const earlierMessages = input.slice(0, previousTurnEnd + 1);
   const instructions = earlierMessages.filter(({ role }) => role === 'system');
   return {
     said: [...instructions, ...input.slice(earlierMessages.length)],
