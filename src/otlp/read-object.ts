@@ -12,8 +12,11 @@ export interface JsonObject {
   [name: string]: JsonValue;
 }
 
-/** Maximum nesting of messages. Stored spans stay far below it, because their depth is limited on ingest. */
-const maxDepth = 200;
+/**
+ * Maximum nesting of messages. It must cover every stored span: `--any-value-depth-max` allows up to 100 levels, and
+ * each level of a map takes three messages.
+ */
+const maxDepth = 320;
 
 interface FieldTable {
   readonly byTag: ReadonlyMap<number, FieldSchema>;

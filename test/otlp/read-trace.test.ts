@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { decodeJsonExport } from '../../src/otlp/json/json-decode.ts';
 import { decodeTrace } from '../../src/otlp/read-trace.ts';
+import { encodeNestedAnyValue, encodeSpanAttribute, encodeSpanFields, encodeSpansAsExport } from './bytes.ts';
 
 test('decodes every field of a span, with defaults for absent fields', () => {
   const [root, child] = decodeTrace(
@@ -101,4 +102,9 @@ test('decodes every field of a span, with defaults for absent fields', () => {
     status: { code: 2, message: 'it broke' },
   });
   expect(child?.resource).toBe(root?.resource);
+});
+
+test.each(['list', 'map'] as const)('decodes a %s at the highest --any-value-depth-max', (kind) => {
+  const span = encodeSpanFields(encodeSpanAttribute(encodeNestedAnyValue(100, kind)));
+  expect(decodeTrace(encodeSpansAsExport(span))[0]?.attributes).toHaveLength(1);
 });
