@@ -165,6 +165,8 @@ export function parseIndexedMessages(
   for (const [key, value] of attributes) {
     if (!key.startsWith(`${prefix}.`)) continue;
     const path = key.slice(prefix.length + 1).split('.');
+    // Metadata such as `gen_ai.prompt.name` shares the prefix.
+    if (!/^(?:\d+|messages|role|content)$/.test(path[0] ?? '')) continue;
     let node = root;
     for (const segment of path.slice(0, -1).slice(0, maxPathSegments)) {
       const existing = node.get(segment);

@@ -109,3 +109,16 @@ test('preserves a large integer next to numbers with many decimals', () => {
     -1e-17,
   ]);
 });
+
+test.each<[string, Record<string, string>]>([
+  ['indexed attributes', { 'gen_ai.prompt.0.role': 'user', 'gen_ai.prompt.0.content': 'Hi' }],
+  ['one attribute', { 'gen_ai.prompt': 'Hi' }],
+  ['an event', {}],
+])('reads the prompt from %s if the span also names its template', (_, prompt) => {
+  const call = readGenAiCall({
+    name: 'chat',
+    attributes: [chat, ['gen_ai.prompt.name', 'greeting'], ...Object.entries(prompt)],
+    events: [{ name: 'gen_ai.user.message', attributes: [['content', 'Hi']] }],
+  });
+  expect(call?.input).toEqual([{ role: 'user', parts: [{ kind: 'text', text: 'Hi' }] }]);
+});
