@@ -66,7 +66,7 @@ function parseMessage(raw: ValueMap, defaultRole: string): ChatMessage {
   const parts: MessagePart[] = [
     ...(callId !== null
       ? [{ kind: 'result' as const, id: callId, value: parseToolResult(content) }]
-      : isList(parsedContent) && parsedContent.every(isMap)
+      : isList(parsedContent) && parsedContent.every(isMap) && parsedContent.some(isKnownPart)
         ? parsedContent.flatMap(parseParts)
         : parseParts(content)),
     ...(isList(calls) ? calls.filter(isMap).map(parseToolCall) : []),
@@ -79,6 +79,16 @@ const fileTypePattern = /^(?:uri|blob|file|document|(?:input_)?(?:image|audio|vi
 /** Bedrock and Gemini identify the type of a part by its only key. */
 const toolCallKeys = ['toolUse', 'functionCall', 'function_call', 'tool_call'];
 const toolResultKeys = ['toolResult', 'functionResponse', 'function_response'];
+
+const textOrToolTypePattern = /^(?:(?:input_|output_)?text$|(?:\w+_)?tool[-_](?:call|use|result)|function_)/;
+
+/** Distinguishes a serialized message part from the application's own JSON, such as structured output. */
+function isKnownPart(part: ValueMap): boolean {
+  if (findFirstValue(part, [...toolCallKeys, ...toolResultKeys, 'toolName']) !== null) return true;
+  const type = scalarToString(part.get('type'));
+  if (type === null) return part.size === 1 && part.has('text');
+  return textOrToolTypePattern.test(type) || reasoningTypes.has(type) || fileTypePattern.test(type);
+}
 
 function parseParts(part: AttributeValue): MessagePart[] {
   if (isList(part)) return part.flatMap(parseParts);
@@ -139,11 +149,16 @@ export function parseToolResult(raw: AttributeValue): AttributeValue {
   if (message?.has('tool_call_id') === true && message.has('content'))
     return parseToolResult(message.get('content') ?? null);
   // The AI SDK wraps the result with its type.
-  if (isMap(value) && value.has('value') && value.has('type')) return parseToolResult(value.get('value') ?? null);
+  if (isMap(value) && isAiSdkOutput(value)) return parseToolResult(value.get('value') ?? null);
   if (!isList(value) || value.length === 0) return value;
   const strings = value.map((part) => (isMap(part) && part.get('type') === 'text' ? part.get('text') : undefined));
   return strings.every((text) => typeof text === 'string') ? parseEmbeddedJson(strings.join('\n')) : value;
 }
+
+const isAiSdkOutput = (output: ValueMap): boolean =>
+  output.has('value') &&
+  output.size === (output.has('providerOptions') ? 3 : 2) &&
+  /^(?:(?:error-)?(?:text|json)|content)$/.test(scalarToString(output.get('type')) ?? '');
 
 const fileSourceKeys = ['uri', 'url', 'data', 'image', 'image_url', 'source', 'content', 'file', 'file_id'];
 

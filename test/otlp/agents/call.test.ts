@@ -122,3 +122,20 @@ test.each<[string, Record<string, string>]>([
   });
   expect(call?.input).toEqual([{ role: 'user', parts: [{ kind: 'text', text: 'Hi' }] }]);
 });
+
+test.each(['[{"text":"Paris","label":"city"}]', '[{"type":"search_result","title":"Paris"}]', '[]'])(
+  'keeps the structured output %s as text',
+  (text) => expect(parseContent(text, 'assistant')).toEqual([{ kind: 'text', text }]),
+);
+
+test.each(['[{"text":"Hi"}]', '[{"type":"text","text":"Hi"}]'])('parses the serialized parts %s', (content) => {
+  expect(parseContent(content)).toEqual([{ kind: 'text', text: 'Hi' }]);
+});
+
+test.each([
+  { type: 'temperature', value: 21 },
+  { type: 'text', value: 'Ada', field: 'name' },
+])('keeps all fields of the tool result %j', (result) => {
+  const call = parseCall(['gen_ai.tool.name', 'read'], ['gen_ai.tool.call.result', JSON.stringify(result)]);
+  expect(call?.tool?.result).toEqual(new Map(Object.entries(result)));
+});
