@@ -80,6 +80,8 @@ export class ConversationReader {
    * invocation.
    */
   readonly #histories = new Map<string, MessageHistory[]>();
+  /** Model steps whose own span has no messages. Nested spans supply them, up to the first response. */
+  readonly #stepsAwaitingMessages = new WeakSet<MutableStep>();
 
   /** Yields after each span. */
   *readSteps(spans: readonly TracedSpan[]): Generator<void, TraceSteps, void> {
@@ -156,12 +158,20 @@ export class ConversationReader {
     }
     // An agent span becomes a step only if it carries the user's prompt itself.
     if (call.kind === 'agent') return call.input.length === 0 ? null : { ...step, said: call.input };
+    if (call.kind !== 'model') return null;
     // Two libraries can report the same call.
-    if (call.kind !== 'model' || (enclosingStep !== null && enclosingStep.tool === null)) return null;
+    const outerStep = enclosingStep?.tool === null ? enclosingStep : null;
+    if (outerStep !== null && !this.#stepsAwaitingMessages.has(outerStep)) return null;
     const conversation = call.conversation ?? parent.conversation;
     const delta = this.#diffHistory(call, [conversation, ...step.agents, parent.tool?.step.spanId].join('\n'));
     toolCalls.recordRequests(call.output);
-    return { ...step, ...delta, said: [...toolCalls.extractResults(delta.said), ...call.output] };
+    const target = outerStep ?? step;
+    target.said = [...target.said, ...toolCalls.extractResults(delta.said), ...call.output];
+    target.earlier ||= delta.earlier;
+    target.rewritten ??= delta.rewritten;
+    if (call.output.length > 0) this.#stepsAwaitingMessages.delete(target);
+    else if (call.input.length === 0) this.#stepsAwaitingMessages.add(target);
+    return outerStep === null ? step : null;
   }
 
   /**

@@ -149,3 +149,18 @@ test('merges the client and server spans of a tool into one step, and identifies
   const { steps } = runSync(new ConversationReader().readSteps([...spans, span('5', '2', null)]));
   expect(steps).toMatchObject([{ spanId: '1', tool: { name: 'pay' }, failedBelow: '4' }]);
 });
+
+test.each([
+  [false, false, true],
+  [false, true, true],
+  [true, true, true],
+])('shows the messages of nested model spans once (with content: %s, %s, %s)', (...layers) => {
+  const content = { 'gen_ai.prompt': 'Hi', 'gen_ai.completion': 'Hello' };
+  const spans = layers.map((hasContent, depth): TracedSpan => ({
+    ...{ spanId: `s${depth + 1}`, parentSpanId: `s${depth}`, startTimeUnixNano: 0n, endTimeUnixNano: 1n },
+    ...{ name: 'chat', events: [], droppedAttributesCount: 0, status: { code: 0, message: '' } },
+    attributes: [['gen_ai.operation.name', 'chat'], ...(hasContent ? Object.entries(content) : [])],
+  }));
+  const { steps } = runSync(new ConversationReader().readSteps(spans));
+  expect(steps.map(formatStep)).toEqual(['user: Hi\nassistant: Hello']);
+});
