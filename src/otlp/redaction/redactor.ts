@@ -114,7 +114,9 @@ export class Redactor {
       resources.set(resourceBytes, resource);
       const isGenAi = genAiFilter !== null && (isRecord || isGenAiScope(scopeBytes));
       isGenAiByScope.push(isGenAi);
-      const scope = this.#redactBuffer(scopeSpans, genAiFilter?.filterScope(scopeBytes, isGenAi) ?? scopeBytes);
+      let scope = this.#redactBuffer(scopeSpans, genAiFilter?.filterScope(scopeBytes, isGenAi) ?? scopeBytes);
+      // Dropping an unknown field can move a client's copy of the marker to the front, after ingest has checked for it.
+      while (isRecordScope({ scopeBytes: scope })) scope = scope.subarray(recordScopeMarker.length);
       scopes.push({
         resourceBytes: resource,
         scopeBytes: isRecord ? Buffer.concat([recordScopeMarker, scope]) : scope,

@@ -2,6 +2,7 @@
 import { createHmac } from 'node:crypto';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
+import { isRecordScope, recordScopeMarker } from '../../../src/otlp/logs/stored-record.ts';
 import { maskCardNumbers } from '../../../src/otlp/redaction/card-numbers.ts';
 import { type ExportWithSpans, type RedactionRules, Redactor } from '../../../src/otlp/redaction/redactor.ts';
 import { isDeep } from '../../support/depth.ts';
@@ -230,4 +231,10 @@ test('matches the key of a map even if the keys inside it are very long', () => 
     );
   expect(redact(encodeSpansAsExport(span('user'))).counts.removed).toBe(1);
   expect(redact(encodeSpansAsExport(span('users'))).counts.removed).toBe(0);
+});
+
+test('does not turn spans into log records by dropping a field before the record marker', () => {
+  const scope = [bytesField(99, '4111111111111111'), recordScopeMarker, recordScopeMarker];
+  const { walked } = redact(messageField(1, [messageField(2, [...scope, bytesField(2, encodeSpanFields())])]));
+  expect(walked.scopes.map(isRecordScope)).toEqual([false]);
 });
