@@ -4,6 +4,8 @@ import type { AttributeValue } from './read-trace.ts';
 /** Returns a string unchanged, an empty value as '', bytes as base64, and anything else as JSON. */
 export function formatAttributeValue(value: AttributeValue): string {
   if (value instanceof Uint8Array) return toBase64(value);
+  // JSON would turn NaN and the infinities into null.
+  if (typeof value === 'number') return String(value);
   return typeof value === 'string' ? value : value === null ? '' : formatValueAsJson(value);
 }
 

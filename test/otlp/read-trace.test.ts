@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { formatAttributeValue } from '../../src/otlp/format-value.ts';
 import { decodeJsonExport } from '../../src/otlp/json/json-decode.ts';
 import { decodeTrace } from '../../src/otlp/read-trace.ts';
 import { encodeNestedAnyValue, encodeSpanAttribute, encodeSpanFields, encodeSpansAsExport } from './bytes.ts';
@@ -107,4 +108,8 @@ test('decodes every field of a span, with defaults for absent fields', () => {
 test.each(['list', 'map'] as const)('decodes a %s at the highest --any-value-depth-max', (kind) => {
   const span = encodeSpanFields(encodeSpanAttribute(encodeNestedAnyValue(100, kind)));
   expect(decodeTrace(encodeSpansAsExport(span))[0]?.attributes).toHaveLength(1);
+});
+
+test.each(['NaN', 'Infinity', '-Infinity'])('formats the double %s by name', (name) => {
+  expect(formatAttributeValue(Number(name))).toBe(name);
 });
