@@ -14,6 +14,12 @@ test.each([
   ['', null, '1h', 'last:1h'],
   ['error last:15m >1s', '15m', '1h', 'error >1s last:1h'],
   ['last:1h', '1h', null, ''],
+  ["user=O'Brien last:1h", '1h', null, "user=O'Brien"],
+  ["user=O'Brien last:1h host=o'hare", '1h', '6h', "user=O'Brien host=o'hare last:6h"],
+  ["I can't sign in", null, null, "I can't sign in"],
+  ['body=/"id":"47/ last:1h', '1h', null, 'body=/"id":"47/'],
+  ['body=/the last:1h of it/', null, null, 'body=/the last:1h of it/'],
+  ['url.path=/cart last:1h url.path=/', '1h', null, 'url.path=/cart url.path=/'],
   ['operation:"the last:1h of it"', null, '6h', 'operation:"the last:1h of it" last:6h'],
   ['{service:cart} {error} last:1d', '1d', null, '{service:cart} {error}'],
 ])('reads and replaces only the last: term in %s', (query, last, newLast, expected) => {

@@ -41,3 +41,10 @@ export function unquoteQueryString(text: string): string {
   const content = /^"(.*)"$/s.exec(text)?.[1];
   return content?.replaceAll(/\\(.)/gs, (_, letter: string) => escapes[letter] ?? letter) ?? text;
 }
+
+/** A term includes its quoted strings and regular expressions. A quote inside a word, as in `O'Brien`, is literal. */
+const tokenPattern =
+  /(?:(?<![^\s:=({-])(?:"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*')|(?<=[:=])\/(?:\\.|[^\\/])*(?<![:=])\/(?![^\s)}])|\S)+|\s+/g;
+
+/** Splits a query into terms and the whitespace between them. Joining the tokens restores the query. */
+export const splitQuery = (query: string): string[] => query.match(tokenPattern) ?? [];

@@ -1,18 +1,16 @@
 /** The period of a search: either a `last:1h` condition in its query (docs/search.md), or `from` and `to`. */
+import { splitQuery } from '../../search-box/query-syntax.ts';
 import { toAlignedRelativeTime, defaultPreset } from '../../shared/period.ts';
-
-/** Matches a quoted string, a word or whitespace. */
-const tokenPattern = /"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|[^\s"']+|\s+/g;
 
 /** Returns the value of the query's `last:` condition, such as `1h`, or null if it has none. */
 export function parseLastCondition(query: string): string | null {
-  const condition = (query.match(tokenPattern) ?? []).find((token) => /^last:\S/.test(token));
+  const condition = splitQuery(query).find((token) => /^last:\S/.test(token));
   return condition === undefined ? null : condition.slice('last:'.length);
 }
 
 /** Replaces the query's `last:` condition, or removes it if `durationText` is null. */
 export function setLastCondition(query: string, durationText: string | null): string {
-  const tokens = query.match(tokenPattern) ?? [];
+  const tokens = splitQuery(query);
   const isLastCondition = (token: string | undefined): boolean => token?.startsWith('last:') === true;
   // Also remove the whitespace that follows the condition.
   const remainingTokens = tokens.filter(
@@ -22,7 +20,7 @@ export function setLastCondition(query: string, durationText: string | null): st
 }
 
 const hasNoSpanConditions = (query: string): boolean =>
-  (query.match(tokenPattern) ?? []).every((token) => /^(?:\s+|last:.*|trace[<>=].*)$/.test(token));
+  splitQuery(query).every((token) => /^(?:\s+|last:.*|trace[<>=].*)$/.test(token));
 
 /**
  * Adds `root` to a query without span conditions, so that counting its spans counts traces. `root` can be combined with
@@ -34,7 +32,7 @@ export const ensureSpanCondition = (query: string): string =>
 /** Whether the query counts at most one span per trace, because its first group requires the root. */
 export function isRootOnlyQuery(query: string): boolean {
   const [group = ''] = ensureSpanCondition(query).replace(/^\{/, '').split('}');
-  const tokens: readonly string[] = group.match(tokenPattern) ?? [];
+  const tokens = splitQuery(group);
   return tokens.includes('root') && !tokens.includes('or');
 }
 
