@@ -97,3 +97,22 @@ test('deletes a trace with a ticket once the user confirms the span count', asyn
   expect(await response.json()).toMatchObject({ traces: 1, spans: 2, ticket: 'DSR-812', by: 'ada' });
   await page.close();
 });
+
+test('removes a deleted trace from the list that it was opened from', async () => {
+  const times = { startTimeUnixNano: '1700000000000000000', endTimeUnixNano: '1700000000000000001' };
+  const spans = ['a', 'b'].map((id) => ({ traceId: id.repeat(32), spanId: id.repeat(16), name: id, ...times }));
+  await fetchAsAdmin('/v1/traces', { resourceSpans: [{ scopeSpans: [{ spans }] }] });
+  const page = await browser.open(`${node.url}/ui/`, 'light', { width: 1_280, height: 740 });
+  const getRow = (id: string) => page.locator(`.found a[href*="${id.repeat(32)}"]`);
+  await page.getByLabel('Token').fill(deriveTestToken('ada'));
+  await page.getByRole('button', { name: 'Use token' }).click();
+  await getRow('a').click();
+  await page.getByText('Actions', { exact: true }).click();
+  await page.getByRole('button', { name: 'Delete trace…' }).click();
+  const dialog = page.getByRole('dialog', { name: 'Delete trace' });
+  await dialog.getByLabel('Type 1 to confirm').fill('1');
+  await dialog.getByRole('button', { name: 'Delete' }).click();
+  await getRow('b').waitFor();
+  expect(await getRow('a').count()).toBe(0);
+  await page.close();
+});

@@ -1,9 +1,12 @@
 /** Tests the traces view's search while the node is down, and while there are no results yet. */
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import { setDefaultParameters } from '../../ui/api.ts';
 import type { ClusterInfo } from '../../ui/cluster-status.ts';
 import { getPeerLinks } from '../../ui/shared/peer-links.tsx';
 import { hasRecovered } from '../../ui/shared/error-message.tsx';
+import { saveToken } from '../../ui/token.ts';
 import {
+  ensureSearch,
   retrySearch,
   currentSearch,
   loadNextPage,
@@ -65,6 +68,23 @@ test('polls an empty result again, less often if the search was slow', async () 
   await waitForSearch();
   expect(getTraceIds()).toEqual(['first']);
   expect(currentSearch.value && getSearchPollMs(currentSearch.value)).toBeNull();
+});
+
+test.each([
+  ['reuses the list if nothing has changed', () => undefined, ['old'], ['old']],
+  ['discards the list when the token changes', () => saveToken('other'), [], ['new']],
+  ['discards the list when stale reads are disabled', () => setDefaultParameters(() => ({})), [], ['new']],
+])('%s', async (_, change, idsWhileLoading, ids) => {
+  setDefaultParameters(() => ({ consistency: 'stale' }));
+  pages = { '': [{ traceId: 'old' }, lastPage] };
+  startSearch(baseQuery);
+  await waitForSearch();
+  pages = { '': [{ traceId: 'new' }, lastPage] };
+  change();
+  ensureSearch(baseQuery);
+  expect(getTraceIds()).toEqual(idsWhileLoading);
+  await waitForSearch();
+  expect(getTraceIds()).toEqual(ids);
 });
 
 test('considers an error resolved once its cause is gone', () => {

@@ -7,6 +7,7 @@ import { sendRequest, getTenant } from '../../api.ts';
 import { pluralize } from '../../format.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
 import { showToast } from '../../shell/clipboard.ts';
+import { clearSearch } from '../../views/traces/search.ts';
 
 interface DeleteDialogProps {
   readonly traceId: string;
@@ -36,6 +37,9 @@ export function DeleteDialog({ traceId, spanCount, close }: DeleteDialogProps) {
       setError(deletionError);
       setIsSubmitting(false);
       return;
+    } finally {
+      // Even a request that failed may have deleted the trace.
+      clearSearch();
     }
     close();
     navigate('/ui/');

@@ -4,8 +4,9 @@
  */
 import { signal } from '@preact/signals';
 import { hasAgents } from '../../agent-detection.ts';
-import { ApiError, streamJsonLines, type QueryParameters } from '../../api.ts';
+import { ApiError, buildRequestPath, streamJsonLines, type QueryParameters } from '../../api.ts';
 import { recordSuccessfulSearch } from '../../search-box/saved-searches.ts';
+import { tokenVersion } from '../../token.ts';
 import { getChartPeriod, getListPeriod, ensureSpanCondition } from './search-period.ts';
 import type { TraceOverview, RankedTrace } from '../../../src/common/api-types.ts';
 import { getRootDurationNs } from './trace-duration.ts';
@@ -79,6 +80,17 @@ export const selectedListRow = signal(0);
 let controller = new AbortController();
 /** The cursor of the most recently requested page, or null for the first page. */
 let lastPageCursor: string | null = null;
+/** The result of `getRequestContext` when the current search started. */
+let searchContext = '';
+
+/** Identifies what the results depend on besides the criteria: the token and the consistency level. */
+const getRequestContext = (): string => `${tokenVersion.peek()} ${buildRequestPath('')}`;
+
+/** Discards the results, so that they are not shown even if the next request fails. */
+export function clearSearch(): void {
+  controller.abort();
+  currentSearch.value = null;
+}
 
 const isSameCriteria = (a: SearchCriteria, b: SearchCriteria): boolean => JSON.stringify(a) === JSON.stringify(b);
 
@@ -88,6 +100,7 @@ export const isCappedList = (order: TraceOrder, traces: readonly unknown[]): boo
 
 /** Starts a search, unless fresh results for it already exist. */
 export function ensureSearch(criteria: SearchCriteria): void {
+  if (searchContext !== getRequestContext()) clearSearch();
   const existingSearch = currentSearch.peek();
   const isFresh =
     existingSearch !== null &&
@@ -98,6 +111,7 @@ export function ensureSearch(criteria: SearchCriteria): void {
 
 /** Restarts from the first page. If the criteria are unchanged, the current results stay until new ones arrive. */
 export function startSearch(criteria: SearchCriteria): void {
+  searchContext = getRequestContext();
   selectedListRow.value = 0;
   const existingSearch = currentSearch.peek();
   if (existingSearch !== null && isSameCriteria({ ...existingSearch.criteria, columns: criteria.columns }, criteria))

@@ -6,9 +6,9 @@ import { ensureSearch, currentSearch, type SearchState, startSearch, type Search
 /** Returns null until the search for these criteria has started. */
 export function useSearch(criteria: SearchCriteria): SearchState | null {
   const key = JSON.stringify(criteria);
-  // A layout effect sends the request without waiting for the first paint.
-  useLayoutEffect(() => ensureSearch(criteria), [key]);
   const latestSearch = currentSearch.value;
+  // A layout effect sends the request without waiting for the first paint. It also restarts a cleared search.
+  useLayoutEffect(() => ensureSearch(criteria), [key, latestSearch === null]);
   const search = latestSearch !== null && JSON.stringify(latestSearch.criteria) === key ? latestSearch : null;
   const pollIntervalMs = search === null ? null : getSearchPollMs(search);
   useEffect(() => {
