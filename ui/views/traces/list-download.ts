@@ -1,9 +1,17 @@
 /** Downloads the search results as CSV or JSON. */
 import type { RankedTrace } from '../../../src/common/api-types.ts';
-import { streamJsonLines } from '../../api.ts';
+import { ApiError, streamJsonLines } from '../../api.ts';
 import { toMs } from '../../format.ts';
 import { saveFile } from '../../shared/save-file.ts';
-import { parseColumns, sortTraces, isTraceLine, buildSearchParameters, type SearchCriteria } from './search.ts';
+import { showToast } from '../../shell/clipboard.ts';
+import {
+  parseColumns,
+  sortTraces,
+  isTraceLine,
+  buildSearchParameters,
+  type PageTrailer,
+  type SearchCriteria,
+} from './search.ts';
 import { type ListedSpan, rankSpans } from './span-list.ts';
 import { getRootDurationNs } from './trace-duration.ts';
 
@@ -13,39 +21,45 @@ export const maxDownloadRows = 1_000;
 type FileFormat = 'csv' | 'json';
 
 export async function downloadList(criteria: SearchCriteria, format: FileFormat): Promise<void> {
-  const { isSpanList = false } = criteria;
+  const { order, isSpanList = false } = criteria;
+  const { traces, isIncomplete } = await fetchTraces(criteria);
+  const hasMore = traces.length >= maxDownloadRows;
   const text = isSpanList
-    ? serializeSpans(await fetchSpans(criteria), format, criteria)
-    : serializeTraces(await fetchTraces(criteria), format, criteria);
+    ? serializeSpans(rankSpans(traces, order, hasMore).slice(0, maxDownloadRows), format, criteria)
+    : serializeTraces(sortTraces(traces, order), format, criteria);
   const mimeType = format === 'csv' ? 'text/csv' : 'application/json';
-  saveFile(`${isSpanList ? 'spans' : 'traces'} ${new Date().toISOString().slice(0, 19)}.${format}`, mimeType, [text]);
+  const name = `${isSpanList ? 'spans' : 'traces'} ${new Date().toISOString().slice(0, 19)}`;
+  saveFile(`${name}${isIncomplete ? ' incomplete' : ''}.${format}`, mimeType, [text]);
+  if (isIncomplete) showToast('The download is incomplete: the search ended early or skipped archive files.');
 }
 
-async function fetchTraces(criteria: SearchCriteria): Promise<readonly RankedTrace[]> {
-  const traces: RankedTrace[] = [];
-  const parameters = { ...buildSearchParameters(criteria), limit: maxDownloadRows };
-  for await (const line of streamJsonLines('/api/v1/traces', parameters, new AbortController().signal))
-    if (isTraceLine(line)) traces.push(line);
-  return sortTraces(traces, criteria.order);
+interface DownloadResult {
+  readonly traces: readonly RankedTrace[];
+  /** Whether results may be missing for a reason other than the row limit. */
+  readonly isIncomplete: boolean;
 }
 
-/** Returns the top matching spans across all traces. */
-async function fetchSpans(criteria: SearchCriteria): Promise<readonly ListedSpan[]> {
+/** For a list of spans, stops as soon as the top matching spans across all traces are known. */
+async function fetchTraces(criteria: SearchCriteria): Promise<DownloadResult> {
   const traces: RankedTrace[] = [];
-  const parameters = { ...buildSearchParameters(criteria), limit: maxDownloadRows, matching: maxDownloadRows };
+  const matching = criteria.isSpanList === true ? maxDownloadRows : null;
+  const parameters = { ...buildSearchParameters(criteria), limit: maxDownloadRows, matching };
   const controller = new AbortController();
   let spanCount = 0;
   for await (const line of streamJsonLines('/api/v1/traces', parameters, controller.signal)) {
-    if (!isTraceLine(line)) break;
+    if (!isTraceLine(line)) {
+      const { next, truncated = false, skippedFiles = [] } = line as PageTrailer;
+      const hasEndedEarly = truncated || (next !== null && traces.length < maxDownloadRows);
+      return { traces, isIncomplete: hasEndedEarly || skippedFiles.length > 0 };
+    }
     traces.push(line);
     spanCount += line.matching?.length ?? 0;
-    if (spanCount < maxDownloadRows) continue;
-    const rankedSpans = rankSpans(traces, criteria.order, true);
-    if (rankedSpans.length < maxDownloadRows) continue;
+    if (matching === null || spanCount < maxDownloadRows) continue;
+    if (rankSpans(traces, criteria.order, true).length < maxDownloadRows) continue;
     controller.abort();
-    return rankedSpans.slice(0, maxDownloadRows);
+    return { traces, isIncomplete: false };
   }
-  return rankSpans(traces, criteria.order, traces.length >= maxDownloadRows).slice(0, maxDownloadRows);
+  throw new ApiError('cut-off', 'The search was interrupted. Try again.');
 }
 
 const serializeTraces = (traces: readonly RankedTrace[], format: FileFormat, criteria: SearchCriteria): string =>

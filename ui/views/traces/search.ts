@@ -11,7 +11,7 @@ import { getChartPeriod, getListPeriod, ensureSpanCondition } from './search-per
 import type { TraceOverview, RankedTrace } from '../../../src/common/api-types.ts';
 import { getRootDurationNs } from './trace-duration.ts';
 
-interface PageTrailer {
+export interface PageTrailer {
   readonly searchedTo: string | null;
   readonly next: string | null;
   readonly truncated?: boolean;
