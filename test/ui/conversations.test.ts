@@ -108,6 +108,10 @@ test('includes the date in times from another day', () => {
 
 test.each([
   ['agent:a tool:pay', '{model:*} {tool:pay} {agent:a}'],
+  ['text:"Dear {name}" agent:a', '{model:*} {text:"Dear {name}"} {agent:a}'],
+  ['http.route=/users/{id} agent:a', '{model:*} {http.route=/users/{id}} {agent:a}'],
+  ["said:'a b' error", "{model:*} {error} {said:'a b'}"],
+  ['agent:a trace>2s', '{model:*} {agent:a} trace>2s'],
   ['-agent:a', '{model:*} !{agent:a}'],
   ['said.user:"a b" text:"x agent:y"', '{model:*} {text:"x agent:y"} {said.user:"a b"}'],
   ['conversation:a or conversation:b', '{model:*} {conversation:a or conversation:b}'],

@@ -88,3 +88,11 @@ test('formats token counts and dollar amounts', () => {
     '$12,346',
   ]);
 });
+
+test.each([
+  ['agent:support service:shop', '{conversation:c} {model:* service:shop error} {agent:support}'],
+  ['-agent:support', '{conversation:c} {model:* error} !{agent:support}'],
+  ['service:a or service:b', '{conversation:c} {model:* (service:a or service:b) error}'],
+])("keeps the meaning of the filter %s in a row's link", (q, expected) => {
+  expect(buildUsageQuery({ kind: 'conversation', value: 'c', q, isFailed: true })).toBe(expected);
+});

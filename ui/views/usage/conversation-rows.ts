@@ -3,6 +3,7 @@ import type { TurnOverview, RankedTrace } from '../../../src/common/api-types.ts
 import { quoteQueryString } from '../../search-box/query-syntax.ts';
 import { pluralize, formatCount } from '../../format.ts';
 import { buildConversationLink, formatConversationCondition } from '../../trace/agents/story-link.ts';
+import { addBraces } from './query-groups.ts';
 import type { UsageRow } from './usage-rows.ts';
 
 export interface ConversationRow {
@@ -73,20 +74,7 @@ export function groupConversations(traces: readonly TurnTrace[], usageRows: read
  */
 export function buildAgentsQuery(q: string, isFailedOnly: boolean): string {
   if (q === '') return isFailedOnly ? '{(model:* or tool:*) error} {model:*}' : '{model:*}';
-  return `{model:*} ${/[{}]/.test(q) ? q : addBraces(q)}`;
-}
-
-/**
- * Gives `agent:`, `conversation:` and `said:` their own groups, as the server does for a query without braces. A query
- * with `or`, parentheses or regular expressions needs the full parser, and so remains one group.
- */
-function addBraces(q: string): string {
-  const terms: string[] = q.match(/(?:"(?:\\.|[^"\\])*"|\S)+/g) ?? [];
-  if (terms.some((term) => /^or$|^-?\(|^[^"]*[:=]\//i.test(term))) return `{${q}}`;
-  const traceTerms = terms.filter((term) => /^-?(?:agent|conversation|said(?:\.\w+)?):/.test(term));
-  const spanGroup = terms.filter((term) => !traceTerms.includes(term)).join(' ');
-  const traceGroups = traceTerms.map((term) => (term.startsWith('-') ? `!{${term.slice(1)}}` : `{${term}}`));
-  return (spanGroup === '' ? traceGroups : [`{${spanGroup}}`, ...traceGroups]).join(' ');
+  return `{model:*} ${addBraces(q)}`;
 }
 
 /** Treats plain words as a full-text search. */

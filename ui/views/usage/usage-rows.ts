@@ -1,7 +1,13 @@
 /** Aggregates agent usage into table rows: one per model, agent, user, conversation or tool (docs/agents.md). */
 import type { ModelUsage, UsageTotals, UsageSeries } from '../../../src/common/api-types.ts';
 import { genAiKeys } from '../../../src/otlp/agents/genai-keys.ts';
-import { formatAttributeCondition, formatQueryKey, formatQueryValue } from '../../search-box/query-syntax.ts';
+import {
+  formatAttributeCondition,
+  formatQueryKey,
+  formatQueryValue,
+  splitQuery,
+} from '../../search-box/query-syntax.ts';
+import { addBraces } from './query-groups.ts';
 
 /** The dimensions that calls can be grouped by, with their button labels. */
 export const groupingLabels = {
@@ -90,12 +96,13 @@ interface RowQueryOptions {
 
 /** Returns a query for the traces behind a row, optionally only failed calls. Null if no query can express it. */
 export function buildUsageQuery({ kind, value, q, isFailed = false }: RowQueryOptions): string | null {
-  const extraConditions = [...(q === '' ? [] : [`(${q})`]), ...(isFailed ? ['error'] : [])];
+  const hasAlternatives = splitQuery(q).some((token) => /(?:^|\))or(?:$|\()/i.test(token));
+  const extraConditions = [...(q === '' ? [] : [hasAlternatives ? `(${q})` : q]), ...(isFailed ? ['error'] : [])];
   const valueCondition = buildValueCondition(kind, value);
   if (kind === 'model' || kind === 'tool')
     return value === null ? null : [valueCondition, ...extraConditions].join(' ');
   // Some SDKs set the attribute only on the calling agent's span, so match it in a separate group.
-  const callCondition = `{${['model:*', ...extraConditions].join(' ')}}`;
+  const callCondition = addBraces(['model:*', ...extraConditions].join(' '));
   if (value === null) return `${callCondition} !{${valueCondition}}`;
   return extraConditions.length === 0 ? valueCondition : `{${valueCondition}} ${callCondition}`;
 }
