@@ -1,7 +1,7 @@
 /** Tests links to the group-by table, which preserve the query and the time range. */
 import { expect, test } from 'vitest';
 import { buildSimilarSpansLink } from '../../ui/trace/similar-spans-link.ts';
-import { buildGroupsLink, parseConditionKey } from '../../ui/views/groups/group-link.ts';
+import { buildGroupsLink, parseConditionKey, toPeriodChanges } from '../../ui/views/groups/group-link.ts';
 
 const nowMs = 1_797_908_928_407;
 const defaults = { order: 'newest' as const, columns: '', q: '', from: null, to: null, over: null, upTo: null };
@@ -19,6 +19,7 @@ test.each([
 
 test.each([
   [{ q: 'error' }, 'q=error&by=host'],
+  [{ q: 'last:1h30m' }, `by=host&from=${nowMs - 5_400_000}000000&to=${nowMs}000000`],
   [{ q: 'error last:6h' }, 'q=error&by=host&last=6h'],
   [{ q: 'error last:2h' }, `q=error&by=host&from=${nowMs - 7_200_000}000000&to=${nowMs}000000`],
   [
@@ -40,4 +41,13 @@ test("links to spans of the same operation around the span's start time", () => 
   // The range starts 30 minutes before the span, rounded down to a minute.
   const [from, to] = ['1797820680000000000', '1797824280000000000'];
   expect(getLinkParameters('host', nowMs - 86_400_000)).toEqual({ q, by: 'host', from, to });
+});
+
+test.each([
+  ['error', {}],
+  ['error last:6h', { last: '6h', from: null, to: null }],
+  ['error last:24h', { last: null, from: `${nowMs - 86_400_000}000000`, to: `${nowMs}000000` }],
+  ['last:1.5h', { last: null, from: `${nowMs - 5_400_000}000000`, to: `${nowMs}000000` }],
+])('selects the period of the typed query %s', (q, changes) => {
+  expect(toPeriodChanges(q, nowMs)).toEqual(changes);
 });

@@ -27,10 +27,12 @@ export const periodOptions = Object.entries(periodPresets).map(([preset, { label
 
 const unitMs = { s: 1_000, m: minuteMs, h: 60 * minuteMs, d: 1_440 * minuteMs, w: 10_080 * minuteMs } as const;
 
-/** Parses a duration such as `6h`. Returns null if it is invalid. */
+/** Parses a duration such as `6h`, `1.5h` or `1h30m`. Returns null if it is invalid. */
 export function parseDurationMs(durationText: string): number | null {
-  const [, count = '', unit = ''] = /^(\d{1,6})([smhdw])$/.exec(durationText) ?? [];
-  return count === '' ? null : Number(count) * unitMs[unit as keyof typeof unitMs];
+  const parts = [...durationText.matchAll(/(\d{1,6}(?:\.\d+)?)([smhdw])/g)];
+  if (parts.length === 0 || parts.map(([text]) => text).join('') !== durationText) return null;
+  const partsMs = parts.map(([, count, unit]) => Number(count) * unitMs[unit as keyof typeof unitMs]);
+  return Math.round(partsMs.reduce((sum, ms) => sum + ms));
 }
 
 /**

@@ -1,5 +1,5 @@
 /** Builds links to the groups view. */
-import { formatUrl } from '../../router.ts';
+import { formatUrl, type ParameterChanges } from '../../router.ts';
 import { parseTimestampNs, toMs, toNs } from '../../format.ts';
 import { periodPresets, parseDurationMs, defaultPreset } from '../../shared/period.ts';
 import { parseLastCondition, setLastCondition } from '../traces/search-period.ts';
@@ -24,6 +24,12 @@ export function buildGroupsLink(
   const nonEmptyEntries = Object.entries(parameters).filter(([, value]) => value !== '');
   return formatUrl({ path: '/ui/groups', parameters: Object.fromEntries(nonEmptyEntries) });
 }
+
+/** Returns the URL changes that apply the query's `last:` condition, if it has one, to a statistics view. */
+export const toPeriodChanges = (q: string, nowMs = Date.now()): ParameterChanges =>
+  parseLastCondition(q) === null
+    ? {}
+    : { last: null, from: null, to: null, ...toPeriodParameters(q, null, null, nowMs) };
 
 /** Returns either `last`, or `from` and `to`. See `getPeriod`. */
 function toPeriodParameters(

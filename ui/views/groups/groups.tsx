@@ -21,8 +21,9 @@ import { settings } from '../../settings.ts';
 import { ErrorRateCell } from '../services/error-rate-link.tsx';
 import { formatPercent } from '../services/rates.ts';
 import { SortHeader } from '../services/sort-header.tsx';
-import { parseLastCondition, setLastCondition, ensureSpanCondition } from '../traces/search-period.ts';
+import { setLastCondition, ensureSpanCondition } from '../traces/search-period.ts';
 import { useRowSelection } from '../../shared/use-row-selection.ts';
+import { toPeriodChanges } from './group-link.ts';
 import { describeGroups, findSlowGroup, getSampledFraction } from './group-summary.ts';
 
 /** The built-in fields that spans can be grouped by. */
@@ -65,13 +66,7 @@ export function GroupsView() {
     label: 'Filter spans, for example service:checkout kind:server',
     text: q,
     isQuery: true,
-    onEnter: (text) => {
-      const last = parseLastCondition(text);
-      pushParameters({
-        q: setLastCondition(text, null) || null,
-        ...(last === null ? {} : { last, from: null, to: null }),
-      });
-    },
+    onEnter: (text) => pushParameters({ q: setLastCondition(text, null) || null, ...toPeriodChanges(text) }),
   });
   useRowShortcuts(selectedRow, select, {
     open: () => {

@@ -4,7 +4,8 @@ import { useSearchBox } from '../../search-box/search-box.tsx';
 import { PageHeader } from '../../shared/layout.tsx';
 import { PeriodButtons } from '../../shared/period-buttons.tsx';
 import { SegmentedControl } from '../../shared/segmented-control.tsx';
-import { parseLastCondition, setLastCondition } from '../traces/search-period.ts';
+import { toPeriodChanges } from '../groups/group-link.ts';
+import { setLastCondition } from '../traces/search-period.ts';
 import { interpretSearchText } from './conversation-rows.ts';
 import { type UsageGrouping, groupingLabels } from './usage-rows.ts';
 
@@ -36,12 +37,8 @@ export function useAgentsSearchBox(label: string): void {
     text: currentLocation.value.parameters['q'] ?? '',
     isQuery: true,
     onEnter: (text) => {
-      const lastCondition = parseLastCondition(text);
       const q = interpretSearchText(setLastCondition(text, null));
-      pushParameters({
-        q: q || null,
-        ...(lastCondition === null ? {} : { last: lastCondition, from: null, to: null }),
-      });
+      pushParameters({ q: q || null, ...toPeriodChanges(text) });
     },
   });
 }
