@@ -9,6 +9,7 @@ const defaults = { order: 'newest' as const, columns: '', q: '', from: null, to:
 test.each([
   ['tenant.id=kestrel', 'tenant.id'],
   ['"my key"="a=b"', '"my key"'],
+  ['version=2', '"version"'],
   ['http.status_code>=500', 'http.status_code'],
   ['service:cart >5ms', null],
   ['error', null],
@@ -37,7 +38,8 @@ test("links to spans of the same operation around the span's start time", () => 
     const { searchParams } = new URL(buildSimilarSpansLink(key, { ...operation, startMs }, nowMs), 'http://node');
     return Object.fromEntries(searchParams);
   };
-  expect(getLinkParameters('status', nowMs - 1_000)).toEqual({ q, by: '"status"' });
+  for (const key of ['status', 'version', 'to'])
+    expect(getLinkParameters(key, nowMs - 1_000)).toEqual({ q, by: `"${key}"` });
   // The range starts 30 minutes before the span, rounded down to a minute.
   const [from, to] = ['1797820680000000000', '1797824280000000000'];
   expect(getLinkParameters('host', nowMs - 86_400_000)).toEqual({ q, by: 'host', from, to });

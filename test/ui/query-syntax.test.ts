@@ -52,3 +52,17 @@ test('ranks prefix matches first', () => {
 test('has a suggestion entry for every kind of condition', () => {
   expect(Object.keys(suggestionsByKind)).toEqual(expect.arrayContaining(Object.keys(conditionKinds)));
 });
+
+test.each([
+  ['trace_id', '4bf92f3577b34da6a3ce929d0e0e4736'],
+  ['traceId', '4bf92f3577b34da6a3ce929d0e0e4736'],
+  ['has_error', 'false'],
+  ['event.name', 'login'],
+  ['resource.id', 'a'],
+  ['span.kind', 'server'],
+  ['service_name', 'cart'],
+  ['otel.status_code', 'ok'],
+])('matches only the attribute %s, although its key is an alias', (key, value) => {
+  const { traces } = parseQuery(formatAttributeCondition(key, value, true));
+  expect(traces).toMatchObject({ spans: { kind: 'attribute', key } });
+});

@@ -28,10 +28,22 @@ export const formatQueryValue = (value: string): string =>
 export const formatQueryKey = (key: string): string =>
   /^[A-Za-z_][\w.-]*$/.test(key) && !reservedWords.has(key.toLowerCase()) ? key : quoteQueryString(key);
 
+/** Converts a key in query syntax to a group key, in which `version` and `to` are fields unless they are quoted. */
+export const toGroupKey = (queryKey: string): string => queryKey.replace(/^(?:version|to)$/, '"$&"');
+
+/** Whether the unquoted key also stands for a field or another key: see src/query/language/keywords.ts. */
+const isKeyAlias = (key: string): boolean =>
+  /^(?:resource|span|event|link|instrumentation|attributes|tags)\./.test(key) ||
+  (key !== 'service.name' &&
+    /^(?:otel)?(?:(?:service|svc|operation|span|op)name|span(?:kind|status)|statuscode|traceid|haserror)$/i.test(
+      key.replaceAll(/[._-]/g, ''),
+    ));
+
 /** Returns `key=value`. If `isString` is set, a value that resembles a number or a boolean is quoted. */
 export function formatAttributeCondition(key: string, value: string, isString: boolean): string {
   const isNumberOrBoolean = /^[-+.\d]/.test(value) || /^(?:true|false)$/.test(value);
-  return `${formatQueryKey(key)}=${isString && isNumberOrBoolean ? quoteQueryString(value) : formatQueryValue(value)}`;
+  const queryKey = isKeyAlias(key) ? quoteQueryString(key) : formatQueryKey(key);
+  return `${queryKey}=${isString && isNumberOrBoolean ? quoteQueryString(value) : formatQueryValue(value)}`;
 }
 
 const escapes: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t' };

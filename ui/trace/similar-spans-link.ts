@@ -1,6 +1,6 @@
 /** Links a span's attribute to the groups view: all spans of the same operation, grouped by that attribute. */
 import { formatUrl } from '../router.ts';
-import { formatQueryKey, formatQueryValue } from '../search-box/query-syntax.ts';
+import { formatQueryKey, formatQueryValue, toGroupKey } from '../search-box/query-syntax.ts';
 import { toNs } from '../format.ts';
 import { hourMs, minuteMs } from '../../src/common/units.ts';
 
@@ -21,5 +21,5 @@ export function buildSimilarSpansLink(
   const q = `service:${formatQueryValue(service)} operation:${formatQueryValue(operation)}${kind === '' ? '' : ` kind:${kind}`}`;
   const fromMs = minuteMs * Math.floor((startMs - hourMs / 2) / minuteMs);
   const timeRange = nowMs - startMs < hourMs ? {} : { from: toNs(fromMs), to: toNs(fromMs + hourMs) };
-  return formatUrl({ path: '/ui/groups', parameters: { q, by: formatQueryKey(key), ...timeRange } });
+  return formatUrl({ path: '/ui/groups', parameters: { q, by: toGroupKey(formatQueryKey(key)), ...timeRange } });
 }

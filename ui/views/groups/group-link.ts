@@ -1,6 +1,7 @@
 /** Builds links to the groups view. */
 import { formatUrl, type ParameterChanges } from '../../router.ts';
 import { parseTimestampNs, toMs, toNs } from '../../format.ts';
+import { toGroupKey } from '../../search-box/query-syntax.ts';
 import { periodPresets, parseDurationMs, defaultPreset } from '../../shared/period.ts';
 import { parseLastCondition, setLastCondition } from '../traces/search-period.ts';
 import type { SearchCriteria } from '../traces/search.ts';
@@ -46,6 +47,8 @@ function toPeriodParameters(
   return { from: parseTimestampNs(from ?? '') ?? toNs(toMs(endNs) - durationMs), to: endNs };
 }
 
-/** Returns the attribute key of a condition such as `tenant.id=kestrel`, in query syntax, or null if it has none. */
-export const parseConditionKey = (condition: string): string | null =>
-  /^(?:"(?:[^"\\]|\\.)+"|[^\s"'(){}:=!<>~*-][^\s"'(){}:=!<>~*]*)(?=!?=|[<>])/.exec(condition)?.[0] ?? null;
+/** Returns the attribute key of a condition such as `tenant.id=kestrel`, as a group key, or null if it has none. */
+export function parseConditionKey(condition: string): string | null {
+  const key = /^(?:"(?:[^"\\]|\\.)+"|[^\s"'(){}:=!<>~*-][^\s"'(){}:=!<>~*]*)(?=!?=|[<>])/.exec(condition)?.[0];
+  return key === undefined ? null : toGroupKey(key);
+}
