@@ -8,3 +8,8 @@ test("preserves the list's query and time range", () => {
   );
   expect(buildStoryLink({ q: 'user.id=7', from: null, to: null })).toBe('/ui/story?q=user.id%3D7');
 });
+
+test("keeps the list's duration filter", () => {
+  const criteria = { q: 'error', from: null, to: null, over: '100', upTo: '200' };
+  expect(buildStoryLink(criteria)).toBe('/ui/story?q=error&over=100&upTo=200');
+});

@@ -15,8 +15,13 @@ import { summarizeStory, getTimeRange, isTurn, sumStoryTokens, type StoryTrace }
 import { buildTraceLink, TurnRow } from './turn-row.tsx';
 import { useRowSelection } from '../../shared/use-row-selection.ts';
 
+const searchParameterNames = ['q', 'from', 'to', 'over', 'upTo'];
+
 export function StoryView() {
-  const { q = '', from, to } = currentLocation.value.parameters;
+  const parameters = Object.fromEntries(
+    Object.entries(currentLocation.value.parameters).filter(([name]) => searchParameterNames.includes(name)),
+  );
+  const { q = '' } = parameters;
   useSearchBox({
     label: 'Search for a conversation or an order, or paste a trace ID',
     text: q,
@@ -33,10 +38,7 @@ export function StoryView() {
       </EmptyState>
     </div>
   ) : (
-    <Story
-      key={`${q} ${from} ${to}`}
-      parameters={{ q, ...(from === undefined ? {} : { from }), ...(to === undefined ? {} : { to }) }}
-    />
+    <Story key={JSON.stringify(parameters)} parameters={parameters} />
   );
 }
 

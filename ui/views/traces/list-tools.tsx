@@ -1,6 +1,6 @@
 /** Menus for the trace list: columns, saved searches and downloads. */
 import { useState } from 'preact/hooks';
-import { replaceParameters, navigate, formatUrl } from '../../router.ts';
+import { replaceParameters, navigate, formatUrl, withParameters } from '../../router.ts';
 import { getJson } from '../../api.ts';
 import { removeSearch, saveNamedSearch, savedSearches } from '../../search-box/saved-searches.ts';
 import { formatCount } from '../../format.ts';
@@ -43,11 +43,10 @@ export function ListTools({ criteria }: { readonly criteria: SearchCriteria }) {
 }
 
 /** Omits null bounds, so that the story view applies its own default. */
-export const buildStoryLink = ({ q, from, to }: Pick<SearchCriteria, 'q' | 'from' | 'to'>): string =>
-  formatUrl({
-    path: '/ui/story',
-    parameters: { q, ...(from === null ? {} : { from }), ...(to === null ? {} : { to }) },
-  });
+export function buildStoryLink(criteria: Pick<SearchCriteria, 'q'> & Partial<SearchCriteria>): string {
+  const { q, from = null, to = null, over = null, upTo = null } = criteria;
+  return formatUrl(withParameters({ path: '/ui/story', parameters: { q } }, { from, to, over, upTo }));
+}
 
 /** Returns the value of the form's only input, and resets the form. */
 function consumeFormInput(event: Event): string {
