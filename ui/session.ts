@@ -5,6 +5,7 @@
 import { signal } from '@preact/signals';
 import { currentLocation, formatUrl } from './router.ts';
 import { getJson, sendRequest } from './api.ts';
+import { showToast } from './shell/clipboard.ts';
 import { clearStoredToken } from './token.ts';
 
 export interface SignedInUser {
@@ -44,7 +45,12 @@ export function getSignInLink(): string | null {
 }
 
 export async function signOut(): Promise<void> {
-  await sendRequest('/sign-out', { method: 'POST' });
+  try {
+    await sendRequest('/sign-out', { method: 'POST' });
+  } catch {
+    showToast('Sign-out failed, so you are still signed in. Try again.');
+    return;
+  }
   clearStoredToken();
   // Leave or reload the page, so that none of the user's data stays on screen.
   if (signOutUrl.value === null) location.reload();
