@@ -1,4 +1,5 @@
 /** Runs one node of a local cluster as a child process. */
+import { formatAddress } from '../src/platform/pipe.ts';
 import { LocalProcess, type LocalProcessOptions } from './local-process.ts';
 
 export interface LocalNodeOptions extends LocalProcessOptions {
@@ -27,7 +28,7 @@ export class LocalNode extends LocalProcess<LocalNodeOptions> {
   protected override get args(): readonly string[] {
     const { id, data, peer, members, listenHost } = this.options;
     const [grpc, http] = [this.options.grpc, this.options.http].map((address) =>
-      listenHost === undefined ? address : address.replace(/^[^:]*/, listenHost),
+      listenHost === undefined ? address : formatAddress({ host: listenHost, port: Number(address.split(':').at(-1)) }),
     );
     const memberFlags = 'join' in members ? ['--join', members.join] : ['--cluster', members.cluster];
     return [
