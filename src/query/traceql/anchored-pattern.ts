@@ -2,14 +2,23 @@
 import { compilePattern, computePatternCost, encodeLiteral } from '../language/pattern.ts';
 import type { AnchoredPattern } from './ast.ts';
 
+/**
+ * Returns the equivalent pattern for a native condition. As in Tempo, a dot also matches a line break. A list of names
+ * omits that flag, because it would no longer be exempt from the size limit.
+ */
+export function toNativePattern(source: string): string {
+  const listPattern = `^(?:${source})$`;
+  return computePatternCost(listPattern) === 0 ? listPattern : `^(?s:${source})$`;
+}
+
 export const computeAnchoredPatternCost = (source: string): number =>
-  parseLiterals(source) === null ? computePatternCost(`^(?:${source})$`) : 0;
+  parseLiterals(source) === null ? computePatternCost(toNativePattern(source)) : 0;
 
 /** Throws a PatternError if the pattern is invalid or too large. */
 export function compileAnchoredPattern(source: string): AnchoredPattern {
   const literals = parseLiterals(source);
   // A list of literals is matched by set lookup, so it is exempt from the size limit for patterns.
-  const compiled = compilePattern(literals === null ? `^(?:${source})$` : '^$');
+  const compiled = compilePattern(literals === null ? toNativePattern(source) : '^$');
   return { literals: literals === null ? null : new Set(literals), source, compiled };
 }
 

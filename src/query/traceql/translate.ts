@@ -15,7 +15,7 @@ import {
   type StringTest,
   type TraceCondition,
 } from '../language/query.ts';
-import { findAnchoredPatternSubstring } from './anchored-pattern.ts';
+import { findAnchoredPatternSubstring, toNativePattern } from './anchored-pattern.ts';
 import { compileExpressionPredicate, testValue, toTraceqlValue, findAttributeValue } from './evaluate.ts';
 import { decodeStoredSpan, type EncodedSpan } from './span-decoder.ts';
 import {
@@ -117,7 +117,7 @@ function toNativeCondition(expression: Expression): SpanCondition | null {
     if (name === null) return null;
     const tests: readonly StringTest[] =
       pattern.literals === null
-        ? [{ kind: 'pattern', pattern: `^(?:${pattern.source})$` }]
+        ? [{ kind: 'pattern', pattern: toNativePattern(pattern.source) }]
         : [...pattern.literals].map((text) => ({ kind: 'equals', text }));
     return negateIf(isNegated, { kind: 'or', operands: tests.map((test) => ({ kind: name, test })) });
   }

@@ -1,0 +1,31 @@
+/** Runs TraceQL queries on the spans of one trace. */
+import { expect, test } from 'vitest';
+import { runSync } from '../../../src/platform/executor.ts';
+import type { SpanSlice } from '../../../src/query/scan/span-slice.ts';
+import { parseTraceql } from '../../../src/query/traceql/parse.ts';
+import { compileStages, type SpanSet } from '../../../src/query/traceql/pipeline.ts';
+import { buildSpanTree } from '../../../src/query/traceql/span-tree.ts';
+import { encodeSpanFields } from '../../otlp/bytes.ts';
+import { bytesField } from '../../support/protobuf-writer.ts';
+import { encodeAttribute } from '../../support/shop-model.ts';
+
+const scope = { resourceBytes: new Uint8Array(0), scopeBytes: new Uint8Array(0) };
+
+function createSpan(...fields: Uint8Array[]): SpanSlice {
+  const bytes = encodeSpanFields(...fields);
+  return { scope, bytes, start: 0, end: bytes.length };
+}
+
+const runQuery = (query: string, ...spans: SpanSlice[]): readonly SpanSet[] =>
+  runSync(compileStages(parseTraceql(query).spans)(runSync(buildSpanTree(spans))));
+
+test.for([
+  ['{ span.sql =~ ".*orders.*" }', 1],
+  ['{ .sql =~ "(?i)select.*|update.*" }', 1],
+  ['{ name =~ ".*" }', 1],
+  ['{ span.sql !~ ".*orders.*" }', 0],
+  ['{ span.sql =~ "FROM.*" }', 0],
+] as const)('%s finds %i spansets if the value has several lines', ([query, expected]) => {
+  const sql = 'SELECT id\nFROM orders';
+  expect(runQuery(query, createSpan(bytesField(5, sql), encodeAttribute(9, 'sql', sql)))).toHaveLength(expected);
+});
