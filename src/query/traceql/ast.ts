@@ -217,21 +217,14 @@ export function getEventOrLinkLevel({ kind, name, ...field }: TraceqlField): 'ev
 
 /** Returns all fields in an expression, from left to right. */
 export function listFields(expression: Expression): TraceqlField[] {
-  switch (expression.kind) {
-    case 'attribute':
-    case 'intrinsic':
-      return [expression];
-    case 'constant':
-      return [];
-    case 'exists':
-    case 'missing':
-    case 'not':
-    case 'minus':
-    case 'match':
-      return listFields(expression.operand);
-    default:
-      return [...listFields(expression.left), ...listFields(expression.right)];
+  const fields: TraceqlField[] = [];
+  const stack = [expression];
+  for (let node = stack.pop(); node !== undefined; node = stack.pop()) {
+    if ('operand' in node) stack.push(node.operand);
+    else if ('left' in node) stack.push(node.right, node.left);
+    else if (node.kind !== 'constant') fields.push(node);
   }
+  return fields;
 }
 
 export interface FieldComparison {

@@ -43,15 +43,24 @@ export interface Translation {
 const toExactTranslation = (condition: SpanCondition): Translation => ({ condition, isExact: true });
 
 /** Returns a condition on single spans. It can be inexact, for example if the expression depends on the whole trace. */
-export function translateTraceqlExpression(expression: Expression): Translation {
+export const translateTraceqlExpression = (expression: Expression): Translation => translateChain(expression);
+
+/** Computes `readsEventOrLink` bottom-up, because a chain of `&&` and `||` can have thousands of conditions. */
+function translateChain(expression: Expression): Translation & { readonly readsEventOrLink: boolean } {
   if (expression.kind === 'and' || expression.kind === 'or') {
-    const operands = [translateTraceqlExpression(expression.left), translateTraceqlExpression(expression.right)];
+    const operands = [translateChain(expression.left), translateChain(expression.right)];
     const condition: SpanCondition = { kind: expression.kind, operands: operands.map((operand) => operand.condition) };
+    const readsEventOrLink = operands.some((operand) => operand.readsEventOrLink);
     // All tests on events must hold for the same event, so such an `and` cannot be split.
-    const isSeparable =
-      expression.kind === 'or' || !listFields(expression).some((field) => getEventOrLinkLevel(field) !== null);
-    return { condition, isExact: isSeparable && operands.every((operand) => operand.isExact) };
+    const isSeparable = expression.kind === 'or' || !readsEventOrLink;
+    return { condition, isExact: isSeparable && operands.every((operand) => operand.isExact), readsEventOrLink };
   }
+  const readsEventOrLink = listFields(expression).some((field) => getEventOrLinkLevel(field) !== null);
+  return { ...translateTerm(expression), readsEventOrLink };
+}
+
+/** Translates an expression other than `&&` and `||`. */
+function translateTerm(expression: Expression): Translation {
   if (expression.kind === 'constant') return toExactTranslation(expression.value === true ? everySpan : noSpan);
   // A missing attribute is neither true nor false, so only boolean operands can simply be negated.
   if (expression.kind === 'not' && expression.operand.type === 'bool') {

@@ -2,9 +2,11 @@
 import { expect, test } from 'vitest';
 import { runSync } from '../../../src/platform/executor.ts';
 import type { SpanSlice } from '../../../src/query/scan/span-slice.ts';
+import type { Expression } from '../../../src/query/traceql/ast.ts';
 import { parseTraceql } from '../../../src/query/traceql/parse.ts';
 import { compileStages, type SpanSet } from '../../../src/query/traceql/pipeline.ts';
 import { buildSpanTree } from '../../../src/query/traceql/span-tree.ts';
+import { translateTraceqlExpression } from '../../../src/query/traceql/translate.ts';
 import { encodeSpanFields } from '../../otlp/bytes.ts';
 import { bytesField } from '../../support/protobuf-writer.ts';
 import { encodeAttribute } from '../../support/shop-model.ts';
@@ -28,4 +30,23 @@ test.for([
 ] as const)('%s finds %i spansets if the value has several lines', ([query, expected]) => {
   const sql = 'SELECT id\nFROM orders';
   expect(runQuery(query, createSpan(bytesField(5, sql), encodeAttribute(9, 'sql', sql)))).toHaveLength(expected);
+});
+
+test('the work to translate a condition does not depend on the number of conditions after it', () => {
+  const field: Expression = { kind: 'attribute', level: 'span', name: 'paid', type: 'any' };
+  const countReads = (length: number): number => {
+    let readCount = 0;
+    let chain: Expression = {
+      kind: 'exists',
+      type: 'bool',
+      get operand() {
+        readCount += 1;
+        return field;
+      },
+    };
+    for (let index = 0; index < length; index += 1) chain = { kind: 'and', left: chain, right: field, type: 'bool' };
+    translateTraceqlExpression(chain);
+    return readCount;
+  };
+  expect(countReads(100)).toBe(countReads(1));
 });
