@@ -54,6 +54,18 @@ export function createContextExpander(
   };
 }
 
+/** Returns a function that evaluates the expression on the first event or link for which it has a value. */
+export function compileValueReader(expression: Expression): (context: EvalContext) => TraceqlValue {
+  const expand = createContextExpander(listFields(expression));
+  return (context) => {
+    for (const expanded of expand(context)) {
+      const value = evaluateExpression(expression, expanded);
+      if (value !== undefined) return value;
+    }
+    return undefined;
+  };
+}
+
 export function evaluateExpression(expression: Expression, context: EvalContext): TraceqlValue {
   switch (expression.kind) {
     case 'constant':

@@ -19,7 +19,7 @@ import { estimateBatchScanBytes, scanSpans } from '../scan/span-scan.ts';
 import type { TimeSteps } from '../scan/time-steps.ts';
 import type { SearchOptions } from '../search/search.ts';
 import type { TimeRangeNs } from '../time-range.ts';
-import { type EvalContext, evaluateExpression, createContextExpander } from './evaluate.ts';
+import { compileValueReader, type EvalContext } from './evaluate.ts';
 import { selectRecords, toProjection } from './field-projection.ts';
 import { type SearchProgress, searchTraces } from './find-traces.ts';
 import type { TypedAttribute } from './pipeline.ts';
@@ -170,21 +170,18 @@ function createSpanMeasurer({
   const fields = groupByFields.map((field) => ({
     field,
     name: formatLabelName(field),
-    expand: createContextExpander([field]),
+    read: compileValueReader(field),
   }));
-  const expandMeasured = measuredField === null ? null : createContextExpander([measuredField]);
+  const readMeasured = measuredField === null ? null : compileValueReader(measuredField);
   return (context) => {
     let value = 0;
-    if (measuredField !== null && expandMeasured !== null) {
-      const [expanded = context] = expandMeasured(context);
-      const fieldValue = evaluateExpression(measuredField, expanded);
+    if (readMeasured !== null) {
+      const fieldValue = readMeasured(context);
       if (typeof fieldValue !== 'bigint' && typeof fieldValue !== 'number') return null;
       value = Number(fieldValue);
     }
-    const labels = fields.map(({ field, name, expand }): TypedAttribute => {
-      const fieldValue = expand(context)
-        .map((expanded) => evaluateExpression(field, expanded))
-        .find((candidate) => candidate !== undefined);
+    const labels = fields.map(({ field, name, read }): TypedAttribute => {
+      const fieldValue = read(context);
       const labelValue = typeof fieldValue === 'object' ? fieldValue.map(normalizeZero) : normalizeZero(fieldValue);
       return { name, value: labelValue, type: field.type };
     });

@@ -1,9 +1,8 @@
 /** Runs the stages of a TraceQL query over the spans of one trace. */
-import type { DecodedSpan } from '../../otlp/read-trace.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import { compileSpanCondition } from '../filter/span-matcher.ts';
 import { applyArithmetic, compareScalars } from './arithmetic.ts';
-import { compileExpressionPredicate, evaluateExpression } from './evaluate.ts';
+import { compileExpressionPredicate, compileValueReader } from './evaluate.ts';
 import { applyRelation } from './relations.ts';
 import type { TreeSpan } from './span-tree.ts';
 import { decodeStoredSpan } from './span-decoder.ts';
@@ -122,12 +121,13 @@ function compileJoin(stage: Extract<Stage, { kind: 'both' | 'either' | 'related'
 
 function* groupSets(sets: readonly SpanSet[], expression: Expression): Job<SpanSet[]> {
   const groups: SpanSet[] = [];
+  const read = compileSpanReader(expression);
   const name = `by(${formatExpression(expression)})`;
   for (const { spans, attributes } of sets) {
     const byValue = new Map<string, { readonly value: TraceqlValue; readonly spans: TreeSpan[] }>();
     for (const [index, span] of spans.entries()) {
       if (index % spansPerYield === 0) yield;
-      const value = evaluateOnSpan(expression, span) ?? 'nil';
+      const value = read(span) ?? 'nil';
       const key = toValueKey(value);
       const group = byValue.get(key);
       if (group === undefined) byValue.set(key, { value, spans: [span] });
@@ -144,12 +144,13 @@ function* groupSets(sets: readonly SpanSet[], expression: Expression): Job<SpanS
 
 function* filterByAggregate(sets: readonly SpanSet[], stage: Extract<Stage, { kind: 'aggregate' }>): Job<SpanSet[]> {
   const { fn, expression, operator, value: threshold } = stage;
+  const read = expression && compileSpanReader(expression);
   const matchingSets: SpanSet[] = [];
   for (const set of sets) {
     const accumulator = new NumberAccumulator();
     for (const [index, span] of set.spans.entries()) {
       if (index % spansPerYield === 0) yield;
-      if (expression !== null) accumulator.add(evaluateOnSpan(expression, span));
+      if (read !== null) accumulator.add(read(span));
     }
     const value =
       expression === null ? BigInt(set.spans.length) : accumulator.result(fn, expression.type === 'duration');
@@ -198,11 +199,9 @@ class NumberAccumulator {
   }
 }
 
-function evaluateOnSpan(expression: Expression, treeSpan: TreeSpan): TraceqlValue {
-  const span: DecodedSpan = decodeStoredSpan(treeSpan.slice);
-  const [event = null] = span.events;
-  const [link = null] = span.links;
-  return evaluateExpression(expression, { span, treeSpan, event, link });
+function compileSpanReader(expression: Expression): (treeSpan: TreeSpan) => TraceqlValue {
+  const read = compileValueReader(expression);
+  return (treeSpan) => read({ span: decodeStoredSpan(treeSpan.slice), treeSpan, event: null, link: null });
 }
 
 /** Formats an expression for the name of an attribute in the response. */

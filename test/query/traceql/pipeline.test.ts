@@ -3,12 +3,14 @@ import { expect, test } from 'vitest';
 import { runSync } from '../../../src/platform/executor.ts';
 import type { SpanSlice } from '../../../src/query/scan/span-slice.ts';
 import type { Expression } from '../../../src/query/traceql/ast.ts';
+import { listBaseMetrics, MetricAggregator } from '../../../src/query/traceql/metrics.ts';
 import { parseTraceql } from '../../../src/query/traceql/parse.ts';
 import { compileStages, type SpanSet } from '../../../src/query/traceql/pipeline.ts';
+import { decodeStoredSpan } from '../../../src/query/traceql/span-decoder.ts';
 import { buildSpanTree } from '../../../src/query/traceql/span-tree.ts';
 import { translateTraceqlExpression } from '../../../src/query/traceql/translate.ts';
-import { encodeSpanFields } from '../../otlp/bytes.ts';
-import { bytesField } from '../../support/protobuf-writer.ts';
+import { encodeSpanFields, encodeStartTime } from '../../otlp/bytes.ts';
+import { bytesField, messageField, varintField } from '../../support/protobuf-writer.ts';
 import { encodeAttribute } from '../../support/shop-model.ts';
 
 const scope = { resourceBytes: new Uint8Array(0), scopeBytes: new Uint8Array(0) };
@@ -49,4 +51,26 @@ test('the work to translate a condition does not depend on the number of conditi
     return readCount;
   };
   expect(countReads(100)).toBe(countReads(1));
+});
+
+const spanWithEvents = createSpan(
+  encodeStartTime(5n),
+  messageField(11, [bytesField(2, 'started')]),
+  messageField(11, [messageField(3, [bytesField(1, 'rows'), messageField(2, [varintField(3, 7)])])]),
+);
+
+test.for(['{} | by(event.rows)', '{ event.rows > 0 } | max(event.rows) > 0'])(
+  '%s skips the events that lack the attribute',
+  (query) => {
+    expect(runQuery(query, spanWithEvents).map(({ attributes }) => attributes[0]?.value)).toEqual([7n]);
+  },
+);
+
+test('a metric skips the events that lack the measured attribute', () => {
+  const series = listBaseMetrics(parseTraceql('{} | sum_over_time(event.rows)')).flatMap(({ spans, metric }) => {
+    const aggregator = new MetricAggregator(spans, metric, { firstNs: 10n, stepNs: 10n, count: 1, afterNs: 0n });
+    aggregator.addDecodedSpan({ span: decodeStoredSpan(spanWithEvents), treeSpan: null, event: null, link: null });
+    return aggregator.result().toTimeSeries(null);
+  });
+  expect(series.flatMap(({ samples }) => samples)).toEqual([{ atNs: 10n, value: 7 }]);
 });
