@@ -132,6 +132,13 @@ describe('Jaeger and Tempo', () => {
     expect(trace).not.toContain('skewed');
   });
 
+  test('compare() does not count placeholders', async () => {
+    const q = '{ event.exception.type != nil } | compare({ status = error })';
+    const body = JSON.stringify(await getJson(`${node.url}/tempo/api/metrics/query`, { q, since: '1h' }));
+    expect(body).toContain('CardDeclined');
+    expect(body).not.toContain('missing span');
+  });
+
   test.for([
     ['{ name = "query" && traceDuration < 1s }', ['partial']],
     ['{ rootName = "missing span" }', []],

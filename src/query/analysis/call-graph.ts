@@ -7,6 +7,7 @@ import { toCoarseBucket } from '../../common/duration-buckets.ts';
 import { HistogramAccumulator, scaleHistogram, toSingleValueHistogram } from '../../common/duration-histogram.ts';
 import type { MapEdge, MapNode } from '../../common/api-types.ts';
 import { addressKeys, canHavePeerAddress } from '../../otlp/address-keys.ts';
+import { isRecordScope } from '../../otlp/logs/stored-record.ts';
 import { readPeerAddress } from '../../otlp/peer-address.ts';
 import { spanIdBytes, spanKind, statusCode as statusCodes, traceIdBytes } from '../../otlp/constants.ts';
 import { type AttributeRanges, kindTag, readServiceName, SpanFields, statusTag } from '../../otlp/span-fields.ts';
@@ -151,6 +152,8 @@ export class CallGraphBuilder {
     const fields = new SpanFields();
     for (const [index, { scope, bytes, start, end }] of spans.entries()) {
       if (index % spansPerYield === 0) yield;
+      // A placeholder is not a span.
+      if (isRecordScope(scope)) continue;
       fields.read(bytes, start, end);
       this.#addSpan({ bytes, fields, scope }, true);
     }

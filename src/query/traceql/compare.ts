@@ -7,6 +7,7 @@
  * values are then correct, but the counts are too low.
  */
 import { limits } from '../../common/limits.ts';
+import { isRecordScope } from '../../otlp/logs/stored-record.ts';
 import type { DecodedSpan } from '../../otlp/read-trace.ts';
 import type { SpanCondition } from '../language/query.ts';
 import { sampleSpans } from '../scan/sample.ts';
@@ -116,6 +117,8 @@ async function countTraces(
       for (const set of yield* runStages(yield* buildSpanTree(spans)))
         for (const [index, treeSpan] of set.spans.entries()) {
           if (index % spansPerYield === 0) yield;
+          // A placeholder is not a span.
+          if (isRecordScope(treeSpan.slice.scope)) continue;
           const span = decodeStoredSpan(treeSpan.slice);
           if (isSelected(span, treeSpan) === (side === 'selection')) counts.add(side, span, treeSpan, 1);
         }
