@@ -344,7 +344,10 @@ export function mergeGroups(results: readonly SpanGroupsResult[], limit: number)
     others: sumSeries([...mergedGroups.slice(limit), ...results.flatMap(({ others }) => others ?? [])]),
     without: sumSeries(results.flatMap(({ without }) => without ?? [])),
     counted: mergeCountAccuracy(
-      results.map(({ groups, counted }) => ({ counts: groups.map(({ calls }) => sumCounts(calls)), counted })),
+      results.map(({ groups, others, without, counted }) => ({
+        counts: [...groups, others, without].map((series) => sumCounts(series?.calls ?? [])),
+        counted,
+      })),
     ),
     summarisedFrom: mergeSummarisedFrom(results),
     ...mergeMoreFlags(results, isTruncated),

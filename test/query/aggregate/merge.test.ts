@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest';
 import { mergeDurations, toSingleValueHistogram } from '../../../src/common/duration-histogram.ts';
 import { mergeAttributeNames } from '../../../src/query/aggregate/attribute-values.ts';
+import { mergeGroups } from '../../../src/query/aggregate/grouped-spans.ts';
 import { mergeCountAccuracy } from '../../../src/query/aggregate/merge.ts';
 import { type CallSeries, mergeRates } from '../../../src/query/aggregate/call-rates.ts';
 import type { CountAccuracy } from '../../../src/common/api-types.ts';
@@ -49,4 +50,17 @@ test('reports the combined accuracy of several cells', () => {
   // One cell scanned 100 of 100 spans, and the other 50 of 200.
   expect(mergeCountAccuracy([cell(100, 'all'), cell(200, { share: 0.25 })])).toEqual({ share: 0.5 });
   expect(mergeCountAccuracy([cell(0, 'all'), cell(0, undefined, { blocks: 1, of: 4 })])).toEqual({ share: 0.25 });
+});
+
+test('the bounds of merged groups include the spans outside the listed groups', () => {
+  const series = (calls: number) => ({ calls: [calls], errors: [0], fineDurations: toSingleValueHistogram(1) });
+  const cell = (counted: CountAccuracy) => ({
+    groups: [{ value: 'visa', ...series(1) }],
+    others: series(9),
+    without: series(90),
+    counted,
+    summarisedFrom: null,
+  });
+  const { counted } = mergeGroups([cell('all'), cell({ atLeast: 98, atMost: 100 })], 10);
+  expect(counted).toEqual({ atLeast: 198, atMost: 200 });
 });
