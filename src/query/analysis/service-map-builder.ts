@@ -106,9 +106,11 @@ export function buildServiceMap(
   const isNear = (name: string): boolean => nearbyNames?.has(name) ?? true;
   const nearbyNodes = [...nodes.values()].filter(({ name }) => isNear(name));
   const nearbyEdges = edges.filter(({ from, to }) => isNear(from) && isNear(to));
+  // Messages are handled by consumer spans, so they account for no server spans.
+  const callEdges = edges.filter(({ from }) => nodes.get(from)?.kind !== 'messaging');
   const { statisticsSeriesMax: maxItems } = limits;
   return {
-    nodes: nearbyNodes.slice(0, maxItems).map((node) => withOtherCalls(node, allSeries, edges)),
+    nodes: nearbyNodes.slice(0, maxItems).map((node) => withOtherCalls(node, allSeries, callEdges)),
     edges: nearbyEdges.slice(0, maxItems),
     hasMore: Math.max(nearbyNodes.length, nearbyEdges.length) > maxItems,
   };

@@ -86,3 +86,8 @@ test('reports the calls that a service served beyond those of its known callers'
     { name: 'cart', kind: 'service', otherCalls: 5 },
   ]);
 });
+
+test('does not subtract consumed messages from the calls that a service served', () => {
+  const { nodes } = buildMap([createSeries('cart', 'server', '', 9), createSeries('cart', 'consumer', 'jobs', 50)], {});
+  expect(nodes).toContainEqual({ name: 'cart', kind: 'service', otherCalls: 10 });
+});
