@@ -135,7 +135,11 @@ function resolveTarget(
     return { node: { name: firstService, kind: 'service' }, backends: noBackends };
   const nodeName = formatAddressNodeName(caller, address);
   const backendFractions = new Map([...services].map(([name, { length }]) => [name, length / serviceNames.length]));
-  if (backendFractions.size > 0) return { node: { name: nodeName, kind: 'outside' }, backends: backendFractions };
+  if (backendFractions.size > 0) {
+    // The service with the same name would otherwise appear to call itself and the other backends.
+    const name = services.has(nodeName) ? `${nodeName} (address)` : nodeName;
+    return { node: { name, kind: 'outside' }, backends: backendFractions };
+  }
   const database = callees.find((callee) => callee.database !== null)?.database ?? null;
   if (database !== null)
     return { node: createSystemNode('database', nodeName, database, isService), backends: noBackends };

@@ -91,3 +91,12 @@ test('does not subtract consumed messages from the calls that a service served',
   const { nodes } = buildMap([createSeries('cart', 'server', '', 9), createSeries('cart', 'consumer', 'jobs', 50)], {});
   expect(nodes).toContainEqual({ name: 'cart', kind: 'service', otherCalls: 10 });
 });
+
+test('keeps a shared address separate from a service with the same name', () => {
+  const series = [createSeries('web', 'client', 'cart', 9), createSeries('cart', 'server', '', 4)];
+  expect(formatEdges(buildMap(series, { cart: [{ service: 'cart' }, { service: 'canary' }] }))).toEqual([
+    'web > cart (address): 10',
+    'cart (address) > canary: about 5',
+    'cart (address) > cart: about 5',
+  ]);
+});
