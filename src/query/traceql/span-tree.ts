@@ -6,6 +6,7 @@ import { isRecordScope } from '../../otlp/logs/stored-record.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import { readServiceName } from '../../otlp/span-fields.ts';
 import { decodeUtf8Range } from '../filter/string-predicates.ts';
+import { extendInterval, type Interval } from '../filter/trace-matcher.ts';
 import type { SpanSlice } from '../scan/span-slice.ts';
 
 export interface TraceIntrinsics {
@@ -49,7 +50,7 @@ const clientKind = 3;
 export function* buildSpanTree(spans: readonly SpanSlice[]): Generator<void, TreeSpan[], void> {
   const fields = new SpanFields();
   const trace = { startNs: 0n, durationNs: 0n, rootName: '', rootService: '' };
-  let endNs = 0n;
+  let interval: Interval | null = null;
   let root: TreeNode | null = null;
   const nodes: TreeNode[] = [];
   const byId = new Map<string, TreeNode[]>();
@@ -70,11 +71,7 @@ export function* buildSpanTree(spans: readonly SpanSlice[]): Generator<void, Tre
       childCount: 0,
     };
     const isPlaceholder = isRecordScope(slice.scope);
-    if (!isPlaceholder || !hasSpans) {
-      const isFirst = (hasSpans ? nodes : placeholders).length === 0;
-      if (isFirst || treeSpan.startNs < trace.startNs) trace.startNs = treeSpan.startNs;
-      if (treeSpan.endNs > endNs) endNs = treeSpan.endNs;
-    }
+    if (!isPlaceholder || !hasSpans) interval = extendInterval(interval, treeSpan.startNs, treeSpan.endNs);
     if (isPlaceholder) {
       placeholders.push(treeSpan);
       continue;
@@ -93,7 +90,8 @@ export function* buildSpanTree(spans: readonly SpanSlice[]): Generator<void, Tre
     root = node;
     trace.rootName = decodeUtf8Range(bytes, fields.nameOffset, fields.nameOffset + fields.nameLength);
   }
-  trace.durationNs = endNs - trace.startNs;
+  trace.startNs = interval?.startNs ?? 0n;
+  trace.durationNs = (interval?.endNs ?? 0n) - trace.startNs;
   if (root !== null) {
     trace.rootService = Buffer.from(readServiceName(root.treeSpan.slice.scope.resourceBytes)).toString();
     for (const [index, node] of nodes.entries()) {

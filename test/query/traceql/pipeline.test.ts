@@ -10,7 +10,7 @@ import { decodeStoredSpan } from '../../../src/query/traceql/span-decoder.ts';
 import { buildSpanTree } from '../../../src/query/traceql/span-tree.ts';
 import { translateTraceqlExpression } from '../../../src/query/traceql/translate.ts';
 import { encodeSpanFields, encodeStartTime } from '../../otlp/bytes.ts';
-import { bytesField, messageField, varintField } from '../../support/protobuf-writer.ts';
+import { bytesField, fixed64Field, messageField, varintField } from '../../support/protobuf-writer.ts';
 import { encodeAttribute } from '../../support/shop-model.ts';
 
 const scope = { resourceBytes: new Uint8Array(0), scopeBytes: new Uint8Array(0) };
@@ -73,4 +73,9 @@ test('a metric skips the events that lack the measured attribute', () => {
     return aggregator.result().toTimeSeries(null);
   });
   expect(series.flatMap(({ samples }) => samples)).toEqual([{ atNs: 10n, value: 7 }]);
+});
+
+test('traceDuration is not extended by a span without a start time', () => {
+  const spans = [createSpan(encodeStartTime(1_000n), fixed64Field(8, 1_010n)), createSpan(fixed64Field(8, 1_005n))];
+  expect(runQuery('{ traceDuration = 10ns }', ...spans)).toHaveLength(1);
 });
