@@ -219,11 +219,15 @@ function canHoldWithoutAttribute(expression: Expression): boolean {
     case 'exists':
     case 'minus':
     case 'match':
-      return canHoldWithoutAttribute(expression.operand);
+      return hasValueWithoutAttribute(expression.operand);
     default:
-      return canHoldWithoutAttribute(expression.left) || canHoldWithoutAttribute(expression.right);
+      return hasValueWithoutAttribute(expression.left) || hasValueWithoutAttribute(expression.right);
   }
 }
+
+/** A nested condition has a boolean value even if its attribute is missing. */
+const hasValueWithoutAttribute = (operand: Expression): boolean =>
+  operand.type === 'bool' && operand.kind !== 'constant';
 
 /** Returns a condition that holds for every trace in which the stage finds a span. */
 export function toCandidateCondition(stage: Stage): TraceCondition {
@@ -285,7 +289,7 @@ function compileSpanAttributePredicate(expression: Expression): SpanPredicate | 
     case 'compare':
     case 'match': {
       const sides = expression.kind === 'match' ? [expression.operand] : [expression.left, expression.right];
-      if (!sides.includes(field)) return null;
+      if (!sides.every((side) => side === field || side.kind === 'constant')) return null;
       return (...span) => testValue(expression, toTraceqlValue(readValue(...span)));
     }
     default:

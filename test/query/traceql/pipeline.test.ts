@@ -79,3 +79,11 @@ test('traceDuration is not extended by a span without a start time', () => {
   const spans = [createSpan(encodeStartTime(1_000n), fixed64Field(8, 1_010n)), createSpan(fixed64Field(8, 1_005n))];
   expect(runQuery('{ traceDuration = 10ns }', ...spans)).toHaveLength(1);
 });
+
+test.for(['{ (span.user = "ada") = false }', '{ (span.user != nil) != true }', '{ span.paid = !false }'])(
+  '%s compares the result of a nested condition',
+  (query) => {
+    const span = createSpan(messageField(9, [bytesField(1, 'paid'), messageField(2, [varintField(2, 1)])]));
+    expect(runQuery(query, span)).toHaveLength(1);
+  },
+);
