@@ -50,7 +50,7 @@ export function parseTraceqlDuration(raw: string): bigint {
   let ns = 0;
   for (const [, number, unit = ''] of raw.matchAll(/([\d.]+)([a-zµ]+)/g))
     ns += Number(number) * (Number(durationUnits.get(unit)) || yearNs);
-  return BigInt(Math.round(ns));
+  return BigInt(Math.round(Math.min(ns, Number.MAX_VALUE)));
 }
 
 /** Throws a TraceqlError. */

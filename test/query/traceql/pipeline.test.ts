@@ -87,3 +87,7 @@ test.for(['{ (span.user = "ada") = false }', '{ (span.user != nil) != true }', '
     expect(runQuery(query, span)).toHaveLength(1);
   },
 );
+
+test('accepts a duration that overflows a double', () => {
+  expect(runQuery(`{ duration < ${'9'.repeat(320)}s }`, createSpan())).toHaveLength(1);
+});
