@@ -201,7 +201,7 @@ class TableBuilder {
    * stores the raw bytes.
    */
   #addFormOrRawBytes({ raw, start, end }: SpanRow, rowIndex: number, form: string | null): void {
-    if (form !== null && equalsRange(this.#rebuilder.rebuild(form, this.#spans, rowIndex), raw, start, end)) {
+    if (form !== null && equalsRange(this.#rebuilder.tryRebuild(form, this.#spans, rowIndex), raw, start, end)) {
       this.#formColumn.addString(form);
       this.#rawBytesColumn.addEmpty();
     } else {
@@ -216,5 +216,5 @@ class TableBuilder {
   }
 }
 
-const equalsRange = (rebuilt: Buffer, raw: Uint8Array, start: number, end: number): boolean =>
-  rebuilt.length === end - start && rebuilt.compare(raw, start, end) === 0;
+const equalsRange = (rebuilt: Buffer | null, raw: Uint8Array, start: number, end: number): boolean =>
+  rebuilt !== null && rebuilt.length === end - start && rebuilt.compare(raw, start, end) === 0;

@@ -51,6 +51,17 @@ export class SpanRebuilder {
 
   /** Returns the encoded span in `row`. The result is valid only until the next call. */
   rebuild(form: string, columns: SpanColumns, row: number): Buffer {
+    const span = this.tryRebuild(form, columns, row);
+    if (span !== null) return span;
+    this.#ensureCapacity(this.#offset);
+    return this.rebuild(form, columns, row);
+  }
+
+  /**
+   * Like `rebuild`, but returns null if the span does not fit in the buffer. Use this for an unverified form, which can
+   * repeat a large field thousands of times. Writes beyond the buffer only advance `#offset`.
+   */
+  tryRebuild(form: string, columns: SpanColumns, row: number): Buffer | null {
     this.#reserve(columns, row);
     this.#offset = 0;
     let attributeIndex = columns.attributes.lists.offsets[row] as number;
@@ -62,7 +73,11 @@ export class SpanRebuilder {
         }
       } else this.#writeField(formField, columns, row);
     }
-    return this.#buffer.subarray(0, this.#offset);
+    return this.#hasRoom(0) ? this.#buffer.subarray(0, this.#offset) : null;
+  }
+
+  #hasRoom(bytes: number): boolean {
+    return this.#offset + bytes <= this.#buffer.length;
   }
 
   #writeField(
@@ -94,7 +109,8 @@ export class SpanRebuilder {
         return this.#writeStatus(statusLetters, columns, row);
       case 16:
         this.#offset = putVarint(this.#buffer, this.#offset, 8 * fieldNumber + 5);
-        this.#offset = this.#buffer.writeUInt32LE(value, this.#offset);
+        if (this.#hasRoom(4)) this.#buffer.writeUInt32LE(value, this.#offset);
+        this.#offset += 4;
         return undefined;
       default:
         return this.#writeVarint(fieldNumber, value);
@@ -140,7 +156,9 @@ export class SpanRebuilder {
       this.#writeVarint(2, values.data[values.offsets[attributeIndex] as number] === 0x74 ? 1 : 0);
     else {
       this.#buffer[this.#offset] = 0x21;
-      this.#offset = this.#buffer.writeDoubleLE(Number(values.at(attributeIndex).toString('latin1')), this.#offset + 1);
+      if (this.#hasRoom(9))
+        this.#buffer.writeDoubleLE(Number(values.at(attributeIndex).toString('latin1')), this.#offset + 1);
+      this.#offset += 9;
     }
     if (isValueFirst) this.#writeString(1, keys, attributeIndex);
   }
@@ -158,6 +176,10 @@ export class SpanRebuilder {
     const end = offsets[row + 1] as number;
     let digitOffset = offsets[row] as number;
     this.#offset = putFieldHeader(this.#buffer, this.#offset, fieldNumber, (end - digitOffset) / 2);
+    if (!this.#hasRoom(0)) {
+      this.#offset += (end - digitOffset) / 2;
+      return;
+    }
     for (; digitOffset < end; digitOffset += 2) {
       this.#buffer[this.#offset] =
         (parseHexDigit(data[digitOffset] as number) << 4) | parseHexDigit(data[digitOffset + 1] as number);
@@ -171,16 +193,23 @@ export class SpanRebuilder {
 
   #writeTime(fieldNumber: number, ns: bigint): void {
     this.#buffer[this.#offset] = 8 * fieldNumber + 1;
-    this.#view.setBigUint64(this.#offset + 1, ns, true);
+    if (this.#hasRoom(9)) this.#view.setBigUint64(this.#offset + 1, ns, true);
     this.#offset += 9;
   }
 
-  /** Grows the buffer to fit the span. No field needs more than 20 bytes in addition to its strings. */
+  /**
+   * Grows the buffer to fit the span, unless it repeats a field or has an oversized parent span ID. No field needs more
+   * than 20 bytes in addition to its strings.
+   */
   #reserve({ attributes, traceState, name, statusMessage }: SpanColumns, row: number): void {
     const [first, end] = [attributes.lists.offsets[row] as number, attributes.lists.offsets[row + 1] as number];
     let bytes = 1024 + getValueLength(traceState, row) + getValueLength(name, row) + getValueLength(statusMessage, row);
     for (const { offsets } of [attributes.keys, attributes.values])
       bytes += (offsets[end] as number) - (offsets[first] as number) + 20 * (end - first);
+    this.#ensureCapacity(bytes);
+  }
+
+  #ensureCapacity(bytes: number): void {
     if (bytes <= this.#buffer.length) return;
     this.#buffer = Buffer.allocUnsafeSlow(2 * bytes);
     this.#view = new DataView(this.#buffer.buffer);

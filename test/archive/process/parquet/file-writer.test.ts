@@ -11,8 +11,10 @@ import { mergeTraceSync } from '../../../../src/otlp/trace-merge.ts';
 import { walkExportSync } from '../../../../src/otlp/walk.ts';
 import { computeFingerprint } from '../../../../src/store/blocks/fingerprint.ts';
 import { toTraceSet } from '../../../../src/store/tombstone-set.ts';
+import { encodeSpanFields, encodeSpansAsExport, traceIdA } from '../../../otlp/bytes.ts';
 import { createTestDirectory } from '../../../support/fixtures.ts';
 import { OtlpWorkload } from '../../../support/otlp-workload.ts';
+import { bytesField, messageField } from '../../../support/protobuf-writer.ts';
 import { buildBlock, toSpanBatches } from '../block-fixtures.ts';
 
 const directory = createTestDirectory('archive-files', afterAll);
@@ -104,4 +106,27 @@ test('rewrites a file without some traces, and preserves the others byte for byt
   expect(
     await writeParquetFile(join(directory, 'nothing'), readStoredSpans(await openAsBlob(before), { has: () => true })),
   ).toBeNull();
+});
+
+const longText = 'x'.repeat(40_000);
+const startTimeField = Buffer.from('390100000000000000', 'hex');
+const encodeStatus = (message: string): Buffer => messageField(15, [bytesField(2, message)]);
+
+test.each([
+  ['a repeated name', [bytesField(5, 'a'), bytesField(5, longText), startTimeField]],
+  ['a repeated status', [encodeStatus('a'), encodeStatus(longText), startTimeField]],
+  ['the same name twice', [bytesField(5, longText), bytesField(5, longText)]],
+  ['an oversized parent span ID', [bytesField(4, longText.repeat(2)), startTimeField]],
+])('a large span with %s is read back byte for byte', async (title, fields) => {
+  const request = encodeSpansAsExport(encodeSpanFields(...fields));
+  // This span sorts first, and gives the writer a larger buffer than the reader has.
+  const largerRequest = encodeSpansAsExport(
+    encodeSpanFields(bytesField(1, Buffer.from('1'.padStart(32, '0'), 'hex')), bytesField(5, longText.repeat(3))),
+  );
+  for (const requests of [[request], [largerRequest, request]]) {
+    const path = join(directory, `${title} ${requests.length}`);
+    await writeParquetFile(path, toSpanBatches(requests.map((body) => buildBlock(body))));
+    const stored = await readTraceFromFile(readFileBytes(path), traceIdA, [0]);
+    expect(Buffer.from(stored ?? []).equals(request)).toBe(true);
+  }
 });
