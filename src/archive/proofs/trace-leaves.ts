@@ -25,7 +25,7 @@ export function computeTraceLeaf(traceId: Uint8Array, spanHashes: readonly Uint8
   const sortedHashes = spanHashes.toSorted((a, b) => Buffer.compare(a, b));
   return hashLeaf(
     traceId,
-    ...sortedHashes.filter((hash, i) => i === 0 || Buffer.compare(hash, sortedHashes[i - 1] ?? hash) !== 0),
+    Buffer.concat(sortedHashes.filter((hash, i) => i === 0 || Buffer.compare(hash, sortedHashes[i - 1] ?? hash) !== 0)),
   );
 }
 
