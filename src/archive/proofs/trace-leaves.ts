@@ -67,21 +67,28 @@ export class LeafBuilder {
     return number;
   }
 
+  /** Equivalent to `computeTraceLeaf` for each trace, but retains no object per span or trace. */
   finish(): Buffer {
     const leaves = new RecordSorter(merkleHashSizeBytes);
-    let key: Uint8Array | null = null;
-    let spanHashes: Uint8Array[] = [];
+    // Only as much of this buffer as the largest trace needs is ever touched.
+    const spanHashes = Buffer.allocUnsafe(merkleHashSizeBytes * this.#spanRecords.recordCount);
+    let spanHashBytes = 0;
+    const finishTrace = (record: Buffer): void => {
+      leaves.add(hashLeaf(record.subarray(0, traceIdBytes), spanHashes.subarray(0, spanHashBytes)));
+      spanHashBytes = 0;
+    };
+    let previous: Buffer | null = null;
     for (const record of this.#spanRecords.iterateSorted()) {
-      const recordKey = record.subarray(0, leafKeyBytes);
-      if (key !== null && Buffer.compare(recordKey, key) !== 0) {
-        leaves.add(computeTraceLeaf(key.subarray(0, traceIdBytes), spanHashes));
-        spanHashes = [];
-      }
-      key = recordKey;
-      spanHashes.push(record.subarray(leafKeyBytes));
+      if (previous !== null && record.equals(previous)) continue;
+      if (previous !== null && record.compare(previous, 0, leafKeyBytes, 0, leafKeyBytes) !== 0) finishTrace(previous);
+      spanHashBytes += record.copy(spanHashes, spanHashBytes, leafKeyBytes);
+      previous = record;
     }
-    if (key !== null) leaves.add(computeTraceLeaf(key.subarray(0, traceIdBytes), spanHashes));
-    return Buffer.concat([...leaves.iterateSorted()]);
+    if (previous !== null) finishTrace(previous);
+    const sortedLeaves = Buffer.alloc(merkleHashSizeBytes * leaves.recordCount);
+    let offset = 0;
+    for (const leaf of leaves.iterateSorted()) offset += leaf.copy(sortedLeaves, offset);
+    return sortedLeaves;
   }
 }
 
@@ -95,9 +102,13 @@ class RecordSorter {
   readonly #chunks: Buffer[] = [];
   #recordCount = 0;
 
-  /** `recordBytes` must be at least four. */
+  /** `recordBytes` must be a multiple of four. */
   constructor(recordBytes: number) {
     this.#recordBytes = recordBytes;
+  }
+
+  get recordCount(): number {
+    return this.#recordCount;
   }
 
   add(...parts: readonly Uint8Array[]): void {
@@ -117,22 +128,25 @@ class RecordSorter {
     return (this.#chunks[Math.floor(index / recordsPerChunk)] as Buffer).subarray(start, start + this.#recordBytes);
   }
 
-  /** Sorts by the first four bytes, and compares whole records only to break ties. */
+  /** Sorts by the first four bytes, and then each run of ties by the next four. Trace IDs can share a long prefix. */
   *iterateSorted(): Generator<Buffer, void, undefined> {
     const sortKeys = new BigUint64Array(this.#recordCount);
-    // Each 64-bit sort key has the record's prefix in its upper half, and the record's index in its lower half.
+    // Each 64-bit sort key has four bytes of the record in its upper half, and the record's index in its lower half.
     const sortKeyHalves = new Uint32Array(sortKeys.buffer);
-    for (let index = 0; index < this.#recordCount; index += 1) {
-      sortKeyHalves[2 * index] = index;
-      sortKeyHalves[2 * index + 1] = this.#getRecord(index).readUInt32BE();
-    }
-    sortKeys.sort();
-    for (let position = 0; position < this.#recordCount;) {
-      const prefix = sortKeyHalves[2 * position + 1];
-      const ties: Buffer[] = [];
-      for (; position < this.#recordCount && sortKeyHalves[2 * position + 1] === prefix; position += 1)
-        ties.push(this.#getRecord(sortKeyHalves[2 * position] as number));
-      yield* ties.toSorted((a, b) => Buffer.compare(a, b));
-    }
+    for (let index = 0; index < this.#recordCount; index += 1) sortKeyHalves[2 * index] = index;
+    const getRecordAt = (position: number): Buffer => this.#getRecord(sortKeyHalves[2 * position] as number);
+    const sortRange = (start: number, end: number, byteOffset: number): void => {
+      if (end - start < 2 || byteOffset === this.#recordBytes) return;
+      for (let position = start; position < end; position += 1)
+        sortKeyHalves[2 * position + 1] = getRecordAt(position).readUInt32BE(byteOffset);
+      sortKeys.subarray(start, end).sort();
+      for (let position = start; position < end;) {
+        const runStart = position;
+        while (position < end && sortKeyHalves[2 * position + 1] === sortKeyHalves[2 * runStart + 1]) position += 1;
+        sortRange(runStart, position, byteOffset + 4);
+      }
+    };
+    sortRange(0, this.#recordCount, 0);
+    for (let position = 0; position < this.#recordCount; position += 1) yield getRecordAt(position);
   }
 }
