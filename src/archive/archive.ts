@@ -6,6 +6,7 @@ import { toError, QuorateError } from '../common/errors.ts';
 import type { LogGroup } from '../replication/log-group.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
 import { limits } from '../common/limits.ts';
+import { defaultTenant } from '../common/tenants.ts';
 import { Sleeper, withTimeout } from '../platform/timers.ts';
 import { minFormatLevelForTenants } from '../raft/format-level.ts';
 import { type ArchiveState, emptyLog, type LogIndex } from '../raft/types.ts';
@@ -126,7 +127,7 @@ export class Archive {
   }
 
   /** Whether the trace has spans that will expire from the log without being in the archive. See `hasUnarchivedBlock`. */
-  async hasUnprotectedSpans(traceId: Uint8Array): Promise<boolean> {
+  async hasUnprotectedSpans(traceId: Uint8Array, tenant = defaultTenant): Promise<boolean> {
     const { archiveJournal, log, platform, retention } = this.#node.context;
     const { index, replica } = this.#node.requireGroup();
     // The leader's limits apply. Peers do not report theirs, so a follower infers them from an earlier trim.
@@ -137,7 +138,7 @@ export class Archive {
     const { entries } = archiveJournal;
     const [baseIndex, archivedThrough] = [log.base?.position.index ?? 0, entries.at(-1)?.to ?? 0];
     const blocks = indexedBlocks.filter((block) => block > baseIndex && block <= archivedThrough);
-    return withTimeout(platform.clock, hasUnarchivedBlock({ traceId, blocks, entries, reader: this.#reader }), {
+    return withTimeout(platform.clock, hasUnarchivedBlock({ traceId, tenant, blocks, entries, reader: this.#reader }), {
       timeoutMs: limits.archiveReadMs,
       createError: () => new QuorateError('unavailable', 'timed out reading the archive: retry later'),
     });

@@ -5,6 +5,7 @@
 import type { LogIndex } from '../raft/types.ts';
 import { QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
+import { defaultTenant } from '../common/tenants.ts';
 import { computeFingerprint } from '../store/blocks/fingerprint.ts';
 import type { TraceIndexer } from '../store/index/trace-indexer.ts';
 import type { ArchivedFile, Hold } from '../store/log/archive-record.ts';
@@ -12,8 +13,9 @@ import { createHoldsUpdate, formatTenantSuffix, selectTraceHolds, toHeldTrace } 
 import type { ArchiveJournal, JournalEntry } from '../store/log/archive-journal.ts';
 import type { ArchiveChange, ArchiveChangeResult } from '../replication/transport/transport.ts';
 import type { ArchiveReader } from './archive-reader.ts';
-import { parseFileRange, parseHeldTraceId } from './file-name.ts';
+import { isForeignHeldCopy, parseFileRange, parseHeldTraceId } from './file-name.ts';
 import { listLiveFiles } from './live-files.ts';
+import { selectTenantSpans } from './tenant-spans.ts';
 
 type HoldRequest = Extract<ArchiveChange, { readonly what: 'hold' | 'release' }>;
 type Rejection = Extract<ArchiveChangeResult, { readonly outcome: 'refused' }>;
@@ -92,10 +94,11 @@ export async function findHoldsInRange(
 
 export interface ArchivedBlocks {
   readonly traceId: Uint8Array;
+  readonly tenant?: string;
   /** The trace's blocks that are still in the log, and that the archiver has passed. */
   readonly blocks: readonly LogIndex[];
   readonly entries: readonly JournalEntry[];
-  readonly reader: Pick<ArchiveReader, 'locateTrace'> | null;
+  readonly reader: Pick<ArchiveReader, 'locateTrace' | 'readTrace'> | null;
 }
 
 /**
@@ -103,10 +106,17 @@ export interface ArchivedBlocks {
  * spans only from files, so it cannot keep that block from expiring. Throws `unavailable` if only the contents of the
  * files can tell, and there is no reader.
  */
-export async function hasUnarchivedBlock({ traceId, blocks, entries, reader }: ArchivedBlocks): Promise<boolean> {
+export async function hasUnarchivedBlock({
+  traceId,
+  tenant = defaultTenant,
+  blocks,
+  entries,
+  reader,
+}: ArchivedBlocks): Promise<boolean> {
   const [firstBlock] = blocks;
   if (firstBlock === undefined) return false;
-  const liveFiles = listLiveFiles(entries);
+  const tenants = new Set([tenant]);
+  const liveFiles = listLiveFiles(entries).filter(({ name }) => !isForeignHeldCopy(name, tenants));
   const isCovered = (block: LogIndex, ranges: readonly (Pick<ArchivedFile, 'first' | 'last'> | null)[]): boolean =>
     ranges.some((range) => range !== null && range.first <= block && block <= range.last);
   // A held copy that a take-over adopted has its range only in its name.
@@ -125,7 +135,14 @@ export async function hasUnarchivedBlock({ traceId, blocks, entries, reader }: A
   if (reader === null)
     throw new QuorateError('unavailable', 'only a node that runs with --archive can check the archive files');
   const files = liveFiles.filter((file) => doubtfulBlocks.some((block) => isCovered(block, [file])));
-  const filesWithTrace = (await reader.locateTrace(traceId, files, liveFiles)).map(({ file }) => file);
+  const filesWithTrace: ArchivedFile[] = [];
+  // The trace index has no tenants, and another tenant's trace with the same ID can have a longer retention period.
+  for (const { file, groups } of await reader.locateTrace(traceId, files, listLiveFiles(entries)))
+    for (const group of groups)
+      if (selectTenantSpans(await reader.readTrace(traceId, [{ file, groups: [group] }]), tenant).length > 0) {
+        filesWithTrace.push(file);
+        break;
+      }
   return doubtfulBlocks.some((block) => !isCovered(block, filesWithTrace));
 }
 

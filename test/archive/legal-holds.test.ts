@@ -9,6 +9,7 @@ import type { JournalEntry } from '../../src/store/log/archive-journal.ts';
 import type { ArchivedFile, Hold } from '../../src/store/log/archive-record.ts';
 import { maxHoldChanges, toHeldTrace } from '../../src/store/log/hold-list.ts';
 import { parseEntryKey, journalKey } from '../../src/store/log/log-keys.ts';
+import { encodeSpanFields, encodeSpansAsExport, traceIdA } from '../otlp/bytes.ts';
 import { makeTraceId } from '../store/export-fixtures.ts';
 import { type ClusterNode, StoreCluster, type StoreClusterOptions } from '../service/store-cluster.ts';
 import { FakeArchive } from './fake-archive.ts';
@@ -358,6 +359,27 @@ test('a node without --archive cannot confirm a hold if only some files of a ran
   expect(await hasUnarchivedBlock({ ...blocks, entries: entries.slice(0, 1) })).toBe(false);
   await expect(hasUnarchivedBlock({ ...blocks, entries })).rejects.toMatchObject({ code: 'unavailable' });
 });
+
+test.each(['held copy', 'file with a longer retention period'])(
+  "another tenant's %s does not protect a trace with the same ID",
+  async (survivor) => {
+    const expiredName = 'keep=2d/date=2026-12-17/687f40c2-000000000001-000000000009';
+    const name =
+      survivor === 'held copy'
+        ? toHeldCopyName(expiredName, Buffer.from(traceIdA).toString('hex'))
+        : expiredName.replace('2d', '400d');
+    const entries = [
+      { what: 'files', index: 10, files: [{ name, first: 1, last: 9 }] },
+      { what: 'expire', index: 11, names: [expiredName], held: [] },
+    ] as unknown as JournalEntry[];
+    const reader = new FakeArchive([]);
+    reader.locateTrace = async (_, files) => files.map((file) => ({ file, groups: [0] }));
+    reader.readTrace = async () => [encodeSpansAsExport(encodeSpanFields())];
+    const check = (tenant: string): Promise<boolean> =>
+      hasUnarchivedBlock({ traceId: traceIdA, tenant, blocks: [asIndex(5)], entries, reader });
+    expect([await check('default'), await check('staging')]).toEqual([false, true]);
+  },
+);
 
 test('the journal drops old hold records, and a restarted node still has all active holds', async () => {
   const cluster = new HoldCluster(new MemoryWorker());

@@ -30,7 +30,8 @@ export async function holdRoutes(
 
   /** The index does not distinguish tenants, so a client must not learn about a trace that its tenant lacks. */
   const hasUnprotectedSpans = async (traceId: string, principal: Principal): Promise<boolean> => {
-    const result = await archive.hasUnprotectedSpans(Buffer.from(traceId, 'hex')).catch(toError);
+    const tenant = requireOneTenant(principal);
+    const result = await archive.hasUnprotectedSpans(Buffer.from(traceId, 'hex'), tenant).catch(toError);
     if (result === false || !(await isStored(traceId, principal))) return false;
     if (result instanceof Error) throw result;
     return true;
