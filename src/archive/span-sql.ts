@@ -121,9 +121,9 @@ function computeSpanBounds(condition: LeafCondition): SqlBounds {
         ? createUpperBound(buildAttributeSql('service.version', condition.test))
         : trivialBounds;
     case 'span-kind':
-      return computeEnumBounds('SpanKind', kindNames[condition.value]);
+      return computeEnumBounds('SpanKind', kindNames, condition.value);
     case 'status':
-      return computeEnumBounds('StatusCode', statusNames[condition.value]);
+      return computeEnumBounds('StatusCode', statusNames, condition.value);
     case 'trace-id':
       return createExactBounds(`(TraceId = ${quoteString(condition.id)})`);
     case 'root':
@@ -143,8 +143,13 @@ function computeSpanBounds(condition: LeafCondition): SqlBounds {
   }
 }
 
-const computeEnumBounds = (column: string, name: string | undefined): SqlBounds =>
-  name === undefined ? trivialBounds : createExactBounds(`(${column} = '${name}')`);
+function computeEnumBounds(column: string, names: readonly string[], value: number): SqlBounds {
+  const name = names[value];
+  if (name === undefined) return trivialBounds;
+  const sql = `(${column} = '${name}')`;
+  // An unknown value is stored under the name of value 0, and its span has no form (span-form.ts).
+  return value === 0 ? { may: sql, must: sqlAnd([sql, "Form <> ''"]) } : createExactBounds(sql);
+}
 
 const hasNonEmptyLiteral = (test: StringTest): boolean => test.kind !== 'pattern' && test.text !== '';
 

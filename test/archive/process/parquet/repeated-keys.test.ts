@@ -52,3 +52,16 @@ test('an error of the bundled DuckDB is reported with its reason', async () => {
   };
   await expect(runDuckDbQuery(query)).rejects.toThrow(/archive search failed in DuckDB.*no_such_column/);
 });
+
+test.each([
+  ['span-kind', Buffer.of(0x30, 6)],
+  ['status', messageField(15, [Buffer.of(0x18, 5)])],
+] as const)('excluding the default %s selects a span with an unknown value', async (kind, field) => {
+  const directory = createTestDirectory(`unknown-${kind}`);
+  const path = join(directory, 'file.parquet');
+  await writeParquetFile(path, toSpanBatches([buildBlock(encodeSpansAsExport(encodeSpanFields(field)))]));
+  const where = buildSpanSql({ kind: 'not', operands: { kind, value: 0 } }, { fromNs: 0n, toNs: 2n ** 64n - 1n });
+  const sql = `SELECT count(*) FROM '${path}' WHERE ${where}`;
+  const { signal } = new AbortController();
+  expect(await runDuckDbQuery({ executablePath: null, sql, directory, signal })).toEqual([['1']]);
+});
