@@ -22,10 +22,22 @@ test.each(sdkFormatNames)('%s: finds text only in the turn that introduced it, a
 });
 
 test.each([
-  [['user', 'user'], [0, 1]],
-  [['system', 'user', 'system', 'user'], [1, 3]],
-  [['user', 'assistant', 'user', 'user'], [2, 3]],
-  [['user', 'user', 'assistant', 'tool'], [0, 1]],
+  [
+    ['user', 'user'],
+    [0, 1],
+  ],
+  [
+    ['system', 'user', 'system', 'user'],
+    [1, 3],
+  ],
+  [
+    ['user', 'assistant', 'user', 'user'],
+    [2, 3],
+  ],
+  [
+    ['user', 'user', 'assistant', 'tool'],
+    [0, 1],
+  ],
 ])('finds every user message of the last turn in %j', (roles, expected) => {
   const messages = JSON.stringify(roles.map((role, index) => ({ role, content: `message ${index}` })));
   const attributes = Object.entries({ 'gen_ai.operation.name': 'chat', 'gen_ai.input.messages': messages });
