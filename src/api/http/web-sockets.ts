@@ -38,7 +38,13 @@ export function acceptWebSockets(server: Server): void {
     socket.on('error', () => socket.destroy());
     const response = new ServerResponse(request);
     response.shouldKeepAlive = false;
-    response.assignSocket(socket as Parameters<ServerResponse['assignSocket']>[0]);
+    try {
+      response.assignSocket(socket as Parameters<ServerResponse['assignSocket']>[0]);
+    } catch {
+      // The request was pipelined, and an earlier response is still using the socket.
+      socket.destroy();
+      return;
+    }
     response.once('finish', () => socket.end());
     server.emit('request', request, response);
   });
@@ -47,7 +53,13 @@ export function acceptWebSockets(server: Server): void {
 /** Takes over the connection from Fastify. Resolves once the handshake is complete. */
 export function openWebSocket(reply: FastifyReply): Promise<WebSocket> {
   const { socket, head } = hijackConnection(reply);
-  return new Promise((resolve) => upgrader.handleUpgrade(reply.request.raw, socket, head, resolve));
+  return new Promise((resolve) =>
+    upgrader.handleUpgrade(reply.request.raw, socket, head, (webSocket) => {
+      // `ws` closes the connection after an invalid frame. Without a listener, its error would crash the process.
+      webSocket.on('error', () => undefined);
+      resolve(webSocket);
+    }),
+  );
 }
 
 /**

@@ -1,6 +1,7 @@
 /** Events over a WebSocket. An upgrade request is handled like any other request until the node accepts it. */
 import { once } from 'node:events';
 import { request } from 'node:http';
+import { createConnection } from 'node:net';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type ClientOptions, WebSocket } from 'ws';
 import { bytesField, fixed64Field, messageField } from '../../support/protobuf-writer.ts';
@@ -86,4 +87,24 @@ test('closes WebSockets with code 1001 on shutdown', async () => {
   await once(socket, 'open');
   const [[code]] = await Promise.all([once(socket, 'close') as Promise<[number]>, stoppingNode.stop()]);
   expect(code).toBe(1001);
+});
+
+test.each([
+  ['an oversized message', Buffer.alloc(2_000, 'a'), 1009],
+  ['invalid UTF-8', Buffer.of(0xff), 1007],
+])('closes the WebSocket without an uncaught exception after %s', async (_, message, expectedCode) => {
+  const socket = connect('/api/v1/events');
+  await once(socket, 'open');
+  socket.send(message, { binary: false });
+  const [code] = (await once(socket, 'close')) as [number];
+  expect(code).toBe(expectedCode);
+});
+
+test('closes a connection that requests an upgrade before its previous response is complete', async () => {
+  const socket = createConnection(node.node.http.port, '127.0.0.1');
+  const head = 'GET /livez HTTP/1.1\r\nHost: n1\r\n';
+  socket.on('error', () => undefined).resume();
+  socket.write(`${head}\r\n${head}Connection: Upgrade\r\nUpgrade: websocket\r\n\r\n`);
+  await new Promise((resolve) => socket.once('close', resolve));
+  expect((await fetch(`${node.url}/livez`)).status).toBe(200);
 });
