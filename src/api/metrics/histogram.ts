@@ -50,6 +50,14 @@ export class LabeledHistogram {
     this.getSeries(values).exemplars.set(findLatencyBucket(1_000 * exemplar.value), exemplar);
   }
 
+  /** Returns true if the series for the label values exists, or if there are fewer than `maxSeries` series. */
+  canAdd(values: readonly string[], maxSeries: number): boolean {
+    if (this.series.length < maxSeries) return true;
+    let node: TrieNode | undefined = this.#root;
+    for (const value of values) node = node?.children.get(value);
+    return node?.series != null;
+  }
+
   /** Returns the series for the label values, and creates it if necessary. */
   getSeries(values: readonly string[]): Series {
     let node = this.#root;

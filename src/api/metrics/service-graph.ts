@@ -208,7 +208,7 @@ export class ServiceGraph implements LogConsumer {
     ];
     if (tenant !== undefined) labels.push(tenant);
     // Cap the cardinality: span names that contain IDs would exhaust the memory of Prometheus.
-    const isFull = this.#spanDurations.series.length >= limits.serviceGraphSeriesMax;
+    const isFull = !this.#spanDurations.canAdd([service, operation, ...labels], limits.serviceGraphSeriesMax);
     this.#spanDurations.add(durationMs, service, isFull ? 'other' : operation, ...labels);
     const database = kind === kinds.client ? readSystemName(bytes, attributes, systemKeys.database) : null;
     if (database !== null) this.#recordEdge(side, { ...side, service: database }, 'database');
@@ -271,7 +271,7 @@ export class ServiceGraph implements LogConsumer {
   #recordEdge(client: CallSide, server: CallSide, connectionType: ConnectionType): void {
     const labels = [client.service, server.service, connectionType];
     if (client.tenant !== undefined) labels.push(client.tenant);
-    if (this.#serverDurations.series.length >= limits.serviceGraphSeriesMax) return;
+    if (!this.#serverDurations.canAdd(labels, limits.serviceGraphSeriesMax)) return;
     this.#serverDurations.add(server.durationMs, ...labels);
     this.#clientDurations.add(client.durationMs, ...labels);
     const failedSeries = this.#failedCalls.getSeries(labels);

@@ -174,3 +174,35 @@ test('pairs and counts spans within their tenant, and labels all tenants but the
     '{client="gate",server="shop",connection_type="",tenant="prod"} 1',
   ]);
 });
+
+/** Counts the spans in order, and returns the lines of the counters. */
+async function countSpans(spans: readonly object[], options: { generationSize?: number } = {}): Promise<string[]> {
+  const metrics = new ServerMetrics();
+  const executor = openRealExecutor();
+  const graph = new ServiceGraph({ clock, codec, executor, metrics, getLeaderTerm: () => asTerm(1), ...options });
+  const spansWithIds = spans.map((span, index) => ({
+    traceId: 'ab'.repeat(16),
+    spanId: String(index + 1).padStart(16, '0'),
+    ...span,
+  }));
+  const input = { resourceSpans: [{ scopeSpans: [{ spans: spansWithIds }] }] };
+  const { request } = decodeJsonExport(Buffer.from(JSON.stringify(input)), limits);
+  const builder = new BlockBuilder({ codec, bootId: 'ab'.repeat(16) });
+  builder.add(request, walkExportSync(request, limits));
+  graph.apply(makeEntryAfter(emptyLog, { term: 1, payload: builder.seal(0, 0).payload }));
+  await graph.close();
+  const names = ['traces_spanmetrics_calls_total', 'traces_service_graph_request_total'];
+  const counters = await Promise.all(names.map((name) => metrics.registry.getSingleMetricAsString(name)));
+  return counters.flatMap((counter) => counter.split('\n'));
+}
+
+test('keeps counting existing operations and edges after the series limit is reached', async () => {
+  const names = ['first', ...Array.from({ length: limits.serviceGraphSeriesMax }, (_, index) => `db${index}`), 'first'];
+  const lines = await countSpans(
+    names.map((name) => ({ name, kind: 3, attributes: [{ key: 'db.system', value: { stringValue: name } }] })),
+  );
+  const getCounts = (label: string): number[] =>
+    lines.filter((line) => line.includes(label)).map((line) => Number(line.split(' ').at(-1)));
+  expect(['span_name="first"', 'server="first"', 'span_name="other"'].map(getCounts)).toEqual([[2], [2], [1]]);
+  expect(getCounts('server=')).toHaveLength(limits.serviceGraphSeriesMax);
+});
