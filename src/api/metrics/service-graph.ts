@@ -80,6 +80,8 @@ export interface ServiceGraphOptions {
   readonly metrics: Pick<ServerMetrics, 'registry' | 'registerCounter'>;
   /** Returns the current term if this node is the leader, and otherwise null. */
   readonly getLeaderTerm: () => Term | null;
+  /** Overrides the number of spans in one generation, for tests. */
+  readonly generationSize?: number;
 }
 
 export class ServiceGraph implements LogConsumer {
@@ -98,7 +100,7 @@ export class ServiceGraph implements LogConsumer {
   readonly #clientDurations = new LabeledHistogram(edgeLabelNames);
   /** Calls that failed on either side. Only their count is used. */
   readonly #failedCalls = new LabeledHistogram(edgeLabelNames);
-  readonly #callers = new GenerationalMap<Caller>();
+  readonly #callers: GenerationalMap<Caller>;
   /** Calls to addresses, oldest first. */
   readonly #pendingCalls: Caller[] = [];
   /**
@@ -107,10 +109,13 @@ export class ServiceGraph implements LogConsumer {
    */
   readonly #serviceByAddress = new Map<string, string | null>();
   /** Callee spans that arrived before their parent. */
-  readonly #calleesByParent = new GenerationalMap<(CallSide & { readonly isConsumer: boolean })[]>();
+  readonly #calleesByParent: GenerationalMap<(CallSide & { readonly isConsumer: boolean })[]>;
 
   constructor(options: ServiceGraphOptions) {
+    const { generationSize = maxTrackedSpans } = options;
     this.#options = options;
+    this.#callers = new GenerationalMap(generationSize);
+    this.#calleesByParent = new GenerationalMap(generationSize);
     this.#registerMetrics();
   }
 
@@ -229,8 +234,7 @@ export class ServiceGraph implements LogConsumer {
     const parentSpan = this.#callers.get(parentKey);
     const isConsumer = kind === kinds.consumer;
     if (parentSpan !== undefined) this.#pairSpans(parentSpan, side, isConsumer);
-    else
-      this.#calleesByParent.set(parentKey, [...(this.#calleesByParent.get(parentKey) ?? []), { ...side, isConsumer }]);
+    else this.#calleesByParent.append(parentKey, { ...side, isConsumer });
   }
 
   #pairSpans(caller: Caller, callee: CallSide, isConsumer: boolean): void {
@@ -317,10 +321,16 @@ export class ServiceGraph implements LogConsumer {
   }
 }
 
-/** A two-generation map that retains at least the last `maxTrackedSpans` entries, and at most twice as many. */
+/** A two-generation map that retains an entry for at least `generationSize` writes, and at most twice as many. */
 class GenerationalMap<Value> {
   #currentGeneration = new Map<TenantSpanKey, Value>();
   #previousGeneration = new Map<TenantSpanKey, Value>();
+  readonly #generationSize: number;
+  #writeCount = 0;
+
+  constructor(generationSize: number) {
+    this.#generationSize = generationSize;
+  }
 
   get(key: TenantSpanKey): Value | undefined {
     return this.#currentGeneration.get(key) ?? this.#previousGeneration.get(key);
@@ -333,7 +343,20 @@ class GenerationalMap<Value> {
 
   set(key: TenantSpanKey, value: Value): void {
     this.#currentGeneration.set(key, value);
-    if (this.#currentGeneration.size < maxTrackedSpans) return;
+    this.#countWrite();
+  }
+
+  /** Adds an item to a list. The list stays in its generation, so that it cannot grow forever. */
+  append<Item>(this: GenerationalMap<Item[]>, key: TenantSpanKey, item: Item): void {
+    const items = this.get(key);
+    if (items === undefined) this.#currentGeneration.set(key, [item]);
+    else items.push(item);
+    this.#countWrite();
+  }
+
+  #countWrite(): void {
+    this.#writeCount += 1;
+    if (this.#writeCount % this.#generationSize !== 0) return;
     this.#previousGeneration = this.#currentGeneration;
     this.#currentGeneration = new Map();
   }

@@ -206,3 +206,14 @@ test('keeps counting existing operations and edges after the series limit is rea
   expect(['span_name="first"', 'server="first"', 'span_name="other"'].map(getCounts)).toEqual([[2], [2], [1]]);
   expect(getCounts('server=')).toHaveLength(limits.serviceGraphSeriesMax);
 });
+
+test.each([
+  [15, 15],
+  [25, 5],
+])('of %i spans that wait for the same parent, retains %i in two generations of 10', async (count, expected) => {
+  const parentSpanId = 'f'.repeat(16);
+  const callees = Array.from({ length: count }, () => ({ parentSpanId, kind: 2 }));
+  expect(await countSpans([...callees, { spanId: parentSpanId, kind: 3 }], { generationSize: 10 })).toContain(
+    `traces_service_graph_request_total{client="",server="",connection_type=""} ${expected}`,
+  );
+});
