@@ -85,7 +85,9 @@ export class AuditLog {
    */
   logOnClose(request: FastifyRequest, reply: FastifyReply): void {
     const { raw } = reply;
-    raw.once('close', () => {
+    // A closed TLS socket no longer has its address.
+    const address = request.socket.remoteAddress;
+    const log = (): void => {
       // Backups use the `admin` role but read all spans, and MCP clients read with POST.
       const { role, readsSpans = request.method === 'GET' || role === 'read' } = request.routeOptions.config;
       this.#logger.info(
@@ -93,13 +95,17 @@ export class AuditLog {
           audit: readsSpans ? 'read' : 'change',
           ...describeClient(request.principal),
           ...describeRequest(request),
+          address,
           ...request.outcome,
           status: raw.headersSent || raw.statusCode === switchingProtocolsStatus ? raw.statusCode : null,
           ...getTraceLogFields(request.span),
         },
         readsSpans ? 'read request' : 'change request',
       );
-    });
+    };
+    // A request is served even if its client disconnected during authorization.
+    if (raw.closed) log();
+    else raw.once('close', log);
   }
 
   /** Logs a finished gRPC read. */

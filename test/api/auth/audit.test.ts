@@ -1,15 +1,17 @@
 /** The `--audit` log records span reads, cluster changes and rejected requests. */
 import { createHash } from 'node:crypto';
-import { once } from 'node:events';
+import { EventEmitter, once } from 'node:events';
 import { existsSync, mkdtempSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import type { FastifyReply, FastifyRequest } from 'fastify';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { AuditLog } from '../../../src/api/auth/audit.ts';
 import { QuorateError } from '../../../src/common/errors.ts';
 import { limits } from '../../../src/common/limits.ts';
+import { realClock } from '../../../src/platform/real/clock.ts';
 import { GrpcClient } from '../../support/grpc-client.ts';
 import { createSmallExport } from '../../support/otlp-workload.ts';
 import { eventually } from '../../support/quorate-client.ts';
@@ -224,4 +226,19 @@ test('aggregates a flood of rejections into a bounded number of lines with count
   expect(lines.length + summaries.reduce((sum, { more }) => sum + Number(more), 0) - summaries.length).toBe(3_000);
   rejectRequest('10.0.0.1');
   expect(lines.at(-1)).not.toHaveProperty('more');
+});
+
+test.each([
+  ['during authorization', true],
+  ['after authorization', false],
+])('logs a request whose client disconnects %s', (_, closed) => {
+  const lines: object[] = [];
+  const audit = new AuditLog({ clock: realClock, logger: { info: (fields) => void lines.push(fields as AuditLine) } });
+  const socket: { remoteAddress?: string } = { remoteAddress: '192.0.2.7' };
+  const request = { method: 'DELETE', principal: { name: 'ops' }, routeOptions: { config: { role: 'admin' } }, socket };
+  const raw = Object.assign(new EventEmitter(), { closed });
+  audit.logOnClose(request as unknown as FastifyRequest, { raw } as unknown as FastifyReply);
+  delete socket.remoteAddress;
+  if (!closed) raw.emit('close');
+  expect(lines).toMatchObject([{ audit: 'change', client: 'ops', address: '192.0.2.7', status: null }]);
 });
