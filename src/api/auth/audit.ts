@@ -9,6 +9,7 @@ import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
 import { extractTraceId } from '../../otlp/trace-id.ts';
 import type { Clock } from '../../platform/clock.ts';
+import { extractJaegerTraceId } from '../jaeger/trace-id.ts';
 import { getTraceLogFields } from '../self-traces/request-span.ts';
 import type { Principal } from './authorizer.ts';
 import type { User } from './users.ts';
@@ -167,8 +168,10 @@ export const describeClient = ({ name, issuer, tenants }: Principal): AuditedCli
 const auditedParameters = [
   ...'service key q query against text prefix at from to last id otherTraceId spanId replaces mode force'.split(' '),
   'ticket',
+  'conversation',
   // Parameters of the Jaeger and Zipkin APIs.
   ...'operation tags traceID query.serviceName query.operationName query.attributes'.split(' '),
+  ...'tag query.service_name query.operation_name'.split(' '),
   ...'serviceName spanName remoteServiceName annotationQuery traceIds'.split(' '),
 ];
 /**
@@ -189,11 +192,12 @@ export function describeRequest({ method, routeOptions, params, query, body, soc
     ...bodyFields?.params?.arguments,
   };
   const { traceId, ...otherParameters } = allParameters as Record<string, unknown>;
-  const parsedTraceId = typeof traceId === 'string' ? extractTraceId(traceId) : null;
+  const extractId = routeOptions.url?.startsWith('/jaeger/') === true ? extractJaegerTraceId : extractTraceId;
+  const parsedTraceId = typeof traceId === 'string' ? extractId(traceId) : null;
   const allowedNames =
     routeOptions.url?.startsWith('/api/v1/deletions') === true ? auditedDeletionParameters : auditedParameters;
   const parameters = Object.entries(otherParameters)
-    .filter(([name, value]) => allowedNames.includes(name) && value !== null && typeof value !== 'object')
+    .filter(([name, value]) => allowedNames.includes(name) && [value].flat().every((item) => typeof item !== 'object'))
     .map(([name, value]): [string, string] => [name, String(value).slice(0, maxValueLength)]);
   return {
     address: socket.remoteAddress,

@@ -9,9 +9,12 @@ import { parseTraceId as parsePlainId } from '../query/parameters.ts';
 const base64IdPattern = /^(?:[\w+/-]{11}=|[\w+/-]{22}(?:==)?)$/;
 
 /** Returns the ID as 32 hex digits. Throws `bad-request` if it is invalid. */
-export function parseJaegerTraceId(text: string): string {
+export const parseJaegerTraceId = (text: string): string => extractJaegerTraceId(text) ?? parsePlainId(text);
+
+/** Returns the ID as 32 hex digits, or null if it is invalid. */
+export function extractJaegerTraceId(text: string): string | null {
   // An unescaped plus sign arrives as a space.
   const encoded = text.replaceAll(' ', '+');
   const hex = base64IdPattern.test(encoded) ? Buffer.from(encoded, 'base64').toString('hex') : '';
-  return extractTraceId(text) ?? extractTraceId(hex) ?? parsePlainId(text);
+  return extractTraceId(text) ?? extractTraceId(hex);
 }

@@ -242,3 +242,12 @@ test.each([
   if (!closed) raw.emit('close');
   expect(lines).toMatchObject([{ audit: 'change', client: 'ops', address: '192.0.2.7', status: null }]);
 });
+
+test.each([
+  ['/jaeger/api/traces?traceID=a1&traceID=b2', { traceID: 'a1,b2' }],
+  [`/jaeger/api/traces/${Buffer.from(traceId, 'hex').toString('base64url')}`, { traceId }],
+  ['/jaeger/api/traces?service=shop&tag=user.id:7', { service: 'shop', tag: 'user.id:7' }],
+  ['/jaeger/api/v3/traces?query.service_name=shop', { 'query.service_name': 'shop' }],
+])('logs what %s selects', async (path, asked) => {
+  expect(await captureLines(1, () => send(path, { headers: authHeaders('ada') }))).toMatchObject([{ asked }]);
+});
