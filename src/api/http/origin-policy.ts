@@ -80,6 +80,7 @@ export class OriginPolicy {
   checkOrigin({ method, raw, routeOptions }: FastifyRequest): void {
     if (isWebSocketRequest(raw) && !this.#origins.has(anyOrigin))
       return this.#requireTrustedOrigin(raw, 'read from this node');
+    if (this.#origins.has(anyOrigin) && ['read', 'write'].includes(routeOptions.config.role)) return;
     const isMutation = method !== 'GET' && method !== 'HEAD' && method !== 'OPTIONS';
     if (isMutation && routeOptions.url?.startsWith('/v1/') !== true)
       this.#requireTrustedOrigin(raw, 'modify this cluster');

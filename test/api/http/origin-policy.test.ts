@@ -46,6 +46,15 @@ test('advises serving a page from a web server if it was opened from a file and 
 
 function createAdminRequest(pageOrigin: string): FastifyRequest {
   const headers = { origin: pageOrigin };
-  const routeOptions = { url: '/api/v1/cluster/leader' };
+  const routeOptions = { url: '/api/v1/cluster/leader', config: { role: 'admin' } };
   return { method: 'POST', headers, raw: { socket: {}, headers }, routeOptions } as FastifyRequest;
 }
+
+test.each([
+  ['/zipkin/api/v2/spans', 'write'],
+  ['/mcp', 'read'],
+])('allows POST %s from an unlisted origin only with the wildcard', (url, role) => {
+  const request = Object.assign(createAdminRequest(origin), { routeOptions: { url, config: { role } } });
+  expect(() => new OriginPolicy({ corsOrigins: ['*'], warnings }).checkOrigin(request)).not.toThrow();
+  expect(() => new OriginPolicy({ corsOrigins: [], warnings }).checkOrigin(request)).toThrow('not allowed');
+});
