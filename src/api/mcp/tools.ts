@@ -47,6 +47,7 @@ import type { ReadAccess } from '../../otlp/services.ts';
 const defaultTraceLimit = 10;
 const maxTraces = 50;
 const maxSeries = 60;
+const maxRankedGroups = 1_000;
 const maxDifferences = 12;
 const exampleCount = 3;
 const maxValues = 50;
@@ -298,7 +299,9 @@ export function createMcpServer(access: ReadAccess, options: McpOptions): McpSer
     },
     async ({ query: queryString, by: groupKey, first: sortKey }) => {
       const nowMs = clock.nowMs();
-      const parameters = bindParameters(routes.groupSpans.query, { q: queryString, by: groupKey }, nowMs);
+      const isRanked = sortKey !== 'calls';
+      const rawParameters = { q: queryString, by: groupKey, ...(isRanked && { limit: String(maxRankedGroups) }) };
+      const parameters = bindParameters(routes.groupSpans.query, rawParameters, nowMs);
       const { result } = await findGroups(reads, parameters, nowMs, null);
       const {
         groups,
@@ -311,7 +314,8 @@ export function createMcpServer(access: ReadAccess, options: McpOptions): McpSer
         ...(otherGroups === null ? [] : [formatGroup('other values', otherGroups)]),
         ...(missingKeyGroup === null ? [] : [formatGroup('(not set)', missingKeyGroup)]),
       ];
-      const accuracyNote = [formatCountAccuracy(accuracy), describeCoverage(coveredFromMs).slice(2)]
+      const rankingNote = isRanked && otherGroups !== null ? `only the ${groups.length} largest groups are ranked` : '';
+      const accuracyNote = [formatCountAccuracy(accuracy), describeCoverage(coveredFromMs).slice(2), rankingNote]
         .filter((note) => note !== '')
         .join('; ');
       if (groups.length === 0) {

@@ -5,6 +5,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Shop } from '../../../demo/shop.ts';
 import { sdkFormatNames } from '../../support/agents/sdk-formats.ts';
 import { ConversationGenerator } from '../../support/agents/conversation-generator.ts';
+import { sendSpans, toNs } from '../../support/json-spans.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { TestNode } from '../test-node.ts';
 
@@ -164,4 +165,19 @@ test('rejects requests from an unknown web origin', async () => {
     body: JSON.stringify({ jsonrpc: '2.0', id: 1, method: 'tools/list' }),
   });
   expect(response.status).toBe(403);
+});
+
+test('group_spans ranks a failing group that is not among the 100 largest', async () => {
+  const spans = Array.from({ length: 241 }, (_, index) => ({
+    trace: 'ranked',
+    id: `span-${index}`,
+    service: 'ranked',
+    startNs: toNs(Date.now() - 2_000),
+    endNs: toNs(Date.now() - 1_000),
+    values: { customer: `c${Math.floor(index / 2)}` },
+    fields: { status: { code: index === 240 ? 2 : 0 } },
+  }));
+  await sendSpans(node.url, spans);
+  const { text } = await call('group_spans', { query: 'service:ranked', by: 'customer', first: 'errors' });
+  expect(text.split('\n')[1]).toContain('"c120": 1 call, 100% failed');
 });
