@@ -6,6 +6,7 @@ import { limits } from '../common/limits.ts';
 import { hourMs, nsPerMs } from '../common/units.ts';
 import { addressGrouping, type CallRatesResult, type Grouping } from '../query/aggregate/call-rates.ts';
 import type { CalleeResolver } from '../query/analysis/callee-resolver.ts';
+import type { Callee } from '../query/analysis/call-graph.ts';
 import type { SampledCallGraph } from '../query/analysis/call-graph-sampler.ts';
 import {
   type Neighborhood,
@@ -38,6 +39,8 @@ interface ServiceMapSources {
   };
   readonly searches: Pick<SearchService, 'withSearchView'>;
   readonly calleeResolver: Pick<CalleeResolver, 'getCached' | 'resolve'>;
+  /** True if the cache survives deletions. Cached callees are then used only while all their services have spans. */
+  readonly shouldValidateCache?: boolean;
   readonly visibility: Visibility;
 }
 
@@ -59,7 +62,7 @@ export async function readServiceMap(
   const { sample, firstMs, ...unaddressedGraph } = result;
   const { resolved, isTruncated } = await resolveCallees(
     findDependencies(rates.series, unaddressedGraph.backends),
-    hourlySteps,
+    { steps: hourlySteps, services: new Set(rates.series.map(({ name }) => name)) },
     sources,
     consistency,
   );
@@ -74,10 +77,13 @@ export async function readServiceMap(
  */
 async function resolveCallees(
   dependencies: readonly MapDependency[],
-  steps: TimeSteps,
-  { searches, calleeResolver, visibility }: ServiceMapSources,
+  { steps, services }: { readonly steps: TimeSteps; readonly services: ReadonlySet<string> },
+  { searches, calleeResolver, shouldValidateCache = false, visibility }: ServiceMapSources,
   consistency: Consistency | null,
 ): Promise<{ readonly resolved: readonly ResolvedDependency[]; readonly isTruncated: boolean }> {
+  const isAbsent = ({ service }: Callee): boolean => service !== null && !services.has(service);
+  const discardIfOutdated = (callees: readonly Callee[] | undefined): readonly Callee[] | undefined =>
+    shouldValidateCache && callees?.some(isAbsent) === true ? undefined : callees;
   const entries = dependencies.map((dependency) => {
     const spans = buildDependencyCondition(dependency);
     const activeHours = listActiveRanges(dependency, steps);
@@ -88,7 +94,7 @@ async function resolveCallees(
       calls: { spans, hours: activeHours },
       callees: hasExactBackends(dependency)
         ? dependency.backends
-        : calleeResolver.getCached(dependencyKey, activeHours, visibility),
+        : discardIfOutdated(calleeResolver.getCached(dependencyKey, activeHours, visibility)),
     };
   });
   const getResolved = (): ResolvedDependency[] =>

@@ -1,7 +1,7 @@
 /** Listings and statistics across cells. Each cell counts its own spans, and the gateway merges the counts. */
 import { createBugError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
-import { nsPerMs } from '../../common/units.ts';
+import { minuteMs, nsPerMs } from '../../common/units.ts';
 import {
   type AttributeNameList,
   type AttributeValueList,
@@ -49,6 +49,8 @@ import type { FederatedSearchService } from './federated-searches.ts';
  */
 const maxExactMapSpans = 5_000;
 const maxExactMapTraces = 500;
+/** Cached callees must expire, because a deletion can go through another gateway or directly to a node. */
+const calleeCachePeriodMs = 5 * minuteMs;
 
 type NodeStatistics = TraceReadApi['statistics'];
 
@@ -114,13 +116,14 @@ export function createFederatedStatistics(
     findUnaddressedCalls: (consistency, time) =>
       runAggregation(consistency, (fanOut) => mergeServiceCalls(fanOut, consistency, time)),
     readServiceMap: (consistency, time, focus) => {
-      const clientKey = getClientCacheKey(options.client);
+      const { client, clock, visibility } = options;
+      const keyPrefix = `${getClientCacheKey(client)} ${Math.floor(clock.monotonicMs() / calleeCachePeriodMs)}`;
       const clientResolver: Pick<CalleeResolver, 'getCached' | 'resolve'> = {
-        getCached: (name, ...rest) => options.calleeResolver.getCached(`${clientKey} ${name}`, ...rest),
-        resolve: (name, ...rest) => options.calleeResolver.resolve(`${clientKey} ${name}`, ...rest),
+        getCached: (name, ...rest) => options.calleeResolver.getCached(`${keyPrefix} ${name}`, ...rest),
+        resolve: (name, ...rest) => options.calleeResolver.resolve(`${keyPrefix} ${name}`, ...rest),
       };
       return readServiceMap(
-        { statistics, searches, calleeResolver: clientResolver, visibility: options.visibility },
+        { statistics, searches, calleeResolver: clientResolver, shouldValidateCache: true, visibility },
         consistency,
         time,
         focus,
