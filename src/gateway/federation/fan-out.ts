@@ -240,6 +240,8 @@ export class CellFanOut {
       if (error instanceof QuorateError && !errorCodes[error.code].retryable) throw error;
       // The cell is up, and its error names the faulty files.
       if (listSkippedFiles(error).length > 0) throw error;
+      // A concurrent request to the same cell may have failed first.
+      if (client?.missingCells.has(cellName) === true) return null;
       if (client === undefined || !this.#isPartialAllowed || client.missingCells.size === this.#cells.length - 1)
         throw createCellUnavailableError(cellName, error);
       client.missingCells.add(cellName);

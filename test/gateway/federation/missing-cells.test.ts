@@ -20,6 +20,11 @@ test('a missing cell whose name is also a reason is repeated with a prefix', asy
   expect([status, headers.get('quorate-partial')]).toEqual([200, 'archive, cell:archive']);
 });
 
+test.each(['map?', 'traces?q=user.id%3D1&'])('concurrent failures in %s count as one missing cell', async (path) => {
+  const { status, headers } = await fetch(`${url}/api/v1/${path}consistency=stale`);
+  expect([status, headers.get('quorate-partial')]).toEqual([200, 'archive, cell:archive']);
+});
+
 test('an MCP tool fails instead of returning part of a trace', async () => {
   // With older protocol versions, the headers are sent before the tool runs, which already rules out a partial result.
   const client = new Client({ name: 'test', version: '1' }, { versionNegotiation: { mode: 'auto' } });
