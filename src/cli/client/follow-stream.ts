@@ -20,7 +20,7 @@ export async function* followStream(
   parameters: SearchParameters,
   onNotice: (message: string) => void,
 ): AsyncGenerator<unknown, void, void> {
-  const nodeUrls = await listNodeUrls(url);
+  let nodeUrls = await listNodeUrls(url);
   let lastEventId: string | null = null;
   let isDisconnected = false;
   for (let attempt = 0; ; attempt += 1) {
@@ -39,6 +39,8 @@ export async function* followStream(
         for await (const { id, data } of readServerSentEvents(body)) {
           idleTimer.refresh();
           lastEventId = id;
+          // Only a gateway accepts an ID such as `a:687f40c2-12,b:03bd91aa-7`, and has the events of all cells.
+          if (id.includes(':')) nodeUrls = [url];
           if (data !== null) yield JSON.parse(data) as unknown;
         }
     } catch (error) {

@@ -57,6 +57,24 @@ test('prints the header once, even if empty messages precede the first trace', a
   expect(stdout.match(/DURATION/g)).toHaveLength(1);
 });
 
+test('reconnects to a gateway with cells instead of failing over to a node of its first cell', async () => {
+  const node = await startMockNode('n2', [{ traces: [createTrace('b')], skipped: 0 }], { disconnects: false });
+  const gateway = createServer(({ url = '' }, response) => {
+    const traces = url.includes('after=') ? [createTrace('a')] : [];
+    if (url === '/api/v1/cluster') response.end(JSON.stringify({ id: 'n1', members: [{ id: 'n2', http: node.url }] }));
+    else response.end(`id: a:e-1,b:f-1\ndata: ${JSON.stringify({ traces, skipped: 0 })}\n\n`);
+  });
+  servers.push(gateway.listen(0, '127.0.0.1'));
+  await once(gateway, 'listening');
+  const gatewayUrl = `http://127.0.0.1:${(gateway.address() as AddressInfo).port}`;
+  const command = spawn(quorateExecutable, ['trace', 'tail', '--url', gatewayUrl], { env: createCleanEnvironment() });
+  let stdout = '';
+  for await (const text of command.stdout) if (/Charge ./.test((stdout += String(text)))) break;
+  command.kill('SIGINT');
+  expect(stdout).toContain('Charge a');
+  expect(node.requests).toEqual([]);
+});
+
 test('resumes on another node after the last event ID that it received', async () => {
   const second = await startMockNode('n2', [{ traces: [createTrace('b')], skipped: 0 }], { disconnects: false });
   const first = await startMockNode('n1', [{ traces: [createTrace('a')], skipped: 3 }], { disconnects: true });
