@@ -306,9 +306,9 @@ const toHex = (uint32: number): string => uint32.toString(16).padStart(8, '0');
 export const getSpanId = ({ idHigh, idLow }: Trace, span: number): string =>
   toHex(idHigh[span] as number) + toHex(idLow[span] as number);
 
-/** Returns false for the placeholder that holds the log records without a span ID (`missingSpanId`). */
+/** Returns false for a placeholder that holds log records without a span ID (see `createPlaceholders`). */
 export const hasSpanId = (trace: Trace, span: number): boolean =>
-  trace.isPlaceholder[span] === 0 || getSpanId(trace, span) !== 'f'.repeat(16);
+  trace.isPlaceholder[span] === 0 || trace.idHigh[span] !== 0xff_ff_ff_ff;
 
 /** Returns the span with this ID, or `noIndex`. */
 export function findSpanById({ idHigh, idLow }: Trace, id: string): number {

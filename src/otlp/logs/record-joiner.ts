@@ -38,6 +38,11 @@ interface SpanRecords {
   hasSpan: boolean;
 }
 
+interface Placeholder {
+  readonly scope: Scope;
+  readonly span: Uint8Array;
+}
+
 const noBytes = /* @__PURE__ */ new Uint8Array(0);
 const encodeText = (text: string): Uint8Array => new TextEncoder().encode(text);
 /** A single-byte encoding maps different bytes to different strings. */
@@ -140,27 +145,47 @@ export class RecordJoiner {
   /**
    * Returns one span for each span ID that has records but has not been passed to `join`, for example because its
    * process crashed. The span covers the times of its records, and has the scope of the first record, including
-   * `recordScopeMarker`.
+   * `recordScopeMarker`. Records without a span ID get one span per resource.
    */
-  *createPlaceholders(): Generator<{ readonly scope: Scope; readonly span: Uint8Array }, void, void> {
+  *createPlaceholders(): Generator<Placeholder, void, void> {
     for (const key of [...this.#spans.keys()].toSorted()) {
       const records = this.#spans.get(key) as SpanRecords;
       if (records.hasSpan) continue;
+      const { traceId, spanId } = records;
       const events = sortEvents(records);
-      const [first, last] = [events[0], events.at(-1)] as [StoredEvent, StoredEvent];
-      const name = toKey(records.spanId) === toKey(missingSpanId) ? 'log records without a span' : 'missing span';
-      const span = concatBytes([
-        encodeField(spanTags.traceIdTag, records.traceId),
-        encodeField(spanTags.spanIdTag, records.spanId),
-        encodeField(spanTags.nameTag, encodeText(name)),
-        encodeTime(spanTags.startTimeTag, first.time),
-        encodeTime(spanTags.endTimeTag, last.time),
-        encodeField(spanTags.attributesTag, placeholderKeyValue),
-        ...events.map((event) => encodeField(spanTags.eventsTag, encodeEvent(event))),
-      ]);
-      yield { scope: first.scope, span };
+      if (toKey(spanId) !== toKey(missingSpanId)) {
+        yield createPlaceholder(traceId, spanId, 'missing span', events);
+        continue;
+      }
+      const eventsByResource = Map.groupBy(events, ({ scope }) => toKey(scope.resourceBytes));
+      for (const [index, resourceEvents] of [...eventsByResource.values()].entries()) {
+        // Clients identify spans by ID, so the IDs count down from `missingSpanId`.
+        const uniqueId = missingSpanId.slice();
+        new DataView(uniqueId.buffer).setUint32(4, 0xff_ff_ff_ff - index);
+        yield createPlaceholder(traceId, uniqueId, 'log records without a span', resourceEvents);
+      }
     }
   }
+}
+
+/** `events` must be sorted and not empty. */
+function createPlaceholder(
+  traceId: Uint8Array,
+  spanId: Uint8Array,
+  name: string,
+  events: readonly StoredEvent[],
+): Placeholder {
+  const [first, last] = [events[0], events.at(-1)] as [StoredEvent, StoredEvent];
+  const span = concatBytes([
+    encodeField(spanTags.traceIdTag, traceId),
+    encodeField(spanTags.spanIdTag, spanId),
+    encodeField(spanTags.nameTag, encodeText(name)),
+    encodeTime(spanTags.startTimeTag, first.time),
+    encodeTime(spanTags.endTimeTag, last.time),
+    encodeField(spanTags.attributesTag, placeholderKeyValue),
+    ...events.map((event) => encodeField(spanTags.eventsTag, encodeEvent(event))),
+  ]);
+  return { scope: first.scope, span };
 }
 
 /** Joins all pages of a lookup that includes stored records. Pages without any are returned unchanged. */

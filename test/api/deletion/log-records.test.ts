@@ -4,7 +4,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { runCli } from '../../cli/run-quorate.ts';
 import { createTestDirectory } from '../../support/fixtures.ts';
 import { type JsonLogRecord, sendLogs } from '../../support/json-logs.ts';
-import { deriveTraceId, sendSpans, toNs } from '../../support/json-spans.ts';
+import { deriveTraceId, getJson, sendSpans, toNs } from '../../support/json-spans.ts';
 import { eventually } from '../../support/quorate-client.ts';
 import { TestNode } from '../test-node.ts';
 import { postJson, previewDeletion } from './deletion-client.ts';
@@ -26,7 +26,7 @@ const runDelete = (...args: string[]): ReturnType<typeof runCli> =>
 
 beforeAll(async () => {
   const archive = { location: join(directory, 'archive'), everyMs: 3_600_000, keep: [], duckdb: null };
-  node = await TestNode.start({ archive });
+  node = await TestNode.start({ archive, logs: 'all' });
   await sendSpan('joined');
   await sendLogs(node.url, [
     createRecord('joined', { values: { 'user.id': 'ada' } }),
@@ -50,6 +50,18 @@ test.for([
   ['service:agent root', []],
 ] as const)('the condition %s selects %j', async ([where, traces]) => {
   expect((await previewDeletion(node, { where })).traceIds).toEqual(traces.map(deriveTraceId).toSorted());
+});
+
+test('records without a span ID belong to the service that sent them', async () => {
+  const [trace, traceId] = ['shared', deriveTraceId('shared')];
+  await sendLogs(node.url, [
+    { trace, timeNs, service: 'proxy', severityText: 'INFO' },
+    { trace, timeNs: timeNs + 1n, service: 'billing', severityText: 'ERROR' },
+  ]);
+  expect((await previewDeletion(node, { where: 'service:billing' })).traceIds).toEqual([traceId]);
+  const search = (q: string): Promise<unknown> => getJson(`${node.url}/api/v1/traces`, { q });
+  expect(await search('service:billing log.severity=ERROR')).toMatchObject({ traces: [{ traceId }] });
+  expect(await search('service:proxy log.severity=ERROR')).toMatchObject({ traces: [] });
 });
 
 test('a preview does not count records as spans', async () => {
