@@ -105,6 +105,8 @@ export const limits = {
   suggestedQueryCharactersMax: 2_048,
   /** Maximum nesting depth of brackets in a search query. */
   queryDepthMax: 32,
+  /** Maximum number of binary operators in a TraceQL query, not counting comparisons such as `span.id = 1`. */
+  traceqlOperatorsMax: 1_000,
   /** Maximum combined length of the regular expressions in a search query, in characters. Lists of names, such as `^(cart|pay)$`, do not count. */
   patternCharactersMax: 1_024,
   /** Maximum length of one regular expression after its repetitions are expanded. */
@@ -571,6 +573,7 @@ export const documentedLimits = [
   'searchStreamMs',
   'queryCharactersMax',
   'queryDepthMax',
+  'traceqlOperatorsMax',
   'patternCharactersMax',
   'patternSizeMax',
   'patternTextBytesMax',

@@ -34,6 +34,7 @@ const operatorPrecedence: Readonly<Partial<Record<TokenSymbol, number>>> = {
   '%': 5,
   '^': 6,
 };
+export const comparePrecedence = 2;
 const minusPrecedence = 3;
 const notPrecedence = 4;
 
@@ -63,6 +64,7 @@ export class ExpressionParser {
   readonly #tokens: readonly TraceqlToken[];
   #position = 0;
   #depth = 0;
+  #operatorCount = 0;
   #patternCharacters = 0;
 
   constructor(text: string) {
@@ -88,6 +90,14 @@ export class ExpressionParser {
     const token = this.token;
     if (token.kind !== 'end') this.#position += 1;
     return token;
+  }
+
+  /** Each binary operator can add a level to the AST, which is traversed recursively, so their number is limited. */
+  protected consumeOperator(): void {
+    this.#operatorCount += 1;
+    if (this.#operatorCount > limits.traceqlOperatorsMax)
+      this.fail(`query exceeds the limit of ${limits.traceqlOperatorsMax} operators`);
+    this.consumeToken();
   }
 
   protected isSymbol(symbol: TokenSymbol): boolean {
@@ -154,7 +164,10 @@ export class ExpressionParser {
       const token = this.token;
       const precedence = token.kind === 'symbol' ? (operatorPrecedence[token.symbol] ?? 0) : 0;
       if (token.kind !== 'symbol' || precedence <= minPrecedence) return left;
-      this.consumeToken();
+      // A comparison of a field cannot extend a chain, so it does not count toward the limit.
+      const isField = left.kind === 'attribute' || left.kind === 'intrinsic';
+      if (isField && precedence === comparePrecedence) this.consumeToken();
+      else this.consumeOperator();
       // `^` is right-associative.
       const right = this.parseExpression(token.symbol === '^' ? precedence - 1 : precedence);
       left = this.#buildBinary(left, token, right);

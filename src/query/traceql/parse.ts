@@ -4,7 +4,14 @@
  */
 import { limits } from '../../common/limits.ts';
 import { applyArithmetic } from './arithmetic.ts';
-import { compareOperators, ExpressionParser, integerLimits, isBooleanType, isNumericType } from './parse-expression.ts';
+import {
+  compareOperators,
+  comparePrecedence,
+  ExpressionParser,
+  integerLimits,
+  isBooleanType,
+  isNumericType,
+} from './parse-expression.ts';
 import {
   type ArithmeticOperator,
   type Calculation,
@@ -28,7 +35,6 @@ const defaultCompareValues = 10n;
 
 type Filter = Extract<Stage, { kind: 'filter' }>;
 
-const comparePrecedence = 2;
 const metricPrecedence: Readonly<Partial<Record<TokenSymbol, number>>> = { '+': 1, '-': 1, '*': 2, '/': 2 };
 /** Each metric can cost as much as a search. */
 const maxMetrics = 8;
@@ -109,7 +115,7 @@ class TraceqlParser extends ExpressionParser {
       const token = this.token;
       const precedence = token.kind === 'symbol' ? (metricPrecedence[token.symbol] ?? 0) : 0;
       if (token.kind !== 'symbol' || precedence <= minPrecedence) break;
-      this.consumeToken();
+      this.consumeOperator();
       const operator = token.symbol as ArithmeticOperator;
       const right = this.#parseCalculation(precedence);
       if (typeof left !== 'object' && typeof right !== 'object')
@@ -309,7 +315,7 @@ class TraceqlParser extends ExpressionParser {
       const relation = parseRelation(symbol);
       const precedence = relation === null ? (symbol === '&&' || symbol === '||' ? 1 : 0) : relationPrecedence;
       if (precedence <= minPrecedence) return left;
-      this.consumeToken();
+      this.consumeOperator();
       const right = this.#parseSpansetExpression(precedence);
       left =
         relation === null

@@ -276,6 +276,7 @@ describe('syntax errors', () => {
     const nest = (depth: number): string => `${'('.repeat(depth)}error${')'.repeat(depth)}`;
     expect(parseQuery(nest(limits.queryDepthMax)).traces).toEqual(some(error));
     expect(getQueryError(nest(limits.queryDepthMax + 1)).message).toContain('deep');
+    expect(getQueryError(`{}${'&&{}'.repeat(4_090)}`).name).toBe('QueryError');
     expect(parseQuery('error'.padEnd(limits.queryCharactersMax)).traces).toEqual(some(error));
     expect(getQueryError('error'.padEnd(limits.queryCharactersMax + 1)).message).toContain(
       `${limits.queryCharactersMax} characters`,

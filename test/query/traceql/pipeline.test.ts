@@ -1,8 +1,10 @@
 /** Runs TraceQL queries on the spans of one trace. */
 import { expect, test } from 'vitest';
+import { limits } from '../../../src/common/limits.ts';
 import { runSync } from '../../../src/platform/executor.ts';
 import type { SpanSlice } from '../../../src/query/scan/span-slice.ts';
 import type { Expression } from '../../../src/query/traceql/ast.ts';
+import { TraceqlError } from '../../../src/query/traceql/lexer.ts';
 import { listBaseMetrics, MetricAggregator } from '../../../src/query/traceql/metrics.ts';
 import { parseTraceql } from '../../../src/query/traceql/parse.ts';
 import { compileStages, type SpanSet } from '../../../src/query/traceql/pipeline.ts';
@@ -51,6 +53,21 @@ test('the work to translate a condition does not depend on the number of conditi
     return readCount;
   };
   expect(countReads(100)).toBe(countReads(1));
+});
+
+test.for([
+  ['{.a', '&&.a', '}'],
+  ['{.a=1', '||.a=1', '}'],
+  ['{.a', '=.a', '}'],
+  ['{.a>.b ', '+1', '}'],
+  ['{.a>1', '^1', '}'],
+  ['{}', '&&{}', ''],
+  ['{}', '>{}', ''],
+  ['({}|rate())', '+1', ''],
+] as const)('the chain %s%s...%s runs up to the operator limit, and is rejected beyond it', ([start, link, end]) => {
+  const runChain = (length: number): unknown => runQuery(start + link.repeat(length) + end, createSpan());
+  expect(() => runChain(limits.traceqlOperatorsMax)).not.toThrow();
+  expect(() => runChain(2_700)).toThrow(TraceqlError);
 });
 
 const spanWithEvents = createSpan(
