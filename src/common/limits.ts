@@ -105,6 +105,8 @@ export const limits = {
   suggestedQueryCharactersMax: 2_048,
   /** Maximum nesting depth of brackets in a search query. */
   queryDepthMax: 32,
+  /** Maximum number of pairs of an event and a link on which a TraceQL expression is evaluated for one span. */
+  eventLinkPairsMax: 262_144,
   /** Maximum number of binary operators in a TraceQL query, not counting comparisons such as `span.id = 1`. */
   traceqlOperatorsMax: 1_000,
   /** Maximum combined length of the regular expressions in a search query, in characters. Lists of names, such as `^(cart|pay)$`, do not count. */
@@ -573,6 +575,7 @@ export const documentedLimits = [
   'searchStreamMs',
   'queryCharactersMax',
   'queryDepthMax',
+  'eventLinkPairsMax',
   'traceqlOperatorsMax',
   'patternCharactersMax',
   'patternSizeMax',

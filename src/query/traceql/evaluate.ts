@@ -1,4 +1,6 @@
 /** Evaluates TraceQL expressions on a decoded span. */
+import { badRequest } from '../../common/errors.ts';
+import { limits } from '../../common/limits.ts';
 import type { Attributes, AttributeValue, DecodedEvent, DecodedLink, DecodedSpan } from '../../otlp/read-trace.ts';
 import { spanKinds, statuses } from '../language/keywords.ts';
 import { applyArithmetic, compareScalars } from './arithmetic.ts';
@@ -31,10 +33,11 @@ export function compileExpressionPredicate(
   condition: Expression,
 ): (span: DecodedSpan, treeSpan: TreeSpan | null) => boolean {
   const expand = createContextExpander(listFields(condition));
-  return (span, treeSpan) =>
-    expand({ span, treeSpan, event: null, link: null }).some(
-      (context) => evaluateExpression(condition, context) === true,
-    );
+  return (span, treeSpan) => {
+    for (const context of expand({ span, treeSpan, event: null, link: null }))
+      if (evaluateExpression(condition, context) === true) return true;
+    return false;
+  };
 }
 
 /**
@@ -42,16 +45,30 @@ export function compileExpressionPredicate(
  */
 export function createContextExpander(
   fields: readonly TraceqlField[],
-): (context: EvalContext) => readonly EvalContext[] {
+): (context: EvalContext) => Iterable<EvalContext> {
   const levels = new Set(fields.map(getEventOrLinkLevel));
   return (context) => {
     const { events, links } = context.span;
-    let contexts = [context];
-    if (levels.has('event') && events.length > 0) contexts = events.map((event) => ({ ...context, event }));
-    if (levels.has('link') && links.length > 0)
-      contexts = contexts.flatMap((withEvent) => links.map((link) => ({ ...withEvent, link })));
-    return contexts;
+    const readsLinks = levels.has('link') && links.length > 0;
+    if (levels.has('event') && events.length > 0)
+      return readsLinks ? pairEventsWithLinks(context) : events.map((event) => ({ ...context, event }));
+    return readsLinks ? links.map((link) => ({ ...context, link })) : [context];
   };
+}
+
+/** Throws after `eventLinkPairsMax` pairs, because a span is evaluated without yielding to the event loop. */
+function* pairEventsWithLinks({ span, treeSpan }: EvalContext): Generator<EvalContext, void, void> {
+  const { events, links } = span;
+  let pairCount = 0;
+  for (const event of events)
+    for (const link of links) {
+      pairCount += 1;
+      if (pairCount > limits.eventLinkPairsMax)
+        throw badRequest(
+          `a span has ${events.length} events and ${links.length} links, too many to test in pairs: use separate filters, such as { event.a = 1 } | { link.b = 2 }`,
+        );
+      yield { span, treeSpan, event, link };
+    }
 }
 
 /** Returns a function that evaluates the expression on the first event or link for which it has a value. */

@@ -92,6 +92,20 @@ test('a metric skips the events that lack the measured attribute', () => {
   expect(series.flatMap(({ samples }) => samples)).toEqual([{ atNs: 10n, value: 7 }]);
 });
 
+test('a condition on both events and links tests a limited number of pairs', () => {
+  const createLinkedSpan = (length: number): SpanSlice =>
+    createSpan(
+      ...Array.from({ length }, (_, index) => messageField(11, [bytesField(2, `event ${index}`)])),
+      ...Array.from({ length }, (_, index) => messageField(13, [encodeAttribute(4, 'cause', `link ${index}`)])),
+    );
+  const matchingQuery = '{ event:name = "event 1" && link.cause = "link 2" }';
+  const failingQuery = '{ event:name = link.cause }';
+  expect(runQuery(failingQuery, createLinkedSpan(128))).toHaveLength(0);
+  const largeSpan = createLinkedSpan(513);
+  expect(runQuery(matchingQuery, largeSpan)).toHaveLength(1);
+  expect(() => runQuery(failingQuery, largeSpan)).toThrow('513 events and 513 links');
+});
+
 test('traceDuration is not extended by a span without a start time', () => {
   const spans = [createSpan(encodeStartTime(1_000n), fixed64Field(8, 1_010n)), createSpan(fixed64Field(8, 1_005n))];
   expect(runQuery('{ traceDuration = 10ns }', ...spans)).toHaveLength(1);
