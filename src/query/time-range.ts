@@ -1,5 +1,5 @@
 /** Time ranges of reads, and how they overlap the span times in the index. */
-import { nsPerMs } from '../common/units.ts';
+import { nsPerMinute, nsPerMs } from '../common/units.ts';
 import type { SpanTimes, TimeRange } from '../store/blocks/block-summary.ts';
 
 /** A closed range of span start times, in nanoseconds since the Unix epoch. */
@@ -42,6 +42,22 @@ function getRangeUpperBound({ min, max }: TimeRange, { fromNs, toNs }: TimeRange
   if (minNs > toNs || maxNs < fromNs) return null;
   return maxNs < toNs ? maxNs : toNs;
 }
+
+const maxLookbackNs = 60n * nsPerMinute;
+
+/**
+ * Extends a range backward, for a count that selects spans through other spans of their trace, which may have started
+ * earlier. To bound the cost, the range at most doubles.
+ */
+export function withLookback({ fromNs, toNs }: TimeRangeNs): TimeRangeNs {
+  const lengthNs = toNs - fromNs + 1n;
+  const lookbackNs = lengthNs < maxLookbackNs ? lengthNs : maxLookbackNs;
+  return { fromNs: fromNs > lookbackNs ? fromNs - lookbackNs : 0n, toNs };
+}
+
+/** Reports a search that timed out in its lookback as incomplete at the start of the requested range. */
+export const clampProgress = (searchedToNs: bigint | null, { fromNs }: TimeRangeNs): bigint | null =>
+  searchedToNs !== null && searchedToNs < fromNs ? fromNs : searchedToNs;
 
 /** A log record is assumed to be at most this much older than the start of its span (rule S6 in docs/protocol.md). */
 export const recordSkewNs = 60_000n * nsPerMs;

@@ -19,7 +19,7 @@ import type { SpanVisitor, SpanSlice } from '../scan/span-slice.ts';
 import { scanSpans } from '../scan/span-scan.ts';
 import { findStepIndex, type TimeSteps } from '../scan/time-steps.ts';
 import { search, type SearchOptions } from '../search/search.ts';
-import type { TimeRangeNs } from '../time-range.ts';
+import { clampProgress, type TimeRangeNs, withLookback } from '../time-range.ts';
 import { decodeShortFields } from '../traceql/span-decoder.ts';
 import {
   type CallCostEstimator,
@@ -191,11 +191,16 @@ async function countToolCalls(
   return { ...accumulator.result(), searchedToNs };
 }
 
+/** Whether the query requires a span that names an agent or conversation, or contains a message. */
+const requiresTraceKeyword = (query: TraceCondition): boolean =>
+  'operands' in query ? query.operands.some(requiresTraceKeyword) : query.kind === 'some' && isTraceScoped(query.spans);
+
 /** Resolves with the time after which all matching traces were visited, or with null if none remain. */
 async function visitTraces(traces: TraceCondition, time: TimeRangeNs, options: SearchOptions): Promise<bigint | null> {
-  const results = search({ traces, time, limit: Infinity, after: null }, options);
+  const searchTime = requiresTraceKeyword(traces) ? withLookback(time) : time;
+  const results = search({ traces, time: searchTime, limit: Infinity, after: null }, options);
   for (;;) {
     const step = await results.next();
-    if (step.done === true) return step.value.searchedToNs;
+    if (step.done === true) return clampProgress(step.value.searchedToNs, time);
   }
 }

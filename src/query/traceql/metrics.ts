@@ -11,6 +11,7 @@ import { sumCounts } from '../counts.ts';
 import { isDecidedByColumns } from '../filter/pack-selector.ts';
 import { compilePruner, type Pruner } from '../filter/pruning.ts';
 import { spanKinds, statuses } from '../language/keywords.ts';
+import { hasOnlySpanConditions } from '../language/query-rewrites.ts';
 import type { SpanCondition } from '../language/query.ts';
 import type { ReadView } from '../read-view.ts';
 import type { BatchVisitor } from '../scan/pack-scan.ts';
@@ -18,7 +19,7 @@ import { sampleSpans } from '../scan/sample.ts';
 import { estimateBatchScanBytes, scanSpans } from '../scan/span-scan.ts';
 import type { TimeSteps } from '../scan/time-steps.ts';
 import type { SearchOptions } from '../search/search.ts';
-import type { TimeRangeNs } from '../time-range.ts';
+import { clampProgress, type TimeRangeNs, withLookback } from '../time-range.ts';
 import { compileValueReader, type EvalContext } from './evaluate.ts';
 import { selectRecords, toProjection } from './field-projection.ts';
 import { type SearchProgress, searchTraces } from './find-traces.ts';
@@ -26,7 +27,7 @@ import type { TypedAttribute } from './pipeline.ts';
 import { type SampleGrid, getLastSampleNs, MetricSeries } from './series.ts';
 import { decodeStoredSpan } from './span-decoder.ts';
 import { type TraceqlField, isTraceLevelField, type Metric, type Stage, type TraceqlQuery } from './ast.ts';
-import { toExactCondition } from './translate.ts';
+import { toCandidateCondition, toExactCondition } from './translate.ts';
 import { isRecordScope } from '../../otlp/logs/stored-record.ts';
 
 export interface MetricResult extends SearchProgress {
@@ -139,7 +140,8 @@ async function scanTraces(
   options: SearchOptions,
   add: (context: EvalContext) => void,
 ): Promise<SearchProgress> {
-  const results = searchTraces(stage, { time, limit: Infinity }, options, function* (_, sets) {
+  const searchTime = hasOnlySpanConditions(toCandidateCondition(stage)) ? time : withLookback(time);
+  const results = searchTraces(stage, { time: searchTime, limit: Infinity }, options, function* (_, sets) {
     for (const { spans } of sets)
       for (const [index, treeSpan] of spans.entries()) {
         if (index % spansPerYield === 0) yield;
@@ -150,7 +152,7 @@ async function scanTraces(
   });
   for (;;) {
     const step = await results.next();
-    if (step.done === true) return step.value;
+    if (step.done === true) return { searchedToNs: clampProgress(step.value.searchedToNs, time) };
   }
 }
 

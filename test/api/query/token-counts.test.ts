@@ -315,6 +315,37 @@ test.for<[AttributeValues, number]>([
   expect(await getUsage(url, `trace:${deriveTraceId(trace)}`)).toMatchObject([{ read: 1_000, written }]);
 });
 
+test('a call is counted in its own hour if its agent started in the previous hour', async () => {
+  const hourMs = 3_600_000;
+  const boundaryMs = (Math.floor(baseMs / hourMs) - 3) * hourMs;
+  const offsetMs = boundaryMs - baseMs;
+  const names = { 'gen_ai.agent.name': 'night', 'gen_ai.conversation.id': 'shift' };
+  await sendSpans(
+    url,
+    buildSpans('two hours', [
+      ['night', agent(names), offsetMs - 600_000, offsetMs + 9_000],
+      ['night/c1', chat(tokens(100)), offsetMs - 2_000, offsetMs - 1_000],
+      ['night/t1', tool, offsetMs - 4_000, offsetMs - 3_000],
+      ['night/c2', chat(tokens(200)), offsetMs + 1_000, offsetMs + 2_000],
+      ['night/t2', tool, offsetMs + 3_000, offsetMs + 4_000],
+    ]),
+  );
+  for (const fromMs of [boundaryMs - hourMs, boundaryMs]) {
+    const [from, to] = [new Date(fromMs).toISOString(), new Date(fromMs + hourMs).toISOString()];
+    for (const q of ['agent:night', 'conversation:shift', 'agent:night -error'])
+      for (const by of ['model', 'tool']) {
+        const { usage } = await getJson<UsageResponse>(`${url}/api/v1/usage`, { q, by, from, to });
+        expect(sum(usage, 'calls'), `${q} by ${by}`).toBe(1);
+      }
+    const metric = await getJson(`${url}/tempo/api/metrics/query`, {
+      q: '{ name = "night" } >> { name = "c" } | count_over_time()',
+      start: String(fromMs / 1_000),
+      end: String((fromMs + hourMs) / 1_000),
+    });
+    expect(metric).toMatchObject({ series: [{ value: 1 }] });
+  }
+});
+
 test('a streamed call without token counts is unpriced, not free', async () => {
   await sendSpans(
     url,
