@@ -67,11 +67,19 @@ export interface CanonicalValues {
   readonly messages: readonly { readonly type: number; readonly message: Uint8Array }[];
 }
 
-/** Re-encodes an arbitrary KeyValue message into canonical copies. */
-export function canonicalizeAttribute(bytes: Uint8Array, start: number, end: number): CanonicalValues {
+/**
+ * Re-encodes an arbitrary KeyValue message into canonical copies. `collapseDoubles` keeps only the first of consecutive
+ * doubles.
+ */
+export function canonicalizeAttribute(
+  bytes: Uint8Array,
+  start: number,
+  end: number,
+  { collapseDoubles = false }: { readonly collapseDoubles?: boolean } = {},
+): CanonicalValues {
   const reader = new WireReader(bytes, start, end);
   let key = new Uint8Array(0);
-  const values: { type: number; value: Uint8Array }[] = [];
+  const values: TypedValue[] = [];
   while (reader.offset < end) {
     const tag = reader.readTag();
     if (tag !== keyTag && tag !== valueTag) {
@@ -85,7 +93,7 @@ export function canonicalizeAttribute(bytes: Uint8Array, start: number, end: num
     else {
       // Protobuf merges repeated occurrences of a message field, so collect the values of every occurrence. An extra
       // hash in the Bloom filter can cause only a false positive.
-      collectValues(new WireReader(bytes, fieldStart, fieldStart + length), values);
+      collectValues(new WireReader(bytes, fieldStart, fieldStart + length), values, collapseDoubles);
     }
   }
   const types = values.reduce((sum, { type }) => sum | type, 0) || valueTypes.other;
@@ -95,8 +103,13 @@ export function canonicalizeAttribute(bytes: Uint8Array, start: number, end: num
   return { key, types, messages };
 }
 
+interface TypedValue {
+  readonly type: number;
+  readonly value: Uint8Array;
+}
+
 /** Collects the scalar values of an AnyValue message in canonical encoding. */
-function collectValues(reader: WireReader, values: { type: number; value: Uint8Array }[]): void {
+function collectValues(reader: WireReader, values: TypedValue[], collapseDoubles: boolean): void {
   if (reader.offset === reader.end) values.push(noValue);
   while (reader.offset < reader.end) {
     const tag = reader.readTag();
@@ -119,15 +132,15 @@ function collectValues(reader: WireReader, values: { type: number; value: Uint8A
     } else if (tag === doubleTag) {
       const { offset } = reader;
       reader.advance(8);
+      if (collapseDoubles && values.at(-1)?.type === valueTypes.double) continue;
       values.push({
         type: valueTypes.double,
         value: encodeCanonicalDouble(toDataView(reader.bytes).getFloat64(offset, true)),
       });
     } else if (tag === arrayTag) {
       const length = reader.readLength();
-      const countBefore = values.length;
-      collectElements(new WireReader(reader.bytes, reader.offset, reader.offset + length), values);
-      if (values.length === countBefore) values.push(noValue);
+      const elements = new WireReader(reader.bytes, reader.offset, reader.offset + length);
+      if (collectElements(elements, values, collapseDoubles) === 0) values.push(noValue);
       reader.advance(length);
     } else {
       reader.skip(tag);
@@ -138,7 +151,9 @@ function collectValues(reader: WireReader, values: { type: number; value: Uint8A
 
 const noValue = { type: valueTypes.other, value: new Uint8Array(0) };
 
-function collectElements(reader: WireReader, values: { type: number; value: Uint8Array }[]): void {
+/** Returns the number of elements in the array. */
+function collectElements(reader: WireReader, values: TypedValue[], collapseDoubles: boolean): number {
+  let count = 0;
   while (reader.offset < reader.end) {
     const tag = reader.readTag();
     if (tag !== elementTag) {
@@ -146,9 +161,11 @@ function collectElements(reader: WireReader, values: { type: number; value: Uint
       continue;
     }
     const length = reader.readLength();
-    collectValues(new WireReader(reader.bytes, reader.offset, reader.offset + length), values);
+    collectValues(new WireReader(reader.bytes, reader.offset, reader.offset + length), values, collapseDoubles);
     reader.advance(length);
+    count += 1;
   }
+  return count;
 }
 
 /** Returns the canonical AnyValue message for a UTF-8 string. */

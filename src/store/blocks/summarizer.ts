@@ -172,7 +172,8 @@ export class Summarizer {
     });
     rareSize.value = 0;
     for (const { from, to, service } of attributes) {
-      const { key, types, messages } = canonicalizeAttribute(bytes, from, to);
+      // All doubles with the same key share one filter hash, and an embedding vector has thousands of them.
+      const { key, types, messages } = canonicalizeAttribute(bytes, from, to, { collapseDoubles: true });
       const keyAddress = instance.writeInput(key);
       instance.wasm.addName(keyAddress, keyAddress + key.length, types);
       for (const { message } of messages) {

@@ -1,5 +1,5 @@
 /** A summary is the same regardless of which component computes it (invariant Q2). */
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import { readServiceName, SpanFields } from '../../../src/otlp/span-fields.ts';
 import { walkExportSync } from '../../../src/otlp/walk.ts';
@@ -7,6 +7,7 @@ import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
 import { BlockReader } from '../../../src/store/blocks/block-reader.ts';
 import { encodeSummary } from '../../../src/store/blocks/block-summary.ts';
 import { Summarizer } from '../../../src/store/blocks/summarizer.ts';
+import { WasmSummarizer } from '../../../src/store/blocks/wasm-summarizer.ts';
 import { RandomLog } from '../../query/random-log.ts';
 import { simCodec } from '../../sim/platform/codec.ts';
 import { bytesField, fixed64Field, messageField, varintField } from '../../support/protobuf-writer.ts';
@@ -56,4 +57,30 @@ test.each(['service', 'kind', 'start', 'end'])('an overlong tag in the %s field 
     return [Buffer.from(table), Buffer.from(readServiceName(resource)), fields.kind, fields.startNs, fields.endNs];
   };
   expect(read((name, field) => (name === padded ? padTag(field) : field))).toEqual(read((_, field) => field));
+});
+
+const toArrayValue = (values: readonly Buffer[]): Buffer =>
+  bytesField(5, Buffer.concat(values.map((value) => bytesField(1, value))));
+const vector = toArrayValue(Array.from({ length: 100 }, (_, i) => fixed64Field(4, BigInt(i))));
+
+test.each([
+  ['a vector', vector],
+  ['a matrix', toArrayValue([vector, vector])],
+])('%s of doubles has the summary of a single element, and takes as many WebAssembly calls', (_, array) => {
+  const writeInput = vi.spyOn(WasmSummarizer.prototype, 'writeInput');
+  onTestFinished(() => writeInput.mockRestore());
+  const summarize = (value: Buffer): unknown => {
+    const span = messageField(2, [
+      bytesField(1, Buffer.alloc(16, 1)),
+      bytesField(2, Buffer.alloc(8, 1)),
+      messageField(9, [bytesField(1, 'embedding.vector'), bytesField(2, value)]),
+    ]);
+    const request = messageField(1, [messageField(2, [span])]);
+    const builder = new BlockBuilder({ codec: simCodec, bootId: '0'.repeat(32) });
+    builder.add(request, walkExportSync(request, limits));
+    writeInput.mockClear();
+    const { table, filter } = new BlockReader(builder.seal(1, 0).payload, simCodec).summarize(new Summarizer(), 1.8e12);
+    return { table, filter, callCount: writeInput.mock.calls.length };
+  };
+  expect(summarize(array)).toEqual(summarize(toArrayValue([fixed64Field(4, 1n)])));
 });
