@@ -115,7 +115,7 @@ export class VerifiedTail {
       return true;
     }
     if (this.#pendingHoles.length > 0) {
-      if (entry.term === entryAbove.term) this.#holes.push(...this.#pendingHoles.splice(0));
+      if (entry.term === entryAbove.term) this.#confirmPendingHoles();
       else this.#truncate(describeCorruptBoundary(this.#pendingHoles.at(-1)));
       this.#trustEntry(entry);
       return false;
@@ -132,6 +132,11 @@ export class VerifiedTail {
     if (this.#pendingHoles.length > 0) this.#staleEntries.push(entry.index);
     else this.#trustEntry(entry);
     return false;
+  }
+
+  /** A gap can have more entries than a call can have arguments, so they must not be spread. */
+  #confirmPendingHoles(): void {
+    for (const hole of this.#pendingHoles.splice(0)) this.#holes.push(hole);
   }
 
   #trustEntry(entry: Entry): void {
@@ -189,7 +194,7 @@ export class VerifiedTail {
     const entryAbove = this.#lowestTrustedEntry;
     if (entryAbove === null) return;
     if (this.#pendingHoles.length > 0) {
-      if (term === entryAbove.term) this.#holes.push(...this.#pendingHoles.splice(0));
+      if (term === entryAbove.term) this.#confirmPendingHoles();
       else this.#truncate(describeCorruptBoundary(this.#pendingHoles.at(-1)));
     } else if (
       this.#lowestSeenIndex === index + 1 &&

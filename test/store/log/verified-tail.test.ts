@@ -10,7 +10,7 @@ import { entryKey } from '../../../src/store/log/log-keys.ts';
 import { type DurableTail, VerifiedTail } from '../../../src/store/log/verified-tail.ts';
 import { toByteKey } from '../../sim/platform/ordered-bytes.ts';
 import { SimulatedMachine } from '../simulated-machine.ts';
-import { makeChain, makeEntriesAfter } from '../entry-fixtures.ts';
+import { makeChain, makeEntriesAfter, makeEntryAfter } from '../entry-fixtures.ts';
 
 const bootstrapOptions = {
   clusterId: 'c1',
@@ -310,4 +310,16 @@ test('discards a format-level entry together with the truncated suffix', () => {
   tail.add(asIndex(1), entries[0] as Entry);
   tail.finishAtBase();
   expect([tail.end?.index, tail.formatLevelEntries]).toEqual([1, []]);
+});
+
+test.each(['an entry', 'the base'])('a very long gap above %s becomes holes', (below) => {
+  const holeCount = 600_000;
+  const first = makeEntryAfter(emptyLog);
+  const last = makeEntryAfter({ ...getPosition(first), index: asIndex(first.index + holeCount) });
+  const base = below === 'the base' ? getPosition(first) : emptyLog;
+  const tail = new VerifiedTail(base, { tail: getPosition(last), commit: last.index });
+  tail.add(last.index, last);
+  if (below === 'an entry') tail.add(first.index, first);
+  tail.finishAtBase();
+  expect([tail.end?.index, tail.holes.length]).toEqual([last.index, holeCount]);
 });
