@@ -1,7 +1,7 @@
 /**
  * An interning table that assigns dense IDs to names in insertion order. A name is a byte string, which is copied once,
- * plus an arbitrary 32-bit label. Names are compared only by their label and 64-bit hash, so looking up an existing
- * name touches a single location in memory.
+ * plus an arbitrary 32-bit label. Similar names can have the same hash, even in different tenants, so a match is
+ * confirmed by comparing the bytes.
  */
 import type { ByteWriter } from '../varint.ts';
 import { toDataView } from '../record.ts';
@@ -51,8 +51,9 @@ export class NameTable {
     const slots = this.#slots;
     let slot = this.#getHomeSlot(hashLow, label);
     while (slots[slot] !== 0) {
-      if (slots[slot + 1] === hashLow && slots[slot + 2] === hashHigh && slots[slot + 3] === label)
-        return (slots[slot] as number) - 1;
+      const existingId = (slots[slot] as number) - 1;
+      const mayMatch = slots[slot + 1] === hashLow && slots[slot + 2] === hashHigh && slots[slot + 3] === label;
+      if (mayMatch && this.#hasBytes(existingId, view, start, end)) return existingId;
       slot = (slot + 4) & (slots.length - 1);
     }
     if (this.#size >= this.#maxSize) return noId;
@@ -63,6 +64,14 @@ export class NameTable {
     slots[slot + 3] = label;
     if (this.#size + 1 === this.#offsets.length) this.#grow();
     return id;
+  }
+
+  #hasBytes(id: number, view: DataView, start: number, end: number): boolean {
+    if (this.getLength(id) !== end - start) return false;
+    const bytes = this.#bytes;
+    const offset = this.#offsets[id] as number;
+    for (let i = 0; i < end - start; i += 1) if (bytes[offset + i] !== view.getUint8(start + i)) return false;
+    return true;
   }
 
   /** Returns the slot at which linear probing starts. */
