@@ -101,7 +101,7 @@ function* hasSameContent(left: Uint8Array, right: Uint8Array, codec: Codec): Gen
   const [rebuiltSummary, storedSummary] = [describeSummary(leftReader.storedSummary), rightReader.storedSummary];
   if (isDeepStrictEqual(rebuiltSummary, describeSummary(storedSummary))) return true;
   if (storedSummary === null) return false;
-  // Releases before 0.9.0 summarized some unusual encodings wrongly. Such a block must not stop packing on every node.
+  // Releases before 1.0 summarized some attributes wrongly. Such a block must not stop packing on every node.
   const { blockTimeMs, format } = storedSummary;
   const correctSummary = yield* rightReader.summarizeIncrementally(new Summarizer(), blockTimeMs, format);
   return isDeepStrictEqual(rebuiltSummary, describeSummary(correctSummary));

@@ -6,7 +6,7 @@ import { boolTag, doubleTag, integerTag, keyTag, textTag, valueTag } from '../..
 import {
   boolType, doubleType, maxLowCardinalityPairs, integerType, maxNameBytes, rareEntryBytes, stringType,
 } from '../summary-constants';
-import { cursor, multiplier, hashBytes, readVarint, skipValue } from './bytes';
+import { cursor, hashBytes, hashIdentity, mixWord, readVarint, skipValue } from './bytes';
 import { nameSlots, none, internName } from './names';
 
 export const attributeNames: usize = memory.data(24 * 1_024, 8);
@@ -34,7 +34,7 @@ let pairs: usize = 0;
 let pairsCapacity: i32 = 0;
 export let pairsSize: i32 = 0;
 /**
- * A hash set of the pairs and non-canonical attributes seen so far. The load factor is at most 0.5, and 0 marks an
+ * A hash set of the encoded attributes and the pairs seen so far. The load factor is at most 0.5, and 0 marks an
  * empty slot.
  */
 let keys: usize = 0;
@@ -155,14 +155,19 @@ function isCanonical(start: usize, end: usize): bool {
 }
 
 /**
- * Hashes the KeyValue in [start, end). All doubles with the same key share one hash, because searches rarely test a
- * double for equality.
+ * Returns the end of the part of the KeyValue in [start, end) that is hashed. All doubles with the same key share one
+ * hash, because searches rarely test a double for equality.
  */
 @inline
-function hashAttribute(start: usize, end: usize): u64 {
+function getHashedEnd(start: usize, end: usize): usize {
   // 0x0912 is the value field's tag and length, which precede the double's tag.
   const isDouble = end - start > 11 && load<u8>(end - 9) === doubleTag && load<u16>(end - 11) === 0x0912;
-  return hashBytes(start, isDouble ? end - 8 : end, 0);
+  return isDouble ? end - 8 : end;
+}
+
+@inline
+function hashAttribute(start: usize, end: usize): u64 {
+  return hashBytes(start, getHashedEnd(start, end), 0);
 }
 
 /** Returns the hash that the filter stores for a canonical KeyValue. */
@@ -204,12 +209,11 @@ export let rareSize: i32 = 0;
 /** Adds the KeyValue in [start, end). */
 @inline
 export function addAttribute(start: usize, end: usize, service: i32): void {
-  const hash = hashAttribute(start, end);
-  const key = (hash ^ (<u64>(service + 1) * multiplier)) | 1;
-  if (insertKey(key)) addNewAttribute(start, end, service, hash);
+  if (insertKey(hashIdentity(start, getHashedEnd(start, end), service) | 1)) addNewAttribute(start, end, service);
 }
 
-function addNewAttribute(start: usize, end: usize, service: i32, hash: u64): void {
+function addNewAttribute(start: usize, end: usize, service: i32): void {
+  const hash = hashAttribute(start, end);
   if (isShortString(start, end)) {
     const key = start + 2;
     addCanonical(key, key + load<u8>(start + 1), stringType, service, hash);
@@ -231,7 +235,8 @@ function isShortString(start: usize, end: usize): bool {
 function addCanonical(keyStart: usize, keyEnd: usize, type: i32, service: i32, hash: u64): void {
   const name = internAttributeName(keyStart, keyEnd, hashBytes(keyStart, keyEnd, 0));
   addTypes(name, type);
-  addPair(<u32>hash, name, service);
+  // Values with the same hash count as one pair. The count determines the size of the filter, which packs reproduce.
+  if (insertKey(mixWord(hash, (<u64>service << 32) | <u32>name) | 1)) addPair(<u32>hash, name, service);
 }
 
 function addRare(start: usize, end: usize, service: i32): void {

@@ -68,7 +68,35 @@ export function isEqual(left: usize, right: usize, length: i32): bool {
 export const multiplier: u64 = 0x9e3779b97f4a7c15;
 const secondMultiplier: u64 = 0xd6e8feb86659fd93;
 
-/** Hashes the bytes in [start, end). The final load may overlap earlier ones. */
+/** Mixes a word into a hash, in the manner of an xxHash64 round. */
+@inline
+export function mixWord(hash: u64, word: u64): u64 {
+  return rotl<u64>(hash + word * secondMultiplier, 31) * multiplier;
+}
+
+/** Hashes the bytes in [start, end) well enough for the hash to stand in for them within a block. It is never stored. */
+@inline
+export function hashIdentity(start: usize, end: usize, seed: u32): u64 {
+  const length = end - start;
+  let hash = mixWord(0, (<u64>seed << 32) | length);
+  if (length < 8) {
+    for (let address = start; address < end; address += 1) hash = mixWord(hash, load<u8>(address));
+    return hash;
+  }
+  let secondLane: u64 = 0;
+  const last = end - min<usize>(length, 16);
+  for (let address = start; address < last; address += 16) {
+    hash = mixWord(hash, load<u64>(address));
+    secondLane = mixWord(secondLane, load<u64>(address + 8));
+  }
+  secondLane = mixWord(secondLane, load<u64>(end - 8));
+  return mixWord(mixWord(hash, load<u64>(last)), rotl<u64>(secondLane, 32));
+}
+
+/**
+ * Hashes the bytes in [start, end). The final load may overlap earlier ones. Stored filters depend on this function, so
+ * it cannot change. Similar strings often collide in all 64 bits, so equal hashes do not imply equal bytes.
+ */
 @inline
 export function hashBytes(start: usize, end: usize, seed: u64): u64 {
   const length = end - start;
