@@ -9,6 +9,8 @@ import { isUtf8 } from 'node:buffer';
 const hexDigits = Buffer.from('0123456789abcdef');
 /** Below this length, a loop is faster than calling `set`. */
 const shortCopyBytes = 48;
+/** Up to this number of keys in a row, comparing all pairs is faster than building a set. */
+const maxPairwiseKeys = 32;
 
 function doubleCapacity(array: Int32Array): Int32Array<ArrayBuffer> {
   const grown = new Int32Array(2 * array.length);
@@ -168,6 +170,12 @@ export class AttributeColumn {
     const getKeyEnd = (i: number): number => offsets[i + 1] as number;
     for (let row = 0; row < this.lists.length; row += 1) {
       const [first, end] = [this.lists.offsets[row] as number, this.lists.offsets[row + 1] as number];
+      if (end - first > maxPairwiseKeys) {
+        const rowKeys = new Set<string>();
+        for (let i = first; i < end; i += 1) rowKeys.add(data.toString('latin1', offsets[i], getKeyEnd(i)));
+        if (rowKeys.size < end - first) return true;
+        continue;
+      }
       for (let a = first + 1; a < end; a += 1)
         for (let b = first; b < a; b += 1) {
           const length = getKeyEnd(a) - getKeyEnd(a - 1);
