@@ -108,7 +108,7 @@ export const limits = {
   /** Maximum number of pairs of an event and a link on which a TraceQL expression is evaluated for one span. */
   eventLinkPairsMax: 262_144,
   /** Maximum number of binary operators in a TraceQL query, not counting comparisons such as `span.id = 1`. */
-  traceqlOperatorsMax: 1_000,
+  traceqlOperatorsMax: 2_000,
   /** Maximum combined length of the regular expressions in a search query, in characters. Lists of names, such as `^(cart|pay)$`, do not count. */
   patternCharactersMax: 1_024,
   /** Maximum length of one regular expression after its repetitions are expanded. */

@@ -212,8 +212,8 @@ export class TermParser {
     if (text === null) return null;
     if (fieldKeywords.some((field) => field === text) && !canReferToField(rawTerm)) return null;
     if (text === 'error') {
-      if (!/^!?=(true|false|0|1)$/i.test(`${rawTerm.operator}${rawTerm.value.text}`)) return null;
-      const isNegated = /^(false|0)$/i.test(rawTerm.value.text) !== (rawTerm.operator === '!=');
+      if (!/^!?=(true|false|yes|no|0|1)$/i.test(`${rawTerm.operator}${rawTerm.value.text}`)) return null;
+      const isNegated = /^(false|no|0)$/i.test(rawTerm.value.text) !== (rawTerm.operator === '!=');
       return isNegated ? { kind: 'not', operands: { kind: 'status', value: 2 } } : { kind: 'status', value: 2 };
     }
     try {

@@ -45,7 +45,7 @@ const toExactTranslation = (condition: SpanCondition): Translation => ({ conditi
 /** Returns a condition on single spans. It can be inexact, for example if the expression depends on the whole trace. */
 export const translateTraceqlExpression = (expression: Expression): Translation => translateChain(expression);
 
-/** Computes `readsEventOrLink` bottom-up, because a chain of `&&` and `||` can have a thousand conditions. */
+/** Computes `readsEventOrLink` bottom-up, because a chain of `&&` and `||` can have thousands of conditions. */
 function translateChain(expression: Expression): Translation & { readonly readsEventOrLink: boolean } {
   if (expression.kind === 'and' || expression.kind === 'or') {
     const operands = [translateChain(expression.left), translateChain(expression.right)];

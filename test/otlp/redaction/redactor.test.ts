@@ -234,7 +234,7 @@ test('matches the key of a map even if the keys inside it are very long', () => 
 });
 
 test('does not turn spans into log records by dropping a field before the record marker', () => {
-  const scope = [bytesField(99, '4111111111111111'), recordScopeMarker, recordScopeMarker];
+  const scope = [bytesField(99, '4111111111111111'), Buffer.concat([recordScopeMarker, recordScopeMarker])];
   const { walked } = redact(messageField(1, [messageField(2, [...scope, bytesField(2, encodeSpanFields())])]));
   expect(walked.scopes.map(isRecordScope)).toEqual([false]);
 });

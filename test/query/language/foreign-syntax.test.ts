@@ -90,6 +90,8 @@ test.each([
   ['span.user.id=*', 'user.id=*'],
   ['tags.error=true', 'error'],
   ['hasError=0', '-error'],
+  ['has_error=yes', 'error'],
+  ['has_error=no', '-error'],
 ])('treats %s as an attribute, and as %s on spans without that attribute', (text, equivalent) => {
   const key = text.slice(0, text.indexOf('='));
   expect(parseQuery(text)).toEqual(parseQuery(`"${key}"=${text.slice(key.length + 1)} or -"${key}"=* ${equivalent}`));
@@ -105,7 +107,6 @@ test.each([
   ['operation.name', '=*'],
   ['service_name', '=*'],
   ['has_error', '=*'],
-  ['has_error', '=no'],
   ['has_error', '>0'],
   ['tags.error', '=timeout'],
 ])('%s%s does not match spans without that attribute', (key, comparison) =>
