@@ -178,7 +178,7 @@ export class Scrubber {
       this.#findingCount += 1;
       logger.error(
         { index: entry.index },
-        'block summary does not match its spans, so searches may miss some of them; please report this bug',
+        'block summary does not match its spans, so searches may miss some of them; please report this bug unless a version before 1.0 wrote the block',
       );
     }
     return index.verifyBlock(entry.index, reader.fingerprints());

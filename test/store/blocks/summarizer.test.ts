@@ -84,3 +84,25 @@ test.each([
   };
   expect(summarize(array)).toEqual(summarize(toArrayValue([fixed64Field(4, 1n)])));
 });
+
+const encodeAttribute = (key: string, value: string | readonly string[]): Buffer =>
+  messageField(9, [
+    bytesField(1, key),
+    bytesField(2, typeof value === 'string' ? bytesField(1, value) : toArrayValue(value.map((v) => bytesField(1, v)))),
+  ]);
+
+test.each([
+  ['strings', encodeAttribute('db.query.parameter.2', 'id-8'), encodeAttribute('db.query.parameter.9', 'id-3')],
+  ['arrays', encodeAttribute('app.items', ['id0', 'id30']), encodeAttribute('app.items', ['id7', 'id39'])],
+])('two %s with the same filter hash are both summarized, whichever comes first', (_, first, second) => {
+  const summarize = (...attributes: Buffer[]): unknown => {
+    const span = messageField(2, [bytesField(1, Buffer.alloc(16, 1)), bytesField(2, Buffer.alloc(8, 1)), ...attributes]);
+    const request = messageField(1, [messageField(2, [span])]);
+    const builder = new BlockBuilder({ codec: simCodec, bootId: '0'.repeat(32) });
+    builder.add(request, walkExportSync(request, limits));
+    const summary = new BlockReader(builder.seal(1, 0).payload, simCodec).summarize(new Summarizer(), 1.8e12);
+    const { names } = summary.columns;
+    return [Array.from({ length: names.length }, (_name, id) => names.stringAt(id)).toSorted(), summary.filter];
+  };
+  expect(summarize(first, second)).toEqual(summarize(second, first));
+});

@@ -142,7 +142,7 @@ function formatDeletionStatus({
 }
 
 const repairHint =
-  'Nothing was changed. Start this node while its peers are running: it will repair the corruption from their data, or log the steps to take.';
+  'Nothing was changed. Start this node while its peers are running: it will repair the corruption from their data, or log the steps to take. If the index does not match the blocks, first run `quorate reindex --data DIR`.';
 
 function formatReport(dataDir: string, findings: readonly Finding[], summary: VerifiedDirectory | null): string {
   const checkedSummary =
