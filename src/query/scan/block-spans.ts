@@ -4,7 +4,7 @@
  */
 import { SpanFields } from '../../otlp/span-fields.ts';
 import type { SliceRange, SpanBlock } from '../../store/blocks/block-reader.ts';
-import { type Fingerprint, computeFingerprint } from '../../store/blocks/fingerprint.ts';
+import { type Fingerprint, computeFingerprint, mix32 } from '../../store/blocks/fingerprint.ts';
 import { type BlockScope, getScope } from '../../store/blocks/scope-table.ts';
 import { SpanCursor } from '../../store/blocks/span-cursor.ts';
 import { Visibility } from '../visibility.ts';
@@ -97,17 +97,21 @@ function* visitSlices(
  * million.
  */
 export function computeSpanKey(bytes: Uint8Array, traceIdOffset: number, spanIdOffset: number): number {
-  const high = computeKeyHigh(readWord(bytes, spanIdOffset), readWord(bytes, traceIdOffset + 8));
-  return high * 2 ** 32 + (computeKeyLow(readWord(bytes, spanIdOffset + 4), readWord(bytes, traceIdOffset + 12)) >>> 0);
+  const trace = computeFingerprint(bytes, traceIdOffset);
+  const idHigh = readWord(bytes, spanIdOffset);
+  const idLow = readWord(bytes, spanIdOffset + 4);
+  return computeKeyHigh(trace, idHigh, idLow) * 2 ** 32 + (computeKeyLow(trace, idHigh, idLow) >>> 0);
 }
 
-/** The high 21 bits of a span key, from the first big-endian word of the span ID and the third of the trace ID. */
-export const computeKeyHigh = (spanWord: number, traceWord: number): number =>
-  (spanWord ^ Math.imul(traceWord, 0x85ebca6b)) & 0x1f_ffff;
+/**
+ * The high 21 bits of a span key, from the trace's fingerprint and the big-endian words of the span ID. IDs can be
+ * counters, so all their bits must affect the key.
+ */
+export const computeKeyHigh = (trace: number, idHigh: number, idLow: number): number =>
+  ((trace / 2 ** 32) ^ idHigh ^ mix32(idLow)) & 0x1f_ffff;
 
-/** The low 32 bits of a span key, from the last big-endian word of each ID. */
-export const computeKeyLow = (spanWord: number, traceWord: number): number =>
-  spanWord ^ Math.imul(traceWord, 0x9e3779b1);
+/** The low 32 bits of a span key. */
+export const computeKeyLow = (trace: number, idHigh: number, idLow: number): number => trace ^ idLow ^ mix32(idHigh);
 
 function readWord(bytes: Uint8Array, offset: number): number {
   return (

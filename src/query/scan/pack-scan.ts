@@ -4,7 +4,7 @@
  * matches in batches, for which no span is assembled at all.
  */
 import { KiB } from '../../common/units.ts';
-import { spanIdBytes, traceIdBytes } from '../../otlp/constants.ts';
+import { spanIdBytes } from '../../otlp/constants.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import type { Executor } from '../../platform/executor.ts';
 import { type BlockScope, getScope } from '../../store/blocks/scope-table.ts';
@@ -58,7 +58,6 @@ interface PackState {
 interface BatchRows {
   readonly slotClasses: Int32Array;
   readonly spanKeys: SpanKeyRecorder | null;
-  readonly traceIds: DataView;
   readonly spanIds: DataView;
   readonly rows: Int32Array;
   /** The class of each row in `rows`. */
@@ -189,12 +188,14 @@ export class PackScan {
         continue;
       }
       if (batchRows === null || verdict !== yes || batchRows.slotClasses[slot] === noClass) return row;
-      const { spanKeys, spanIds, traceIds } = batchRows;
+      const { spanKeys, spanIds } = batchRows;
       if (spanKeys !== null) {
         const spanId = spanIdBytes * row;
-        const traceId = traceIdBytes * (rowTrace[row] as number);
-        const keyHigh = computeKeyHigh(spanIds.getInt32(spanId), traceIds.getInt32(traceId + 8));
-        const keyLow = computeKeyLow(spanIds.getInt32(spanId + 4), traceIds.getInt32(traceId + 12));
+        const trace = pack.fingerprints[rowTrace[row] as number] as number;
+        const idHigh = spanIds.getInt32(spanId);
+        const idLow = spanIds.getInt32(spanId + 4);
+        const keyHigh = computeKeyHigh(trace, idHigh, idLow);
+        const keyLow = computeKeyLow(trace, idHigh, idLow);
         if (!spanKeys.tryAddKey(keyHigh, keyLow, block)) return row;
       }
       batchRows.rows[batchRows.length] = row;
@@ -239,7 +240,6 @@ function listRowRanges(pack: Pack, { index, sampleMask }: CandidateBlock): RowRa
 const createBatchRows = (pack: Pack, { slotClasses }: SpanClasses, spanKeys: SpanKeyRecorder | null): BatchRows => ({
   slotClasses,
   spanKeys,
-  traceIds: toDataView(pack.traceIds),
   spanIds: toDataView(pack.spanIds),
   rows: new Int32Array(slotClasses.length),
   classes: new Int32Array(slotClasses.length),
