@@ -153,7 +153,7 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
       ...options,
       token,
       shouldProxy: (route) => !hasMultipleCells || isClusterRoute(route),
-      forward: (request) => forwardToCell(cells.all, request),
+      forward: (request) => forwardToCell(cells, request),
       ...(hasMultipleCells && { overrides: createAdminOverrides(cells, token, clock) }),
       getWebSocketCell: () => cells.all[0] as Cell,
     });

@@ -43,6 +43,9 @@ const notAudited = { isAudited: false } as const;
 const cell = stringField(
   'On a gateway with several cells, the cell that serves the request. A node ignores it. Without it, holds, checkpoints and proofs cover all cells, other reads go to the first cell, and other changes are rejected.',
 );
+const skippedCellsHeader = {
+  'Quorate-Skipped-Cells': 'The cells that a gateway left out because the request has no `cell` parameter.',
+};
 const consistency = field(
   consistencySchema,
   '`linearizable` includes everything that was committed before the request. By default, the node returns what it has applied.',
@@ -73,7 +76,7 @@ export const adminRoutes = {
     path: '/api/v1/cluster',
     summary: 'Get the status of the cluster',
     query: { consistency: ignoredField, cell },
-    response: { description: 'The cluster as this node sees it.', json: 'clusterStatus' },
+    response: { description: 'The cluster as this node sees it.', json: 'clusterStatus', headers: skippedCellsHeader },
   },
   getClusterHistory: {
     ...statusDefaults,
@@ -286,6 +289,7 @@ export const adminRoutes = {
       description: 'A segment of the log, in the format of `quorate backup`.',
       binary: octetStream,
       headers: {
+        ...skippedCellsHeader,
         'Quorate-Commit-Index': 'The last committed log entry.',
         'Quorate-Mode': 'The mode of the node: `cp` or `ap`.',
       },
@@ -296,7 +300,11 @@ export const adminRoutes = {
     path: '/api/v1/deletions/traces',
     summary: 'Download the IDs of all deleted traces for a backup',
     query: { consistency, cell },
-    response: { description: 'The deleted traces, in the format of `quorate backup`.', binary: octetStream },
+    response: {
+      description: 'The deleted traces, in the format of `quorate backup`.',
+      binary: octetStream,
+      headers: skippedCellsHeader,
+    },
   },
   downloadTenantTombstones: {
     ...deletionDefaults,

@@ -100,6 +100,22 @@ function reportMissingCells(headers: Headers): void {
   }
 }
 
+/**
+ * Returns the cells that a gateway left out of a request for a single cluster. Warns once about each of them, and makes
+ * the command exit with code 1.
+ */
+export function reportSkippedCells(headers: Headers): string[] {
+  const cells = headers.get('quorate-skipped-cells')?.split(', ') ?? [];
+  for (const cell of cells.filter((name) => !reportedCells.has(name))) {
+    reportedCells.add(cell);
+    process.stderr.write(
+      `This command covers only one cell, and skipped cell ${sanitizeForTerminal(cell)}. Run it separately for each cell, with --url set to one of its nodes.\n`,
+    );
+    process.exitCode = 1;
+  }
+  return cells;
+}
+
 async function readBody(url: string, response: Response): Promise<Uint8Array> {
   try {
     return new Uint8Array(await response.arrayBuffer());

@@ -1,14 +1,28 @@
 /** Routes requests that concern one cluster, rather than the spans of all. `?cell=NAME` selects the cluster. */
+import { routes } from '../../api/v1/routes.ts';
 import { badRequest } from '../../common/errors.ts';
-import type { Cell, CellRequest } from '../cell.ts';
+import type { CellRequest } from '../cell.ts';
+import type { CellPool } from '../cells.ts';
 import type { MemberResponse } from '../member.ts';
 
+/** The routes that backups and verification use. Their clients must not mistake one cell for the whole deployment. */
+const pathsWithSkippedCells: ReadonlySet<string> = new Set(
+  [routes.getClusterStatus, routes.downloadLog, routes.downloadTombstones].map(({ path }) => path),
+);
+
 /** Without `?cell=`, reads go to the first cell, and changes are rejected if there are several cells. */
-export async function forwardToCell(cells: readonly Cell[], request: CellRequest): Promise<MemberResponse> {
-  const name = new URL(request.path, 'http://gateway').searchParams.get('cell');
+export async function forwardToCell(pool: CellPool, request: CellRequest): Promise<MemberResponse> {
+  const { all: cells, goneCellNames } = pool;
+  const { pathname, searchParams } = new URL(request.path, 'http://gateway');
+  const name = searchParams.get('cell');
   const shouldUseFirstCell = name === null && (cells.length === 1 || request.kind === 'read');
   const cell = shouldUseFirstCell ? cells[0] : cells.find((candidate) => candidate.name === name);
-  if (cell !== undefined) return cell.request(request);
+  if (cell !== undefined) {
+    const response = await cell.request(request);
+    const skippedNames = name === null ? [...cells.slice(1).map((other) => other.name), ...goneCellNames] : [];
+    if (skippedNames.length === 0 || !pathsWithSkippedCells.has(pathname)) return response;
+    return { ...response, headers: { ...response.headers, 'quorate-skipped-cells': skippedNames.join(', ') } };
+  }
   const names = cells.map((candidate) => candidate.name).join(', ');
   throw badRequest(
     `this request applies to a single cell: send it directly to a node, or add ?cell=NAME, where NAME is one of ${names}`,

@@ -26,7 +26,7 @@ import {
 } from '../../../store/log/deletion-list.ts';
 import { addBackupFile, listBackupFiles } from './backup-directory.ts';
 import { CommandError } from '../../command.ts';
-import { fetchResponse, ApiRequestError } from '../../client/fetch-json.ts';
+import { fetchResponse, ApiRequestError, reportSkippedCells } from '../../client/fetch-json.ts';
 import { fetchLatest } from '../../client/fetch-latest.ts';
 
 const fileName = 'deletions';
@@ -75,12 +75,14 @@ async function fetchDeletions(url: string, consequence = staleBackupConsequence)
     if (error instanceof ApiRequestError && error.details.code === 'no-such-path') return null;
     throw error;
   });
-  return response && decodeDeletions(response.body, `the list of deletions from ${url}`);
+  if (response === null) return null;
+  reportSkippedCells(response.headers);
+  return decodeDeletions(response.body, `the list of deletions from ${url}`);
 }
 
 /**
  * Waits until the node has every committed entry, or warns as `fetchLatest` does. The log route has no read barrier, so
- * this makes a linearizable read of the deletions, which requires the same role.
+ * this makes a linearizable read of the deletions, which requires the same role. It also reports skipped cells.
  */
 export async function awaitCurrentLog(url: string, destination: 'backup' | 'archive'): Promise<void> {
   await fetchDeletions(url, `the ${destination} may lack recent spans`);

@@ -14,6 +14,7 @@ import { checkLevelFiles, measureLevelStore } from '../../../platform/real/level
 import { localStoreNames } from '../../../replication/ap/local-log.ts';
 import type { Finding } from '../../../store/finding.ts';
 import type { VerifiedDirectory } from '../../offline/verify-directory.ts';
+import { fetchResponse, reportSkippedCells } from '../../client/fetch-json.ts';
 import { defineCommand, CommandError } from '../../command.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 import { formatTable } from '../../output/table.ts';
@@ -49,11 +50,12 @@ async function verifyCluster(
   url: string,
   { json, skipsArchive: shouldSkipArchive }: { readonly json: boolean; readonly skipsArchive: boolean },
 ): Promise<void> {
-  const verdict = await compareCluster(url);
+  const skippedCells = reportSkippedCells((await fetchResponse(url, '/api/v1/cluster')).headers);
+  const verdict = { ...(await compareCluster(url)), ...(skippedCells.length > 0 && { skippedCells }) };
   // Print this now, because verifying the archive can take hours.
   if (!json) process.stdout.write(`${renderVerdict(verdict)}\n`);
   const archive = shouldSkipArchive ? null : await verifyArchive(url);
-  const isSound = verdict.sound && archive?.sound !== false;
+  const isSound = verdict.sound && archive?.sound !== false && skippedCells.length === 0;
   if (json) process.stdout.write(`${JSON.stringify({ ...verdict, sound: isSound, ...(archive && { archive }) })}\n`);
   else if (archive !== null) process.stdout.write(`\n${renderArchiveVerdict(archive)}\n`);
   if (!isSound) process.exitCode = 1;

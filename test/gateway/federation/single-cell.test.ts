@@ -1,0 +1,42 @@
+/** A command that covers one cluster reports the cells that a gateway left out. */
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { runCli } from '../../cli/run-quorate.ts';
+import { createTraceId, ProxiedCells } from '../proxied-cells.ts';
+
+let setup: ProxiedCells<'a' | 'b'>;
+let url: string;
+
+beforeAll(async () => {
+  setup = await ProxiedCells.start({ a: null, b: null });
+  ({ url } = await setup.startGateway({ a: 'write', b: 'write' }));
+  await setup.cells.a.storeTrace(createTraceId());
+});
+afterAll(() => setup.stop());
+
+test.each(['backup --to', 'archive write --to', 'deletions --export'])(
+  '%s writes its output, names the skipped cell once, and fails',
+  async (command) => {
+    const path = join(setup.directory, command.replaceAll(' ', ''));
+    const { code, stderr } = await runCli([...command.split(' '), path, '--url', url]);
+    expect([code, stderr.match(/skipped cell b/g)?.length, existsSync(path)]).toEqual([1, 1, true]);
+  },
+);
+
+test('verify compares the nodes of the first cell, and fails', async () => {
+  const { code, stdout } = await runCli(['verify', '--json', '--url', url]);
+  expect(JSON.parse(stdout)).toMatchObject({ sound: false, skippedCells: ['b'], nodes: [{ id: 'n1' }] });
+  expect(code).toBe(1);
+});
+
+test.each([
+  [{ a: 'gone', b: 'write' }, '', 'a'],
+  [{ a: 'write', b: 'write' }, '?cell=b', null],
+  [{ a: 'write' }, '', null],
+] as const)('with the cells %j and the query "%s", the skipped cells are %s', async (states, query, expected) => {
+  const gateway = await setup.startGateway(states);
+  const response = await fetch(`${gateway.url}/api/v1/log${query}`);
+  await response.arrayBuffer();
+  expect([response.status, response.headers.get('quorate-skipped-cells')]).toEqual([200, expected]);
+});
