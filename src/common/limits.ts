@@ -129,7 +129,7 @@ export const limits = {
   sampledSpansMax: 500_000,
   /** Maximum number of matching spans that are tracked for deduplication, so that a resent span counts once. */
   countedSpansToldApart: 100_000,
-  /** Maximum memory for the log records that a count or chart joins to their spans. A query that needs more is rejected. */
+  /** Maximum memory for the log records that a count, chart or trace lookup joins to their spans. A query that needs more is rejected. */
   joinedRecordBytesMax: 128 * MiB,
   /** Maximum number of log blocks read for a sample. */
   sampleBlocksMax: 100,

@@ -3,7 +3,7 @@
  * traces.
  */
 import type { JsonCodec } from '../json/json-codec.ts';
-import { describeArchiveGap, type OpenedTrace } from '../query/full-trace-reader.ts';
+import { describeArchiveGap, type OpenedTrace, recordGapMessage } from '../query/full-trace-reader.ts';
 import { shortenTraceId, V1TraceEncoder } from './v1-trace.ts';
 
 export interface V1Error {
@@ -48,6 +48,7 @@ export async function* encodeV1Traces(
     for await (const page of trace.readPages()) yield* json.toChunks(encoder.encodePage(page));
     if (trace.isArchiveUnavailable) encoder.warnings.push(describeArchiveGap(trace.skippedFiles));
     else if (trace.hasExpired) encoder.warnings.push('part of this trace has expired');
+    if (trace.lacksRecords) encoder.warnings.push(recordGapMessage);
   }
   if (encoder !== null && warning !== null) encoder.warnings.push(warning);
   yield `${encoder?.suffix ?? prefix}],"total":0,"limit":0,"offset":0,"errors":${JSON.stringify(errors.length === 0 ? null : errors)}}`;

@@ -16,6 +16,8 @@ export const describeArchiveGap = (skippedFiles: readonly FileFault[]): string =
     ? 'Part of this trace may be missing: the archive is unavailable.'
     : `Part of this trace may be missing: ${describeFaults(skippedFiles)}.`;
 
+export const recordGapMessage = 'This trace has too many log records, so the later ones are omitted.';
+
 type TraceSource = Pick<TraceReadApi, 'read' | 'executor'>;
 
 export class FullTraceReader {
@@ -23,7 +25,8 @@ export class FullTraceReader {
   readonly #traceId: Uint8Array;
   #page: TraceReadResult;
   readonly #joiner = new RecordJoiner({ mergesExceptions: true });
-  #lacksRecords = false;
+  /** Whether the log records exceeded `joinedRecordBytesMax`, so that those on later pages were not read. */
+  lacksRecords = false;
   /** Whether any page read so far reported that part of the trace has expired. */
   hasExpired = false;
   /** Whether any page read so far reported that the archive may contain more spans, but could not be read. */
@@ -45,8 +48,14 @@ export class FullTraceReader {
   }
 
   #checkComplete(): void {
-    if (!this.#mustBeComplete || !this.isArchiveUnavailable) return;
+    if (!this.#mustBeComplete || !(this.isArchiveUnavailable || this.lacksRecords)) return;
     this.release();
+    if (this.lacksRecords)
+      throw new QuorateError(
+        'too-large',
+        'this trace has too many log records for this API: use /api/v1/traces/TRACE_ID and /api/v1/traces/TRACE_ID/logs',
+        { limit: 'joinedRecordBytesMax' },
+      );
     const prefix = 'part of this trace may be missing: ';
     throw this.skippedFiles.length > 0
       ? new ArchiveFileError(this.skippedFiles, prefix)
@@ -80,14 +89,14 @@ export class FullTraceReader {
       if (page.next === null) break;
       // A lookup that waits for a permit while it holds another could deadlock.
       page.release();
-      this.#lacksRecords = this.#joiner.bytes > limits.joinedRecordBytesMax;
-      if (this.#lacksRecords) break;
+      this.lacksRecords = this.#joiner.bytes > limits.joinedRecordBytesMax;
+      if (this.lacksRecords) break;
       page = await this.#reads.read(this.#traceId, page.consistency, { after: page.next, contents: 'records' });
     }
     if (page !== this.#page) page.release();
   }
 
-  /** Like `open`, for protocols that cannot mark a trace as partial: rejects if the archive was not fully read. */
+  /** Like `open`, for protocols that cannot mark a trace as partial: rejects if archived spans or records are omitted. */
   static async openComplete(
     reads: TraceSource,
     traceId: string,
@@ -108,7 +117,7 @@ export class FullTraceReader {
   /** A message that explains what is missing from the trace, or null if it is complete. */
   get gapMessage(): string | null {
     if (this.isArchiveUnavailable) return describeArchiveGap(this.skippedFiles);
-    if (this.#lacksRecords) return 'This trace has too many log records, so the later ones are omitted.';
+    if (this.lacksRecords) return recordGapMessage;
     return this.hasExpired ? 'Part of this trace has expired.' : null;
   }
 

@@ -1,5 +1,6 @@
 /** Log records are joined to their spans across the pages of a lookup. */
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
+import { encodeV1Traces } from '../../../src/api/jaeger/v1-response.ts';
 import { FullTraceReader } from '../../../src/api/query/full-trace-reader.ts';
 import { type Limits, limits } from '../../../src/common/limits.ts';
 import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
@@ -91,4 +92,29 @@ test('an exception sent as both a span event and a log record appears once, with
     { ...declined, 'log.body': 'first attempt' },
     { ...declined, 'log.body': 'second attempt' },
   ]);
+});
+
+test('reports or rejects a trace whose log records exceed the memory limit', async () => {
+  const { joinedRecordBytesMax } = limits;
+  onTestFinished(() => void Object.assign(limits, { joinedRecordBytesMax }));
+  // Even an empty page exceeds this limit.
+  Object.assign(limits, { joinedRecordBytesMax: -1 });
+  const reads: Parameters<typeof FullTraceReader.open>[0] = {
+    executor: synchronousExecutor,
+    read: async (_traceId, _consistency, options) => ({
+      ...{ applied: asIndex(1), mode: 'cp', consistency: 'linearizable', undrainedMembers: [] },
+      ...{ trace: new Uint8Array(0), base: asIndex(0), expired: false, release: () => undefined },
+      next: options?.after == null ? { origin: null, index: asIndex(1) } : null,
+    }),
+  };
+  const traceId = deriveTraceId('t');
+  const traces = [{ traceId, trace: await FullTraceReader.open(reads, traceId, null) }];
+  const toChunks = async function* (): AsyncGenerator<string, void, void> {
+    yield '';
+  };
+  const chunks = encodeV1Traces(traces, { isRaw: false, isPretty: false, warning: null }, { toChunks });
+  let body = '';
+  for await (const chunk of chunks) body += chunk;
+  expect(body).toContain('too many log records');
+  await expect(FullTraceReader.openComplete(reads, traceId, null)).rejects.toMatchObject({ code: 'too-large' });
 });
