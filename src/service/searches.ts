@@ -185,7 +185,9 @@ export class SearchService {
     consistency: Consistency | null,
     read: (options: SearchOptions) => Promise<Result>,
   ): Promise<Result & Freshness> {
-    return this.#views.withView(consistency, { kind: 'search', timeBudgetMs }, read);
+    return this.#views.withView(consistency, { kind: 'search', timeBudgetMs }, (view) =>
+      read({ ...view, isPartlyExpired: (time) => this.#isPartlyExpired([], time) }),
+    );
   }
 
   /**

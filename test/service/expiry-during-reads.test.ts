@@ -1,5 +1,6 @@
 /** A read whose blocks move from the log to the archive returns its snapshot or fails (rules S3 and S4). */
 import { expect, test, vi } from 'vitest';
+import { findOrderedTraces } from '../../src/api/query/ordered-traces.ts';
 import type { TraceLocation } from '../../src/archive/archive-reader.ts';
 import { type Limits, limits } from '../../src/common/limits.ts';
 import { parseQuery } from '../../src/query/language/parse-query.ts';
@@ -142,4 +143,14 @@ test('an archive search reports expiry if the archive has a gap after its oldest
   expect(await hasExpired()).toBe(false);
   vi.spyOn(store.archive, 'completeFromMs', 'get').mockReturnValue(1);
   expect(await hasExpired()).toBe(true);
+});
+
+test('an ordered search reports that part of its time range has expired', async () => {
+  const { cluster, store, writeSpan, expireThrough } = await startCluster();
+  const findOldest = (): Promise<object> =>
+    cluster.scheduler.complete(findOrderedTraces('oldest', logRequest, store, null));
+  const index = await writeSpan(1, 'oldest');
+  expect(await findOldest()).toMatchObject({ hasExpired: false });
+  await expireThrough(index);
+  expect(await findOldest()).toMatchObject({ hasExpired: true });
 });

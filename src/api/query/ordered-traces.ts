@@ -7,7 +7,7 @@ import { nsPerMs } from '../../common/units.ts';
 import { findLongestTraces, type OrderedTraces } from '../../query/search/longest-traces.ts';
 import { findOldestTraces } from '../../query/search/oldest-traces.ts';
 import type { Consistency, Freshness } from '../../service/consistency.ts';
-import type { SearchPageRequest } from '../../service/searches.ts';
+import type { SearchPageEnd, SearchPageRequest } from '../../service/searches.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
 
 export async function findOrderedTraces(
@@ -15,17 +15,18 @@ export async function findOrderedTraces(
   { query: { traces }, time, limit, visit }: SearchPageRequest,
   { searches, statistics }: TraceReadApi,
   consistency: Consistency | null,
-): Promise<OrderedTraces & Freshness> {
+): Promise<OrderedTraces & Pick<SearchPageEnd, 'hasExpired'> & Freshness> {
   const criteria = { traces, time, limit };
   const rangeMs = { fromMs: Number(time.fromNs / nsPerMs), toMs: Number(time.toNs / nsPerMs) + 1 };
   const durations =
     order === 'oldest' ? null : (await statistics.computeBaselines(consistency, rangeMs, traces)).result.all;
-  return searches.withSearchView(limits.searchStreamMs, consistency, (options) => {
+  return searches.withSearchView(limits.searchStreamMs, consistency, async (options) => {
     // These searches scan sub-ranges, but the visitor must match spans against the full range.
     const fullRangeOptions: typeof options =
       visit === undefined ? options : { ...options, visit: (id, spans, rankNs) => visit(id, spans, rankNs, time) };
-    return durations === null
+    const result = await (durations === null
       ? findOldestTraces(criteria, fullRangeOptions)
-      : findLongestTraces(criteria, durations, fullRangeOptions);
+      : findLongestTraces(criteria, durations, fullRangeOptions));
+    return { ...result, hasExpired: options.isPartlyExpired?.(time) === true };
   });
 }

@@ -44,8 +44,9 @@ export async function searchRoutes(
     const reads = store.getScopedReadApi(request.principal);
     const { searches } = reads;
     if (order !== 'newest') {
-      const { traces, isTruncated, ...freshness } = await findOrderedTraces(order, search, reads, consistency);
-      const pageEnd = toPageEnd({ next: null, searchedToNs: null, isTruncated, hasExpired: false }, search);
+      const result = await findOrderedTraces(order, search, reads, consistency);
+      const { traces, isTruncated, hasExpired, ...freshness } = result;
+      const pageEnd = toPageEnd({ next: null, searchedToNs: null, isTruncated, hasExpired }, search);
       void reply.headers(buildFreshnessHeaders(store.id, freshness));
       const bodies = traces.map(formatTrace);
       if (!isStreaming) return { traces: bodies, ...pageEnd };

@@ -286,7 +286,11 @@ export class FederatedSearchService implements NodeSearches {
         },
       },
     });
-    return { ...view, emptyPageDeadlineMs: toDeadlineMs(limits.searchStreamMs) };
+    return {
+      ...view,
+      emptyPageDeadlineMs: toDeadlineMs(limits.searchStreamMs),
+      isPartlyExpired: () => state.hasExpired,
+    };
   }
 }
 

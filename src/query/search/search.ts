@@ -68,6 +68,8 @@ export interface SearchOptions extends ReadView {
   ) => Iterable<void, boolean | void>;
   /** Replaces `deadlineMs` while the page has no results, because each page repeats some of the work. */
   readonly emptyPageDeadlineMs?: number;
+  /** Whether the start of `time` has expired. Call it after searching `time`: a gateway derives it from the responses. */
+  readonly isPartlyExpired?: (time: TimeRangeNs) => boolean;
 }
 
 export interface SearchEnd {

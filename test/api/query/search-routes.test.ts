@@ -1,4 +1,4 @@
-/** Cleanup of a streaming NDJSON search when its client disconnects. */
+/** The search route releases an abandoned stream, and reports expiry in every order. */
 import Fastify from 'fastify';
 import { once } from 'node:events';
 import { get } from 'node:http';
@@ -10,6 +10,8 @@ import { realClock as clock } from '../../../src/platform/real/clock.ts';
 import { asIndex, asNodeId } from '../../../src/raft/types.ts';
 import type { TraceStream } from '../../../src/service/searches.ts';
 import type { QueryService, TraceReadApi } from '../../../src/service/trace-store.ts';
+import { ProxiedCells } from '../../gateway/proxied-cells.ts';
+import { getJson } from '../../support/json-spans.ts';
 import { eventually } from '../../support/quorate-client.ts';
 
 test('ends the search if the client disconnects before the first trace is sent', async () => {
@@ -49,4 +51,15 @@ test('ends the search if the client disconnects before the first trace is sent',
   client.on('error', () => undefined);
   await eventually('the end of the search', async () => hasEnded);
   expect(hasEnded).toBe(true);
+});
+
+test.each(['oldest', 'longest'])('order=%s reports that the time range has expired in a cell', async (order) => {
+  const setup = await ProxiedCells.start({ a: null });
+  onTestFinished(() => setup.stop());
+  const gateway = await setup.startGateway({ a: 'write' });
+  const search = (): Promise<object> => getJson(`${gateway.url}/api/v1/traces`, { order });
+  expect(await search()).not.toHaveProperty('expired');
+  const body = { traces: [], searchedTo: null, next: null, expired: true };
+  setup.cells.a.fault = ({ url }) => (url?.startsWith('/api/v1/traces?') === true ? { status: 200, body } : null);
+  expect(await search()).toHaveProperty('expired', true);
 });

@@ -24,8 +24,8 @@ export function describeSearchCoverage(
   else if (skippedFileNames.length === 0) {
     if (traces.length === 0) sentences.push(`No matching ${isSpanList ? 'spans' : 'traces'}.`);
     else if (truncatedCount === 0) sentences.push('End of results.');
-    if (trailer.expired === true) sentences.push('Older traces have expired.');
   }
+  if (trailer.expired === true && skippedFileNames.length === 0) sentences.push('Older traces have expired.');
   if (skippedFileNames.length > 0)
     sentences.push(
       `The list is incomplete: ${pluralize(skippedFileNames.length, 'archive file', 'archive files')} could not be read (${skippedFileNames[0]}${skippedFileNames.length > 1 ? ' and others' : ''}).`,
