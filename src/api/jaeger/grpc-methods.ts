@@ -161,11 +161,14 @@ async function* streamTraceMessages(
   isRaw: boolean,
   { executor }: JaegerDeps,
 ): AsyncGenerator<Uint8Array, void, void> {
-  const encodeMessages = function* (page: Uint8Array): Generator<void, Uint8Array[], void> {
-    return yield* splitTraces(yield* splitSharedSpanIds(page, isRaw), maxMessageBytes);
+  const encodeMessages = function* (page: Uint8Array, isSinglePage: boolean): Generator<void, Uint8Array[], void> {
+    return yield* splitTraces(yield* splitSharedSpanIds(page, { isRaw, isSinglePage }), maxMessageBytes);
   };
-  for await (const { trace } of traces)
-    if (trace !== null) for await (const page of trace.readPages()) yield* await executor.run(encodeMessages(page));
+  for await (const { trace } of traces) {
+    if (trace === null) continue;
+    const isSinglePage = trace.isLastPage;
+    for await (const page of trace.readPages()) yield* await executor.run(encodeMessages(page, isSinglePage));
+  }
 }
 
 function parseSearch(request: Uint8Array, schema: MessageSchema, nowMs: number): JaegerSearch {

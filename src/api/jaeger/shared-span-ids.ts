@@ -16,12 +16,17 @@ const spansPerYield = 256;
 /** Protobuf field numbers of an OTLP span. */
 const spanIdField = 2;
 const parentSpanIdField = 4;
+/** Arbitrary bits that turn a shared ID into one that is unlikely to be in use. */
+const derivedIdMask = 0x9e37_79b9_7f4a_7c15n;
 
 /**
- * Rewrites the TracesData bytes of one trace so that no client and server span share an ID, and every resource has a
+ * Rewrites the TracesData bytes of one page so that no client and server span share an ID, and every resource has a
  * service name. Returns the input if nothing needs to change. If `isRaw`, shared IDs are kept. Yields periodically.
  */
-export function* splitSharedSpanIds(traces: Uint8Array, isRaw: boolean): Generator<void, Uint8Array, void> {
+export function* splitSharedSpanIds(
+  traces: Uint8Array,
+  { isRaw, isSinglePage }: { readonly isRaw: boolean; readonly isSinglePage: boolean },
+): Generator<void, Uint8Array, void> {
   const walkedExport = yield* walkExport(traces, noSpanLimits);
   const { spanCount, scopes, spans } = walkedExport;
   const bytes = Buffer.from(traces.buffer, traces.byteOffset, traces.length);
@@ -37,7 +42,7 @@ export function* splitSharedSpanIds(traces: Uint8Array, isRaw: boolean): Generat
     });
     if (row % spansPerYield === 0) yield;
   }
-  const newIds = assignServerSpanIds(isRaw ? [] : ids);
+  const newIds = assignServerSpanIds(isRaw ? [] : ids, isSinglePage);
   const namedScopes = scopes.map(withServiceName);
   if (newIds.size === 0 && namedScopes.every((scope, index) => scope === scopes[index])) return traces;
   const spansByScope = scopes.map((): Uint8Array[] => []);
@@ -57,9 +62,13 @@ export function* splitSharedSpanIds(traces: Uint8Array, isRaw: boolean): Generat
   return Buffer.concat(namedScopes.map((scope, index) => encodeResourceSpans(scope, spansByScope[index] ?? [])));
 }
 
-/** Maps each ID shared by a client and a server span to an unused ID for the server span. */
+/**
+ * Maps each ID shared by a client and a server span to an unused ID for the server span. A counter would restart on
+ * each page, so in a trace with several pages, the new ID is derived from the shared one.
+ */
 function assignServerSpanIds(
   spans: readonly { readonly id: string; readonly kind: number }[],
+  isSinglePage: boolean,
 ): ReadonlyMap<string, string> {
   const getIdsByKind = (spanKind: number): Set<string> =>
     new Set(spans.filter(({ kind }) => kind === spanKind).map(({ id }) => id));
@@ -67,11 +76,12 @@ function assignServerSpanIds(
   const newIds = new Map<string, string>();
   if (sharedIds.size === 0) return newIds;
   const usedIds = new Set(spans.map(({ id }) => id));
-  let counter = 0;
+  let counter = 0n;
   for (const id of sharedIds) {
+    if (!isSinglePage) counter = BigInt(`0x${id}`) ^ derivedIdMask;
     let newId: string;
     do {
-      counter += 1;
+      counter = BigInt.asUintN(64, counter + 1n);
       newId = counter.toString(16).padStart(2 * spanIdSizeBytes, '0');
     } while (usedIds.has(newId));
     newIds.set(id, newId);

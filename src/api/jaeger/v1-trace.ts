@@ -70,7 +70,7 @@ export class V1TraceEncoder {
   /** Yields the JSON of each span in a page of TracesData bytes. */
   *encodePage(page: Uint8Array): Generator<string | void, void, void> {
     const { isRaw, isSinglePage } = this.#options;
-    const traces = yield* splitSharedSpanIds(page, isRaw);
+    const traces = yield* splitSharedSpanIds(page, { isRaw, isSinglePage });
     if (!isRaw && isSinglePage) this.#spanWarnings = yield* findSpanWarnings(traces);
     for (const span of iterateSpans(traces)) {
       yield `${this.#hasSpans ? ',' : ''}${this.#stringify(this.#convertSpan(span))}`;

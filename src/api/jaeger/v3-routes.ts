@@ -110,16 +110,18 @@ async function* encodeOtlpResult(
 ): AsyncGenerator<string, void, void> {
   const encoder = new TracesJsonEncoder();
   let prefix = '{"result":';
-  const encodePage = function* (page: Uint8Array): Generator<string | void, void, void> {
-    yield* encoder.encode(yield* splitSharedSpanIds(page, isRaw));
+  const encodePage = function* (page: Uint8Array, isSinglePage: boolean): Generator<string | void, void, void> {
+    yield* encoder.encode(yield* splitSharedSpanIds(page, { isRaw, isSinglePage }));
   };
-  for await (const { trace } of traces)
-    if (trace !== null)
-      for await (const page of trace.readPages())
-        for await (const chunk of json.toChunks(encodePage(page))) {
-          yield prefix + chunk;
-          prefix = '';
-        }
+  for await (const { trace } of traces) {
+    if (trace === null) continue;
+    const isSinglePage = trace.isLastPage;
+    for await (const page of trace.readPages())
+      for await (const chunk of json.toChunks(encodePage(page, isSinglePage))) {
+        yield prefix + chunk;
+        prefix = '';
+      }
+  }
   if (prefix === '') yield `${encoder.finish()}}`;
 }
 
