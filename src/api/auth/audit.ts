@@ -111,7 +111,10 @@ export class AuditLog {
 
   /** Logs a finished gRPC read. */
   logGrpcRead(call: AuditRecord): void {
-    this.#logger.info({ audit: 'read', ...call }, 'read request');
+    const parameters = Object.entries(call.asked ?? {})
+      .filter(([, value]) => value !== '')
+      .map(([name, value]): [string, string] => [name, value.slice(0, maxValueLength)]);
+    this.#logger.info({ audit: 'read', ...call, asked: Object.fromEntries(parameters) }, 'read request');
   }
 
   /** Logs that a user has signed in or out. */

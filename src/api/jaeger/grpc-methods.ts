@@ -22,7 +22,7 @@ import { findJaegerTraces, type JaegerSearch } from './search.ts';
 import { toJaegerServiceName, fromJaegerServiceName } from './service-names.ts';
 import { splitSharedSpanIds } from './shared-span-ids.ts';
 import { toJaegerSummaryJson } from './summaries.ts';
-import { parseJaegerTraceId } from './trace-id.ts';
+import { extractJaegerTraceId, parseJaegerTraceId } from './trace-id.ts';
 
 export type JaegerDeps = Pick<ApiOptions, 'clock' | 'executor'>;
 
@@ -80,11 +80,7 @@ export const jaegerMethods: ReadonlyMap<string, JaegerMethod> = new Map(
       yield* streamTraceMessages([{ traceId, trace }], params['rawTraces'] === true, deps);
     },
     [`${storagePackage}.TraceReader/GetTraces`]: async function* (request, reads, deps) {
-      const requestedIds = getObjectArrayField(decodeRequest(jaegerRequests.storageTraces, request), 'query').map(
-        (entry) => getStringField(entry, 'traceId'),
-      );
-      const ids = requestedIds.filter((id) => id.length === 32);
-      yield* streamTraceMessages(openTraces(reads, ids, null), true, deps);
+      yield* streamTraceMessages(openTraces(reads, parseTraceIds(request), null), true, deps);
     },
     [`${storagePackage}.Capabilities/GetCapabilities`]: async function* () {
       yield writeObject(jaegerResponses.capabilities, {
@@ -93,6 +89,26 @@ export const jaegerMethods: ReadonlyMap<string, JaegerMethod> = new Map(
     },
   } satisfies Record<string, JaegerMethod>),
 );
+
+/** Returns what a call selects, for the audit log. Unset parameters are empty. Throws `bad-request` if it is malformed. */
+export function describeJaegerCall(path: string, request: Uint8Array): Record<string, string> {
+  if (path.endsWith('/GetOperations'))
+    return { service: getStringField(decodeRequest(jaegerRequests.operations, request), 'service') };
+  if (path.endsWith('/GetTrace')) {
+    const traceId = getStringField(decodeRequest(jaegerRequests.queryTrace, request), 'traceId');
+    return { traceId: extractJaegerTraceId(traceId) ?? '' };
+  }
+  if (path.endsWith('/GetTraces')) return { traceIds: parseTraceIds(request).join(',') };
+  if (!path.includes('/FindTrace')) return {};
+  const schema = path.startsWith(queryService) ? jaegerRequests.querySearch : jaegerRequests.storageSearch;
+  const query = getObjectField(decodeRequest(schema, request), 'query');
+  const tags = parseTags(query);
+  return {
+    'query.serviceName': getStringField(query, 'serviceName'),
+    'query.operationName': getStringField(query, 'operationName'),
+    'query.attributes': tags.length === 0 ? '' : JSON.stringify(Object.fromEntries(tags)),
+  };
+}
 
 async function* listServices(
   _request: Uint8Array,
@@ -186,14 +202,19 @@ function parseSearch(request: Uint8Array, schema: MessageSchema, nowMs: number):
     operation: getStringField(query, 'operationName') || null,
     minDurationNs: getTimeFieldNs(query, 'durationMin'),
     maxDurationNs: getTimeFieldNs(query, 'durationMax'),
-    tags: getObjectArrayField(query, 'attributes').map((attribute) => [
-      getStringField(attribute, 'key'),
-      formatValue(attribute),
-    ]),
+    tags: parseTags(query),
     time: { fromNs: fromNs ?? 0n, toNs: toNs ?? BigInt(Math.floor(nowMs + 60_000)) * nsPerMs },
     limit: Math.max(0, Number(query['searchDepth'] ?? 0)) || defaultSearchDepth,
   };
 }
+
+const parseTraceIds = (request: Uint8Array): string[] =>
+  getObjectArrayField(decodeRequest(jaegerRequests.storageTraces, request), 'query')
+    .map((entry) => getStringField(entry, 'traceId'))
+    .filter((id) => id.length === 32);
+
+const parseTags = (query: JsonObject): JaegerSearch['tags'] =>
+  getObjectArrayField(query, 'attributes').map((tag) => [getStringField(tag, 'key'), formatValue(tag)]);
 
 /** Formats an attribute's value, which is a string in the query service and an AnyValue in the storage service. */
 function formatValue(attribute: JsonObject): string {

@@ -26,7 +26,7 @@ import type { Principal, RequestMetadata, Role } from '../auth/authorizer.ts';
 import { getTempoStreamingHint } from '../http/grpc-rejection.ts';
 import { lingerAndClose, sniffConnections, type DetectedProtocol } from '../http/protocol-detection.ts';
 import { requireTls, tlsRequiredMessage } from '../http/tls.ts';
-import { type JaegerDeps, jaegerMethods, type JaegerMethod } from '../jaeger/grpc-methods.ts';
+import { describeJaegerCall, type JaegerDeps, jaegerMethods, type JaegerMethod } from '../jaeger/grpc-methods.ts';
 import type { ServerMetrics } from '../metrics/server-metrics.ts';
 import {
   sendUnaryResponse,
@@ -323,10 +323,12 @@ class GrpcCall {
     tenants.countQuery(principal.tenants);
     const stream = this.#stream;
     const call = { ...describeClient(principal), address: this.#metadata.socket?.remoteAddress, request: this.#path };
+    let asked: Record<string, string> = {};
     // Disconnect a stalled client, which would otherwise hold its permit of the large-lookup semaphore indefinitely.
     stream.setTimeout(fixedLimits.answerStallMs, () => stream.close(constants.NGHTTP2_CANCEL));
     try {
       const request = await this.#readSmallMessage(maxQueryBytes);
+      asked = describeJaegerCall(this.#path, request);
       const controller = new AbortController();
       stream.once('close', () => controller.abort(new QuorateError('unavailable', 'the call has ended')));
       const reads = store.getScopedReadApi(principal, { principal, signal: controller.signal });
@@ -339,11 +341,11 @@ class GrpcCall {
         // If the client has disconnected, the generator may be unfinished. Close it to release its large-lookup permit.
         void messages.return().catch(() => undefined);
       }
-      audit.logGrpcRead({ ...call, status: 200 });
+      audit.logGrpcRead({ ...call, asked, status: 200 });
     } catch (error) {
       const hasDisconnected = (error as NodeJS.ErrnoException).code === 'ERR_STREAM_PREMATURE_CLOSE';
       const code = error instanceof QuorateError ? error.code : 'internal';
-      audit.logGrpcRead({ ...call, status: hasDisconnected ? 200 : errorCodes[code].http });
+      audit.logGrpcRead({ ...call, asked, status: hasDisconnected ? 200 : errorCodes[code].http });
       if (!hasDisconnected) throw error;
     }
   }

@@ -6,11 +6,13 @@ import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { AuditLog } from '../../../src/api/auth/audit.ts';
+import { jaegerRequests } from '../../../src/api/jaeger/grpc-messages.ts';
 import { QuorateError } from '../../../src/common/errors.ts';
 import { limits } from '../../../src/common/limits.ts';
+import { writeObject } from '../../../src/otlp/write-object.ts';
 import { realClock } from '../../../src/platform/real/clock.ts';
 import { GrpcClient } from '../../support/grpc-client.ts';
 import { createSmallExport } from '../../support/otlp-workload.ts';
@@ -250,4 +252,31 @@ test.each([
   ['/jaeger/api/v3/traces?query.service_name=shop', { 'query.service_name': 'shop' }],
 ])('logs what %s selects', async (path, asked) => {
   expect(await captureLines(1, () => send(path, { headers: authHeaders('ada') }))).toMatchObject([{ asked }]);
+});
+
+test.each<[string, Uint8Array, object]>([
+  ['api_v3.QueryService/GetServices', new Uint8Array(0), {}],
+  ['api_v3.QueryService/GetTrace', writeObject(jaegerRequests.queryTrace, { traceId }), { traceId }],
+  ['api_v3.QueryService/GetTrace', Uint8Array.of(255), {}],
+  ['api_v3.QueryService/GetOperations', writeObject(jaegerRequests.operations, { service: 'a' }), { service: 'a' }],
+  [
+    'api_v3.QueryService/FindTraces',
+    writeObject(jaegerRequests.querySearch, { query: { serviceName: 'a', attributes: [{ key: 'id', value: '7' }] } }),
+    { 'query.serviceName': 'a', 'query.attributes': '{"id":"7"}' },
+  ],
+  [
+    'storage.v2.TraceReader/FindTraceIDs',
+    writeObject(jaegerRequests.storageSearch, { query: { attributes: [{ key: 'id', value: { stringValue: '7' } }] } }),
+    { 'query.attributes': '{"id":"7"}' },
+  ],
+  [
+    'storage.v2.TraceReader/GetTraces',
+    writeObject(jaegerRequests.storageTraces, { query: [{ traceId }, { traceId }] }),
+    { traceIds: `${traceId},${traceId}` },
+  ],
+])('logs what the gRPC method %s selects (%#)', async (method, request, asked) => {
+  const grpc = new GrpcClient(node.grpcAddress);
+  onTestFinished(() => grpc.close());
+  const [line] = await captureLines(1, () => grpc.readStream(`/jaeger.${method}`, request, authHeaders('ada')));
+  expect(line?.['asked']).toEqual(asked);
 });
