@@ -214,7 +214,10 @@ export class ServiceGraph implements LogConsumer {
     if (tenant !== undefined) labels.push(tenant);
     // Cap the cardinality: span names that contain IDs would exhaust the memory of Prometheus.
     const isFull = !this.#spanDurations.canAdd([service, operation, ...labels], limits.serviceGraphSeriesMax);
-    this.#spanDurations.add(durationMs, service, isFull ? 'other' : operation, ...labels);
+    // Service names can contain IDs too, so the `other` series of individual services have a budget of the same size.
+    const isOverflowFull =
+      isFull && !this.#spanDurations.canAdd([service, 'other', ...labels], 2 * limits.serviceGraphSeriesMax);
+    this.#spanDurations.add(durationMs, isOverflowFull ? 'other' : service, isFull ? 'other' : operation, ...labels);
     const database = kind === kinds.client ? readSystemName(bytes, attributes, systemKeys.database) : null;
     if (database !== null) this.#recordEdge(side, { ...side, service: database }, 'database');
     const key = toTenantSpanKey(tenant, computeSpanKey(bytes, traceIdOffset, spanIdOffset));

@@ -217,3 +217,24 @@ test.each([
     `traces_service_graph_request_total{client="",server="",connection_type=""} ${expected}`,
   );
 });
+
+test('bounds the series of many services, and still counts every span', async () => {
+  const { serviceGraphSeriesMax } = limits;
+  onTestFinished(() => void Object.assign(limits, { serviceGraphSeriesMax }));
+  Object.assign(limits, { serviceGraphSeriesMax: 2 });
+  const metrics = new ServerMetrics();
+  const executor = openRealExecutor();
+  const graph = new ServiceGraph({ clock, codec, executor, metrics, getLeaderTerm: () => asTerm(1) });
+  const resourceSpans = Array.from({ length: 9 }, (_, index) => ({
+    resource: { attributes: [{ key: 'service.name', value: { stringValue: `pod-${index}` } }] },
+    scopeSpans: [{ spans: [{ name: 'GET', traceId: 'ab'.repeat(16), spanId: `${index + 1}`.repeat(16) }] }],
+  }));
+  const { request } = decodeJsonExport(Buffer.from(JSON.stringify({ resourceSpans })), limits);
+  const builder = new BlockBuilder({ codec, bootId: 'ab'.repeat(16) });
+  builder.add(request, walkExportSync(request, limits));
+  graph.apply(makeEntryAfter(emptyLog, { term: 1, payload: builder.seal(0, 0).payload }));
+  await graph.close();
+  const counter = await metrics.registry.getSingleMetricAsString('traces_spanmetrics_calls_total');
+  expect(counter.match(/service="pod-/g)).toHaveLength(4);
+  expect(counter).toMatch(/service="other",span_name="other".* 5$/m);
+});
