@@ -8,6 +8,7 @@ import pretty from 'pino-pretty';
 import { getTraceLogFields } from '../api/self-traces/request-span.ts';
 import type { LogLevel } from '../config/node-flags.ts';
 import { shouldUseColor } from './output/terminal-text.ts';
+import { StdoutWriter } from './stdout-writer.ts';
 
 export type { Logger } from 'pino';
 
@@ -19,9 +20,11 @@ const prettyOptions = { translateTime: 'SYS:HH:MM:ss.l', ignore: 'pid,hostname,n
  */
 export function createLogger(options: { readonly id: string; readonly level: LogLevel }): Logger {
   const settings = { level: options.level, base: { node: options.id }, mixin: () => getTraceLogFields() };
-  if (process.stdout.isTTY)
-    return pino(settings, pretty({ ...prettyOptions, colorize: shouldUseColor(process.stdout) }));
-  return pino(settings, pino.destination({ dest: 1, sync: false }));
+  const writer = new StdoutWriter();
+  process.once('exit', () => writer.flushSync());
+  if (!process.stdout.isTTY) return pino(settings, writer);
+  const format = pretty.prettyFactory({ ...prettyOptions, colorize: shouldUseColor(process.stdout) });
+  return pino(settings, { write: (line: string) => writer.write(format(line)) });
 }
 
 /** Returns a function that formats a JSON log line for a terminal, and passes other text through. */

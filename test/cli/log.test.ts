@@ -1,0 +1,39 @@
+/** The logger of a node or gateway. It runs in a child process, because it writes to stdout and flushes at exit. */
+import { spawnSync, type SpawnSyncReturns } from 'node:child_process';
+import { closeSync, openSync } from 'node:fs';
+import { devNull } from 'node:os';
+import { expect, onTestFinished, test } from 'vitest';
+
+const moduleUrl = new URL('../../src/cli/log.ts', import.meta.url);
+
+function runWithLogger(statements: string, stdout: number | 'pipe'): SpawnSyncReturns<string> {
+  const script = `import { createLogger } from ${JSON.stringify(moduleUrl)};
+    const log = createLogger({ id: 'n1', level: 'info' });
+    log.info('first');
+    log.info('second');
+    ${statements}`;
+  return spawnSync(process.execPath, ['--input-type=module', '--eval', script], {
+    stdio: ['ignore', stdout, 'pipe'],
+    encoding: 'utf8',
+    timeout: 10_000,
+    killSignal: 'SIGKILL',
+  });
+}
+
+const scenarios = [
+  ['keeps running', "setTimeout(() => log.info('third'), 10);"],
+  ['exits', "log.info('third'); process.exit(0);"],
+  ['logs a fatal error', "log.fatal('third'); process.exit(0);"],
+] as const;
+
+test.each(scenarios)('an unwritable stdout neither crashes nor blocks a process that %s', (_, statements) => {
+  // Every write to a read-only descriptor fails, as on a full disk.
+  const stdout = openSync(devNull, 'r');
+  onTestFinished(() => closeSync(stdout));
+  expect(runWithLogger(statements, stdout).status).toBe(0);
+});
+
+test.each(scenarios)('writes every line of a process that %s', (_, statements) => {
+  const { stdout } = runWithLogger(statements, 'pipe');
+  expect(stdout.match(/first|second|third/g)?.toSorted()).toEqual(['first', 'second', 'third']);
+});
