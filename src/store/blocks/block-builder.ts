@@ -178,7 +178,8 @@ export class BlockBuilder {
     this.#recordCount += recordCount;
     // The list serves to correct span counts, which records are not part of.
     if (recordCount < span - firstSpan)
-      this.#exports.push(...listExports(request, walked, { ...origin, firstSpan, endSpan: span }));
+      for (const listedExport of listExports(request, walked, { ...origin, firstSpan, endSpan: span }))
+        this.#exports.push(listedExport);
     return span;
   }
 

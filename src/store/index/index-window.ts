@@ -114,7 +114,8 @@ export class IndexWindow {
   addExports(exports: BlockExports, resentSpans: readonly ResentSpans[]): void {
     // Copy the list, because a view would keep the whole block in memory.
     this.#exports.push({ ...exports, exportList: exports.exportList.slice() });
-    this.#resentSpans.push(...resentSpans);
+    // A block can list over 100,000 exports, which would overflow the stack as arguments.
+    for (const spans of resentSpans) this.#resentSpans.push(spans);
   }
 
   /** See `RollupAccumulator.snapshot`. */
