@@ -9,6 +9,7 @@ export const deepOnlyFiles: readonly string[] = [
   'test/api/bad-clients.test.ts',
   'test/api/deletion/former-archive.test.ts',
   'test/api/auth/sign-in/stream-reauthorization.test.ts',
+  'test/archive/process/heap-limit.test.ts',
   'test/cli/commands/data/backup-deletions.test.ts',
   'test/cli/commands/auth/login.test.ts',
   'test/platform/damage-differential.test.ts',

@@ -54,7 +54,11 @@ interface RequestOptions<Source> {
 }
 
 const idleTimeoutMs = 60_000;
-const heapLimitMb = 96;
+/**
+ * Most tasks need less than 96 MiB, but a row group that is full of small attributes or distinct resources needs
+ * several times as much. The other two flags stop V8 from using that headroom for garbage.
+ */
+const heapFlags = ['--max-old-space-size=1024', '--initial-old-space-size=48', '--heap-growing-percent=30'];
 
 /** The node's end of the connection. */
 export class WorkerClient<Request, Source = never> {
@@ -97,7 +101,7 @@ export class WorkerClient<Request, Source = never> {
     const { entryPoint, getArgs, nodeFlags } = this.#options;
     const child = fork(entryPoint, getArgs(), {
       serialization: 'advanced',
-      execArgv: [`--max-old-space-size=${heapLimitMb}`, ...nodeFlags],
+      execArgv: [...heapFlags, ...nodeFlags],
     });
     child.on('message', (message: MessageFromWorker<Source>) => this.#receive(child, message));
     // Use `on` rather than `once`: after a failed fork, every `send` emits an error too, and an unhandled error would

@@ -5,6 +5,7 @@ import { expect, test } from 'vitest';
 import { runDuckDbQuery } from '../../../../src/archive/process/duckdb.ts';
 import { writeParquetFile } from '../../../../src/archive/process/parquet/file-writer.ts';
 import { readTraceFromFile } from '../../../../src/archive/process/parquet/read-trace.ts';
+import { AttributeColumn } from '../../../../src/archive/process/parquet/string-column.ts';
 import { buildSpanSql } from '../../../../src/archive/span-sql.ts';
 import { mergeTraceSync } from '../../../../src/otlp/trace-merge.ts';
 import { encodeSpansAsExport, encodeSpanFields, traceIdA } from '../../../otlp/bytes.ts';
@@ -41,6 +42,14 @@ test('the maps of a file have unique keys, and lose no value', async () => {
     [0],
   );
   expect(mergeTraceSync([stored ?? Buffer.alloc(0)], traceIdA)).toEqual(mergeTraceSync([request], traceIdA));
+});
+
+test.each([1, 31, 32, 1_000])('renames a key that repeats the first of %i keys', (keyCount) => {
+  const column = new AttributeColumn();
+  for (let key = 0; key <= keyCount; key += 1) column.keys.addString(`k${key % keyCount}`);
+  column.endRow();
+  column.makeKeysUnique();
+  expect(String(column.keys.at(keyCount))).toBe('k0#2');
 });
 
 test('an error of the bundled DuckDB is reported with its reason', async () => {
