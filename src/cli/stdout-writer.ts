@@ -5,6 +5,7 @@
 import { write, writeSync } from 'node:fs';
 
 const stdoutFd = 1;
+const stderrFd = 2;
 const retryDelayMs = 10;
 
 /** Whether a non-blocking pipe or terminal is waiting for its reader. */
@@ -14,6 +15,7 @@ const isBusy = (error: unknown): boolean =>
 export class StdoutWriter {
   readonly #queue: Buffer[] = [];
   #isWriting = false;
+  #isDropping = false;
 
   write(line: string): void {
     this.#queue.push(Buffer.from(line));
@@ -43,7 +45,17 @@ export class StdoutWriter {
         this.#queue.unshift(bytes);
         setTimeout(() => this.#writeBytes(this.#queue.shift() ?? Buffer.alloc(0)), retryDelayMs);
       } else if (error === null && writtenBytes < bytes.length) this.#writeBytes(bytes.subarray(writtenBytes));
-      else this.#flush();
+      else {
+        // Report each outage once. stderr may be unwritable too.
+        if (error !== null && !this.#isDropping)
+          write(
+            stderrFd,
+            `quorate: dropping log lines, because stdout is not writable: ${error.message}\n`,
+            () => undefined,
+          );
+        this.#isDropping = error !== null;
+        this.#flush();
+      }
     });
   }
 }

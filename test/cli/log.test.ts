@@ -3,6 +3,7 @@ import { spawnSync, type SpawnSyncReturns } from 'node:child_process';
 import { closeSync, openSync } from 'node:fs';
 import { devNull } from 'node:os';
 import { expect, onTestFinished, test } from 'vitest';
+import { hangTimeoutMs } from '../support/timeouts.ts';
 
 const moduleUrl = new URL('../../src/cli/log.ts', import.meta.url);
 
@@ -15,7 +16,7 @@ function runWithLogger(statements: string, stdout: number | 'pipe'): SpawnSyncRe
   return spawnSync(process.execPath, ['--input-type=module', '--eval', script], {
     stdio: ['ignore', stdout, 'pipe'],
     encoding: 'utf8',
-    timeout: 10_000,
+    timeout: hangTimeoutMs,
     killSignal: 'SIGKILL',
   });
 }
@@ -31,6 +32,12 @@ test.each(scenarios)('an unwritable stdout neither crashes nor blocks a process 
   const stdout = openSync(devNull, 'r');
   onTestFinished(() => closeSync(stdout));
   expect(runWithLogger(statements, stdout).status).toBe(0);
+});
+
+test('reports dropped lines once on stderr', () => {
+  const stdout = openSync(devNull, 'r');
+  onTestFinished(() => closeSync(stdout));
+  expect(runWithLogger('', stdout).stderr.match(/dropping log lines/g)).toHaveLength(1);
 });
 
 test.each(scenarios)('writes every line of a process that %s', (_, statements) => {

@@ -96,7 +96,11 @@ test.each([
   ['arrays', encodeAttribute('app.items', ['id0', 'id30']), encodeAttribute('app.items', ['id7', 'id39'])],
 ])('two %s with the same filter hash are both summarized, whichever comes first', (_, first, second) => {
   const summarize = (...attributes: Buffer[]): unknown => {
-    const span = messageField(2, [bytesField(1, Buffer.alloc(16, 1)), bytesField(2, Buffer.alloc(8, 1)), ...attributes]);
+    const span = messageField(2, [
+      bytesField(1, Buffer.alloc(16, 1)),
+      bytesField(2, Buffer.alloc(8, 1)),
+      ...attributes,
+    ]);
     const request = messageField(1, [messageField(2, [span])]);
     const builder = new BlockBuilder({ codec: simCodec, bootId: '0'.repeat(32) });
     builder.add(request, walkExportSync(request, limits));
