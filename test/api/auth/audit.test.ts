@@ -235,7 +235,7 @@ test.each([
   ['after authorization', false],
 ])('logs a request whose client disconnects %s', (_, closed) => {
   const lines: object[] = [];
-  const audit = new AuditLog({ clock: realClock, logger: { info: (fields) => void lines.push(fields as AuditLine) } });
+  const audit = new AuditLog({ clock: realClock, logger: { info: (fields) => void lines.push(fields) } });
   const socket: { remoteAddress?: string } = { remoteAddress: '192.0.2.7' };
   const request = { method: 'DELETE', principal: { name: 'ops' }, routeOptions: { config: { role: 'admin' } }, socket };
   const raw = Object.assign(new EventEmitter(), { closed });
