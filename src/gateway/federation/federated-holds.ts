@@ -121,30 +121,30 @@ export async function releaseHold(
   // Resolve the ticket against the holds of all cells, because different cells might each have a different single hold.
   const lists = await admin.runOnAllOrThrow('no hold was released', fetchHolds);
   const holds = mergeHolds(lists).filter((hold) => hold.traceId === traceId);
-  if (holds.length === 0 && admin.goneFailures.length > 0)
-    throw createCellsError('no hold was released', admin.goneFailures);
-  const releasedHold = selectHold(holds, traceId, ticket);
-  const request = {
-    method: 'DELETE',
-    path: `${path}/${traceId}?ticket=${encodeURIComponent(releasedHold.ticket)}`,
-  } as const;
-  // A list omits uncommitted holds, whereas a release waits for them (rule G5), so send it to every cell.
+  const [listedHold, secondMatch] = holds.filter((hold) => ticket === null || hold.ticket === ticket);
+  if (secondMatch !== undefined) throw createNoMatchError(holds, traceId);
+  const releasedTicket = listedHold?.ticket ?? ticket;
+  const query = releasedTicket === null ? '' : `?ticket=${encodeURIComponent(releasedTicket)}`;
+  const request = { method: 'DELETE', path: `${path}/${traceId}${query}` } as const;
+  // A list omits uncommitted holds, whereas a release waits for them (rule G5), so send it to every cell, even if none
+  // lists the hold.
   const { results, failures } = await admin.runOnCells((cell) => cell.requestJson<HoldList>(request));
-  // A cell responds with `conflict` if it holds the trace only for other tickets.
+  // Given a ticket, a cell responds with `conflict` if it holds the trace only for other tickets.
   const isNotHeld = ({ cell, error: { code } }: CellFailure): boolean =>
-    !releasedHold.cells.includes(cell) && (code === 'not-found' || code === 'conflict');
+    listedHold?.cells.includes(cell) !== true &&
+    (code === 'not-found' || (code === 'conflict' && releasedTicket !== null));
   const allFailures = [...failures.filter((failure) => !isNotHeld(failure)), ...admin.goneFailures];
-  if (allFailures.length === 0) return { holds: holds.filter((hold) => hold !== releasedHold) };
+  if (allFailures.length === 0 && results.length === 0) throw createNoMatchError(holds, traceId);
+  if (allFailures.length === 0) return { holds: holds.filter((hold) => hold !== listedHold) };
   const releasingCellsLabel = results.length === 0 ? 'no cell' : formatCells(results.map(({ cell }) => cell.name));
   throw createCellsError(`the hold was released in ${releasingCellsLabel}, and may remain in others`, allFailures);
 }
 
-function selectHold(holds: readonly FederatedHold[], traceId: string, ticket: string | null): FederatedHold {
-  if (holds.length === 0) throw new QuorateError('not-found', `trace ${traceId} is not held`);
-  const [hold, secondMatch] = holds.filter((candidate) => ticket === null || candidate.ticket === ticket);
-  if (hold !== undefined && secondMatch === undefined) return hold;
+/** The error for a release that does not identify exactly one of the trace's holds. */
+function createNoMatchError(holds: readonly FederatedHold[], traceId: string): QuorateError {
+  if (holds.length === 0) return new QuorateError('not-found', `trace ${traceId} is not held`);
   const tickets = holds.map((candidate) => JSON.stringify(candidate.ticket)).join(', ');
-  throw new QuorateError('conflict', `trace ${traceId} is held for ${tickets}: specify one of these tickets`);
+  return new QuorateError('conflict', `trace ${traceId} is held for ${tickets}: specify one of these tickets`);
 }
 
 /** Returns one entry for each tenant, trace and ticket, with the time and author of its earliest copy, oldest first. */

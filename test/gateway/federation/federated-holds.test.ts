@@ -158,6 +158,24 @@ test('a cell that has deleted the trace does not record a hold', async () => {
   expect(await listTickets(traceId)).toEqual([[], ['x']]);
 });
 
+test.each<[query: string, pending: string[], listed: string[], status: number, remaining: string[]]>([
+  ['', ['x'], [], 200, []],
+  ['?ticket=x', ['x'], [], 200, []],
+  ['?ticket=x', ['x'], ['y'], 200, ['y']],
+  ['', ['x', 'y'], [], 409, ['x', 'y']],
+])(
+  'a release with query %j covers holds %j that no cell lists yet, next to listed holds %j',
+  async (query, pending, listed, status, remaining) => {
+    const traceId = await storeIn(a, b);
+    for (const ticket of listed) await a.requestJson('POST', path, { traceId, ticket });
+    const { body } = await a.requestJson('GET', path);
+    for (const ticket of pending) await a.requestJson('POST', path, { traceId, ticket });
+    a.fault = ({ method }) => (method === 'GET' ? { status: 200, body } : null);
+    expect((await requestJson(url, 'DELETE', `${path}/${traceId}${query}`)).status).toBe(status);
+    expect(await listTickets(traceId)).toEqual([remaining, []]);
+  },
+);
+
 test('a release covers a cell that commits the hold after listing its holds', async () => {
   const traceId = await storeIn(a, b);
   await requestJson(url, 'POST', path, { traceId, ticket: 'x' });
