@@ -81,8 +81,11 @@ export interface PurgeState {
  */
 interface PendingRemoval {
   readonly tombstoneIndex: LogIndex;
-  /** The last expired entry. */
-  readonly baseIndex: LogIndex;
+  /**
+   * The last expired entry. Null while blocks remain to be purged, because they can expire and leave the index before
+   * the purge reaches them.
+   */
+  baseIndex: LogIndex | null;
   /** The end of the local log. Null until that log is open, which may be never. */
   localLogEndIndex: LogIndex | null;
 }
@@ -149,11 +152,10 @@ export class TracePurger {
     // After a restart, the tombstones can be ahead of the index. Until the index catches up, it may miss affected
     // blocks.
     const isIndexComplete = index.applied >= tombstoneIndex;
-    if (this.#pendingRemoval?.tombstoneIndex !== tombstoneIndex) {
-      const base = log.base?.position ?? emptyLog;
-      this.#pendingRemoval = { tombstoneIndex, baseIndex: base.index, localLogEndIndex: null };
-    }
-    this.#pendingRemoval.localLogEndIndex ??= localLog.lastIndex;
+    if (this.#pendingRemoval?.tombstoneIndex !== tombstoneIndex)
+      this.#pendingRemoval = { tombstoneIndex, baseIndex: null, localLogEndIndex: null };
+    const pendingRemoval = this.#pendingRemoval;
+    pendingRemoval.localLogEndIndex ??= localLog.lastIndex;
     const isLocalLogUnknown = localLog.isBacklogUnknown;
     /** Blocks that cannot be purged now, for example because they are corrupt. They do not delay the others. */
     const failedBlocks = new Map<LogIndex, Error>();
@@ -171,6 +173,7 @@ export class TracePurger {
       const batch = new Set(blocks);
       const deferred = recorded.filter((block) => !batch.has(block));
       this.#state = unpurgedState;
+      pendingRemoval.baseIndex = null;
       record = await this.#saveRecord({ ...record, blocks: [...failedBlocks.keys(), ...blocks, ...deferred] });
       const hasPackedBlock = blocks.some((block) => packs.catalog.find(block) !== null);
       await this.#purge(blocks, failedBlocks);
@@ -188,9 +191,9 @@ export class TracePurger {
     if (failure !== undefined) throw failure;
     // Truncated entries can also contain deleted traces.
     await log.compactor.compactReplacedEntries();
-    const pendingRemoval = this.#pendingRemoval;
+    if (!isIndexComplete) return;
+    pendingRemoval.baseIndex ??= log.base?.position.index ?? emptyLog.index;
     if (
-      !isIndexComplete ||
       !log.compactor.hasDeletedThrough(pendingRemoval.baseIndex) ||
       isLocalLogUnknown ||
       !localLog.isPurgedThrough(pendingRemoval.localLogEndIndex ?? emptyLog.index)
@@ -250,10 +253,7 @@ export class TracePurger {
    */
   #filterUnexpired(blocks: readonly LogIndex[]): readonly LogIndex[] {
     const { index: baseIndex } = this.#options.log.base?.position ?? emptyLog;
-    const unexpired = blocks.filter((block) => block > baseIndex);
-    if (unexpired.length < blocks.length && this.#pendingRemoval !== null)
-      this.#pendingRemoval = { ...this.#pendingRemoval, baseIndex };
-    return unexpired;
+    return blocks.filter((block) => block > baseIndex);
   }
 
   async #rewrite(block: LogIndex): Promise<void> {

@@ -362,6 +362,35 @@ test.each([
   expect(purger.state.cleanTo).toBe(10 + entries.length);
 });
 
+test('a block that expires and leaves the index between two batches is pending until it is deleted', async () => {
+  const machine = new SimulatedMachine(1);
+  const entries = buildEntries(machine.platform, 2);
+  const catalog = new PackCatalog();
+  for (const entry of entries) catalog.add(createPackInfo([entry], { bytes: 1, entryBytes: 3 }));
+  const log = { base: null as { position: LogPosition } | null, deletedTo: 0 };
+  const expireAll = async (): Promise<void> => {
+    log.base = { position: getPosition(entries[1] as Entry) };
+    unpurgedBlocks.clear();
+  };
+  const { purger, addTombstone, unpurgedBlocks } = createPurger(
+    machine,
+    new Map(entries.map((entry) => [entry.index, entry])),
+    // Low space limits each batch to one pack.
+    { packs: { ...noPacks.packs, catalog }, packer: { repackGaps: expireAll }, diskMonitor: { level: 'low' } },
+    log,
+  );
+  addTombstone(2);
+  purger.poll();
+  await machine.wait(purger.idle());
+  expect(purger.state.cleanTo).toBe(0);
+
+  log.deletedTo = 2;
+  await machine.wait(new Sleeper(machine.platform.clock).sleep(2 * limits.cleaningEveryMs));
+  purger.poll();
+  await machine.wait(purger.idle());
+  expect(purger.state.cleanTo).toBe(12);
+});
+
 test('a block that expires during a purge is pending until it and its window are deleted and compacted', async () => {
   const machine = new SimulatedMachine(1);
   const built = buildEntries(machine.platform, 3);
