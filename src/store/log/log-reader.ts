@@ -447,14 +447,15 @@ export class LogReader {
 
   /**
    * Overwrites a committed entry with its purged version (see `withPurgedPayload`). Resolves with false if the entry
-   * has expired. Rejects with `CorruptEntryError`.
+   * has expired. If its successor is corrupt, starts that entry's repair and rejects with `CorruptEntryError`.
    */
   rewrite(entry: Entry): Promise<boolean> {
     // Calls to `BlockLog.repair` must not overlap.
     const pendingWrite = this.#writeQueue.then(() => !this.#isClosed && this.#options.log.repair(entry));
     this.#writeQueue = pendingWrite.then(
       () => undefined,
-      (error: unknown) => (error instanceof CorruptEntryError ? undefined : this.#fail(error)),
+      (error: unknown) =>
+        error instanceof CorruptEntryError ? this.reportCorruption(error.index, error.reason) : this.#fail(error),
     );
     return pendingWrite;
   }

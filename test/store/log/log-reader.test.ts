@@ -127,6 +127,18 @@ async function openFixture(entries?: readonly Entry[]): Promise<Fixture> {
 const settleMs = 20;
 
 describe('fetching a corrupt entry', () => {
+  test('a rewrite that fails on a corrupt successor starts its repair, so that a retry succeeds', async () => {
+    const fixture = await openFixture();
+    const rewrite = (): Promise<unknown> =>
+      fixture.machine.wait(fixture.reader.rewrite(fixture.entry(5)).catch((error: unknown) => error));
+    fixture.corrupt(6);
+    expect(await rewrite()).toMatchObject({ index: 6 });
+    await fixture.runFor(settleMs);
+    expect(fixture.lastFetch?.index).toBe(6);
+    fixture.reader.handleFetchResponse(n2, fixture.entry(6));
+    expect(await rewrite()).toBe(true);
+  });
+
   test('tries the peers round-robin until a copy arrives, and then resumes all waiting reads', async () => {
     const fixture = await openFixture();
     fixture.corrupt(5);
