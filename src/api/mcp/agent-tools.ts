@@ -47,6 +47,7 @@ export function addAgentTools({ addTool, reads, loadTrace, clock, executor, pric
     const coverageNote =
       pageEnd.searchedToNs === null ? '' : `Only spans after ${formatIsoTime(pageEnd.searchedToNs)} were searched. `;
     const continuationHint = `${coverageNote}To continue, call find_traces with the query ${formatQuery(query)} and after=${pageEnd.next}, then call read_conversation with a traceId.`;
+    const expiryNotes = pageEnd.hasExpired ? ['Traces that have expired from the log were not searched.'] : [];
     if (traces.length === 0) {
       const nowMs = clock.nowMs();
       const explanation =
@@ -55,14 +56,14 @@ export function addAgentTools({ addTool, reads, loadTrace, clock, executor, pric
           : continuationHint;
       throw new QuorateError(
         'not-found',
-        `No traces found for conversation ${quoteName(id)}. ${explanation ?? ''}`.trim(),
+        [`No traces found for conversation ${quoteName(id)}.`, ...expiryNotes, explanation ?? ''].join(' ').trim(),
       );
     }
     return {
       ids: traces.toSorted((a, b) => (a.startNs < b.startNs ? -1 : 1)).map(({ traceId }) => traceId),
       notes:
         pageEnd.next === null
-          ? []
+          ? expiryNotes
           : [`Showing the newest ${pluralize(traces.length, 'trace')} of the conversation. ${continuationHint}`],
     };
   };

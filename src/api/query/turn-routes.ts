@@ -27,6 +27,7 @@ interface TurnPage {
   /** Number of traces on earlier pages. */
   readonly offset: number;
   readonly isTruncated: boolean;
+  readonly hasExpired: boolean;
 }
 
 interface TurnOptions extends Pick<ApiOptions, 'clock' | 'json'>, QueryDeps {
@@ -46,20 +47,18 @@ export async function turnRoutes(
     const reads = store.getScopedReadApi(principal);
     // Fetch one extra trace to determine whether more traces match.
     const search = { ...baseRequest, limit: Math.min(offset + maxTurnsPerPage, limits.searchResultsMax) + 1 };
-    const { traces, isTruncated, ...freshness } = await findOrderedTraces('oldest', search, reads, query.consistency);
+    const result = await findOrderedTraces('oldest', search, reads, query.consistency);
     const reader = readerFactory.open(principal.tenants);
     // Acquire the permit now: once the response has started, a timeout could only abort the connection.
     await reader.acquirePermit();
-    void reply.headers(buildFreshnessHeaders(store.id, freshness));
-    return sendJsonStream(reply, serializePage(reads, { traces, offset, isTruncated }, { reader, json }), () =>
-      reader.release(),
-    );
+    void reply.headers(buildFreshnessHeaders(store.id, result));
+    return sendJsonStream(reply, serializePage(reads, { ...result, offset }, { reader, json }), () => reader.release());
   });
 }
 
 async function* serializePage(
   reads: TraceReadApi,
-  { traces, offset, isTruncated }: TurnPage,
+  { traces, offset, isTruncated, hasExpired }: TurnPage,
   { reader, json }: { readonly reader: TraceSpanReader } & Pick<ApiOptions, 'json'>,
 ): AsyncGenerator<string, void, void> {
   const conversation = new ConversationReader();
@@ -90,7 +89,8 @@ async function* serializePage(
   const hasMore = nextOffset < traces.length;
   const isAtLimit = nextOffset >= limits.searchResultsMax;
   const nextCursor = hasMore && !isAtLimit ? String(nextOffset) : null;
-  yield `],"next":${JSON.stringify(nextCursor)},"truncated":${isTruncated || (hasMore && isAtLimit)}}`;
+  const expiredField = hasExpired ? ',"expired":true' : '';
+  yield `],"next":${JSON.stringify(nextCursor)},"truncated":${isTruncated || (hasMore && isAtLimit)}${expiredField}}`;
 }
 
 /** Serializes one element of the response's `turns`. */

@@ -26,6 +26,8 @@ export interface TurnsResponse {
   readonly next: string | null;
   /** True if the search timed out or reached its result limit, so traces may be missing. */
   readonly truncated: boolean;
+  /** Present if part of the time range has expired. The archive is not searched. */
+  readonly expired?: true;
 }
 
 export interface TurnStep extends Omit<ConversationStep, 'said' | 'tool' | 'failedBelow' | 'record' | 'recordError'> {

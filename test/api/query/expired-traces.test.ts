@@ -2,8 +2,11 @@
  * HTTP responses of a node whose log has been trimmed. Lookups report that part of a trace has expired (rule D3), and
  * the status and metrics report what was trimmed.
  */
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { Client, StreamableHTTPClientTransport } from '@modelcontextprotocol/client';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import type { TurnsResponse } from '../../../src/otlp/agents/turn.ts';
 import { decodeTrace } from '../../../src/otlp/read-trace.ts';
+import { getJson, sendSpans, toNs } from '../../support/json-spans.ts';
 import { createSmallExport } from '../../support/otlp-workload.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { trimLog } from '../../support/trim-log.ts';
@@ -78,6 +81,30 @@ test('marks only the page whose range includes expired blocks', async () => {
 test('returns 404 for a fully expired trace, and an unmarked response for an intact one', async () => {
   expect(await get(`/api/v1/traces/${expiredId}`)).toMatchObject({ status: 404, partial: null });
   expect(await get(`/api/v1/traces/${intactId}`)).toMatchObject({ status: 200, spans: 1, partial: null });
+});
+
+test('the turns route reports partly expired traces and time ranges', async () => {
+  const url = `${node.url}/api/v1/turns`;
+  const page = await getJson<TurnsResponse>(url);
+  expect(Object.fromEntries(page.turns.map(({ traceId, isPartial }) => [traceId, isPartial]))).toMatchObject({
+    [partlyExpiredId]: true,
+    [intactId]: false,
+  });
+  expect(page).toMatchObject({ expired: true, truncated: false });
+  expect(await getJson(url, { from: new Date(trimmed.timeMs + 1).toISOString() })).not.toHaveProperty('expired');
+});
+
+test('read_conversation reports expiry, whether or not any turn remains', async () => {
+  const startNs = toNs(Date.now());
+  const values = { 'gen_ai.operation.name': 'chat', 'gen_ai.conversation.id': 'c-17' };
+  await sendSpans(node.url, [{ trace: 'turn', id: 'chat', startNs, endNs: startNs + 1n, values }]);
+  const client = new Client({ name: 'test', version: '1' });
+  await client.connect(new StreamableHTTPClientTransport(new URL(`${node.url}/mcp`)));
+  onTestFinished(() => client.close());
+  for (const conversation of ['c-17', 'unknown']) {
+    const { content } = await client.callTool({ name: 'read_conversation', arguments: { conversation } });
+    expect(JSON.stringify(content), conversation).toContain('expired');
+  }
 });
 
 async function expectMetrics(expected: Readonly<Record<string, number>>): Promise<void> {
