@@ -9,6 +9,10 @@ test("preserves the list's query and time range", () => {
   expect(buildStoryLink({ q: 'user.id=7', from: null, to: null })).toBe('/ui/story?q=user.id%3D7');
 });
 
+test('records that the list includes the archive', () => {
+  expect(buildStoryLink({ q: 'error', includesArchive: true })).toBe('/ui/story?q=error&archive=true');
+});
+
 test("keeps the list's duration filter", () => {
   const criteria = { q: 'error', from: null, to: null, over: '100', upTo: '200' };
   expect(buildStoryLink(criteria)).toBe('/ui/story?q=error&over=100&upTo=200');

@@ -15,7 +15,7 @@ import { summarizeStory, getTimeRange, isTurn, sumStoryTokens, type StoryTrace }
 import { buildTraceLink, TurnRow } from './turn-row.tsx';
 import { useRowSelection } from '../../shared/use-row-selection.ts';
 
-const searchParameterNames = ['q', 'from', 'to', 'over', 'upTo'];
+const searchParameterNames = ['q', 'from', 'to', 'over', 'upTo', 'archive'];
 
 export function StoryView() {
   const parameters = Object.fromEntries(
@@ -47,13 +47,15 @@ interface StoryProps {
 }
 
 function Story({ parameters }: StoryProps) {
+  // Only the trace list can search the archive, because archive searches return the newest traces first.
+  const { archive, ...search } = parameters;
   /** The cursor of the page to load, and the traces of earlier pages. */
   const [page, setPage] = useState<{ readonly cursor: string | null; readonly earlierTraces: readonly StoryTrace[] }>({
     cursor: null,
     earlierTraces: [],
   });
   const { value, error, isLoading, retry } = useRequest(page.cursor ?? '', async (signal): Promise<TurnsResponse> => {
-    const response = await getJson<TurnsResponse>('/api/v1/turns', { ...parameters, after: page.cursor }, signal);
+    const response = await getJson<TurnsResponse>('/api/v1/turns', { ...search, after: page.cursor }, signal);
     return { ...response, turns: [...page.earlierTraces, ...response.turns] };
   });
   const traces = value?.turns ?? [];
@@ -105,6 +107,11 @@ function Story({ parameters }: StoryProps) {
         <p class="notice warn">
           The search timed out or reached its result limit, so traces may be missing. Narrow it with <code>last:</code>{' '}
           or a service.
+        </p>
+      ) : null}
+      {value?.expired === true ? (
+        <p class={archive === 'true' ? 'notice warn' : 'quiet'}>
+          Stories omit expired traces. If they were archived, you can search for them in the trace list.
         </p>
       ) : null}
       {traces.some(({ isPartial }) => isPartial) ? (

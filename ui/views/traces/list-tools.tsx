@@ -45,7 +45,8 @@ export function ListTools({ criteria }: { readonly criteria: SearchCriteria }) {
 /** Omits null bounds, so that the story view applies its own default. */
 export function buildStoryLink(criteria: Pick<SearchCriteria, 'q'> & Partial<SearchCriteria>): string {
   const { q, from = null, to = null, over = null, upTo = null } = criteria;
-  return formatUrl(withParameters({ path: '/ui/story', parameters: { q } }, { from, to, over, upTo }));
+  const archive = criteria.includesArchive === true ? 'true' : null;
+  return formatUrl(withParameters({ path: '/ui/story', parameters: { q } }, { from, to, over, upTo, archive }));
 }
 
 /** Returns the value of the form's only input, and resets the form. */
