@@ -23,6 +23,7 @@ import { toJaegerServiceName, fromJaegerServiceName } from './service-names.ts';
 import { splitSharedSpanIds } from './shared-span-ids.ts';
 import { toJaegerSummaryJson } from './summaries.ts';
 import { extractJaegerTraceId, parseJaegerTraceId } from './trace-id.ts';
+import { warningsAttribute } from './v1-trace.ts';
 
 export type JaegerDeps = Pick<ApiOptions, 'clock' | 'executor'>;
 
@@ -183,7 +184,8 @@ async function* streamTraceMessages(
   for await (const { trace } of traces) {
     if (trace === null) continue;
     const isSinglePage = trace.isLastPage;
-    for await (const page of trace.readPages()) yield* await executor.run(encodeMessages(page, isSinglePage));
+    for await (const page of trace.readPagesWithWarnings(warningsAttribute))
+      yield* await executor.run(encodeMessages(page, isSinglePage));
   }
 }
 

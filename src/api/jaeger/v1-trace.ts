@@ -29,7 +29,7 @@ interface Tag {
 }
 
 /** The attribute in which Jaeger itself stores its warnings about a span. */
-const warningsAttribute = '@jaeger@warnings';
+export const warningsAttribute = '@jaeger@warnings';
 const statusNames = ['', 'OK', 'ERROR'] as const;
 
 /** Jaeger formats 64-bit trace IDs with 16 hex digits. */

@@ -27,6 +27,7 @@ import { toJaegerServiceName, fromJaegerServiceName } from './service-names.ts';
 import { splitSharedSpanIds } from './shared-span-ids.ts';
 import { toJaegerSummaryJson } from './summaries.ts';
 import { parseJaegerTraceId } from './trace-id.ts';
+import { warningsAttribute } from './v1-trace.ts';
 
 type Options = Pick<ApiOptions, 'clock' | 'json' | 'logger'> & QueryDeps;
 
@@ -116,7 +117,7 @@ async function* encodeOtlpResult(
   for await (const { trace } of traces) {
     if (trace === null) continue;
     const isSinglePage = trace.isLastPage;
-    for await (const page of trace.readPages())
+    for await (const page of trace.readPagesWithWarnings(warningsAttribute))
       for await (const chunk of json.toChunks(encodePage(page, isSinglePage))) {
         yield prefix + chunk;
         prefix = '';

@@ -9,6 +9,7 @@ import { limits } from '../../common/limits.ts';
 import { RecordJoiner } from '../../otlp/logs/record-joiner.ts';
 import type { Consistency, Freshness } from '../../service/consistency.ts';
 import type { TraceReadResult, TraceReadApi } from '../../service/trace-store.ts';
+import { addSpanWarnings } from './span-warnings.ts';
 
 /** Returns the message for a trace whose archived spans could not be read. */
 export const describeArchiveGap = (skippedFiles: readonly FileFault[]): string =>
@@ -145,6 +146,21 @@ export class FullTraceReader {
       }
     } finally {
       this.release();
+    }
+  }
+
+  /** Like `readPages`, but reports each gap that `openComplete` would reject in the attribute `key` of the next span. */
+  async *readPagesWithWarnings(key: string): AsyncGenerator<Uint8Array, void, void> {
+    const reportedWarnings: string[] = [];
+    for await (const page of this.readPages()) {
+      const warnings = [
+        ...(this.isArchiveUnavailable ? [describeArchiveGap(this.skippedFiles)] : []),
+        ...(this.lacksRecords ? [recordGapMessage] : []),
+      ].filter((warning) => !reportedWarnings.includes(warning));
+      const markedPage =
+        warnings.length === 0 ? null : await this.#reads.executor.run(addSpanWarnings(page, key, warnings));
+      if (markedPage !== null) reportedWarnings.push(...warnings);
+      yield markedPage ?? page;
     }
   }
 

@@ -117,7 +117,7 @@ export async function zipkinRoutes(
         separator = ',';
       }
     };
-    for await (const page of trace.readPages()) yield* json.toChunks(encodePage(page));
+    for await (const page of trace.readPagesWithWarnings('quorate.warnings')) yield* json.toChunks(encodePage(page));
     yield separator === '[' ? '[]' : ']';
   }
 
