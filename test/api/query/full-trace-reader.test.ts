@@ -42,16 +42,19 @@ async function readJoined(
   return cluster.scheduler.complete(read());
 }
 
+/** Serves every trace as two empty pages. The archive is unavailable for `failedPage`. */
+const createTwoPageSource = (failedPage?: number): Parameters<typeof FullTraceReader.open>[0] => ({
+  executor: synchronousExecutor,
+  read: async (_traceId, _consistency, options) => ({
+    ...{ applied: asIndex(1), mode: 'cp', consistency: 'linearizable', undrainedMembers: [] },
+    ...{ trace: new Uint8Array(0), base: asIndex(0), expired: false, release: () => undefined },
+    next: options?.after == null ? { origin: null, index: asIndex(1) } : null,
+    lacksArchive: failedPage === (options?.after?.index ?? 0),
+  }),
+});
+
 test.each([0, 1])('reports or rejects an archive outage that affects only page %i', async (failedPage) => {
-  const reads: Parameters<typeof FullTraceReader.open>[0] = {
-    executor: synchronousExecutor,
-    read: async (_traceId, _consistency, options) => ({
-      ...{ applied: asIndex(1), mode: 'cp', consistency: 'linearizable', undrainedMembers: [] },
-      ...{ trace: new Uint8Array(0), base: asIndex(0), expired: false, release: () => undefined },
-      next: options?.after == null ? { origin: null, index: asIndex(1) } : null,
-      lacksArchive: failedPage === (options?.after?.index ?? 0),
-    }),
-  };
+  const reads = createTwoPageSource(failedPage);
   const readAll = async (method: 'open' | 'openComplete'): Promise<string | null | undefined> => {
     const reader = await FullTraceReader[method](reads, deriveTraceId('t'), null);
     for await (const page of reader?.readPages() ?? []) expect(page).toHaveLength(0);
@@ -99,14 +102,7 @@ test('reports or rejects a trace whose log records exceed the memory limit', asy
   onTestFinished(() => void Object.assign(limits, { joinedRecordBytesMax }));
   // Even an empty page exceeds this limit.
   Object.assign(limits, { joinedRecordBytesMax: -1 });
-  const reads: Parameters<typeof FullTraceReader.open>[0] = {
-    executor: synchronousExecutor,
-    read: async (_traceId, _consistency, options) => ({
-      ...{ applied: asIndex(1), mode: 'cp', consistency: 'linearizable', undrainedMembers: [] },
-      ...{ trace: new Uint8Array(0), base: asIndex(0), expired: false, release: () => undefined },
-      next: options?.after == null ? { origin: null, index: asIndex(1) } : null,
-    }),
-  };
+  const reads = createTwoPageSource();
   const traceId = deriveTraceId('t');
   const traces = [{ traceId, trace: await FullTraceReader.open(reads, traceId, null) }];
   const toChunks = async function* (): AsyncGenerator<string, void, void> {
