@@ -6,6 +6,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import type { DeletionGapReason } from '../../../src/common/api-types.ts';
 import type { RedactionRules } from '../../../src/otlp/redaction/redaction-rules.ts';
 import { toAnyValue } from '../../support/json-logs.ts';
+import { deriveTraceId, type JsonSpan, sendSpans, toNs } from '../../support/json-spans.ts';
 import { TestNode } from '../test-node.ts';
 import { previewDeletion, listBlockingReasons, postJson } from './deletion-client.ts';
 
@@ -318,6 +319,29 @@ test('a deletion removes what it found, and responds with 404 only after a compl
     { traces: 1, complete: false, gaps: [{ reason: removed, names: ['email'] }, { reason: 'backups' }] },
   ]);
   expect(await deleteWhere('plan=gold')).toMatchObject([404, { error: { complete: true } }]);
+});
+
+test.each<[where: string, kept: Attributes, deleted: Attributes]>([
+  ['db.query.parameter.9=id-3', { 'db.query.parameter.2': 'id-8' }, { 'db.query.parameter.9': 'id-3' }],
+  ['app.items=id39', { 'app.items': ['id0', 'id30'] }, { 'app.items': ['id7', 'id39'] }],
+])('%s deletes only its match if two attributes have the same filter hash', async (where, kept, deleted) => {
+  const node = await startNode(null);
+  onTestFinished(async () => node.stop());
+  const startNs = toNs(Date.now());
+  const createSpan = (trace: string, id: string, attributes: Attributes): JsonSpan => ({
+    ...{ trace, id, startNs, endNs: startNs + 1n },
+    fields: { attributes: encodeAttributes(Object.entries(attributes)) },
+  });
+  // The spans share a block. The colliding attribute precedes the match, whichever trace is summarized first.
+  await sendSpans(node.url, [
+    createSpan('kept', 'a', kept),
+    createSpan('deleted', 'a', kept),
+    createSpan('deleted', 'b', deleted),
+  ]);
+  const response = await postJson(node, '/api/v1/deletions', { where, confirm: 1 });
+  expect(await response.json()).toMatchObject({ traces: 1, complete: true });
+  for (const [trace, status] of Object.entries({ kept: 200, deleted: 404 }))
+    expect((await fetch(`${node.url}/api/v1/traces/${deriveTraceId(trace)}`)).status, trace).toBe(status);
 });
 
 test('a time range is reported, but does not make the search incomplete', async () => {
