@@ -2,6 +2,9 @@
  * Attaches entries to append messages and sends them, in order for each follower. Recent entries come from the cache.
  * Older ones are read from disk, without delaying other followers. Packed entries are sent as whole packs if possible.
  *
+ * The core only estimates the size of older entries, so it may request more than the transport can queue. Sending then
+ * pauses at the rejected message. Skipping it would make the follower reject everything that follows.
+ *
  * During a read, this replica may lose leadership, and a new leader may overwrite its log. An append is therefore sent
  * only if this replica is still the leader of the append's term, because a leader never modifies its own log.
  */
@@ -27,10 +30,25 @@ export interface AppendSenderOptions {
   readonly packSender?: PackSender;
 }
 
+/**
+ * The last entry that was sent, `blocked` if the transport rejected the message, or null if the range needs no further
+ * messages.
+ */
+type SendResult = LogPosition | 'blocked' | null;
+
+/** Whether `range` precedes `next` in the same replication session, without overlapping it. */
+const isBefore = (range: AppendRange, next: AppendRange): boolean =>
+  range.term === next.term &&
+  range.session === next.session &&
+  range.previousIndex < next.previousIndex &&
+  range.lastIndex <= next.previousIndex;
+
 export class AppendSender {
   readonly #options: AppendSenderOptions;
-  /** The tail of each follower's queue of reads. Absent if no read is in progress. */
-  readonly #queues = new Map<ReplicaId, Promise<void>>();
+  /** The unsent ranges of each follower, in log order. Absent if there are none. */
+  readonly #queues = new Map<ReplicaId, AppendRange[]>();
+  /** The followers for which `#drain` is running. */
+  readonly #draining = new Set<ReplicaId>();
   #stopped = false;
 
   constructor(options: AppendSenderOptions) {
@@ -38,18 +56,16 @@ export class AppendSender {
   }
 
   send(range: AppendRange): void {
-    const previousSend = this.#queues.get(range.to);
+    const queue = this.#queues.get(range.to);
     const isPacked = this.#options.packSender?.findPack(range) != null;
-    const entries = previousSend === undefined && !isPacked ? this.#getCached(range) : null;
+    const entries = queue === undefined && !isPacked ? this.#getCached(range) : null;
     if (entries !== null) {
       this.#sendAppend(range, entries);
       return;
     }
-    const currentSend = (previousSend ?? Promise.resolve()).then(() => this.#readAndSend(range));
-    this.#queues.set(range.to, currentSend);
-    void currentSend.then(() => {
-      if (this.#queues.get(range.to) === currentSend) this.#queues.delete(range.to);
-    });
+    // A retransmission supersedes the unsent ranges from its start onward, which keeps the queue bounded.
+    this.#queues.set(range.to, [...(queue ?? []).filter((queued) => isBefore(queued, range)), range]);
+    if (!this.#draining.has(range.to)) void this.#drain(range.to);
   }
 
   #getCached(range: AppendRange): readonly Entry[] | null {
@@ -58,33 +74,50 @@ export class AppendSender {
   }
 
   /**
-   * Entries read from disk may be larger than the core estimated, in which case they are split over several appends.
+   * Sends a follower's ranges until the transport rejects a message. The next `send` resumes from that message. It is
+   * certain to come, because the core keeps probing a responsive follower that has unacknowledged appends.
    */
-  async #readAndSend(range: AppendRange): Promise<void> {
+  async #drain(to: ReplicaId): Promise<void> {
     const { packSender } = this.#options;
-    let remainingRange = packSender === undefined ? range : packSender.omitSentEntries(range);
-    if (remainingRange === null) return;
+    this.#draining.add(to);
+    for (let range = this.#queues.get(to)?.[0]; range !== undefined; range = this.#queues.get(to)?.[0]) {
+      const unsent = packSender === undefined ? range : packSender.omitSentEntries(range);
+      const last = unsent === null ? null : await this.#readAndSend(unsent);
+      const queue = this.#queues.get(to) ?? [];
+      // The range was superseded during the read.
+      if (queue[0] !== range) continue;
+      if (last === 'blocked') {
+        queue[0] = unsent ?? range;
+        break;
+      }
+      // Entries that are larger than the core estimated are split over several appends.
+      if (last !== null && last.index < range.lastIndex)
+        queue[0] = { ...range, previousIndex: last.index, previousTerm: last.term };
+      else queue.shift();
+      if (queue.length === 0) this.#queues.delete(to);
+    }
+    this.#draining.delete(to);
+  }
+
+  /** Sends the first message of a range. Never rejects. */
+  async #readAndSend(range: AppendRange): Promise<SendResult> {
     try {
-      do {
-        const last: LogPosition | null = await this.#sendNextMessage(remainingRange);
-        if (last === null) return;
-        remainingRange = { ...remainingRange, previousIndex: last.index, previousTerm: last.term };
-      } while (remainingRange.previousIndex < remainingRange.lastIndex);
+      return await this.#sendNextMessage(range);
     } catch (error) {
       // An entry that is being repaired is not logged as an error. The core requests it again after the next
       // heartbeats.
       if (!(error instanceof CorruptEntryError) || this.#options.logReader.getRepairError(error.index) === null) {
         this.#options.logger.error(
-          { peer: range.to, from: remainingRange.previousIndex + 1, error: String(error) },
+          { peer: range.to, from: range.previousIndex + 1, error: String(error) },
           'failed to read log entries for a follower; will retry',
         );
       }
       this.#options.core.reportUnreachable(range.to);
+      return null;
     }
   }
 
-  /** Sends one message. Resolves with its last entry, or with null if it has none or the term has ended. */
-  async #sendNextMessage(range: AppendRange): Promise<LogPosition | null> {
+  async #sendNextMessage(range: AppendRange): Promise<SendResult> {
     const { packSender, logReader } = this.#options;
     if (!this.#isLeaderOf(range.term)) return null;
     const first = asIndex(range.previousIndex + 1);
@@ -93,10 +126,7 @@ export class AppendSender {
       const record = await packSender.read(pack);
       if (!this.#isLeaderOf(range.term)) return null;
       // `record` is null if the pack is corrupt. Fall through to reading its entries, which starts their repair.
-      if (record !== null) {
-        packSender.send(range, pack, record);
-        return pack.end;
-      }
+      if (record !== null) return packSender.send(range, pack, record) ? pack.end : 'blocked';
     }
     // Stop before the next pack, because the follower keeps only the packs that it receives from their start.
     const lastIndex = pack !== null && pack.first > first ? asIndex(pack.first - 1) : range.lastIndex;
@@ -104,11 +134,10 @@ export class AppendSender {
       this.#getCached({ ...range, lastIndex }) ??
       (await logReader.tryReadRange(first, lastIndex, limits.appendBytesMax));
     if (!this.#isLeaderOf(range.term)) return null;
-    this.#sendAppend(range, entries);
-    return entries.at(-1) ?? null;
+    return this.#sendAppend(range, entries) ? (entries.at(-1) ?? null) : 'blocked';
   }
 
-  #sendAppend(range: AppendRange, entries: readonly Entry[]): void {
+  #sendAppend(range: AppendRange, entries: readonly Entry[]): boolean {
     const first = entries[0];
     invariant(
       first === undefined || first.index === range.previousIndex + 1,
@@ -120,7 +149,7 @@ export class AppendSender {
     // it overtook them, the follower would reject it, and the leader would send them all again.
     const hasAppendsInFlight = (this.#options.core.progress?.get(range.to)?.inflightMessages ?? 0) > 0;
     const channel = entries.length > 0 || hasAppendsInFlight ? 'bulk' : 'control';
-    this.#options.link.send(toNodeId(range.to), { kind: 'raft', message }, channel);
+    return this.#options.link.send(toNodeId(range.to), { kind: 'raft', message }, channel);
   }
 
   #isLeaderOf(term: Term): boolean {

@@ -53,7 +53,7 @@ export class PackSender {
   }
 
   /**
-   * Returns the part of a range that no pack in flight covers, or null if there is none. Call this once for each range,
+   * Returns the part of a range that no pack in flight covers, or null if there is none. Call this before each message,
    * in order. A range that does not continue the previous one is a retransmission, and is returned whole.
    */
   omitSentEntries(range: AppendRange): AppendRange | null {
@@ -72,11 +72,12 @@ export class PackSender {
     return this.#options.packs.readIntactPack(info);
   }
 
-  /** The pack must hold the entry after `range.previousIndex`. */
-  send(range: AppendRange, info: PackInfo, payload: Uint8Array): void {
+  /** The pack must hold the entry after `range.previousIndex`. Returns false if the transport rejects it. */
+  send(range: AppendRange, info: PackInfo, payload: Uint8Array): boolean {
     const { type: _type, lastIndex: _lastIndex, ...fields } = range;
-    if (this.#options.link.send(toNodeId(range.to), { kind: 'packed-append', ...fields, payload }, 'bulk'))
-      this.#getTransfer(range).sentEnd = info.end;
+    const isSent = this.#options.link.send(toNodeId(range.to), { kind: 'packed-append', ...fields, payload }, 'bulk');
+    if (isSent) this.#getTransfer(range).sentEnd = info.end;
+    return isSent;
   }
 
   #getTransfer({ to, term, session }: AppendRange): Transfer {

@@ -14,6 +14,7 @@ const peer = asReplicaId('n2#b');
 
 /** A sender whose log reads are completed by the test. */
 class Fixture {
+  isLinkFull = false;
   readonly sent: string[] = [];
   readonly failed: string[] = [];
   readonly channels: (string | undefined)[] = [];
@@ -39,6 +40,7 @@ class Fixture {
     core: this.core,
     link: {
       send: (_, message, channel) => {
+        if (this.isLinkFull) return false;
         this.channels.push(channel);
         if (message.kind !== 'raft' || message.message.type !== 'append') throw new Error('not an append');
         const { previousIndex, entries: sent } = message.message;
@@ -106,6 +108,32 @@ test('sends nothing if leadership is lost during the read', async () => {
   fixture.core.role = 'follower';
   await fixture.completeRead(entries.slice(0, 2));
   expect(fixture).toMatchObject({ sent: [], failed: [] });
+});
+
+test('pauses while the send queue is full, and resumes without a gap', async () => {
+  const fixture = new Fixture();
+  fixture.send(0, 4);
+  fixture.send(4, 6);
+  await fixture.completeRead(entries.slice(0, 2));
+  fixture.isLinkFull = true;
+  await fixture.completeRead(entries.slice(2, 4));
+  expect(fixture.reads).toHaveLength(0);
+  fixture.isLinkFull = false;
+  fixture.send(6, 6);
+  await fixture.completeRead(entries.slice(2, 4));
+  await fixture.completeRead(entries.slice(4, 6));
+  expect(fixture.sent).toEqual(['after 0: 1 2', 'after 2: 3 4', 'after 4: 5 6', 'after 6: ']);
+});
+
+test('a retransmission replaces the unsent ranges, but does not cancel the read in progress', async () => {
+  const fixture = new Fixture();
+  fixture.send(0, 4);
+  fixture.send(4, 6);
+  for (let probe = 0; probe < 100; probe++) fixture.send(0, 2);
+  await fixture.completeRead(entries.slice(0, 2));
+  await fixture.completeRead(entries.slice(0, 2));
+  expect(fixture.sent).toEqual(['after 0: 1 2', 'after 0: 1 2']);
+  expect(fixture.reads).toHaveLength(0);
 });
 
 test('an empty append cannot overtake the appends in flight', () => {
