@@ -67,15 +67,17 @@ export function limitConnections(
     sockets.add(socket);
     socket.once('close', () => sockets.delete(socket));
   });
-  const applyTotalLimit = (listener: Server): void => {
+  const configureListener = (listener: Server): void => {
+    // A failed accept, such as EMFILE, must not stop the process. Bind errors still reach the caller's own listener.
+    listener.on('error', () => undefined);
     listener.maxConnections = maxTotal;
     listener.on('drop', () => metrics.countRejection({ limit: 'connectionsPercentMax' }));
   };
-  applyTotalLimit(server);
+  configureListener(server);
   const extraListeners: Server[] = [];
   const addListener = async (address: Address): Promise<number> => {
     const listener = await createForwardingListener(server, address, protocol);
-    applyTotalLimit(listener);
+    configureListener(listener);
     extraListeners.push(listener);
     return (listener.address() as AddressInfo).port;
   };

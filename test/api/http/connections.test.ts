@@ -1,10 +1,10 @@
 /** Connection handling: listen addresses, connection limits, and shutdown with misbehaving clients. */
 import { once } from 'node:events';
-import { type AddressInfo, connect, createServer } from 'node:net';
+import { type AddressInfo, connect, createServer, Server } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { Readable } from 'node:stream';
 import Fastify, { type FastifyInstance } from 'fastify';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { allocatePort } from '../../../cluster/local-ports.ts';
 import { limitConnections, type ConnectionManager } from '../../../src/api/http/connections.ts';
 import { ServerMetrics } from '../../../src/api/metrics/server-metrics.ts';
@@ -94,6 +94,29 @@ describe('listening', () => {
     expect(await listReachable()).toEqual(reachable);
     await connections.close(async () => server.close());
     expect(await listReachable()).toEqual([]);
+  });
+
+  test('survives a failed accept on the main listener and on an additional one', async () => {
+    const server = createServer();
+    const connections = limitConnections(server, {
+      clock: realClock,
+      protocol: 'http',
+      maxPerSource: 9,
+      maxTotal: 9,
+      metrics: new ServerMetrics(),
+    });
+    const listen = vi.spyOn(Server.prototype, 'listen');
+    try {
+      const address = { host: '127.0.0.1', port: 0 };
+      await connections.listen(address, (bindAddress) => once(server.listen(bindAddress), 'listening'));
+      await connections.addListener(address);
+      const listeners = listen.mock.contexts.filter((context) => context instanceof Server);
+      expect(listeners).toHaveLength(2);
+      for (const listener of listeners) expect(() => listener.emit('error', new Error('accept EMFILE'))).not.toThrow();
+    } finally {
+      listen.mockRestore();
+      await connections.close(async () => server.close());
+    }
   });
 
   test('enforces the total connection limit across all source addresses', async () => {
