@@ -32,6 +32,8 @@ export class Connection {
   #lastActivityMs: number;
   #lastCheckMs: number;
   #lastQueuedBytes = 0;
+  /** When the last pong was sent. Null unless this is an admitted connection on which the peer sends the pings. */
+  #lastPongMs: number | null = null;
   #cancelTimer: () => void;
 
   constructor(pipe: Pipe, clock: Clock, events: ConnectionEvents) {
@@ -55,6 +57,7 @@ export class Connection {
     this.#reader.setMaxFrameBytes(limits.frameBytesMax);
     this.#cancelTimer();
     this.#lastActivityMs = this.#lastCheckMs = this.#clock.monotonicMs();
+    if (!options.shouldSendPings) this.#lastPongMs = this.#lastActivityMs;
     this.#scheduleIdleCheck(options.idleTimeoutMs, options.shouldSendPings);
   }
 
@@ -92,6 +95,14 @@ export class Connection {
       if (!(error instanceof FrameError)) throw error;
       this.close(`protocol error: ${error.message}`, true);
     }
+    // On a slow link, the peer's pings wait behind its messages, and a socket reports no progress until a whole write
+    // has completed. An unsolicited pong keeps the peer from closing a connection that is still delivering data.
+    if (this.#lastPongMs !== null && this.#lastActivityMs - this.#lastPongMs > 2 * limits.pingMs) this.#sendPong();
+  }
+
+  #sendPong(): void {
+    if (this.#lastPongMs !== null) this.#lastPongMs = this.#lastActivityMs;
+    this.send(pongFrame);
   }
 
   #handleFrame(frame: Frame): void {
@@ -99,7 +110,7 @@ export class Connection {
     if (signal === null) {
       if (!this.#isAdmitted) throw new FrameError('message received before the handshake');
       this.#events.onMessage(frame);
-    } else if (signal.signal === 'ping') this.send(pongFrame);
+    } else if (signal.signal === 'ping') this.#sendPong();
     else if (signal.signal !== 'pong') this.#events.onSignal(signal);
   }
 
