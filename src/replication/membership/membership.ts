@@ -6,6 +6,7 @@ import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
 import type { Clock } from '../../platform/clock.ts';
+import { waitUntil } from '../../platform/timers.ts';
 import { hasMember, type ConfigurationChange, isJoint, listReplicas } from '../../raft/configuration.ts';
 import type { ChangeResult } from '../../raft/options.ts';
 import {
@@ -17,6 +18,8 @@ import {
   type ReplicaId,
 } from '../../raft/types.ts';
 import type { Replica } from '../replica/replica.ts';
+import type { BlockLog } from '../../store/log/block-log.ts';
+import { isApMode } from '../../store/log/log-metadata.ts';
 import type { PeerLink } from '../transport/peer-link.ts';
 import {
   type Hello,
@@ -34,6 +37,7 @@ export interface MembershipManagerOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly replica: Replica;
+  readonly log: Pick<BlockLog, 'durable'>;
   readonly peers: PeerRegistry;
   readonly addresses: AddressBook;
   /** This node's state in AP mode, where spans may exist on only one disk (rule H11). */
@@ -57,6 +61,9 @@ export interface MembershipManagerOptions {
 const stableAddressMs = 5_000;
 /** A pause of local acknowledgements counts as uninterrupted if it is renewed this often. */
 const maxRenewalGapMs = limits.localAckPauseMs / 2;
+/** How long a departing voter has to confirm a committed change. This covers several status reports. */
+const departureTimeoutMs = 2_000;
+const pollIntervalMs = 20;
 
 export class MembershipManager {
   readonly #options: MembershipManagerOptions;
@@ -139,12 +146,15 @@ export class MembershipManager {
   /**
    * Requests a membership change from the leader. Resolves with the configuration once the change is complete, meaning
    * that an added node is at least a learner and a removed node is gone. Rejects with `conflict`, `bad-request` or
-   * `unavailable`. After `unavailable`, the change may still take effect.
+   * `unavailable`. After `unavailable`, the change may still take effect. In AP mode, also rejects with `conflict` if
+   * the change is committed but the departing voter has not confirmed it.
    */
   async change(change: MemberChange): Promise<IndexedConfiguration> {
     const { replica, requestRouter } = this.#options;
     let current = replica.configuration;
-    await requestRouter.requestChange<MemberChangeResult>(
+    const departingNode = change.kind === 'remove' ? change.node : change.replaces;
+    const departingVoter = current.configuration.voters.find((voter) => toNodeId(voter) === departingNode);
+    const started = await requestRouter.requestChange<MemberChangeResult>(
       {
         executeLocally: () => this.#startChange(change),
         createMessage: (requestId) => ({ kind: 'change-members', requestId, change }),
@@ -157,12 +167,46 @@ export class MembershipManager {
       },
       'the membership change is still in progress: check `quorate cluster status` for completion',
     );
-    if (isApplied(change, current.configuration)) return current;
+    if (isApplied(change, current.configuration)) {
+      if (departingVoter !== undefined && change.force !== true)
+        await this.#confirmDeparture(departingVoter, started.index);
+      return current;
+    }
     // The leader may have lost leadership before the change was committed, and another change may have replaced it.
     throw new QuorateError(
       'unavailable',
       'the membership change was not applied, or was reverted by a later one: check `quorate cluster status` and retry if needed',
     );
+  }
+
+  /**
+   * A pause of local acknowledgements does not survive a restart. A voter's disk is therefore safe to discard only once
+   * it holds the configuration entry at `index`, and its local log is still drained (rule H11).
+   */
+  async #confirmDeparture(voter: ReplicaId, index: LogIndex): Promise<void> {
+    const { clock, localWrites } = this.#options;
+    if (!isApMode(localWrites)) return;
+    const deadlineMs = clock.monotonicMs() + departureTimeoutMs;
+    if (await waitUntil(clock, () => this.#hasDeparted(voter, index), { deadlineMs, pollIntervalMs })) return;
+    const node = toNodeId(voter);
+    throw new QuorateError(
+      'conflict',
+      `the membership was changed, but ${node} has not confirmed it and may have acknowledged more spans in ap mode: ` +
+        `stop ${node}, and run \`quorate export\` on its data directory before you delete it`,
+    );
+  }
+
+  #hasDeparted(voter: ReplicaId, index: LogIndex): boolean {
+    const { self, log, peers, localWrites } = this.#options;
+    const node = toNodeId(voter);
+    if (node === toNodeId(self)) return log.durable.index >= index && localWrites.unreplicated.blocks === 0;
+    const peer = peers.get(node);
+    if (peer?.report == null) return false;
+    const { applied, vitals, modeEpoch, uncopied: unreplicated } = peer.report;
+    // Epoch 0 means that the local log is not open yet.
+    if (modeEpoch === 0 || unreplicated.blocks > 0) return false;
+    // A new incarnation is not a voter, so it never acknowledges locally.
+    return peer.hello.replica !== voter || Math.min(applied, vitals?.last ?? applied) >= index;
   }
 
   /** Starts a change if this node is the leader. */

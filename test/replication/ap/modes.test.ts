@@ -388,6 +388,49 @@ describe('removing a member in AP mode (H11)', () => {
     expect(await describeRejection(cluster.scheduler.complete(change))).toMatch(/^conflict: /);
   });
 
+  describe.each(['remove', 'replace'] as const)('%s', (command) => {
+    async function prepareChange() {
+      const cluster = await startCluster('ap');
+      await cluster.start(cluster.createJoiningNode('n4'));
+      await cluster.runFor(1_000);
+      const leader = cluster.leader ?? expect.unreachable();
+      const follower = cluster.nodes.find((node) => node !== leader) ?? expect.unreachable();
+      const requestChange = (requester: ClusterNode, { id }: ClusterNode) =>
+        requester.runningStore.cluster.changeMembers(
+          command === 'remove'
+            ? { ...removal, node: id }
+            : { kind: 'add', node: asNodeId('n4'), replaces: id, expected: null },
+        );
+      return { cluster, leader, follower, requestChange };
+    }
+
+    test('fails if the member restarts before it has stored the change, and acknowledges more spans', async () => {
+      const { cluster, leader, follower, requestChange } = await prepareChange();
+      const rejection = describeRejection(requestChange(leader, follower));
+      await cluster.runUntil(() => leader.runningStore.cluster.replicaStatus?.configuration.index !== 0);
+      isolate(cluster, follower);
+      follower.crash();
+      await cluster.start(follower);
+      expect(await write(cluster, follower, [1])).toEqual(['ap']);
+      expect(await cluster.scheduler.complete(rejection)).toMatch(/^conflict: .*quorate export/);
+    });
+
+    test.each([
+      ['follower', 'leader'],
+      ['follower', 'follower'],
+      ['leader', 'leader'],
+      ['leader', 'follower'],
+    ] as const)('of the %s through the %s stops local acknowledgements across a restart', async (role, requester) => {
+      const { cluster, requestChange, ...nodes } = await prepareChange();
+      const departingNode = nodes[role];
+      await cluster.scheduler.complete(requestChange(nodes[requester], departingNode));
+      isolate(cluster, departingNode);
+      for (const node of [departingNode, ...cluster.joiningNodes]) node.crash();
+      await cluster.start(departingNode);
+      expect(await describeRejection(write(cluster, departingNode, [1]))).toMatch(/^unavailable: /);
+    });
+  });
+
   test('requires force if the member is unreachable', async () => {
     const cluster = await startCluster('ap');
     const [n1, n2, n3] = cluster.nodes;

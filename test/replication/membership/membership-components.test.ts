@@ -2,7 +2,14 @@
 import { expect, test } from 'vitest';
 import { silentLogger } from '../../../src/common/logger.ts';
 import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
-import { asIndex, asNodeId, asReplicaId, type IndexedConfiguration, type NodeId } from '../../../src/raft/types.ts';
+import {
+  asIndex,
+  asNodeId,
+  asReplicaId,
+  emptyLog,
+  type IndexedConfiguration,
+  type NodeId,
+} from '../../../src/raft/types.ts';
 import type { Replica } from '../../../src/replication/replica/replica.ts';
 import { LeaderRequestRouter } from '../../../src/replication/membership/leader-requests.ts';
 import { AddressBook } from '../../../src/replication/membership/member-addresses.ts';
@@ -68,6 +75,7 @@ test('fails a change whose entry was superseded by another configuration', async
     clock,
     logger: silentLogger,
     replica,
+    log: { durable: emptyLog },
     peers: new PeerRegistry({ ...makeHello('n4'), clock, logger: silentLogger, addresses }),
     addresses,
     localWrites: {
