@@ -100,6 +100,9 @@ export class MembershipManager {
       const learner = configuration.learners.find((member) => toNodeId(member.replica) === node);
       const lostReplica = voter ?? learner?.replica;
       if (lostReplica === undefined) continue;
+      // Re-adding the node would evict the learner that an operator chose to replace it.
+      const replacement = configuration.learners.find((member) => member !== learner && member.replaces === voter);
+      if (replacement !== undefined && peers.get(toNodeId(replacement.replica))?.connected === true) continue;
       const result = replica.changeConfiguration(
         this.#createAddChange(returnedReplica, voter ?? learner?.replaces ?? null),
         index,

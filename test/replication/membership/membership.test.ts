@@ -305,6 +305,26 @@ describe('a node with a wiped disk', () => {
     });
   });
 
+  test.each([
+    ['does not cancel its replacement by a node that is catching up', true],
+    ['rejoins if the node that was to replace it is unreachable', false],
+  ])('%s', async (_, isReachable) => {
+    const fixture = await startCluster();
+    const { cluster, leader } = fixture;
+    const [wiped, other] = fixture.followers;
+    const newcomer = await fixture.startApplicant('n4');
+    newcomer.disk.stall(cluster.scheduler.nowMs + 3_000);
+    await fixture.changeMembers(leader, 'add', 'n4', { replaces: wiped.id });
+    if (!isReachable) cluster.network.cut(leader.id, newcomer.id);
+    wiped.crash();
+    wiped.disk.wipe();
+    await cluster.start(wiped);
+    const successor = isReachable ? newcomer : wiped;
+    await cluster.runUntil(() => successor.runningStore.ready);
+    const voters = leader.runningStore.cluster.replicaStatus?.configuration.configuration.voters;
+    expect(voters?.map(toNodeId)).toEqual([leader.id, other.id, successor.id].toSorted());
+  });
+
   test('rejoins after being wiped twice in a row', async () => {
     const fixture = await startCluster();
     const { cluster, followers } = fixture;
