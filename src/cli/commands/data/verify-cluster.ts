@@ -1,5 +1,6 @@
 /** Compares the nodes of a running cluster at one log index, using digests that each node computes. */
 import { setTimeout as delay } from 'node:timers/promises';
+import { isDeepStrictEqual } from 'node:util';
 import { pluralize } from '../../../common/format.ts';
 import { limits } from '../../../common/limits.ts';
 import type { MemberStatus } from '../../../replication/membership/status.ts';
@@ -37,6 +38,8 @@ export interface ClusterVerdict {
 /** How long failures are retried, to allow for a node that is lagging or busy. It does not limit a node's index scan. */
 const defaultTimeoutMs = 20_000;
 const retryDelayMs = 500;
+/** Starts the fault of a node whose digest differs for a reason that does not indicate damage. */
+const inconclusivePrefix = 'could not be compared';
 
 /** Throws CommandError if the cluster is unreachable. */
 export async function compareCluster(url: string, timeoutMs = defaultTimeoutMs): Promise<ClusterVerdict> {
@@ -47,15 +50,27 @@ export async function compareCluster(url: string, timeoutMs = defaultTimeoutMs):
   const fetchAllDigests = (): Promise<MemberDigest[]> =>
     Promise.all(
       members.map(async (member) => ({ ...member, ...(await fetchDigest(member, { index, clusterId, timeoutMs })) })),
-    );
+    ).then(dropIncomparableRollups);
   let responses = await fetchAllDigests();
-  const trimDeadlineMs = performance.now() + timeoutMs;
-  // Nodes apply a trim at different times, so wait until all logs start at the same entry.
-  while (countDistinctLogStarts(responses) > 1 && performance.now() < trimDeadlineMs) {
+  let nodes = compareResponses(responses, false);
+  const deadlineMs = performance.now() + timeoutMs;
+  // Trims and purges change the digest at a fixed entry, and the nodes scan at different times. An index therefore
+  // counts as different only if all logs start at the same entry, and a second round returns the same digests.
+  while (nodes.some(isInconclusive)) {
     await delay(retryDelayMs);
+    const previous = responses;
     responses = await fetchAllDigests();
+    const isStable = responses.every(({ digest }, i) => isDeepStrictEqual(digest, previous[i]?.digest));
+    nodes = compareResponses(responses, isStable);
+    if (performance.now() >= deadlineMs) break;
   }
-  responses = dropIncomparableRollups(responses);
+  return { index, nodes, sound: nodes.length > 0 && nodes.every(({ fault: problem }) => problem === null) };
+}
+
+const isInconclusive = ({ fault }: NodeComparison): boolean => fault?.startsWith(inconclusivePrefix) === true;
+
+/** `isStable` is true if the previous round returned the same digests. */
+function compareResponses(responses: readonly MemberDigest[], isStable: boolean): NodeComparison[] {
   // The most common digest is the reference. In a tie, the digest that appears first wins.
   const responsesByDigest = Map.groupBy(
     responses.filter(({ digest }) => digest !== null),
@@ -63,12 +78,11 @@ export async function compareCluster(url: string, timeoutMs = defaultTimeoutMs):
   );
   const [largestGroup = []] = [...responsesByDigest.values()].sort((a, b) => b.length - a.length);
   const reference = largestGroup[0];
-  const nodes = responses.map(({ id, digest, fault: problem }) => ({
+  return responses.map(({ id, digest, fault: problem }) => ({
     id,
     digest,
-    fault: problem ?? describeDifference(digest, reference),
+    fault: problem ?? describeDifference(digest, reference, isStable),
   }));
-  return { index, nodes, sound: nodes.length > 0 && nodes.every(({ fault: problem }) => problem === null) };
 }
 
 /**
@@ -84,9 +98,6 @@ function dropIncomparableRollups(responses: readonly MemberDigest[]): MemberDige
     digest: response.digest && { ...response.digest, rowsDigest: null },
   }));
 }
-
-const countDistinctLogStarts = (responses: readonly MemberDigest[]): number =>
-  new Set(responses.flatMap(({ digest }) => digest?.begins ?? [])).size;
 
 async function fetchDigest(
   { id, http }: MemberStatus,
@@ -138,16 +149,19 @@ async function waitForDigest(url: string, index: number): Promise<NodeDigest> {
 function describeDifference(
   digest: NodeDigest | null,
   reference: { readonly id: string; readonly digest: NodeDigest | null } | undefined,
+  isStable: boolean,
 ) {
   if (digest === null || reference === undefined || reference.digest === null) return null;
   const { id } = reference;
   if (digest.begins !== reference.digest.begins)
-    return `could not be compared: its log is trimmed up to entry ${digest.begins}, but ${id}'s up to entry ${reference.digest.begins}; retry later`;
+    return `${inconclusivePrefix}: its log is trimmed up to entry ${digest.begins}, but ${id}'s up to entry ${reference.digest.begins}; retry later`;
   if (digest.logHash !== reference.digest.logHash)
     return `log differs from ${id}: stop the node and run \`quorate verify --data DIR\``;
   const { indexDigest, references, rowsDigest } = reference.digest;
   if (digest.indexDigest !== indexDigest || digest.references !== references || digest.rowsDigest !== rowsDigest)
-    return `index differs from ${id}: stop the node, run \`quorate reindex --data DIR\`, and restart it`;
+    return isStable
+      ? `index differs from ${id}: stop the node, run \`quorate reindex --data DIR\`, and restart it`
+      : `${inconclusivePrefix}: the digests changed between scans, probably because traces were deleted or expired; retry later`;
   return null;
 }
 
@@ -159,9 +173,9 @@ export function renderVerdict({ index, nodes, sound }: ClusterVerdict): string {
     digest === null ? '-' : String(digest.references),
     problem ?? 'equal',
   ]);
-  const unreachableIds = nodes.filter(({ digest }) => digest === null).map(({ id }) => id);
-  const isDifferent = nodes.some(({ digest, fault: problem }) => digest !== null && problem !== null);
-  const problemSummary = isDifferent ? 'they differ' : `${unreachableIds.join(' and ')} could not be compared`;
+  const uncomparedIds = nodes.filter((node) => node.digest === null || isInconclusive(node)).map(({ id }) => id);
+  const isDifferent = nodes.some(({ id, fault: problem }) => problem !== null && !uncomparedIds.includes(id));
+  const problemSummary = isDifferent ? 'they differ' : `${uncomparedIds.join(' and ')} could not be compared`;
   const headline = `Checked ${pluralize(nodes.length, 'node')} at entry ${index}: ${sound ? 'no differences' : problemSummary}.`;
   return `${headline}\n\n${formatTable(['ID', 'LOG', 'INDEX', 'REFERENCES', 'RESULT'], rows)}`;
 }

@@ -81,6 +81,7 @@ async function compareDigests(
   expect(renderVerdict(verdict)).toMatch(
     verdict.sound ? /entry 9: no differences\./ : /entry 9: (they differ|n\d could not be compared)\./,
   );
+  expect(renderVerdict(verdict).includes('they differ')).toBe(faults.some((fault) => fault?.includes('differs')));
   return faults;
 }
 
@@ -142,6 +143,23 @@ it('does not count a node as equal if another node responds at its address', asy
 it('waits for a trim to reach all nodes', async () => {
   const trimmed = { ...digest, begins: 4, indexDigest: 'cc', references: 3 };
   expect(await compareDigests([[digest, digest, trimmed], trimmed, [digest, trimmed]])).toEqual([null, null, null]);
+});
+
+/** The digest at the same entry, after `count` traces have been deleted and purged. */
+const createPurgedDigest = (count: number) => ({ ...digest, indexDigest: `b${count}`, references: 5 - count });
+
+it('does not report a difference if traces are deleted between the scans of two nodes', async () => {
+  const [first, second] = [createPurgedDigest(1), createPurgedDigest(2)];
+  expect(await compareDigests([[digest, first, second], [first, second], second])).toEqual([null, null, null]);
+});
+
+it('reports an inconclusive comparison if the digests keep changing', async () => {
+  const [first, second] = [createPurgedDigest(1), createPurgedDigest(2)];
+  expect(await compareDigests([[digest, first], second, second], 0, 0)).toEqual([
+    expect.stringMatching(/^could not be compared: .*deleted/),
+    null,
+    null,
+  ]);
 });
 
 it('reports a forbidden request without retrying it', async () => {
