@@ -3,7 +3,8 @@
  * mark. For a truncated file, it yields everything before the truncation, and then throws SourceError.
  */
 import { PassThrough, Readable, type Transform } from 'node:stream';
-import { createGunzip, createZstdDecompress } from 'node:zlib';
+import { finished } from 'node:stream/promises';
+import { createGunzip, createZstdDecompress, type Zlib } from 'node:zlib';
 import { toError } from '../../common/errors.ts';
 
 /** A source cannot be read any further. The message completes a sentence that starts with the name of the source. */
@@ -12,13 +13,14 @@ export class SourceError extends Error {
 }
 
 type Chunks = AsyncIterable<Uint8Array>;
+type Decompressor = Transform & Zlib;
 
 /** This many leading bytes are enough to detect the format, even after leading whitespace. */
 const prefixBytes = 4_096;
 /** Files are sometimes compressed twice, but deeper nesting indicates an error. */
 const maxCompressionDepth = 3;
 
-const compressions: readonly (readonly [magic: string, open: () => Transform])[] = [
+const compressions: readonly (readonly [magic: string, open: () => Decompressor])[] = [
   ['1f8b', createGunzip],
   ['28b52ffd', createZstdDecompress],
 ];
@@ -102,7 +104,7 @@ export async function peek(
  * Pipes the chunks through `decompressor`. The decompressor's own iterator would drop buffered output on an error, so
  * the output goes through a second stream.
  */
-async function* decompress(chunks: Chunks, decompressor: Transform): AsyncGenerator<Buffer, void, undefined> {
+async function* decompress(chunks: Chunks, decompressor: Decompressor): AsyncGenerator<Buffer, void, undefined> {
   const output = new PassThrough();
   const errors: NodeJS.ErrnoException[] = [];
   const onError = (error: Error): void => {
@@ -115,14 +117,27 @@ async function* decompress(chunks: Chunks, decompressor: Transform): AsyncGenera
     errors.push(error);
     decompressor.end();
   });
+  let inputBytes = 0;
+  /** The length of the input so far, excluding trailing zeros. */
+  let unpaddedBytes = 0;
+  source.on('data', (chunk: Uint8Array) => {
+    const lastOffset = chunk.findLastIndex((byte) => byte !== 0);
+    if (lastOffset !== -1) unpaddedBytes = inputBytes + lastOffset + 1;
+    inputBytes += chunk.length;
+  });
   source.pipe(decompressor).on('error', onError).pipe(output);
   try {
     yield* output as AsyncIterable<Buffer>;
+    // A decompressor can end without an error at bytes that do not start another frame, so check the remaining input.
+    if (errors.length === 0) await finished(source.unpipe().resume());
   } finally {
     source.destroy();
     decompressor.destroy();
   }
   const [error] = errors;
+  const hasStoppedEarly =
+    error === undefined ? unpaddedBytes > decompressor.bytesWritten : error.code === 'ERR_STREAM_PUSH_AFTER_EOF';
+  if (hasStoppedEarly) throw new SourceError('has more data after the end of its compressed stream, which was skipped');
   if (error === undefined) return;
   if (error.code === 'Z_BUF_ERROR') throw new SourceError('is truncated');
   throw /^Z(STD)?_/.test(error.code ?? '') ? new SourceError(`is corrupt (${error.message})`) : error;

@@ -319,6 +319,24 @@ test('decodes everything before the truncation in a nested gzip file', async () 
   expect(await countDecodedBytes(truncate(outer))).toBeGreaterThan(0.8 * (await countDecodedBytes(truncate(inner))));
 });
 
+test.each([
+  ['zstd followed by plain text', [zstdCompressSync(text), Buffer.from(text)], true],
+  ['zstd with a zero-filled gap', [zstdCompressSync(text), Buffer.alloc(9_000), zstdCompressSync(text)], true],
+  ['gzip with a zero-filled gap', [gzipSync(text), Buffer.alloc(9_000), gzipSync(text)], true],
+  ['zstd with zero padding', [zstdCompressSync(text), Buffer.alloc(9_000)], false],
+  ['gzip with zero padding', [gzipSync(text), Buffer.alloc(9_000)], false],
+])('reports any data that remains after decompressing %s', async (_, parts, hasRemainingData) => {
+  for (const chunks of [parts, [Buffer.concat(parts)]]) {
+    const decoded: Buffer[] = [];
+    const decode = async (): Promise<void> => {
+      for await (const chunk of decodeInput(Readable.from(chunks))) decoded.push(chunk);
+    };
+    const result = await decode().catch((error: unknown) => error);
+    expect(result).toEqual(hasRemainingData ? expect.any(SourceError) : undefined);
+    expect(Buffer.concat(decoded).toString()).toBe(text);
+  }
+});
+
 test('log records are reported, and are not imported as spans', () => {
   const record = { trace: 'pay', span: 'charge', timeNs: 1n, eventName: 'paid', body: 'receipt' };
   const json = Buffer.from(JSON.stringify(buildLogsExport([record])));
