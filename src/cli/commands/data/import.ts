@@ -2,7 +2,7 @@
  * `quorate import`: imports traces into a cluster, from the files of other programs or from a running Jaeger, Tempo,
  * Zipkin or Quorate.
  */
-import { accessSync, constants, globSync, statSync } from 'node:fs';
+import { readdirSync, realpathSync, statSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
 import { importSettings } from '../../../config/command-flags.ts';
 import { fetchClusterStatus } from '../../client/cluster-api.ts';
@@ -65,19 +65,7 @@ function listInputFiles(path: string): readonly InputFile[] {
   try {
     const stats = statSync(path);
     if (stats.isDirectory()) {
-      // Skip hidden files, which belong to other programs, and dangling symbolic links.
-      const nestedPaths = globSync('**/*', { cwd: path })
-        .toSorted()
-        .filter((name) => !/(^|\/)\./.test(name))
-        .map((name) => join(path, name))
-        .filter((file) => {
-          const nestedStats = statSync(file, { throwIfNoEntry: false });
-          // `globSync` treats an unreadable directory as empty. `lost+found` belongs to the file system, and only root
-          // can read it.
-          if (nestedStats?.isDirectory() === true && basename(file) !== 'lost+found')
-            accessSync(file, constants.R_OK | constants.X_OK);
-          return nestedStats?.isFile() === true;
-        });
+      const nestedPaths = listNestedFiles(path, new Set()).toSorted();
       if (nestedPaths.length === 0) throw new CommandError(`directory ${path} contains no files; nothing was imported`);
       return nestedPaths.flatMap(listInputFiles);
     }
@@ -90,6 +78,26 @@ function listInputFiles(path: string): readonly InputFile[] {
         ? `file ${path} not found; nothing was imported`
         : `failed to read ${path} (${message}); nothing was imported`,
     );
+  }
+}
+
+/** Follows symbolic links, but visits each directory only once. Throws if a directory is unreadable. */
+function listNestedFiles(directory: string, visitedPaths: Set<string>): string[] {
+  const realPath = realpathSync(directory);
+  if (visitedPaths.has(realPath)) return [];
+  visitedPaths.add(realPath);
+  try {
+    return readdirSync(directory).flatMap((name) => {
+      const path = join(directory, name);
+      // Skip hidden files, which belong to other programs, and dangling symbolic links.
+      const stats = name.startsWith('.') ? undefined : statSync(path, { throwIfNoEntry: false });
+      if (stats?.isDirectory() === true) return listNestedFiles(path, visitedPaths);
+      return stats?.isFile() === true ? [path] : [];
+    });
+  } catch (error) {
+    // `lost+found` belongs to the file system, and only root can read it.
+    if (basename(directory) === 'lost+found') return [];
+    throw error;
   }
 }
 

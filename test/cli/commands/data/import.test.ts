@@ -1,7 +1,16 @@
 /** Runs `quorate import` as a user would, including resuming after an interruption and waiting for a busy cluster. */
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { chmodSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, statSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  readdirSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
@@ -180,6 +189,19 @@ deepTest('fails if a subdirectory other than lost+found is unreadable', async ()
   mkdirSync(lostAndFound, { mode: 0 });
   onTestFinished(() => chmodSync(lostAndFound, 0o700));
   expect((await runImport()).stdout).toContain('Sent 1 span');
+});
+
+test('follows symbolic links to directories, and imports each directory once', async () => {
+  const { url, exports } = await startMockCluster();
+  const root = join(directory, 'links');
+  for (const name of ['links', 'volume']) {
+    mkdirSync(join(directory, name));
+    writeExportFile(`${name}/spans.json`, [name]);
+  }
+  for (const [name, target] of Object.entries({ old: '../volume', alias: 'old', cycle: '.', dangling: 'none' }))
+    symlinkSync(target, join(root, name));
+  const { code } = await runCli(['import', root, '--url', url], { XDG_STATE_HOME: stateDirectory });
+  expect([code, exports.flat().toSorted()]).toEqual([0, ['links', 'volume']]);
 });
 
 test('reports an invalid span in a request that must be split', async () => {
