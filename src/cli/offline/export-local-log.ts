@@ -75,17 +75,17 @@ export async function exportLocalLog({ platform, send, onProgress }: ExportOptio
 
 /** A block can mix tenants and signals, but a request cannot. */
 function splitBlock(block: BlockReader): LocalExport[] {
-  const groups: ScopedSpans[] = [];
-  for (const { raw, start, end, scopes } of block.slices()) {
-    const spansByScope = new Map<number, Uint8Array[]>();
+  // Group across traces, because repeating a large resource for each trace could exceed the request size limit.
+  const spansByScope = new Map<number, Uint8Array[]>();
+  for (const { raw, start, end } of block.slices()) {
     for (const cursor = new SpanCursor(raw, start, end); cursor.next();) {
       const span = raw.subarray(cursor.start, cursor.end);
       const scopeSpans = spansByScope.get(cursor.scope);
       if (scopeSpans === undefined) spansByScope.set(cursor.scope, [span]);
       else scopeSpans.push(span);
     }
-    for (const [scopeIndex, spans] of spansByScope) groups.push({ scope: getScope(scopes, scopeIndex), spans });
   }
+  const groups = Array.from(spansByScope, ([id, spans]): ScopedSpans => ({ scope: getScope(block.scopes, id), spans }));
   return [...Map.groupBy(groups, ({ scope }) => readTenant(scope))].flatMap(([tenant, tenantGroups]) =>
     Array.from(
       Map.groupBy(tenantGroups, ({ scope }): Signal => (isRecordScope(scope) ? 'logs' : 'traces')),

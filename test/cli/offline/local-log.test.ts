@@ -1,17 +1,23 @@
 /** The offline commands account for the local log of a node, even if that log or the hard state is missing. */
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { exportLocalLog } from '../../../src/cli/offline/export-local-log.ts';
+import { exportLocalLog, type LocalExport } from '../../../src/cli/offline/export-local-log.ts';
 import { readRecoverySource } from '../../../src/cli/offline/recovery-source.ts';
 import { verifyDirectory } from '../../../src/cli/offline/verify-directory.ts';
 import { localStoreNames } from '../../../src/replication/ap/local-log.ts';
 import { Replica } from '../../../src/replication/replica/replica.ts';
 import type { Finding } from '../../../src/store/finding.ts';
 import { StoreCluster } from '../../service/store-cluster.ts';
-import { makeTraceId } from '../../store/export-fixtures.ts';
+import { decodeTestSpans, encodeTestExport, makeTraceId, type TestSpan } from '../../store/export-fixtures.ts';
 import { bootPlatform } from './simulated-recovery.ts';
 
+interface CrashOptions {
+  readonly deletedTrace?: number;
+  /** The spans of an additional, third block. */
+  readonly spans?: readonly TestSpan[];
+}
+
 /** Returns a crashed cluster whose first node has two unreplicated blocks, one each for the traces 1 and 2. */
-async function createCrashedCluster({ deletedTrace }: { readonly deletedTrace?: number } = {}): Promise<StoreCluster> {
+async function createCrashedCluster({ deletedTrace, spans }: CrashOptions = {}): Promise<StoreCluster> {
   const cluster = new StoreCluster({ logVerifyBytes: 1e6 });
   for (const node of cluster.nodes) node.mode = 'ap';
   await cluster.start(...cluster.nodes);
@@ -22,6 +28,7 @@ async function createCrashedCluster({ deletedTrace }: { readonly deletedTrace?: 
   const spy = vi.spyOn(Replica.prototype, 'sendLocalBlock').mockReturnValue(false);
   onTestFinished(() => spy.mockRestore());
   await cluster.write(node, [1, 2]);
+  if (spans !== undefined) await cluster.scheduler.complete(node.runningStore.write(encodeTestExport(spans)));
   if (deletedTrace !== undefined) {
     const command = { traceIds: makeTraceId(deletedTrace), spans: 1, ticket: null, by: null };
     await cluster.scheduler.complete(node.runningStore.deletions.deleteTraces(command));
@@ -68,6 +75,18 @@ test.each([
     localBlockCount,
     isLocalLogIncomplete: true,
   });
+});
+
+test('export does not repeat a resource for each trace of a block', async () => {
+  const fields = { resource: 'r'.repeat(1_000), scope: 'shop', text: 'pay', startNs: 1, endNs: 2 };
+  const spans = Array.from({ length: 20 }, (_, index) => ({ ...fields, trace: 10 + index }));
+  const cluster = await createCrashedCluster({ spans });
+  let lastRequest: Uint8Array = new Uint8Array(0);
+  const send = async ({ request }: LocalExport): Promise<void> => void (lastRequest = request);
+  const platform = bootPlatform(cluster, cluster.nodes[0].disk);
+  await cluster.scheduler.complete(exportLocalLog({ platform, send, onProgress: () => undefined }));
+  expect(decodeTestSpans(lastRequest).toSorted((a, b) => a.trace - b.trace)).toEqual(spans);
+  expect(lastRequest.length).toBeLessThan(2 * encodeTestExport(spans).length);
 });
 
 test('verify counts the local blocks without a Raft log', async () => {
