@@ -4,7 +4,7 @@ import { getDisplayWidth } from './terminal-text.ts';
 /** Separates columns with two spaces, and right-aligns those that contain only numbers. */
 export function formatTable(header: readonly string[], rows: readonly (readonly string[])[]): string {
   const widths = header.map((title, column) =>
-    Math.max(title.length, ...rows.map((row) => getDisplayWidth(row[column] ?? ''))),
+    rows.reduce((width, row) => Math.max(width, getDisplayWidth(row[column] ?? '')), title.length),
   );
   const isNumericByColumn = header.map((_, column) =>
     rows.every((row) => /^(-|<?[\d.]+(%| [mµn]?s)?)$/.test(row[column] ?? '')),
