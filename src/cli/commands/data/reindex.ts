@@ -1,4 +1,4 @@
-/** `quorate reindex`: rebuilds the index of a stopped node from its log. Progress is kept after Ctrl-C. */
+/** `quorate reindex`: rebuilds the index of a stopped node from its log. After Ctrl-C, the node indexes the rest. */
 import { reindexSettings } from '../../../config/command-flags.ts';
 import { openRealPlatform } from '../../../platform/real/platform.ts';
 import { reindexDirectory } from '../../offline/reindex-directory.ts';
@@ -23,7 +23,7 @@ export const reindexCommand = defineCommand({
     }).finally(() => bar.clear());
     if (indexedTo < last) {
       process.stdout.write(
-        `Stopped at log entry ${indexedTo} of ${last}. Run the command again to resume, or start the node to index the rest.\n`,
+        `Stopped at log entry ${indexedTo} of ${last}. Start the node to index the rest, or run the command again to start over.\n`,
       );
       process.exitCode = 130;
     } else
