@@ -34,6 +34,10 @@ export class InvalidValue {
 }
 
 export type Settings = Readonly<Record<string, Setting<unknown>>>;
+
+/** Type-checks a table of settings, and preserves its literal types. */
+export const defineSettings = <const Table extends Settings>(settings: Table): Table => settings;
+
 export type SettingValues<Table extends Settings> = {
   -readonly [Name in keyof Table]: Exclude<ReturnType<Table[Name]['parse']>, InvalidValue> | undefined;
 };

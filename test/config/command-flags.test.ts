@@ -1,10 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import {
-  backupSettings,
-  traceGetSettings,
-  connectionSettings,
-  readCommandSettings,
-} from '../../src/config/command-flags.ts';
+import { connectionSettings } from '../../src/config/client-flags.ts';
+import { readCommandSettings } from '../../src/config/command-flags.ts';
+import { backupSettings } from '../../src/config/data-command-flags.ts';
+import { traceGetSettings } from '../../src/config/trace-command-flags.ts';
 
 describe('client command settings', () => {
   it('prefer flags, then the environment, then defaults', () => {

@@ -1,5 +1,6 @@
 import { expect, it, describe } from 'vitest';
-import { traceGetSettings, listVariableWarnings } from '../../src/config/command-flags.ts';
+import { listVariableWarnings } from '../../src/config/command-flags.ts';
+import { traceGetSettings } from '../../src/config/trace-command-flags.ts';
 import { formatDurationFlag, formatBytes } from '../../src/config/flag-values.ts';
 import { toLimitFlagName } from '../../src/config/limit-flags.ts';
 import { type NodeConfig, readNodeConfig } from '../../src/config/node-config.ts';

@@ -5,7 +5,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { buildOpenApiDocument } from '../../src/api/v1/openapi.ts';
-import { connectionSettings } from '../../src/config/command-flags.ts';
+import { connectionSettings } from '../../src/config/client-flags.ts';
 import { gatewaySettings } from '../../src/config/gateway-flags.ts';
 import { credentialSettings } from '../../src/config/node-credentials.ts';
 import { flagGroups, nodeSettings, startSettings } from '../../src/config/node-flags.ts';

@@ -5,7 +5,8 @@
 import { readFileSync } from 'node:fs';
 import { getCACertificates } from 'node:tls';
 import { formatTenantHeader, strictTenantsHeader, tenantHeader } from '../../common/tenants.ts';
-import { readCommandSettings, tenantSettings } from '../../config/command-flags.ts';
+import { tenantSettings } from '../../config/client-flags.ts';
+import { readCommandSettings } from '../../config/command-flags.ts';
 import { type NodeCredentials, readNodeCredentials } from '../../config/node-credentials.ts';
 import { decodeTextFile } from '../../platform/text-file.ts';
 import { extractFlags } from '../command.ts';

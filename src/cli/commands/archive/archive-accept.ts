@@ -4,7 +4,7 @@ import { describeFault } from '../../../common/archive-faults.ts';
 import { acceptTimeoutMs } from '../../../archive/file-acceptor.ts';
 import type { FileInspection } from '../../../archive/archive-integrity.ts';
 import { getContentKind, toFilterKey, toParquetKey } from '../../../archive/file-name.ts';
-import { archiveAcceptSettings } from '../../../config/command-flags.ts';
+import { archiveAcceptSettings } from '../../../config/archive-command-flags.ts';
 import { fetchClusterStatus, fetchMemberStatus } from '../../client/cluster-api.ts';
 import { defineCommand, CommandError } from '../../command.ts';
 import { fetchJson, clientTimeoutMs } from '../../client/fetch-json.ts';

@@ -4,7 +4,7 @@ import { pluralize } from '../../../common/format.ts';
 import type { OwnershipStatus } from '../../../archive/archive.ts';
 import type { ArchiveStatus } from '../../../archive/archive-status.ts';
 import type { TakeOverPreview } from '../../../archive/take-over-plan.ts';
-import { takeOverSettings } from '../../../config/command-flags.ts';
+import { takeOverSettings } from '../../../config/archive-command-flags.ts';
 import { getManualPagePath } from '../../../common/program-files.ts';
 import type { Hold, SkippedFile } from '../../../store/log/archive-record.ts';
 import { fetchArchiveStatus } from './archive-status.ts';

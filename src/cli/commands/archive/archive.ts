@@ -2,7 +2,8 @@
  * `quorate archive`: shows the progress of the archive. The subcommands `skip` and `stop` abandon data that cannot be
  * archived.
  */
-import { archiveChangeSettings, archiveWriteSettings, connectionSettings } from '../../../config/command-flags.ts';
+import { archiveChangeSettings, archiveWriteSettings } from '../../../config/archive-command-flags.ts';
+import { connectionSettings } from '../../../config/client-flags.ts';
 import { getManualPagePath } from '../../../common/program-files.ts';
 import { archiveTakeOver } from './archive-take-over.ts';
 import { archiveAccept } from './archive-accept.ts';

@@ -2,7 +2,7 @@
  * `quorate checkpoint`: prints a cryptographic commitment to the current contents of the archive, as one line. An
  * auditor keeps the line to verify proofs later.
  */
-import { connectionSettings } from '../../../config/command-flags.ts';
+import { connectionSettings } from '../../../config/client-flags.ts';
 import { defineCommand } from '../../command.ts';
 import { fetchJson, getPartialResult } from '../../client/fetch-json.ts';
 import { sanitizeForTerminal } from '../../output/terminal-text.ts';

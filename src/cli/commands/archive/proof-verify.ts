@@ -7,7 +7,7 @@ import { type NumberedCheckpoint, parseCheckpoints } from '../../../archive/proo
 import { collectIdentities } from '../../../archive/proofs/proof-coverage.ts';
 import { countDistinctSpans, decodeProofs, listProvenance, verifyProofs } from '../../../archive/proofs/proof-set.ts';
 import type { ProvenPart } from '../../../archive/proofs/trace-proof.ts';
-import { proofSettings } from '../../../config/command-flags.ts';
+import { proofSettings } from '../../../config/archive-command-flags.ts';
 import { toError } from '../../../common/errors.ts';
 import { defaultTenant } from '../../../common/tenants.ts';
 import { nsPerMs } from '../../../common/units.ts';

@@ -6,7 +6,7 @@ import { existsSync } from 'node:fs';
 import { mkdir, readFile, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { dayMs } from '../../../common/units.ts';
-import { certificateSettings } from '../../../config/command-flags.ts';
+import { certificateSettings } from '../../../config/auth-command-flags.ts';
 import { ConfigError } from '../../../config/settings.ts';
 import { decodeTextFile } from '../../../platform/text-file.ts';
 import { toDiskError } from '../../../platform/real/system-error.ts';

@@ -2,7 +2,7 @@
  * `quorate login` and `quorate logout`: a user signs in at the identity provider with the OAuth device flow, and later
  * commands use that session.
  */
-import { connectionSettings } from '../../../config/command-flags.ts';
+import { connectionSettings } from '../../../config/client-flags.ts';
 import { defineCommand, CommandError } from '../../command.ts';
 import { fetchJson, ApiRequestError } from '../../client/fetch-json.ts';
 import { formatShortTime } from '../../output/local-time.ts';

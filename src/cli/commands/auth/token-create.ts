@@ -1,7 +1,7 @@
 /** `quorate token create`: generates a token and its entry for the `--auth` file. The token itself is never stored. */
 import { createHash, randomBytes } from 'node:crypto';
 import { invalidClientNameMessage, isClientName } from '../../../config/auth-file.ts';
-import { tokenSettings } from '../../../config/command-flags.ts';
+import { tokenSettings } from '../../../config/auth-command-flags.ts';
 import { defineCommand, CommandError } from '../../command.ts';
 import { parsePermissions } from '../../../config/client-roles.ts';
 

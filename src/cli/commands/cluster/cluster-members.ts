@@ -1,6 +1,7 @@
 /** `quorate cluster add`, `replace` and `remove`: change the membership of a running cluster. */
 import { pluralize } from '../../../common/format.ts';
-import { removeMemberSettings, connectionSettings } from '../../../config/command-flags.ts';
+import { connectionSettings } from '../../../config/client-flags.ts';
+import { removeMemberSettings } from '../../../config/cluster-command-flags.ts';
 import { fetchClusterStatus } from '../../client/cluster-api.ts';
 import { defineCommand } from '../../command.ts';
 import { fetchJson, type FetchOptions } from '../../client/fetch-json.ts';

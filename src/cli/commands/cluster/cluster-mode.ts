@@ -1,5 +1,5 @@
 /** `quorate cluster mode`: switches a running cluster between CP and AP mode. */
-import { connectionSettings } from '../../../config/command-flags.ts';
+import { connectionSettings } from '../../../config/client-flags.ts';
 import { type Mode, modes } from '../../../raft/types.ts';
 import { fetchClusterStatus, type ClusterStatus } from '../../client/cluster-api.ts';
 import { defineCommand, CommandError } from '../../command.ts';

@@ -3,7 +3,7 @@
  * that the cluster keeps its quorum however many nodes are due for a restart.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { okToStopSettings } from '../../../config/command-flags.ts';
+import { okToStopSettings } from '../../../config/cluster-command-flags.ts';
 import { defineCommand, CommandError } from '../../command.ts';
 import { fetchJson } from '../../client/fetch-json.ts';
 

@@ -1,5 +1,5 @@
 /** `quorate cluster status`: shows the nodes, the leader, and each node's replication progress and health. */
-import { connectionSettings } from '../../../config/command-flags.ts';
+import { connectionSettings } from '../../../config/client-flags.ts';
 import { formatDurationFlag, formatBytes } from '../../../config/flag-values.ts';
 import type { RetentionStatus } from '../../../replication/maintenance/expiry.ts';
 import type { MemberStatus } from '../../../replication/membership/status.ts';

@@ -1,5 +1,5 @@
 /** `quorate cluster transfer`: transfers leadership to another node, without waiting for an election timeout. */
-import { transferSettings } from '../../../config/command-flags.ts';
+import { transferSettings } from '../../../config/cluster-command-flags.ts';
 import { defineCommand, CommandError } from '../../command.ts';
 import { fetchJson } from '../../client/fetch-json.ts';
 

@@ -1,5 +1,5 @@
 /** `quorate ready`: exits with code 0 if a node is ready. The container image uses it as its health check. */
-import { readySettings } from '../../../config/command-flags.ts';
+import { readySettings } from '../../../config/cluster-command-flags.ts';
 import { defineCommand } from '../../command.ts';
 import { fetchJson } from '../../client/fetch-json.ts';
 

@@ -6,7 +6,7 @@ import type { FileHandle } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { formatBytes, pluralize } from '../../../common/format.ts';
 import { MiB } from '../../../common/units.ts';
-import { backupSettings } from '../../../config/command-flags.ts';
+import { backupSettings } from '../../../config/data-command-flags.ts';
 import { checkBackupFile, type BackupFileRange } from '../../offline/backup-file.ts';
 import { CorruptionError } from '../../../store/storage-errors.ts';
 import { getPosition } from '../../../store/log/entry.ts';

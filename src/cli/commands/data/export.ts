@@ -8,7 +8,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { pluralize } from '../../../common/format.ts';
 import { defaultTenant, strictTenantsHeader, tenantHeader } from '../../../common/tenants.ts';
-import { exportSettings } from '../../../config/command-flags.ts';
+import { exportSettings } from '../../../config/data-command-flags.ts';
 import { exportLocalLog, type LocalExport } from '../../offline/export-local-log.ts';
 import type { Signal } from '../../../otlp/constants.ts';
 import { decodeExportResponse } from '../../../otlp/responses.ts';

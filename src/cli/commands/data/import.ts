@@ -4,7 +4,7 @@
  */
 import { readdirSync, realpathSync, statSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
-import { importSettings } from '../../../config/command-flags.ts';
+import { importSettings } from '../../../config/data-command-flags.ts';
 import { fetchClusterStatus } from '../../client/cluster-api.ts';
 import { defineCommand, CommandError, getArgumentValues } from '../../command.ts';
 import { ApiRequestError } from '../../client/fetch-json.ts';

@@ -3,7 +3,8 @@
  * `--yes` creates a single-node cluster from the longest log. It reads copies of the directories, and refuses to run
  * while anything accepts connections at a voter's address. docs/recover.md is the runbook.
  */
-import { type ResolvedSettings, recoverSettings } from '../../../config/command-flags.ts';
+import type { ResolvedSettings } from '../../../config/command-flags.ts';
+import { recoverSettings } from '../../../config/data-command-flags.ts';
 import { ConfigError } from '../../../config/settings.ts';
 import { parseHostPort, formatAddress } from '../../../platform/pipe.ts';
 import { withDirectoryCopy } from '../../../platform/real/directory-copy.ts';

@@ -1,5 +1,5 @@
 /** `quorate reindex`: rebuilds the index of a stopped node from its log. After Ctrl-C, the node indexes the rest. */
-import { reindexSettings } from '../../../config/command-flags.ts';
+import { reindexSettings } from '../../../config/data-command-flags.ts';
 import { openRealPlatform } from '../../../platform/real/platform.ts';
 import { reindexDirectory } from '../../offline/reindex-directory.ts';
 import { defineCommand } from '../../command.ts';

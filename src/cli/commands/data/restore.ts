@@ -1,5 +1,5 @@
 /** `quorate restore`: creates the data directory for the first node of a new cluster from a backup. */
-import { restoreSettings } from '../../../config/command-flags.ts';
+import { restoreSettings } from '../../../config/data-command-flags.ts';
 import { restoreBackup } from '../../offline/restore-backup.ts';
 import { withNewDirectory } from '../../../platform/real/new-directory.ts';
 import { openRealPlatform } from '../../../platform/real/platform.ts';

@@ -5,7 +5,7 @@
 import { packStoreName } from '../../../store/packs/pack-store.ts';
 import { fork } from 'node:child_process';
 import { pluralize } from '../../../common/format.ts';
-import { verifySettings } from '../../../config/command-flags.ts';
+import { verifySettings } from '../../../config/data-command-flags.ts';
 import { ConfigError } from '../../../config/settings.ts';
 import { verifyWorkerUrl } from '../../../common/program-files.ts';
 import { DiskError } from '../../../platform/disk-error.ts';

@@ -1,6 +1,6 @@
 /** `quorate deletions`: shows who deleted what, and which disks still hold the data. */
 import { pluralize } from '../../../common/format.ts';
-import { deletionsSettings } from '../../../config/command-flags.ts';
+import { deletionsSettings } from '../../../config/trace-command-flags.ts';
 import type { ArchivePurgeStatus, NodePurgeStatus, Deletion } from '../../../common/api-types.ts';
 import { exportDeletions } from '../data/backup-deletions.ts';
 import { defineCommand, CommandError } from '../../command.ts';

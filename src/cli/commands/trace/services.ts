@@ -1,5 +1,5 @@
 /** `quorate services`: shows the rate, errors and duration (RED metrics) of each service or operation. */
-import { servicesSettings } from '../../../config/command-flags.ts';
+import { servicesSettings } from '../../../config/trace-command-flags.ts';
 import { formatDurationFlag } from '../../../config/flag-values.ts';
 import { formatCountAccuracy, formatDuration } from '../../../common/format.ts';
 import {

@@ -6,7 +6,8 @@
 import { formatTraceNotFound } from '../../client/fetch-trace.ts';
 import { pluralize } from '../../../common/format.ts';
 import { readGaps, summarizeGaps } from '../../../api/deletion/gaps.ts';
-import { deleteSettings, type ResolvedSettings } from '../../../config/command-flags.ts';
+import type { ResolvedSettings } from '../../../config/command-flags.ts';
+import { deleteSettings } from '../../../config/trace-command-flags.ts';
 import { ConfigError } from '../../../config/settings.ts';
 import type { DeletionPreviewChunk, DeletionPreview, DeletionGap, DeletionResult } from '../../../common/api-types.ts';
 import { limits } from '../../../common/limits.ts';

@@ -3,7 +3,7 @@ import { describeFaults } from '../../../common/archive-faults.ts';
 import { countShorterThan } from '../../../common/duration-histogram.ts';
 import { formatPercentileRank, minBaselineCalls } from '../../../common/format.ts';
 import type { OperationBaseline } from '../../../common/api-types.ts';
-import { traceGetSettings } from '../../../config/command-flags.ts';
+import { traceGetSettings } from '../../../config/trace-command-flags.ts';
 import { streamLogsJson, streamTracesJson } from '../../../otlp/json/json-encode.ts';
 import { isPlaceholder, joinRecords } from '../../../otlp/logs/record-joiner.ts';
 import { restoreLogs } from '../../../otlp/logs/restore-logs.ts';

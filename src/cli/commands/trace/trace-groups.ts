@@ -1,5 +1,6 @@
 /** `quorate trace search --by KEY`: groups the matching spans by the value of a field or attribute. */
-import type { ResolvedSettings, searchSettings } from '../../../config/command-flags.ts';
+import type { ResolvedSettings } from '../../../config/command-flags.ts';
+import type { searchSettings } from '../../../config/trace-command-flags.ts';
 import { formatCountAccuracy, formatDuration, pluralize } from '../../../common/format.ts';
 import { sumCalls, sumErrors, groupOrders } from '../../../common/group-orders.ts';
 import type { GroupStatistics, GroupsResponse } from '../../../common/api-types.ts';

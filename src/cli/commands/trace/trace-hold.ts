@@ -3,7 +3,7 @@ import { formatTraceNotFound } from '../../client/fetch-trace.ts';
 import type { Hold } from '../../../store/log/archive-record.ts';
 import { formatTenantSuffix } from '../../../store/log/hold-list.ts';
 import { defaultTenant } from '../../../common/tenants.ts';
-import { holdSettings, holdsSettings, releaseSettings } from '../../../config/command-flags.ts';
+import { holdSettings, holdsSettings, releaseSettings } from '../../../config/trace-command-flags.ts';
 import { invalidTraceIdMessage, extractTraceId } from '../../../otlp/trace-id.ts';
 import { defineCommand, CommandError } from '../../command.ts';
 import { fetchJson, type FetchOptions, getPartialResult } from '../../client/fetch-json.ts';

@@ -1,7 +1,7 @@
 /** `quorate trace prove`: prints a proof with which an auditor can verify an archived trace offline. */
 import { formatTraceNotFound } from '../../client/fetch-trace.ts';
 import { describeFaults, type FileFault } from '../../../common/archive-faults.ts';
-import { connectionSettings } from '../../../config/command-flags.ts';
+import { connectionSettings } from '../../../config/client-flags.ts';
 import { invalidTraceIdMessage, extractTraceId } from '../../../otlp/trace-id.ts';
 import { defineCommand, CommandError } from '../../command.ts';
 import { fetchJson, archiveRepairHint } from '../../client/fetch-json.ts';

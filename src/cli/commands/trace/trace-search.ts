@@ -2,7 +2,8 @@
 import { formatBytes, pluralize } from '../../../common/format.ts';
 import { describeFaults } from '../../../common/archive-faults.ts';
 import type { TraceOverview } from '../../../common/api-types.ts';
-import { type ResolvedSettings, searchSettings } from '../../../config/command-flags.ts';
+import type { ResolvedSettings } from '../../../config/command-flags.ts';
+import { searchSettings } from '../../../config/trace-command-flags.ts';
 import { ConfigError } from '../../../config/settings.ts';
 import { promptUser } from '../../output/prompt.ts';
 import { defineCommand, CommandError, getArgumentValues } from '../../command.ts';

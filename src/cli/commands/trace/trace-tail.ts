@@ -1,6 +1,6 @@
 /** `quorate trace tail`: prints the traces that match a query as their spans arrive. */
 import { pluralize } from '../../../common/format.ts';
-import { tailSettings } from '../../../config/command-flags.ts';
+import { tailSettings } from '../../../config/trace-command-flags.ts';
 import { defineCommand, getArgumentValues } from '../../command.ts';
 import { followStream } from '../../client/follow-stream.ts';
 import { printAll } from '../../output/print.ts';

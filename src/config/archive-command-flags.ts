@@ -1,0 +1,73 @@
+/** The flags of `quorate archive` and `proof`. */
+import { createBooleanParser } from './flag-values.ts';
+import { parseFile } from './node-flags.ts';
+import { defineSettings } from './settings.ts';
+import { parseArchiveLocation } from './archive-flags.ts';
+import { connectionSettings, ticketSetting } from './client-flags.ts';
+
+/** Settings of the commands that change the archive and require `--yes`. */
+export const archiveChangeSettings = defineSettings({
+  yes: {
+    placeholder: '',
+    description: 'Applies the change. Without --yes, the command is a dry run.',
+    parse: createBooleanParser('yes'),
+    default: 'false',
+  },
+  ...connectionSettings,
+});
+
+/** Settings of `quorate archive take-over`. */
+export const takeOverSettings = defineSettings({
+  'accept-loss': {
+    placeholder: '',
+    description:
+      'Takes over an archive location that lacks quorate-archive.json and some or all archive files, such as a new, empty location. The missing files are dropped from the archive.',
+    parse: createBooleanParser('accept-loss'),
+    default: 'false',
+  },
+  'in-place': {
+    placeholder: '',
+    description:
+      'If the previous cluster ran Quorate 0.6.0 or older, adopts its files in place instead of copying them to new names. Use this flag only if that cluster will never run again, because it could still delete the files.',
+    parse: createBooleanParser('in-place'),
+    default: 'false',
+  },
+  ...archiveChangeSettings,
+});
+
+/** Settings of `quorate archive accept`. */
+export const archiveAcceptSettings = defineSettings({
+  ticket: {
+    ...ticketSetting,
+    description: 'Ticket or reason for accepting the file, for example "case 12". Recorded in the audit log.',
+    requiredHint: 'TICKET, the reason for accepting the file',
+  },
+  lost: {
+    placeholder: '',
+    description: 'Accepts that the file is permanently lost, and removes it from the archive.',
+    parse: createBooleanParser('lost'),
+    default: 'false',
+  },
+  ...archiveChangeSettings,
+});
+
+/** Settings of `quorate proof verify`. */
+export const proofSettings = defineSettings({
+  checkpoint: {
+    placeholder: 'FILE',
+    description: 'File containing the output of `quorate checkpoint`, as kept by the auditor.',
+    parse: parseFile,
+    requiredHint: 'FILE, the checkpoints kept by the auditor',
+  },
+});
+
+/** Settings of `quorate archive write`. */
+export const archiveWriteSettings = defineSettings({
+  to: {
+    placeholder: 'DIR|s3://BUCKET/PREFIX',
+    description: 'Archive location. If it already contains archive files, only new spans are added.',
+    parse: parseArchiveLocation,
+    requiredHint: 'DIR or s3://BUCKET/PREFIX, the archive location',
+  },
+  ...connectionSettings,
+});

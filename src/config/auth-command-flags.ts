@@ -1,0 +1,75 @@
+/** The flags of `quorate token` and `certificates`. */
+import { roles as allRoles } from './client-roles.ts';
+import { anyTenant, invalidTenantNameMessage, isTenantName } from '../common/tenants.ts';
+import { isNodeId } from '../raft/types.ts';
+import { parseNodeHosts } from './flag-values.ts';
+import { InvalidValue, defineSettings } from './settings.ts';
+import { parseDirectory } from './tls-flags.ts';
+
+/** Settings of `quorate token create`. */
+export const tokenSettings = defineSettings({
+  roles: {
+    placeholder: 'ROLE,...',
+    description: `Comma-separated roles to grant: ${allRoles.join(', ')}.`,
+    parse: (text) => {
+      const roles = text.split(',').map((name) => allRoles.find((role) => role === name.trim()));
+      const validRoles = roles.filter((role) => role !== undefined);
+      return validRoles.length === roles.length
+        ? validRoles
+        : new InvalidValue(`is not a valid list of roles. Use one or more of ${allRoles.join(', ')}`);
+    },
+    requiredHint: `ROLE,... with one or more of ${allRoles.join(', ')}`,
+  },
+  tenants: {
+    placeholder: 'TENANT,...|*',
+    description: 'Comma-separated tenants in which the roles apply. `*` grants access to all tenants.',
+    parse: (text) => {
+      const names = text.split(',').map((name) => name.trim());
+      return names.every((name) => name === anyTenant || isTenantName(name))
+        ? names
+        : new InvalidValue(`is not a valid list of tenants. Each name ${invalidTenantNameMessage}`);
+    },
+    default: '<the default tenant>',
+  },
+  writes: {
+    placeholder: 'SERVICE,...',
+    description: 'Comma-separated services whose spans the client may write. Requires the write role.',
+    parse: (text) => {
+      const names = text.split(',').map((name) => name.trim());
+      return names.includes('')
+        ? new InvalidValue('contains an empty service name. Use a list such as cart,pay')
+        : names;
+    },
+    default: '<all services>',
+  },
+});
+
+/** Settings of `quorate certificates create`. */
+export const certificateSettings = defineSettings({
+  ca: {
+    placeholder: 'DIR',
+    description:
+      'Directory for the CA and the certificates that it signs. A new CA is created if the directory does not contain one. Each node and client gets its own subdirectory.',
+    parse: parseDirectory,
+    requiredHint: 'DIR, the CA directory, which is created if it does not exist',
+  },
+  node: {
+    placeholder: 'ID=HOST,...',
+    description: 'Node IDs and the hosts that clients use to reach them. Also accepts the value of --cluster.',
+    parse: parseNodeHosts,
+    default: '<none>',
+  },
+  client: {
+    placeholder: 'NAME,...',
+    description: 'Names of clients to issue certificates for, for example collector. Used with --client-certificates.',
+    parse: (text) => {
+      const names = text.split(',').map((name) => name.trim());
+      return names.every(isNodeId)
+        ? names
+        : new InvalidValue(
+            'is not a valid list of names. Use comma-separated names made of letters, digits, dots and dashes',
+          );
+    },
+    default: '<none>',
+  },
+});

@@ -1,0 +1,46 @@
+/** The flags that several command groups share, such as those for connecting to a cluster. */
+import { invalidTenantNameMessage, isTenantName } from '../common/tenants.ts';
+import { createBooleanParser, parseUrl } from './flag-values.ts';
+import { credentialSettings } from './node-credentials.ts';
+import { InvalidValue, defineSettings } from './settings.ts';
+import type { Setting, Settings } from './settings.ts';
+
+export const tenantSettings = {
+  tenant: {
+    placeholder: 'NAME',
+    description:
+      'Tenant to use, sent as the X-Scope-OrgID header. Read requests accept several tenants, as in "prod|staging".',
+    parse: (text) => {
+      const names = [...new Set(text.split('|').map((name) => name.trim()))];
+      return names.every(isTenantName)
+        ? names
+        : new InvalidValue(`is not a valid tenant. Separate several with "|". Each name ${invalidTenantNameMessage}`);
+    },
+    default: "<the client's tenants>",
+  },
+} as const satisfies Settings;
+
+/** Settings of every command that connects to a running cluster. */
+export const connectionSettings = defineSettings({
+  url: {
+    placeholder: 'URL',
+    description: 'URL of any node in the cluster.',
+    parse: parseUrl,
+    default: 'http://127.0.0.1:4318',
+  },
+  ...credentialSettings,
+  ...tenantSettings,
+});
+
+export const jsonSetting: Setting<boolean> = {
+  placeholder: '',
+  description: 'Prints one JSON object instead of a table.',
+  parse: createBooleanParser('json'),
+  default: 'false',
+};
+
+export const ticketSetting = {
+  placeholder: 'TICKET',
+  parse: (text: string) =>
+    text.trim() === '' ? new InvalidValue('is empty. Specify a ticket, for example "case 12"') : text.trim(),
+};

@@ -1,0 +1,50 @@
+/** The flags of `quorate cluster` and `ready`. */
+import { parseDurationMs, createBooleanParser, parseNodeId } from './flag-values.ts';
+import { defineSettings } from './settings.ts';
+import { connectionSettings } from './client-flags.ts';
+
+/** Settings of `quorate cluster remove` and `replace`. */
+export const removeMemberSettings = defineSettings({
+  ...connectionSettings,
+  force: {
+    placeholder: '',
+    description: 'Removes the member even if it holds the only copy of some spans (`ap` mode). Those spans are lost.',
+    parse: createBooleanParser('force'),
+    default: 'false',
+  },
+});
+
+/** Settings of `quorate cluster transfer`. */
+export const transferSettings = defineSettings({
+  to: {
+    placeholder: 'ID',
+    description: 'Node to transfer leadership to.',
+    parse: parseNodeId,
+    default: '<the most up-to-date voter>',
+  },
+  ...connectionSettings,
+});
+
+/** Settings of `quorate ready`. */
+export const readySettings = defineSettings({
+  ...connectionSettings,
+  url: { ...connectionSettings.url, description: 'URL of the node to check.' },
+});
+
+/** Settings of `quorate cluster ok-to-stop`. */
+export const okToStopSettings = defineSettings({
+  ...connectionSettings,
+  url: { ...connectionSettings.url, description: 'URL of the node to be stopped.' },
+  wait: {
+    placeholder: 'AGE',
+    description: 'How long to wait for the node to become safe to stop. The command fails if this timeout expires.',
+    parse: parseDurationMs,
+    default: '5m',
+  },
+  all: {
+    placeholder: '',
+    description: 'Allows all nodes to stop, for a full cluster shutdown.',
+    parse: createBooleanParser('all'),
+    default: 'false',
+  },
+});

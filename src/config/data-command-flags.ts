@@ -1,0 +1,183 @@
+/** The flags of `quorate verify`, `reindex`, `export`, `import`, `recover`, `backup` and `restore`. */
+import { resolve } from 'node:path';
+import { parseDurationMs, createBooleanParser, parseNodeId, parseTime, parseUrl } from './flag-values.ts';
+import { credentialSettings } from './node-credentials.ts';
+import { nodeSettings, parseFile } from './node-flags.ts';
+import { InvalidValue, defineSettings } from './settings.ts';
+import { parseDirectory } from './tls-flags.ts';
+import { tenantSettings, connectionSettings, jsonSetting } from './client-flags.ts';
+
+/** Settings of the commands that inspect a data directory or compare the nodes of a cluster. */
+const maintenanceSettings = defineSettings({
+  data: {
+    ...nodeSettings.data,
+    description: 'Data directory of a stopped node.',
+    default: '<none>',
+  },
+  url: {
+    placeholder: 'URL',
+    description: 'URL of any node in a running cluster. Compares the data on all of its nodes.',
+    parse: parseUrl,
+    default: '<none>',
+  },
+  ...credentialSettings,
+  ...tenantSettings,
+  json: jsonSetting,
+});
+
+/** Settings of `quorate verify`. */
+export const verifySettings = defineSettings({
+  ...maintenanceSettings,
+  'skip-archive': {
+    placeholder: '',
+    description:
+      'With --url, skips the archive and only compares the nodes. By default, every archive file is downloaded and verified.',
+    parse: createBooleanParser('skip-archive'),
+    default: 'false',
+  },
+});
+
+/** Settings of `quorate reindex`. */
+export const reindexSettings = defineSettings({
+  data: { ...maintenanceSettings.data, requiredHint: 'DIR, the data directory of a stopped node' },
+});
+
+/** Settings of `quorate export`. */
+export const exportSettings = defineSettings({
+  ...reindexSettings,
+  ...connectionSettings,
+  url: { ...connectionSettings.url, description: 'URL of the node to send the spans to.' },
+  tenant: {
+    ...tenantSettings.tenant,
+    description: 'Sends only the spans of these tenants, as in "prod|staging". Spans always keep their tenant.',
+    default: '<all>',
+  },
+});
+
+/** Settings of `quorate import`. */
+export const importSettings = defineSettings({
+  from: {
+    placeholder: 'URL',
+    description: 'URL of a running Jaeger, Tempo, Zipkin or Quorate server to import traces from, instead of files.',
+    parse: parseUrl,
+    default: '<none>',
+  },
+  'from-headers': {
+    placeholder: 'FILE',
+    description:
+      'File containing HTTP headers for requests to --from, one per line, for example `X-Scope-OrgID: shop`.',
+    parse: (text) => resolve(text),
+    default: '<none>',
+  },
+  last: {
+    placeholder: 'AGE',
+    description: 'How far back to import traces with --from, for example 24h or 7d.',
+    parse: parseDurationMs,
+    default: '30d',
+  },
+  ...connectionSettings,
+  url: { ...connectionSettings.url, description: 'URL of the node to send the spans to.' },
+});
+
+/** Settings of `quorate recover`. */
+export const recoverSettings = defineSettings({
+  data: {
+    placeholder: 'DIR,...',
+    description:
+      'Comma-separated data directories of the stopped nodes. List every surviving directory, or a copy of it.',
+    parse: (text) => {
+      const directories = text.split(',');
+      return directories.includes('')
+        ? new InvalidValue('is not a list of directories. Use DIR or DIR,DIR,...')
+        : directories.map((path) => resolve(path));
+    },
+    requiredHint: 'DIR, the data directory of a stopped node',
+  },
+  keep: {
+    placeholder: 'ID',
+    description: 'Node whose data to keep.',
+    parse: parseNodeId,
+    default: '<the node with the longest log>',
+  },
+  cluster: {
+    ...nodeSettings.cluster,
+    description:
+      'Addresses of all voters, as passed to `quorate start`. Used to check that none of them is still running.',
+    default: '<the addresses in the log>',
+  },
+  'accept-loss': {
+    placeholder: '',
+    description: 'Keeps the data of the --keep node even if another node has more. The additional data is lost.',
+    parse: createBooleanParser('accept-loss'),
+    default: 'false',
+  },
+  yes: {
+    placeholder: '',
+    description: 'Modifies the data directory. Without --yes, the command is a dry run.',
+    parse: createBooleanParser('yes'),
+    default: 'false',
+  },
+});
+
+/** Settings of `quorate backup`. */
+export const backupSettings = defineSettings({
+  to: {
+    placeholder: 'DIR',
+    description: 'Backup directory. If it contains an earlier backup, only new data is added.',
+    parse: parseDirectory,
+    requiredHint: 'DIR, the backup directory',
+  },
+  ...connectionSettings,
+});
+
+/** Settings of `quorate restore`. */
+export const restoreSettings = defineSettings({
+  from: {
+    placeholder: 'DIR',
+    description: 'Backup directory.',
+    parse: parseDirectory,
+    requiredHint: 'DIR, the backup directory',
+  },
+  data: {
+    ...nodeSettings.data,
+    description: 'Data directory to restore into. It must be empty or not exist yet.',
+    requiredHint: 'DIR, the data directory to create',
+  },
+  id: {
+    placeholder: 'ID',
+    description: 'ID of the node that will use the restored data. The other nodes join it with empty data directories.',
+    parse: parseNodeId,
+    default: 'n1',
+  },
+  until: {
+    placeholder: 'TIME|INDEX',
+    description:
+      'Point in time to restore to: an age such as 2h, a timestamp such as "2026-12-21 13:52", or a log index.',
+    parse: (text): { readonly index: number } | { readonly timeMs: number } | InvalidValue => {
+      if (/^\d{1,15}$/.test(text)) return { index: Number(text) };
+      const time = parseTime(text);
+      const isNs = typeof time === 'string' && /^\d+$/.test(time);
+      const timeMs = isNs ? Number(time) / 1e6 : typeof time === 'string' ? Date.parse(time) : Number.NaN;
+      return Number.isNaN(timeMs)
+        ? new InvalidValue(
+            'is not a valid time or log index. Use an age such as 2h, a timestamp such as "2026-12-21 13:52", or a log index',
+          )
+        : { timeMs };
+    },
+    default: '<the end of the backup>',
+  },
+  deletions: {
+    placeholder: 'FILE',
+    description:
+      'File from `quorate deletions --export FILE`. The traces it lists are not restored, even if they were deleted after the backup was taken.',
+    parse: parseFile,
+    default: '<the deletions recorded in the backup>',
+  },
+  'accept-loss': {
+    placeholder: '',
+    description:
+      'Restores even if the list of legal holds is missing from the backup. You must then place the holds again.',
+    parse: createBooleanParser('accept-loss'),
+    default: 'false',
+  },
+});

@@ -1,0 +1,176 @@
+/** The flags of `quorate trace`, `deletions` and `services`. */
+import { groupOrderNames } from '../common/group-orders.ts';
+import { limits } from '../common/limits.ts';
+import { parseDurationMs, createBooleanParser, parseChoice, parseCount, parseTime } from './flag-values.ts';
+import { parseFile } from './node-flags.ts';
+import { InvalidValue, defineSettings } from './settings.ts';
+import { connectionSettings, jsonSetting, ticketSetting } from './client-flags.ts';
+
+/** Settings of `quorate trace get`. */
+export const traceGetSettings = defineSettings({
+  ...connectionSettings,
+  consistency: {
+    placeholder: 'linearizable|stale',
+    description:
+      'Read consistency. `linearizable` includes every acknowledged span. `stale` reads the local data of one node, and works without a leader.',
+    parse: (text) => parseChoice(text, ['linearizable', 'stale'] as const),
+    default: '<linearizable in cp mode, stale in ap mode>',
+  },
+  format: {
+    placeholder: 'tree|json|logs',
+    description:
+      'Output format: `tree` for a readable span tree, `json` for the spans as OTLP JSON, or `logs` for the log records as OTLP JSON.',
+    parse: (text) => parseChoice(text, ['tree', 'json', 'logs'] as const),
+    default: 'tree',
+  },
+  json: { ...jsonSetting, description: 'Shorthand for `--format json`.' },
+});
+
+/** Settings of `quorate trace search`. */
+export const searchSettings = defineSettings({
+  limit: {
+    placeholder: 'NUMBER',
+    description: 'Maximum number of traces to show.',
+    parse: (text) => parseCount(text, { min: 1, max: 1_000_000 }),
+    default: '20',
+  },
+  by: {
+    placeholder: 'KEY',
+    description:
+      'Groups the matching spans (by default, those of the last hour) by an attribute, or by `service`, `version`, `operation`, `to`, `kind` or `status`, and counts each group.',
+    parse: (text) =>
+      text.trim() === ''
+        ? new InvalidValue('is empty. Use a field such as service, or an attribute such as tenant.id')
+        : text,
+    default: '<none>',
+  },
+  sort: {
+    placeholder: groupOrderNames.join('|'),
+    description: 'Sorts the --by groups by this measure, highest first.',
+    parse: (text) => parseChoice(text, groupOrderNames),
+    default: 'calls',
+  },
+  all: {
+    placeholder: '',
+    description: 'Shows all matching traces, ignoring --limit.',
+    parse: createBooleanParser('all'),
+    default: 'false',
+  },
+  archive: {
+    placeholder: '',
+    description: 'Also searches the archive, which is slower. Narrow the time range if you can.',
+    parse: (text) => {
+      const isEnabled = createBooleanParser('archive')(text);
+      // In a container, commands inherit the node's variables, where QUORATE_ARCHIVE is the archive location.
+      return isEnabled instanceof InvalidValue ? false : isEnabled;
+    },
+    default: 'false',
+  },
+  from: {
+    placeholder: 'TIME',
+    description: 'Start of the time range: an age such as 1h, or a timestamp such as "2026-12-21 13:52".',
+    parse: parseTime,
+    default: '<the oldest trace>',
+  },
+  to: {
+    placeholder: 'TIME',
+    description: 'End of the time range, in the same format as --from.',
+    parse: parseTime,
+    default: '<the newest trace>',
+  },
+  json: { ...jsonSetting, description: 'Prints one JSON object per trace, one per line.' },
+  ...connectionSettings,
+  consistency: traceGetSettings.consistency,
+});
+
+/** Settings of `quorate trace tail`. */
+export const tailSettings = defineSettings({
+  json: searchSettings.json,
+  ...connectionSettings,
+});
+
+/** Settings of `quorate trace delete`. */
+export const deleteSettings = defineSettings({
+  where: {
+    placeholder: 'CONDITION',
+    description:
+      'Deletes all traces that match a search query, for example user.id=4711. See search.md for the syntax.',
+    parse: (text) =>
+      text.trim() === ''
+        ? new InvalidValue('is empty and would match every trace. Specify a query, for example user.id=4711')
+        : text,
+    default: '<none>',
+  },
+  ticket: {
+    placeholder: 'TEXT',
+    description:
+      'Reason for the deletion, for example the ticket DSR-812. It is stored permanently, so do not include personal data.',
+    parse: (text) => text,
+    default: '<none>',
+  },
+  confirm: {
+    placeholder: 'NUMBER',
+    description: 'Skips the confirmation prompt if exactly this many traces match. Intended for scripts.',
+    parse: (text) => parseCount(text, { min: 1, max: limits.deletionTracesMax }),
+    default: '<none>',
+  },
+  from: {
+    ...searchSettings.from,
+    description: 'With --where, matches only spans that started after this time: an age such as 1h, or a timestamp.',
+  },
+  to: {
+    ...searchSettings.to,
+    description: 'With --where, matches only spans that started before this time: an age such as 1h, or a timestamp.',
+  },
+  ...connectionSettings,
+});
+
+/** Settings of `quorate deletions`. */
+export const deletionsSettings = defineSettings({
+  export: {
+    placeholder: 'FILE',
+    description: 'Writes the IDs of all deleted traces to a file, for `quorate restore --deletions`.',
+    parse: parseFile,
+    default: '<no file>',
+  },
+  json: jsonSetting,
+  ...connectionSettings,
+});
+
+/** Settings of `quorate services`. */
+export const servicesSettings = defineSettings({
+  last: {
+    placeholder: 'AGE',
+    description: 'Time range that the statistics cover, ending now, for example 15m or 24h.',
+    parse: parseDurationMs,
+    default: '1h',
+  },
+  json: jsonSetting,
+  ...connectionSettings,
+});
+
+/** Settings of `quorate trace hold`. */
+export const holdSettings = defineSettings({
+  ticket: {
+    ...ticketSetting,
+    description: 'Ticket or reason for the legal hold, for example "case 12".',
+    requiredHint: 'TICKET, the reason for the legal hold',
+  },
+  ...connectionSettings,
+});
+
+/** Settings of `quorate trace release`. */
+export const releaseSettings = defineSettings({
+  ticket: {
+    ...ticketSetting,
+    description: 'Ticket of the legal hold to release. Required if the trace has several holds.',
+    default: '<none>',
+  },
+  ...connectionSettings,
+});
+
+/** Settings of `quorate trace holds`. */
+export const holdsSettings = defineSettings({
+  json: { ...jsonSetting, description: 'Prints one JSON object per legal hold, one per line.' },
+  ...connectionSettings,
+});
