@@ -37,6 +37,9 @@ export function tuneHeapForIngest(): void {
 
 /** Tunes the heap for a node, which alternates between ingesting and reading from disk. */
 export function enableAdaptiveHeapTuning(): void {
+  // While a cache fills, all decoded packs and summaries survive, so V8 would allocate later ones directly in the old
+  // generation. Every buffer that a scan reads would then stay in memory until a full collection.
+  setFlagsFromString('--no-allocation-site-pretenuring');
   setHeapGrowthPercent(limits.heapGrowingPercentReading);
   const readPhaseTimer = setTimeout(() => {
     if (heapState !== null) [heapState.isReadHeavy, heapState.bytesWritten] = [false, 0];

@@ -1,0 +1,23 @@
+/** Tests a node's heap tuning. It changes V8's flags, so it runs in a child process. */
+import { execFileSync } from 'node:child_process';
+import { expect, test } from 'vitest';
+import { MiB } from '../../src/common/units.ts';
+
+test('allocates short-lived objects in the young generation after the same code has filled a cache', () => {
+  const script = `
+    import { getHeapSpaceStatistics } from 'node:v8';
+    import { enableAdaptiveHeapTuning } from './src/platform/real/heap-growth.ts';
+    enableAdaptiveHeapTuning();
+    const getOldBytes = () => getHeapSpaceStatistics().find((space) => space.space_name === 'old_space').space_used_size;
+    const decode = (id) => ({ id, previous: id - 1 });
+    const cache = [];
+    for (let id = 0; id < 500_000; id += 1) cache.push(decode(id));
+    gc();
+    const startBytes = getOldBytes();
+    for (let id = 0; id < 200_000; id += 1) cache[0] = decode(id);
+    process.stdout.write(String(getOldBytes() - startBytes));`;
+  const flags = ['--max-semi-space-size=4', '--single-threaded', '--expose-gc', '--input-type=module'];
+  const growthBytes: unknown = JSON.parse(String(execFileSync(process.execPath, [...flags, '--eval', script])));
+  // With pretenuring, the old generation grows by 8 MB.
+  expect(growthBytes).toBeLessThan(1 * MiB);
+});
