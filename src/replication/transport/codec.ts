@@ -14,7 +14,7 @@ import { decodeTrim, encodeTrim } from '../../store/log/trim-record.ts';
 import { hash, list, logIndex, replicaId, shape, wholeNumber } from '../../store/shape.ts';
 import { packFields, type HeaderFields, FrameError, readHeader } from './frame-header.ts';
 import { encodeFrame, type Frame, getHeaderFields } from './frame.ts';
-import { type PeerMessage, peerMessage } from './transport.ts';
+import { maxLongStringLength, type PeerMessage, peerMessage } from './transport.ts';
 
 /** Returns the size of the blocks in `message`, which approximates its encoded size without encoding it. */
 export function getPayloadBytes(message: PeerMessage): number {
@@ -60,6 +60,11 @@ function splitMessage(message: Message | Exclude<PeerMessage, { kind: 'raft' }>)
   if ('entry' in message) {
     const { entry, ...fields } = message;
     return { fields: { ...fields, index: entry.index }, body: [encodeEntry(entry)] };
+  }
+  // An error message can quote user input, and the receiver would close the connection if it were too long.
+  if ('result' in message && 'sentence' in message.result && message.result.sentence.length > maxLongStringLength) {
+    const truncatedText = `${message.result.sentence.slice(0, maxLongStringLength - 1).toWellFormed()}…`;
+    return { fields: { ...message, result: { ...message.result, sentence: truncatedText } } };
   }
   return { fields: message };
 }

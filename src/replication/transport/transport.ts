@@ -39,7 +39,8 @@ import {
 /** The version of the handshake. Later messages are versioned by the format level, so this number does not change. */
 export const protocolVersion = 1;
 
-export const longString = boundedString(1024);
+export const maxLongStringLength = 1024;
+export const longString = boundedString(maxLongStringLength);
 
 /** How a node identifies itself when a connection opens (rule B3 in docs/protocol.md). */
 export type Hello = Read<typeof hello>;

@@ -47,6 +47,22 @@ const makeFrame = (header: unknown, body: readonly Uint8Array[] = []): Frame => 
 };
 
 describe('messages', () => {
+  it.each(['members-changed', 'mode-changed', 'archive-changed', 'traces-erased'] as const)(
+    'truncates an error message in %s that the receiver would reject as too long',
+    (kind) => {
+      const createMessage = (sentence: string): PeerMessage => ({
+        kind,
+        requestId: 'request',
+        result: { outcome: 'refused', code: 'conflict', sentence },
+      });
+      const roundTrip = (text: string): PeerMessage[] =>
+        readFrames(concat(encodeMessage(createMessage(text)))).map((frame) => decodeMessage(frame));
+      expect(roundTrip('x'.repeat(1_024))).toEqual([createMessage('x'.repeat(1_024))]);
+      expect(roundTrip('x'.repeat(1_025))).toEqual([createMessage(`${'x'.repeat(1_023)}…`)]);
+      expect(roundTrip('😀'.repeat(600))).toEqual([createMessage(`${'😀'.repeat(511)}\uFFFD…`)]);
+    },
+  );
+
   it('round-trips every message, however the stream is chunked', () => {
     fc.assert(
       fc.property(
