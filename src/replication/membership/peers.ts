@@ -2,6 +2,7 @@
  * Tracks this node's peers: which are connected, what each has reported, and which must be rejected (rules A3, B3 in
  * docs/protocol.md).
  */
+import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
 import type { Clock, ClockReading } from '../../platform/clock.ts';
 import { findClusterMismatch } from '../../raft/cluster-epoch.ts';
@@ -84,6 +85,8 @@ export class PeerRegistry {
   readonly #clockReadings = new Map<NodeId, ClockReading & { readonly replica: ReplicaId }>();
   /** The latest CP epoch in which each replica reported that its local log is drained (rule H7). */
   readonly #drainedEpochs = new Map<ReplicaId, number>();
+  /** The last stop permit that each node reported. It is retained until the node is ready without one. */
+  readonly #stopPermits = new Map<NodeId, { readonly replica: ReplicaId; readonly atMs: number }>();
   /** Rejections of this node, by peer. */
   readonly #rejections = new Map<NodeId, PeerRejection & { readonly atMs: number }>();
 
@@ -104,6 +107,12 @@ export class PeerRegistry {
   get recoveringNodes(): readonly NodeId[] {
     const peers = [...this.#peers.values()].filter(({ connected, report }) => connected && report?.recovering === true);
     return peers.map(({ hello }) => hello.node);
+  }
+
+  /** The peers that hold a stop permit, including those that have stopped and are not ready again yet. */
+  get stopPermitHolders(): readonly ReplicaId[] {
+    const cutoffMs = this.#options.clock.monotonicMs() - limits.stopPermitMs;
+    return [...this.#stopPermits.values()].filter(({ atMs }) => atMs > cutoffMs).map(({ replica }) => replica);
   }
 
   /** Returns null to admit a peer, or the reason for rejecting it. `clusterId` is this node's cluster. */
@@ -178,6 +187,7 @@ export class PeerRegistry {
     this.#recordCounter(hello, report.hardStateCounter);
     this.#recordTransfer(hello.node, report);
     this.#recordClock(hello, report);
+    this.#recordStopPermit(hello, report);
     // A node in CP mode stays drained, because nothing more can enter its local log.
     if (report.modeEpoch % 2 === 0 && report.uncopied.blocks === 0)
       this.#drainedEpochs.set(hello.replica, report.modeEpoch);
@@ -192,6 +202,11 @@ export class PeerRegistry {
   /** Returns the last epoch in which the replica reported that all its spans were replicated, or -1 if it never has. */
   getDrainedEpoch(replica: ReplicaId): number {
     return this.#drainedEpochs.get(replica) ?? -1;
+  }
+
+  #recordStopPermit({ node, replica }: Hello, { mayStop, ready }: PeerReport): void {
+    if (mayStop) this.#stopPermits.set(node, { replica, atMs: this.#options.clock.monotonicMs() });
+    else if (ready) this.#stopPermits.delete(node);
   }
 
   #recordClock({ node, replica }: Hello, { clockMs }: PeerReport): void {

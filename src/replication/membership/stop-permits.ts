@@ -152,14 +152,9 @@ export class StopCoordinator {
   /** The replicas that hold a permit and have not finished restarting. */
   get #permitHolders(): ReplicaId[] {
     const { self, peers } = this.#options;
-    const permittedPeers = peers.connected.filter(({ node }) => peers.get(node)?.report?.mayStop === true);
     const last = this.#lastPermit;
     const isLastActive = last !== null && this.#nowMs < last.expiresMs && !this.#hasReturned(last);
-    return [
-      ...(isLastActive ? [last.replica] : []),
-      ...(this.hasPermit ? [self] : []),
-      ...permittedPeers.map(({ replica }) => replica),
-    ];
+    return [...(isLastActive ? [last.replica] : []), ...(this.hasPermit ? [self] : []), ...peers.stopPermitHolders];
   }
 
   #hasReturned({ replica, boot }: Requester): boolean {

@@ -43,6 +43,20 @@ test('a leader that gets a permit transfers leadership, and its successor honors
   expect(await requestStopAndWait(fixture, followers[0])).toBe(granted);
 });
 
+test('a new leader honors the permit of a node that has disconnected, until that node is ready again', async () => {
+  const fixture = await startReadyCluster(500);
+  const { cluster, leader, followers } = fixture;
+  expect(await requestStopAndWait(fixture, leader)).toBe(granted);
+  await cluster.scheduler.complete(leader.stop());
+  await cluster.runFor(500);
+  // With five voters, the quorum check alone would not deny these requests.
+  for (const node of followers) expect(await requestStopAndWait(fixture, node)).toBe(deniedBecauseOf(leader));
+  await cluster.start(leader);
+  await cluster.waitUntilCaughtUp();
+  await cluster.runFor(500);
+  expect(await requestStopAndWait(fixture, followers[0])).toBe(granted);
+});
+
 test("a follower's permit survives a leader change", async () => {
   const fixture = await startReadyCluster(500);
   const { cluster, leader, followers } = fixture;
