@@ -30,7 +30,18 @@ export const defaultSettings: UserSettings = {
 export const settings = signal<UserSettings>(defaultSettings);
 
 export function updateSettings(changes: Partial<UserSettings>): void {
-  settings.value = { ...settings.peek(), ...changes };
+  // Another tab may have changed the stored settings.
+  settings.value = { ...settings.peek(), ...loadSettings(), ...changes };
+}
+
+/** Returns null if nothing is stored, or if storage is unavailable. */
+function loadSettings(): object | null {
+  try {
+    const storedSettings: unknown = JSON.parse(localStorage.getItem(storageKey) ?? 'null');
+    return typeof storedSettings === 'object' ? storedSettings : null;
+  } catch {
+    return null;
+  }
 }
 
 /**
@@ -38,12 +49,7 @@ export function updateSettings(changes: Partial<UserSettings>): void {
  * reloaded.
  */
 export function persistSettings(): void {
-  try {
-    const storedSettings: unknown = JSON.parse(localStorage.getItem(storageKey) ?? '{}');
-    if (typeof storedSettings === 'object') settings.value = { ...defaultSettings, ...storedSettings };
-  } catch {
-    // Keep the defaults.
-  }
+  settings.value = { ...defaultSettings, ...loadSettings() };
   effect(() => {
     document.documentElement.dataset['theme'] = settings.value.theme;
     try {

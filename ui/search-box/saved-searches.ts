@@ -14,17 +14,18 @@ const storageKey = `quorate-searches${proxyPath}`;
 const maxRecentSearches = 8;
 
 /** Named searches come first, followed by recent searches, newest first. */
-export const savedSearches = signal<readonly SavedSearch[]>(loadSearches());
+export const savedSearches = signal<readonly SavedSearch[]>(loadSearches() ?? []);
 /** Only typed queries are recorded. Queries from links would flood the history. */
 let lastTypedQuery: string | null = null;
 
 export const recordTypedQuery = (q: string): void => void (lastTypedQuery = q);
 export function recordSuccessfulSearch(q: string): void {
-  if (q === lastTypedQuery && q !== '') storeSearches(withSearch(savedSearches.peek(), { q, name: null }));
+  if (q === lastTypedQuery && q !== '') updateSearches((searches) => withSearch(searches, { q, name: null }));
 }
 export const saveNamedSearch = (q: string, name: string): void =>
-  storeSearches(withSearch(savedSearches.peek(), { q, name }));
-export const removeSearch = (q: string): void => storeSearches(savedSearches.peek().filter((search) => search.q !== q));
+  updateSearches((searches) => withSearch(searches, { q, name }));
+export const removeSearch = (q: string): void =>
+  updateSearches((searches) => searches.filter((search) => search.q !== q));
 
 /**
  * Adds the search, or moves it to the front of the named or recent searches. An existing search keeps its name unless a
@@ -43,18 +44,21 @@ export function withSearch(searches: readonly SavedSearch[], { q, name }: SavedS
   ];
 }
 
-function loadSearches(): readonly SavedSearch[] {
+/** Returns null if storage is unavailable or unreadable. */
+function loadSearches(): readonly SavedSearch[] | null {
   try {
     const storedSearches: unknown = JSON.parse(localStorage.getItem(storageKey) ?? '[]');
     return Array.isArray(storedSearches)
       ? (storedSearches as readonly SavedSearch[]).filter(({ q }) => typeof q === 'string')
       : [];
   } catch {
-    return [];
+    return null;
   }
 }
 
-function storeSearches(searches: readonly SavedSearch[]): void {
+/** Starts from the stored searches, because another tab may have changed them. */
+function updateSearches(update: (searches: readonly SavedSearch[]) => readonly SavedSearch[]): void {
+  const searches = update(loadSearches() ?? savedSearches.peek());
   savedSearches.value = searches;
   try {
     localStorage.setItem(storageKey, JSON.stringify(searches));
