@@ -3,7 +3,7 @@
  * direction requires a search.
  */
 import type { TraceOverview } from '../../../src/common/api-types.ts';
-import { getJson } from '../../api.ts';
+import { buildRequestPath, getJson, sendRequest } from '../../api.ts';
 import { toMs, toNs } from '../../format.ts';
 
 export interface LinkedSpan {
@@ -20,6 +20,7 @@ interface TempoSearchResponse {
   readonly traces: readonly {
     readonly traceID: string;
     readonly spanSets?: readonly {
+      readonly matched: number;
       readonly spans: readonly {
         readonly spanID: string;
         readonly name?: string;
@@ -40,17 +41,25 @@ interface LinkQuery {
   readonly toMs: number;
 }
 
+interface IncomingLinks {
+  readonly spans: readonly LinkedSpan[];
+  /** Whether spans may be missing, because the search timed out or reached a limit. */
+  readonly isPartial: boolean;
+}
+
 /** Returns the spans that link to the given span, earliest first. */
-export async function fetchIncomingLinks(query: LinkQuery, signal: AbortSignal): Promise<LinkedSpan[]> {
+export async function fetchIncomingLinks(query: LinkQuery, signal: AbortSignal): Promise<IncomingLinks> {
   const { traceId, spanId, fromMs, toMs: endMs } = query;
   const q = `{ link:traceID = "${traceId}" && link:spanID = "${spanId}" } | select(name, resource.service.name)`;
   const timeRange = { start: toNs(fromMs), end: toNs(endMs) };
-  const { traces } = await getJson<TempoSearchResponse>(
-    '/tempo/api/search',
-    { q, ...timeRange, limit: maxResults },
-    signal,
-  );
-  return traces
+  const path = buildRequestPath('/tempo/api/search', { q, ...timeRange, limit: maxResults });
+  const response = await sendRequest(path, { signal });
+  const { traces } = (await response.json()) as TempoSearchResponse;
+  const isPartial =
+    response.headers.has('quorate-partial') ||
+    traces.length >= maxResults ||
+    traces.some(({ spanSets = [] }) => spanSets.some(({ matched, spans }) => matched > spans.length));
+  const linkedSpans = traces
     .flatMap(({ traceID, spanSets = [] }) =>
       spanSets.flatMap(({ spans }) =>
         spans.map(({ spanID, name = '', startTimeUnixNano, attributes = [] }) => {
@@ -65,6 +74,7 @@ export async function fetchIncomingLinks(query: LinkQuery, signal: AbortSignal):
       ),
     )
     .toSorted((a, b) => a.startMs - b.startMs);
+  return { spans: linkedSpans, isPartial };
 }
 
 /** Looks up the root operation and start time of a linked span's trace, which serve as the link's label. */

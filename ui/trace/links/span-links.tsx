@@ -66,8 +66,11 @@ export function SpanLinks({ traceId, spanId, startMs, kind, details }: SpanLinks
             <ErrorMessage error={incomingRequest.error} retry={incomingRequest.retry} />
           ) : incomingRequest.value === null || incomingRequest.isLoading ? (
             <span class="quiet">Searching…</span>
-          ) : incomingRequest.value.length > 0 ? (
-            <LinkedSpanList spans={incomingRequest.value} />
+          ) : incomingRequest.value.spans.length > 0 ? (
+            <>
+              <LinkedSpanList spans={incomingRequest.value.spans} />
+              {incomingRequest.value.isPartial ? <span class="quiet">This list may be incomplete.</span> : null}
+            </>
           ) : (
             <>
               No spans within {searchRangeMs === shortSearchMs ? '10 minutes' : '24 hours'}.{' '}
