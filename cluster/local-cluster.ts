@@ -41,8 +41,8 @@ export const createNodeIds = (nodeCount: number): string[] =>
   Array.from({ length: nodeCount }, (_, index) => `n${index + 1}`);
 
 /**
- * Assigns ports above `basePort`. Node n<i> always gets the same ports, and nodes with other names get the following
- * ones.
+ * Assigns each node three consecutive ports. Node n<i> starts at `basePort` + 10(i-1). Nodes with other names are
+ * numbered after the highest n<i>.
  */
 export function assignPorts(basePort: number, ids: readonly string[]): NodePorts[] {
   const nodeNumbers = ids.map((id) => Number(/^n([1-9]\d?)$/.exec(id)?.[1] ?? 0));

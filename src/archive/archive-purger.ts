@@ -27,7 +27,7 @@ import { getPurgeWatermark, listLiveFiles, type UnpurgedFile, listUnpurgedFiles 
 import { findAdoptedFiles } from './ownership.ts';
 import { selectTraceHolds } from '../store/log/hold-list.ts';
 import { defaultTenant } from '../common/tenants.ts';
-import { isForeignHeldCopy, parseHeldTrace } from './file-name.ts';
+import { isHeldByOtherTenant, parseHeldTrace } from './file-name.ts';
 
 /**
  * A `clean` entry, which replaces the files in `names` with `files`. `to` is the index up to which the log is archived.
@@ -291,7 +291,7 @@ export class ArchivePurger {
         const traceId = traceIds.subarray(offset, offset + traceIdBytes);
         for (const { name } of await this.#findFilesWithTrace(traceId, files, liveFiles))
           // A fault in another tenant's held copy must neither block the deletion nor reveal the hold.
-          if (!isForeignHeldCopy(name, tenants)) affectedNames.add(name);
+          if (!isHeldByOtherTenant(name, tenants)) affectedNames.add(name);
       }
     }
     for (const { name } of files) this.#mayHaveDeletedTraces.set(name, affectedNames.has(name));

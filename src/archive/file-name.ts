@@ -113,7 +113,7 @@ export const parseHeldTraceId = (name: string): string | null => parseHeldTrace(
 export const withoutHeldTrace = (name: string): string => name.replace(heldTracePattern, '');
 
 /** Whether the file is the copy of a held trace that belongs to none of `tenants`. Null stands for all tenants. */
-export function isForeignHeldCopy(name: string, tenants: ReadonlySet<string> | null): boolean {
+export function isHeldByOtherTenant(name: string, tenants: ReadonlySet<string> | null): boolean {
   const trace = parseHeldTrace(name);
   return trace !== null && tenants !== null && !tenants.has(getHoldTenant(trace));
 }

@@ -13,7 +13,7 @@ import { createHoldsUpdate, formatTenantSuffix, selectTraceHolds, toHeldTrace } 
 import type { ArchiveJournal, JournalEntry } from '../store/log/archive-journal.ts';
 import type { ArchiveChange, ArchiveChangeResult } from '../replication/transport/transport.ts';
 import type { ArchiveReader } from './archive-reader.ts';
-import { isForeignHeldCopy, parseFileRange, parseHeldTraceId } from './file-name.ts';
+import { isHeldByOtherTenant, parseFileRange, parseHeldTraceId } from './file-name.ts';
 import { listLiveFiles } from './live-files.ts';
 import { selectTenantSpans } from './tenant-spans.ts';
 
@@ -116,7 +116,7 @@ export async function hasUnarchivedBlock({
   const [firstBlock] = blocks;
   if (firstBlock === undefined) return false;
   const tenants = new Set([tenant]);
-  const liveFiles = listLiveFiles(entries).filter(({ name }) => !isForeignHeldCopy(name, tenants));
+  const liveFiles = listLiveFiles(entries).filter(({ name }) => !isHeldByOtherTenant(name, tenants));
   const isCovered = (block: LogIndex, ranges: readonly (Pick<ArchivedFile, 'first' | 'last'> | null)[]): boolean =>
     ranges.some((range) => range !== null && range.first <= block && block <= range.last);
   // A held copy that a take-over adopted has its range only in its name.

@@ -105,7 +105,7 @@ export const limits = {
   suggestedQueryCharactersMax: 2_048,
   /** Maximum nesting depth of brackets in a search query. */
   queryDepthMax: 32,
-  /** Maximum number of pairs of an event and a link on which a TraceQL expression is evaluated for one span. */
+  /** Maximum number of event-link pairs per span that a TraceQL expression is evaluated against. */
   eventLinkPairsMax: 262_144,
   /** Maximum number of binary operators in a TraceQL query, not counting comparisons such as `span.id = 1`. */
   traceqlOperatorsMax: 2_000,
@@ -129,7 +129,7 @@ export const limits = {
   sampledSpansMax: 500_000,
   /** Maximum number of matching spans that are tracked for deduplication, so that a resent span counts once. */
   countedSpansToldApart: 100_000,
-  /** Maximum memory for the log records that a count, chart or trace lookup joins to their spans. A query that needs more is rejected. */
+  /** Maximum memory used to hold log records while joining them to their spans for a count, chart or trace lookup. A query that needs more is rejected. */
   joinedRecordBytesMax: 128 * MiB,
   /** Maximum number of log blocks read for a sample. */
   sampleBlocksMax: 100,
@@ -192,7 +192,7 @@ export const limits = {
   queueWaitMsMax: 500,
   /** Maximum number of tenants besides `default`, both in the `--auth` file and on each node. Exports for additional tenants are rejected with 403. */
   tenantsMax: maxTenants,
-  /** A tenant that the `--auth` file does not name stops counting against `tenantsMax` after this long without an export. */
+  /** A tenant that is not listed in the `--auth` file stops counting against `tenantsMax` after this long without an export. */
   tenantIdleMs: dayMs,
   /** Maximum combined size of the URL and headers of an HTTP request. It is large enough for an access token that lists hundreds of groups. */
   headerBytesMax: 64 * KiB,

@@ -44,7 +44,7 @@ export const archiveAcceptSettings = defineSettings({
   },
   lost: {
     placeholder: '',
-    description: 'Accepts that the file is permanently lost, and removes it from the archive.',
+    description: 'Declares the file permanently lost and removes it from the archive.',
     parse: createBooleanParser('lost'),
     default: 'false',
   },

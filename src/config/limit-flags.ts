@@ -35,7 +35,7 @@ export const limitSettings = {
   'admission-bytes-max': createSizeLimitSetting(
     'admissionBytesMax',
     { min: MiB, max: 4096 * MiB },
-    'Memory budget for all requests in progress. Requests beyond it are rejected with status 503.',
+    'Memory budget for all requests in progress. Requests that would exceed the budget are rejected with status 503.',
   ),
   'headers-timeout-ms': createCountLimitSetting(
     'headersTimeoutMs',

@@ -42,7 +42,7 @@ export const tlsSettings = {
   'tls-mode': {
     placeholder: tlsModes.join('|'),
     description:
-      'Whether clients must use TLS. `require` rejects plaintext connections. `prefer` accepts both, and is intended only for migrating clients to TLS.',
+      'Whether clients must use TLS. `require` rejects plaintext connections. `prefer` accepts both TLS and plaintext, and is intended only for migrating clients to TLS.',
     parse: (text) => parseChoice(text, tlsModes),
     default: 'require',
   },
@@ -70,7 +70,7 @@ export const tlsSettings = {
   'peer-san': {
     placeholder: 'PATTERN',
     description:
-      'Accepts peer certificates whose SAN matches this pattern, for example spiffe://mesh/*/quorate, in addition to those issued for the node ID. `*` matches any text. Such a certificate is valid for any node.',
+      'Accepts peer certificates whose SAN matches this pattern, for example spiffe://mesh/*/quorate, in addition to those issued for the node ID. `*` matches any text. A certificate that matches the pattern is valid for any node.',
     parse: parsePattern,
     default: '<none>',
   },

@@ -37,7 +37,7 @@ export const searchSettings = defineSettings({
   by: {
     placeholder: 'KEY',
     description:
-      'Groups the matching spans (by default, those of the last hour) by an attribute, or by `service`, `version`, `operation`, `to`, `kind` or `status`, and counts each group.',
+      'Groups the matching spans (from the last hour by default) by an attribute, or by `service`, `version`, `operation`, `to`, `kind` or `status`, and counts each group.',
     parse: (text) =>
       text.trim() === ''
         ? new InvalidValue('is empty. Use a field such as service, or an attribute such as tenant.id')
@@ -78,7 +78,7 @@ export const searchSettings = defineSettings({
     parse: parseTime,
     default: '<the newest trace>',
   },
-  json: { ...jsonSetting, description: 'Prints one JSON object per trace, one per line.' },
+  json: { ...jsonSetting, description: 'Prints each trace as a JSON object on its own line.' },
   ...connectionSettings,
   consistency: traceGetSettings.consistency,
 });
@@ -141,7 +141,7 @@ export const deletionsSettings = defineSettings({
 export const servicesSettings = defineSettings({
   last: {
     placeholder: 'AGE',
-    description: 'Time range that the statistics cover, ending now, for example 15m or 24h.',
+    description: 'Lookback period for the statistics, for example 15m or 24h.',
     parse: parseDurationMs,
     default: '1h',
   },
@@ -171,6 +171,6 @@ export const releaseSettings = defineSettings({
 
 /** Settings of `quorate trace holds`. */
 export const holdsSettings = defineSettings({
-  json: { ...jsonSetting, description: 'Prints one JSON object per legal hold, one per line.' },
+  json: { ...jsonSetting, description: 'Prints each legal hold as a JSON object on its own line.' },
   ...connectionSettings,
 });

@@ -38,7 +38,7 @@ export function* runQuantum<Result>(
   }
 }
 
-/** Runs each job at once. For offline tools, which have no other work to be fair to. */
+/** Runs each job to completion without yielding. For offline tools, where blocking the event loop is harmless. */
 export const synchronousExecutor: Executor = {
   nextTurn: async () => undefined,
   run: async (job) => runSync(job),

@@ -55,7 +55,7 @@ export const minFormatLevelForProofs = 5;
  */
 export const minFormatLevelForTakeOver = 6;
 
-/** The lowest level at which a node may pack its log. An older binary would take the packed entries for lost. */
+/** The lowest level at which a node may pack its log. An older binary would treat the packed entries as lost. */
 export const minFormatLevelForPacks = 7;
 
 /** The lowest level at which blocks may contain log records. An older binary would take them for spans. */

@@ -17,7 +17,7 @@ import {
 } from '../archive/archive-reader.ts';
 import {
   getContentKind,
-  isForeignHeldCopy,
+  isHeldByOtherTenant,
   parseHeldTrace,
   parseHeldTraceId,
   parseRevision,
@@ -138,7 +138,7 @@ export async function addArchivedSpans<Page extends TraceLookupPage>(
     const candidateFiles = selectCandidateFiles(files, page, lookup);
     // Skip the held copies of other tenants: a fault in one would reveal that they hold a trace with this ID.
     const isSelected = ({ name }: ArchivedFile): boolean =>
-      [getContentKind(name), 'both'].includes(visibility.contents) && !isForeignHeldCopy(name, visibility.tenants);
+      [getContentKind(name), 'both'].includes(visibility.contents) && !isHeldByOtherTenant(name, visibility.tenants);
     uncheckedFiles = candidateFiles.filter(isSelected);
     const allLocations = await withArchiveTimeout(
       catchUnindexedFiles(archive.reader.locateTrace(traceId, candidateFiles, liveFiles)),
@@ -160,7 +160,7 @@ export async function addArchivedSpans<Page extends TraceLookupPage>(
     // The cursor must not depend on the kind of content, because a client can change that between pages.
     const cursorFiles = allLocations.locations
       .map(({ file }) => file)
-      .filter(({ name }) => !isForeignHeldCopy(name, visibility.tenants));
+      .filter(({ name }) => !isHeldByOtherTenant(name, visibility.tenants));
     const archivePage = await withArchiveTimeout(
       readPage(lookup, { locations, cursorFiles }, { archive, clock, executor }),
       clock,

@@ -3,8 +3,8 @@ import { walkExportSync } from '../../src/otlp/walk.ts';
 import { listExports } from '../../src/store/blocks/export-list.ts';
 
 /**
- * Returns the fingerprint by which a node recognizes a resent export. IDs alone are not enough, because exports from
- * different clients can have the same IDs.
+ * Returns the fingerprint by which a node recognizes a resent export. It is a hash of the tenant, the span count, and
+ * the IDs of the first and last spans.
  */
 export function computeExportFingerprint(body: Uint8Array): number {
   const walkedExport = walkExportSync(body, limits);

@@ -154,7 +154,8 @@ async function readSnappy(countingSource: CountingSource, options: CollectOption
       Buffer.from(compressedBytes.buffer, compressedBytes.byteOffset, compressedBytes.length),
     );
     checkInflatedSize(decompressedSizeBytes, compressedBytes.length, limits);
-    // A larger body would never be admitted (limits.admissionBytesMax), so a retry would not help.
+    // By default, the memory budget (`admissionBytesMax`) is 1.5 times `requestBytesMax`. A body that needs more can
+    // never be admitted, so reject it with a non-retryable error.
     if (compressedBytes.length + decompressedSizeBytes > 1.5 * limits.requestBytesMax)
       throw createTooLargeError(limits.requestBytesMax);
     if (!reserve(compressedBytes.length + decompressedSizeBytes)) throw createAdmissionError();

@@ -63,7 +63,7 @@ export function parseOptionalTimeRange(query: RawParameters, nowMs: number): Tem
   return validateRange(query, { startNs, endNs });
 }
 
-/** Applies Tempo's defaults: `end` is now, and `start` is `since` (by default one hour) before the end. */
+/** Applies Tempo's defaults: `end` = now, `since` = 1h, and `start` = min(`end`, now) - `since`. */
 export function parseMetricTimeRange(query: RawParameters, nowMs: number): TempoTimeRange {
   const nowNs = BigInt(Math.floor(nowMs)) * 1_000_000n;
   const endNs = parseTimestampNs(query, 'end') ?? nowNs;

@@ -7,7 +7,10 @@ import { parseQueryParameter } from '../query/query-parameter.ts';
 import { parseDuration, parseOptionalTime, parseStepLength, parseRequestTime } from '../query/time-range.ts';
 import type { RouteField } from './route.ts';
 
-/** A parameter whose parser needs only its value, which is undefined if the parameter is absent, and an array if it is repeated. */
+/**
+ * Defines a parameter that is parsed independently of the others. `parse` receives undefined if the parameter is
+ * absent, and an array if it is repeated.
+ */
 export function field<Value>(
   schema: z.ZodType,
   description: string,

@@ -22,7 +22,7 @@ async function* readChunks(store: ObjectStore, key: string): AsyncGenerator<Uint
   }
 }
 
-/** Derives the record of a file from its bytes. Corruption that leaves the file parseable cannot be detected. */
+/** Recomputes a file's metadata from its bytes. Corruption that leaves the file parseable cannot be detected. */
 export async function inspectFile(store: ObjectStore, name: string): Promise<FileContents> {
   const chunks: Uint8Array[] = [];
   for await (const chunk of readChunks(store, toFilterKey(name))) chunks.push(chunk);

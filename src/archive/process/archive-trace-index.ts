@@ -33,8 +33,8 @@ const fetchConcurrency = 4;
 /** How long a failure is cached, so that not every lookup waits for an unreachable archive. */
 const retryDelayMs = 15_000;
 /**
- * A new node can take minutes to build its index. Lookups that start more than this long into a build fail instead of
- * waiting.
+ * A new node can take minutes to build its index. Once a build has run for this long, new lookups fail instead of
+ * waiting for it.
  */
 const maxBuildWaitMs = 2_000;
 /** Expired files stay in the index until they outnumber the live files by this many. */
@@ -74,7 +74,7 @@ export class ArchiveTraceIndex {
   /** The list of files that was last checked. Each of them is in the index or in `#faultyFiles`. */
   #coveredFiles: readonly ArchivedFile[] = [];
 
-  /** `fetchFilter` reads the prefix of a file's filter, which lists its traces, from the archive. */
+  /** `fetchFilter` fetches the leading section of an archive file's filter. That section lists the file's traces. */
   constructor(
     directory: string,
     fetchFilter: (file: ArchivedFile) => Promise<Uint8Array>,

@@ -7,7 +7,7 @@ import { walkExportSync } from '../../otlp/walk.ts';
 import { type ArchivedFile, decodeArchiveRecord } from '../../store/log/archive-record.ts';
 import type { FileFault } from '../../common/archive-faults.ts';
 import { type ArchiveReader, type TraceLocation, UnindexedFilesError } from '../archive-reader.ts';
-import { isForeignHeldCopy, toParquetKey } from '../file-name.ts';
+import { isHeldByOtherTenant, toParquetKey } from '../file-name.ts';
 import { parseObjectKey } from '../sweep.ts';
 import { selectTenantSpans } from '../tenant-spans.ts';
 import { initialChainHash, extendChainHash } from './checkpoint.ts';
@@ -29,7 +29,7 @@ export interface ProofSources {
   readonly reader: ProofReader;
 }
 
-/** The identities are those of the spans and log records that the proof covers. */
+/** A proof, with the span IDs and log record hashes that it covers. */
 export interface ProofResult extends TraceIdentities {
   /** Null if no file with a Merkle tree contains the trace. */
   readonly proof: string | null;
@@ -39,7 +39,7 @@ export interface ProofResult extends TraceIdentities {
   readonly skippedFiles: readonly FileFault[];
 }
 
-/** The result covers the trace of one tenant, regardless of whether others have the same trace ID. */
+/** Builds the proof of one tenant's trace. Ignores other tenants' spans with the same trace ID. */
 export async function buildProof(
   traceId: Uint8Array,
   { files, payloads, reader }: ProofSources,
@@ -75,13 +75,16 @@ export async function buildProof(
   };
 }
 
-/** Omits the held copies of other tenants, whose faults would reveal their holds. */
+/**
+ * Locates the trace, ignoring files that were copied for other tenants' legal holds. Reporting a fault in such a file
+ * would reveal that the hold exists.
+ */
 async function locateTenantTrace(
   traceId: Uint8Array,
   tenant: string,
   { files, reader }: Pick<ProofSources, 'files' | 'reader'>,
 ): Promise<{ readonly locations: readonly TraceLocation[]; readonly faults: readonly FileFault[] }> {
-  // Pass all files, because the trace index may discard those that a call omits.
+  // Filter after the lookup: the trace index treats any file that is not in `files` as expired, and may drop it.
   const { locations, faults } = await reader.locateTrace(traceId, files).then(
     (allLocations) => ({ locations: allLocations, faults: [] }),
     (error: unknown) => {
@@ -91,8 +94,8 @@ async function locateTenantTrace(
   );
   const tenants = new Set([tenant]);
   return {
-    locations: locations.filter(({ file }) => !isForeignHeldCopy(file.name, tenants)),
-    faults: faults.filter(({ name }) => !isForeignHeldCopy(parseObjectKey(name) ?? name, tenants)),
+    locations: locations.filter(({ file }) => !isHeldByOtherTenant(file.name, tenants)),
+    faults: faults.filter(({ name }) => !isHeldByOtherTenant(parseObjectKey(name) ?? name, tenants)),
   };
 }
 

@@ -21,7 +21,7 @@ interface TracePage {
   readonly expired: boolean;
   /** Whether a cell's archive may have more of the trace, but could not be read. */
   readonly lacksArchive: boolean;
-  /** The faulty archive files. Present only if they are the sole reason why `lacksArchive` is true. */
+  /** The faulty archive files that were skipped. Absent if there are none, or if any cell's archive is down. */
   readonly skippedFiles?: readonly FileFault[];
 }
 
@@ -98,7 +98,7 @@ export async function readTracePage(
 /** Adds the cell to the reason of each fault. `target` is the name of a cell, or `CELL/NODE` in AP mode. */
 export function addCellToFaults(target: string, faults: readonly FileFault[]): readonly FileFault[] {
   const [cell = ''] = target.split('/');
-  // The single cluster of --members has no name.
+  // A gateway started with `--members` has a single, unnamed cell.
   if (cell === '') return faults;
   return faults.map((fault) => ({
     ...fault,
@@ -111,8 +111,8 @@ interface ArchiveOptions extends Pick<PageOptions, 'requiresAllFiles'> {
 }
 
 /**
- * Reads all pages of a trace, including its stored log records. If the archives are `required`, rejects with
- * `unavailable` if one is down, and returns faulty files in `skippedFiles` instead of rejecting because of them.
+ * Reads all pages of a trace, including its stored log records. With `archives: 'required'`, an archive outage rejects
+ * with `unavailable`, whereas individual faulty files are reported in `skippedFiles`.
  */
 export async function readAllPages(
   fanOut: CellFanOut,

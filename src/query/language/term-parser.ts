@@ -48,7 +48,10 @@ interface RawTerm extends SourceRange {
 
 const maxLookbackMs = 36_500 * 86_400_000;
 
-/** Other tools' names for `last:`, and their options. As attribute conditions, these would silently match nothing. */
+/**
+ * Keywords of other query languages: synonyms of `last:` here, and search options in `optionKeywords`. Errors never
+ * suggest rewriting them as attribute conditions, which would silently match nothing.
+ */
 const lookbackKeywords: ReadonlySet<string> = new Set([
   'since',
   'from',
@@ -272,8 +275,8 @@ export class TermParser {
   }
 
   /**
-   * Returns the query with quotes around a key that contains operators, as in `guid:x-request-id=7`, or null if it has
-   * none.
+   * Suggests quoting a key that contains operator characters, as in `guid:x-request-id=7`. Returns the corrected query,
+   * or null if the key is already quoted or needs no quotes.
    */
   #suggestQuotedKey(key: WordToken): string | null {
     const fullKey = this.#source.match(/[\w.@/-]+(?:[:~]+[\w.@-]+)+(?=[=<>]|!=)/y, key.start);
@@ -399,7 +402,7 @@ export class TermParser {
       return Number.isSafeInteger(number) ? number + 0 : (parseCanonicalInteger(value.text) ?? number);
     throw new ParseError(
       value,
-      'Expected a number, such as 5 or 0.25. To filter by span duration, omit the name, as in `>200ms`.',
+      'Expected a number, such as 5 or 0.25. To filter by span duration, omit the attribute name, as in `>200ms`.',
       [value.isQuoted ? this.#source.replaceRange(value, value.text) : this.#source.replaceRange(key, '')],
     );
   }
@@ -446,8 +449,8 @@ export class TermParser {
 }
 
 /**
- * Whether a term whose key resembles a field of the span can mean that field. Every span has all fields, so a test for
- * existence cannot. Neither can a key such as `event.name`, which describes something other than the span.
+ * Whether the term's key may be treated as an alias of a built-in span field. False for existence tests (`key=*`),
+ * which would match every span, and for keys such as `event.name`, which do not describe the span itself.
  */
 const canReferToField = ({ key, value }: RawTerm): boolean =>
   value.kind !== 'any' && !/^(?:event|link|instrumentation|resource(?!\.service$))\./.test(key.text);

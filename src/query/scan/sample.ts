@@ -18,7 +18,7 @@ export interface Sample {
 }
 
 /** Returns up to `maxCount` integers below `count` in bit-reversed order (the van der Corput sequence). */
-export function computeSpreadOrder(count: number, maxCount: number): number[] {
+export function computeBitReversedOrder(count: number, maxCount: number): number[] {
   const bits = Math.ceil(Math.log2(count));
   const order = new Set<number>();
   for (let counter = 0; counter < 2 ** bits && order.size < maxCount; counter += 1) {
@@ -31,7 +31,7 @@ export function computeSpreadOrder(count: number, maxCount: number): number[] {
 }
 
 /**
- * Visits up to `maxCount` items in the order of `computeSpreadOrder`, until `shouldStop` returns true. Resolves with
+ * Visits up to `maxCount` items in bit-reversed order, until `shouldStop` returns true. Resolves with
  * the number of items visited.
  */
 async function visitSpread<Item>(
@@ -41,7 +41,7 @@ async function visitSpread<Item>(
   visit: (item: Item) => Promise<unknown>,
 ): Promise<number> {
   let visitedCount = 0;
-  for (const index of computeSpreadOrder(items.length, maxCount)) {
+  for (const index of computeBitReversedOrder(items.length, maxCount)) {
     if (shouldStop(visitedCount)) break;
     await visit(items[index] as Item);
     visitedCount += 1;

@@ -2,7 +2,7 @@
 import { nsPerMs } from '../../common/units.ts';
 import type { TraceCondition } from '../language/query.ts';
 import type { ReadView } from '../read-view.ts';
-import { computeSpreadOrder } from '../scan/sample.ts';
+import { computeBitReversedOrder } from '../scan/sample.ts';
 import type { SpanSlice } from '../scan/span-slice.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 import { search, type SearchOptions, type SearchPosition } from './search.ts';
@@ -45,10 +45,11 @@ export async function sampleTraces(
   };
   const slices = splitTimeRange(time, options);
   const tracesPerRound = options.remote === undefined ? batchSize : remoteBatchSize;
-  const pendingSlices: { readonly scanTime: TimeRangeNs; readonly after: SearchPosition | null }[] = computeSpreadOrder(
-    slices.length,
-    slices.length,
-  ).map((index) => ({ scanTime: slices[index] as TimeRangeNs, after: null }));
+  const pendingSlices: { readonly scanTime: TimeRangeNs; readonly after: SearchPosition | null }[] =
+    computeBitReversedOrder(slices.length, slices.length).map((index) => ({
+      scanTime: slices[index] as TimeRangeNs,
+      after: null,
+    }));
   for (let slice = pendingSlices.shift(); slice !== undefined; slice = pendingSlices.shift()) {
     // The remaining slices compensate for slices that have too few traces.
     const limit = Math.min(tracesPerRound, Math.ceil((maxTraces - seenTraceIds.size) / (pendingSlices.length + 1)));

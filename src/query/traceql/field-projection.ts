@@ -30,7 +30,7 @@ export function toProjection(fields: readonly TraceqlField[], { readsTraceState 
 }
 
 /** Selects the log records whose events the fields can read, or returns undefined if they read no events. */
-export function selectRecords(fields: readonly TraceqlField[]): SpanCondition | undefined {
+export function buildLogRecordCondition(fields: readonly TraceqlField[]): SpanCondition | undefined {
   const eventFields = fields.filter((field) => getEventOrLinkLevel(field) === 'event');
   const operands = eventFields.map(({ kind, name }) => (kind === 'attribute' ? hasAttribute(name) : everyRecord));
   return operands.length === 0 ? undefined : { kind: 'or', operands };

@@ -21,7 +21,7 @@ import type { TimeSteps } from '../scan/time-steps.ts';
 import type { SearchOptions } from '../search/search.ts';
 import { clampProgress, type TimeRangeNs, withLookback } from '../time-range.ts';
 import { compileValueReader, type EvalContext } from './evaluate.ts';
-import { selectRecords, toProjection } from './field-projection.ts';
+import { buildLogRecordCondition, toProjection } from './field-projection.ts';
 import { type SearchProgress, searchTraces } from './find-traces.ts';
 import type { TypedAttribute } from './pipeline.ts';
 import { type SampleGrid, getLastSampleNs, MetricSeries } from './series.ts';
@@ -73,7 +73,7 @@ export async function measureSpans(
   const aggregator = new MetricAggregator(stage, metric, grid);
   const time = getGridTimeRange(grid);
   const condition = getMetricSpanCondition(stage, metric);
-  const visitedRecords = selectRecords([metric.measuredField ?? [], metric.groupByFields].flat());
+  const visitedRecords = buildLogRecordCondition([metric.measuredField ?? [], metric.groupByFields].flat());
   const { searchedToNs } =
     condition === null
       ? await scanTraces(stage, time, view, aggregator.addDecodedSpan)

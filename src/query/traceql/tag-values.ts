@@ -11,7 +11,7 @@ import { type EvalContext, evaluateExpression, createContextExpander } from './e
 import { searchTraces } from './find-traces.ts';
 import { decodeStoredSpan } from './span-decoder.ts';
 import { type TraceqlField, isTraceLevelField, type Scalar, type Stage, toValueKey } from './ast.ts';
-import { selectRecords } from './field-projection.ts';
+import { buildLogRecordCondition } from './field-projection.ts';
 
 export interface TagValuesRequest {
   readonly field: TraceqlField;
@@ -77,7 +77,7 @@ export async function listTagValues(request: TagValuesRequest, options: SearchOp
     {
       condition: { kind: 'and', operands: [condition, ...buildExistenceConditions(field)] },
       time,
-      visitedRecords: selectRecords([field]),
+      visitedRecords: buildLogRecordCondition([field]),
     },
     options,
     (scope, bytes, { start, end }) =>

@@ -28,7 +28,7 @@ import {
   isTraceLevelField,
   type Stage,
 } from './ast.ts';
-import { selectRecords, toProjection } from './field-projection.ts';
+import { buildLogRecordCondition, toProjection } from './field-projection.ts';
 import { valueTag } from '../../otlp/span-tags.ts';
 import { WireReader } from '../../otlp/wire.ts';
 
@@ -92,7 +92,7 @@ function withResidualPredicate(pruningCondition: SpanCondition, expression: Expr
     kind: 'predicate',
     ...(projection && { projection }),
     operands: pruningCondition,
-    records: selectRecords(listFields(expression)),
+    records: buildLogRecordCondition(listFields(expression)),
     passes: compileSpanAttributePredicate(expression) ?? testDecodedSpan,
     requiredSubstring: findLinkedId(expression) ?? findPatternSubstring(expression),
   };

@@ -44,11 +44,11 @@ export interface TimeRange {
 }
 export const emptyTimeRange: TimeRange = { min: Infinity, max: -Infinity };
 
-/** The range of span start times that are near the time of their block, and the range of all other start times. */
+/** The start time ranges of near and far spans (see `nearRangeMs`). */
 export interface SpanTimes {
   readonly near: TimeRange;
   readonly far: TimeRange;
-  /** The range of the times of log records, which the other two do not cover. Absent or empty if there are none. */
+  /** The time range of log records, which `near` and `far` exclude. Absent or empty if there are none. */
   readonly records?: TimeRange;
 }
 

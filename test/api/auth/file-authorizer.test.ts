@@ -22,7 +22,7 @@ const createAuthorizer = (file: object): SyncAuthorizer =>
     warnings: { warn: () => undefined },
     metrics: new ServerMetrics(),
   }) as SyncAuthorizer;
-const createHead = (...authorization: string[]): RequestMetadata => ({
+const createRequest = (...authorization: string[]): RequestMetadata => ({
   headers: authorization[0] === undefined ? {} : { authorization: authorization[0] },
   rawHeaders: authorization.flatMap((value) => ['Authorization', value]),
   socket: undefined,
@@ -42,7 +42,7 @@ const authorizer = createAuthorizer({
 test.each(['Bearer old', 'bearer  old', basic('grafana:old'), basic(':old'), basic('x:new:er')])(
   'identifies a client by any of its tokens: %s',
   (authorization) => {
-    expect(authorizer.authorize(createHead(authorization), 'write').name).toBe('shop');
+    expect(authorizer.authorize(createRequest(authorization), 'write').name).toBe('shop');
   },
 );
 
@@ -54,17 +54,17 @@ test.each([
   [`Bearer ${sha256('old')}`, 'unknown token'],
   ['Bearer OLD', 'unknown token'],
 ])('rejects the Authorization header "%s"', (authorization, message) => {
-  expect(() => authorizer.authorize(createHead(authorization), 'write')).toThrow(message);
+  expect(() => authorizer.authorize(createRequest(authorization), 'write')).toThrow(message);
 });
 
 test('restricts a token to its listed services', () => {
-  expect(authorizer.authorize(createHead('Bearer team'), 'read').services).toEqual(new Set(['cart', 'pay']));
-  expect(authorizer.authorize(createHead('Bearer old'), 'write').services).toBe(null);
+  expect(authorizer.authorize(createRequest('Bearer team'), 'read').services).toEqual(new Set(['cart', 'pay']));
+  expect(authorizer.authorize(createRequest('Bearer old'), 'write').services).toBe(null);
 });
 
 test('grants the anonymous roles to authenticated clients too', () => {
-  expect(authorizer.authorize(createHead('Bearer old'), 'metrics').name).toBe('shop');
-  expect(authorizer.authorize(createHead(), 'metrics').name).toBe('anybody');
+  expect(authorizer.authorize(createRequest('Bearer old'), 'metrics').name).toBe('shop');
+  expect(authorizer.authorize(createRequest(), 'metrics').name).toBe('anybody');
 });
 
 test('rejects a request with two Authorization headers, even if they are valid', () => {
@@ -72,7 +72,7 @@ test('rejects a request with two Authorization headers, even if they are valid',
     ['Bearer old', 'Bearer wrong'],
     ['Bearer old', 'Bearer old'],
   ])
-    expect(() => authorizer.authorize(createHead(...headers), 'write')).toThrow('multiple Authorization headers');
+    expect(() => authorizer.authorize(createRequest(...headers), 'write')).toThrow('multiple Authorization headers');
 });
 
 describe('a client certificate', async () => {
@@ -81,7 +81,10 @@ describe('a client certificate', async () => {
   const serverOptions = { cert, key, ca: authority.certificate, requestCert: true, rejectUnauthorized: false };
 
   /** Returns the head of a request from a client whose certificate has the given names. */
-  async function createHeadWithCertificate(issuer: TestAuthority, names: readonly string[]): Promise<RequestMetadata> {
+  async function createRequestWithCertificate(
+    issuer: TestAuthority,
+    names: readonly string[],
+  ): Promise<RequestMetadata> {
     const server = createServer(serverOptions);
     await once(server.listen(0, '127.0.0.1'), 'listening');
     const keyPair = await issuer.issueClientCertificate('client', { names });
@@ -94,28 +97,31 @@ describe('a client certificate', async () => {
       key: keyPair.key,
     }).on('error', () => undefined);
     const [socket] = (await accepted) as [TLSSocket];
-    // The authorizer must first read the certificate while the connection is still open.
-    authorizer.authorize({ ...createHead(), socket }, 'metrics');
+    // Make the authorizer cache the certificate now, because it cannot be read once the socket is closed.
+    authorizer.authorize({ ...createRequest(), socket }, 'metrics');
     client.destroy();
     server.close();
-    return { ...createHead(), socket };
+    return { ...createRequest(), socket };
   }
 
   test('identifies a client that sends no token', async () => {
-    const head = await createHeadWithCertificate(authority, ['host-7', 'otel.mesh']);
+    const head = await createRequestWithCertificate(authority, ['host-7', 'otel.mesh']);
     expect(authorizer.authorize(head, 'write').name).toBe('collector');
     expect(() => authorizer.authorize(head, 'read')).toThrow('collector has write, metrics');
-    expect(authorizer.authorize({ ...createHead('Bearer team'), socket: head.socket }, 'read').name).toBe('team');
+    expect(authorizer.authorize({ ...createRequest('Bearer team'), socket: head.socket }, 'read').name).toBe('team');
   });
 
-  test('of a gateway does not identify the clients that it proxies', async () => {
-    const head = { ...(await createHeadWithCertificate(authority, ['otel.mesh'])), headers: { [gatewayHeader]: '1' } };
+  test('is ignored on requests proxied by a gateway', async () => {
+    const head = {
+      ...(await createRequestWithCertificate(authority, ['otel.mesh'])),
+      headers: { [gatewayHeader]: '1' },
+    };
     expect(() => authorizer.authorize(head, 'write')).toThrow('this needs a token');
   });
 
   test('is ignored if it is untrusted or not listed in the file', async () => {
-    const untrusted = await createHeadWithCertificate(await TestAuthority.create(), ['otel.mesh']);
-    const unlisted = await createHeadWithCertificate(authority, ['otel.mesh.example']);
+    const untrusted = await createRequestWithCertificate(await TestAuthority.create(), ['otel.mesh']);
+    const unlisted = await createRequestWithCertificate(authority, ['otel.mesh.example']);
     for (const head of [untrusted, unlisted])
       expect(() => authorizer.authorize(head, 'write')).toThrow('this needs a token');
   });

@@ -109,12 +109,12 @@ describe('selection', () => {
     expect((await postSpans(node.url, [createSpan('denied', 'pay')], headers)).status).toBe(403);
   });
 
-  describe.each(['read', 'write', 'admin'] as const)('a prod client with the %s role only in default', (role) => {
+  describe.each(['read', 'write', 'admin'] as const)('the %s role in the default tenant', (role) => {
     const inProd: Permissions = { roles: new Set(['metrics']), services: null, tenants: new Set(['prod']) };
     test.each([
       ['an entry without tenants', [inProd, { roles: new Set([role]), services: null }]],
       ['anonymous access', [inProd]],
-    ])('is rejected in prod if the role comes from %s', (_, grants) => {
+    ])('does not extend to another tenant when granted by %s', (_, grants) => {
       const select = (tenant: string) => {
         const request = { headers: { 'x-scope-orgid': tenant }, rawHeaders: [], socket: undefined };
         return selectTenants({ name: 'ada', services: null, quota: null }, grants, role, request).tenants;
@@ -124,7 +124,7 @@ describe('selection', () => {
     });
   });
 
-  test.each([undefined, 'prod|staging'])('an export must name one of several tenants, not %s', async (header) => {
+  test.each([undefined, 'prod|staging'])('rejects an export with an ambiguous tenant (header %s)', async (header) => {
     const response = await postSpans(node.url, [createSpan('denied', 'pay')], asClient('both', header));
     expect([response.status, await response.text()]).toEqual([400, expect.stringContaining('X-Scope-OrgID')]);
   });

@@ -90,7 +90,7 @@ test('the audit log records who deleted how many traces, but not the condition',
   ]);
 });
 
-test('a deletion computes only its own progress, and does so without the archive status', async ({
+test('deleting a trace does not compute the progress of earlier deletions or the archive status', async ({
   onTestFinished,
 }) => {
   const otherNode = await TestNode.start();

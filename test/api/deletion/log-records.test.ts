@@ -45,7 +45,7 @@ test.for([
   ['{service:agent user.id=ada}', ['orphan']],
   ['service:agent or error', ['orphan']],
   ['service:agent -user.id=ada', []],
-  // Nothing is known about a missing span.
+  // The orphan record has no span, so conditions on span status or parentage cannot match it.
   ['{service:agent status:unset}', []],
   ['service:agent root', []],
 ] as const)('the condition %s selects %j', async ([where, traces]) => {

@@ -1,7 +1,7 @@
 /** Compares aggregations over the index with direct counts of the same spans. */
 import { describe, expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
-import { computeSpreadOrder } from '../../../src/query/scan/sample.ts';
+import { computeBitReversedOrder } from '../../../src/query/scan/sample.ts';
 import {
   createCallGrouping,
   createOperationGrouping,
@@ -509,10 +509,10 @@ describe('calls without an address', () => {
 });
 
 test('spreads a sample evenly, however early it stops', () => {
-  expect(computeSpreadOrder(0, 10)).toEqual([]);
-  expect(computeSpreadOrder(1, 10)).toEqual([0]);
-  expect(computeSpreadOrder(8, 4)).toEqual([0, 4, 2, 6]);
-  expect(computeSpreadOrder(1_000, 2_000).toSorted((a, b) => a - b)).toEqual(
+  expect(computeBitReversedOrder(0, 10)).toEqual([]);
+  expect(computeBitReversedOrder(1, 10)).toEqual([0]);
+  expect(computeBitReversedOrder(8, 4)).toEqual([0, 4, 2, 6]);
+  expect(computeBitReversedOrder(1_000, 2_000).toSorted((a, b) => a - b)).toEqual(
     Array.from({ length: 1_000 }, (_, index) => index),
   );
 });

@@ -19,7 +19,7 @@ import { makeEntryAfter } from '../entry-fixtures.ts';
 
 const fingerprintTrace = (number: number): Fingerprint => computeFingerprint(makeTraceId(number));
 
-/** Builds entries of one span each. Entry n contains trace n mod 3 + 1. */
+/** Builds entries of one span each. Entry n contains trace (n mod 3) + 1. */
 function buildEntries(machine: SimulatedMachine, count: number): Entry[] {
   const entries: Entry[] = [];
   for (let i = 1; i <= count; i += 1) {
@@ -215,7 +215,7 @@ describe('log base (invariant X11)', () => {
       }
     }
 
-    /** Returns the entries above the base that the lookups of all three traces find. */
+    /** Looks up all three traces, and returns the matching log indexes above the base, in ascending order. */
     async lookUpAll(indexer: TraceIndexer): Promise<number[]> {
       const results = await this.machine.wait(
         Promise.all([1, 2, 3].map((trace) => indexer.lookup(fingerprintTrace(trace)))),
@@ -325,7 +325,7 @@ describe('log base (invariant X11)', () => {
     expect(await log.machine.wait(indexer.lookup(fingerprintTrace(2)))).toEqual(before);
   });
 
-  test('a purge skips a window that a trim drops while an earlier window is being rebuilt', async () => {
+  test('a purge in progress skips a window dropped by a concurrent trim', async () => {
     const log = new TrimmedLog(30);
     const indexer = await log.open();
     log.apply(indexer, 30);
@@ -389,7 +389,7 @@ describe('log base (invariant X11)', () => {
     },
   );
 
-  test('honors an installed base before the log reports it', async () => {
+  test('rebuilds from a newly installed base even if the log still reports the old one', async () => {
     const log = new TrimmedLog(40);
     const indexer = await log.open();
     log.apply(indexer, 12);

@@ -19,7 +19,7 @@ const idleTimeoutMs = acceptTimeoutMs + clientTimeoutMs;
 
 export const archiveAccept = defineCommand({
   command: 'accept <file>',
-  describe: 'Accept an archive file that fails verification because it was manually rewritten or lost',
+  describe: 'Accept an archive file that fails verification because it was lost or manually rewritten',
   args: { file: 'File name, as reported by `quorate verify --url` or in an error message' },
   settings: archiveAcceptSettings,
   run: async ({ url, ticket, lost, yes }, argv) => {

@@ -52,7 +52,7 @@ export const proofVerify = defineCommand({
     );
     if (provenParts.length === 0)
       throw new CommandError(
-        `no checkpoint in ${checkpointPath} covers this trace: it must come from the same cluster, after the trace was archived and before the proof was created; to use a newer checkpoint, run \`quorate trace prove\` again`,
+        `no checkpoint in ${checkpointPath} covers this trace: the checkpoint must have been taken on the same cluster, after the trace was archived and before the proof was created; to use a newer checkpoint, run \`quorate trace prove\` again`,
       );
     const hasSeveralClusters = new Set(checkpoints.map(({ epoch }) => epoch)).size > 1;
     const lines = provenParts.map(({ checkpoint: { line, timeMs }, epoch, scopes, firstMs, lastMs }) => {

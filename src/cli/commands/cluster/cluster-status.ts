@@ -24,7 +24,7 @@ const columnLegend = `Columns:
   LOOP      event loop delay (p99)
   EXPORTS   exports waiting to be stored
   BLOCKS    blocks waiting for a quorum
-  PACKING   age at which the node packs its spans (--pack-after), or why it does not
+  PACKING   age at which the node packs its spans (--pack-after), or why it is not packing
   PACKS     number of packs on the node
   SIZE      size of the node's packs
   ORIGINAL  size of the same data before it was packed

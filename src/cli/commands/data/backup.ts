@@ -41,7 +41,7 @@ function reportPurgedFiles(fileCount: number): void {
 
 const backupVerify = defineCommand({
   command: 'verify <dir>',
-  describe: 'Read a whole backup and report any corruption',
+  describe: 'Read an entire backup and report any corruption',
   args: { dir: 'Backup directory' },
   settings: {},
   run: async (_, argv) => {

@@ -15,7 +15,7 @@ class Row {
   series: i32;
   /** Minutes since the Unix epoch. */
   minute: i32;
-  /** Bit n is set if a frame whose index modulo 8 is n has a span of this row. */
+  /** A mask of the frames that contain this row's spans. Frame i sets bit (i mod 8). */
   frames: i32;
 }
 
