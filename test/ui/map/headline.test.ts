@@ -34,13 +34,14 @@ test('claims that no call failed only if all calls were counted', () => {
   expect(describeEdgeStats(toEstimate(map).edges[0] as MapEdge, 60)).toBe('8.33/s (estimated).');
 });
 
-test("does not blame a service for a share of its load balancer's errors", () => {
+test('blames a service behind a load balancer only if its errors were counted exactly', () => {
   const { nodes, edges } = parseTestMap('web>balancer:1000/104 balancer>cart:900/99 balancer>bank:100/5');
   const map = {
     edges,
     nodes: nodes.map((node) => (node.name === 'balancer' ? { ...node, kind: 'outside' as const } : node)),
   };
-  expect(findWorstEdge(dropApportionedErrors(map).edges)).toMatchObject({ from: 'web', to: 'balancer' });
+  expect(findWorstEdge(dropApportionedErrors(toEstimate(map)).edges)).toMatchObject({ from: 'web', to: 'balancer' });
+  expect(dropApportionedErrors(map)).toEqual(map);
 });
 
 test('does not attribute the error of an estimate to unidentified callers', () => {

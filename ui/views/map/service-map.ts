@@ -19,12 +19,15 @@ export const fetchServiceMap = async (parameters: QueryParameters, signal: Abort
   dropApportionedErrors(await getJson<ServiceMap>('/api/v1/map', parameters, signal));
 
 /**
- * If several services share an address, the node divides that address's errors among them in proportion to their
+ * If several services share an address, an estimate can divide that address's errors among them in proportion to their
  * traffic, which blames the healthy ones too. The edge into the address keeps the exact count.
  */
 export function dropApportionedErrors(map: ServiceMap): ServiceMap {
   const addresses = new Set(map.nodes.filter(({ kind }) => kind === 'outside').map(({ name }) => name));
-  return { ...map, edges: map.edges.map((edge) => (addresses.has(edge.from) ? { ...edge, errors: 0 } : edge)) };
+  return {
+    ...map,
+    edges: map.edges.map((edge) => (edge.about === true && addresses.has(edge.from) ? { ...edge, errors: 0 } : edge)),
+  };
 }
 
 /**
