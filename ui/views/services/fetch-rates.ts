@@ -5,13 +5,18 @@ import { minuteMs } from '../../../src/common/units.ts';
 
 /**
  * Fetches call rates. If the first half of the period is empty, as on a new cluster, fetches the non-empty part again
- * with finer steps.
+ * with finer steps. The result includes the parameters of the request that produced it.
  */
-export async function fetchRates(path: string, parameters: QueryParameters, signal: AbortSignal): Promise<CallRates> {
+export async function fetchRates(
+  path: string,
+  parameters: QueryParameters,
+  signal: AbortSignal,
+): Promise<CallRates & { readonly parameters: QueryParameters }> {
   const rates = await getJson<CallRates>(path, parameters, signal);
   const { fromMs, stepMs, series } = rates;
   const firstStep = findFirstActiveStep(rates);
   const stepCount = series[0]?.calls.length ?? 0;
-  if (firstStep === null || firstStep < stepCount / 2 || stepMs === minuteMs) return rates;
-  return getJson<CallRates>(path, { ...parameters, from: toNs(fromMs + firstStep * stepMs) }, signal);
+  if (firstStep === null || firstStep < stepCount / 2 || stepMs === minuteMs) return { ...rates, parameters };
+  const narrowed = { ...parameters, from: toNs(fromMs + firstStep * stepMs) };
+  return { ...(await getJson<CallRates>(path, narrowed, signal)), parameters: narrowed };
 }

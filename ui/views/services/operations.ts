@@ -27,8 +27,11 @@ export async function fetchServiceRates(name: string, period: ViewPeriod, signal
   const operationRates = await fetchRates(path, { ...period.getParameters(), by: 'call' }, signal);
   const { fromMs, stepMs, series } = operationRates;
   const stepCount = series[0]?.calls.length ?? 1;
-  // Pin the steps, in case a minute boundary passes between the two requests.
-  const stepParameters = { from: `${fromMs}000000`, to: `${fromMs + stepCount * stepMs}000000`, step: stepMs };
+  // Pin the steps of a relative period, in case a minute boundary passes between the two requests.
+  const stepParameters =
+    period.last === null
+      ? operationRates.parameters
+      : { from: `${fromMs}000000`, to: `${fromMs + stepCount * stepMs}000000`, step: stepMs };
   const serviceRates = await getJson<CallRates>(path, { ...stepParameters, by: 'service' }, signal);
   const [incomingSeries] = serviceRates.series;
   const isCalled = incomingSeries?.calls.some((count) => count > 0) === true;
