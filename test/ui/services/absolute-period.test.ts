@@ -3,8 +3,9 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { createDefaultSteps, createStepsWithin } from '../../../src/query/scan/time-steps.ts';
 import { toMs, toNs } from '../../../ui/format.ts';
 import { getPeriod, type ViewPeriod } from '../../../ui/shared/period.ts';
+import { fetchMap } from '../../../ui/views/map/service-map.ts';
 import { fetchServiceRates } from '../../../ui/views/services/operations.ts';
-import { sumValues } from '../../../ui/views/services/rates.ts';
+import { getCoveredMs, sumValues } from '../../../ui/views/services/rates.ts';
 
 const baseMs = Date.UTC(2025, 0, 1);
 
@@ -42,4 +43,10 @@ const periods = [
 test.each(periods)('counts only the incoming calls from %d s to %d s', async (from, to, seconds) => {
   const { overall } = await fetchServiceRates('cart', createPeriod(from, to), signal);
   expect(sumValues(overall.calls)).toBe(seconds);
+});
+
+test.each(periods)('computes rates over the time with calls from %d s to %d s', async (from, to, seconds) => {
+  const period = createPeriod(from, to);
+  expect(getCoveredMs((await fetchServiceRates('cart', period, signal)).rates)).toBe(1_000 * seconds);
+  expect((await fetchMap(period, {}, signal)).periodSeconds).toBe(seconds);
 });

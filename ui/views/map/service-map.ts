@@ -79,7 +79,7 @@ export async function fetchMap(
     fetchServiceMap({ ...period.getParameters(), ...neighborhood }, signal),
     fetchRates('/api/v1/services', period.getParameters(), signal),
   ]);
-  const rates = trimRates(untrimmedRates, Date.now());
+  const rates = trimRates(untrimmedRates, Date.now(), period);
   return {
     ...map,
     periodSeconds: (rates.firstMs === null ? period.durationMs : getCoveredMs(rates)) / 1_000,

@@ -39,6 +39,7 @@ export async function fetchServiceRates(name: string, period: ViewPeriod, signal
   const { series: trimmedSeries, ...rates } = trimRates(
     { ...operationRates, series: [combinedSeries, ...series] },
     Date.now(),
+    period,
   );
   const [overall = combinedSeries, ...operationSeries] = trimmedSeries;
   return { rates: { ...rates, series: operationSeries }, overall, isCalled };

@@ -2,6 +2,7 @@
 import { type DurationHistogram, mergeDurations, computeQuantileNs } from '../../../src/common/duration-histogram.ts';
 import type { CountAccuracy } from '../../../src/common/api-types.ts';
 import { pluralize, formatCount } from '../../format.ts';
+import type { ViewPeriod } from '../../shared/period.ts';
 
 export interface RateSeries {
   readonly name: string;
@@ -64,7 +65,7 @@ function mergeHistograms(durations: readonly (readonly number[])[]): number[] {
 export interface TrimmedRates extends CallRates {
   /** Time from `fromMs` to now, or to the end of the period if that is earlier. */
   readonly durationMs: number;
-  /** Start of the first step with calls, or null if there are none. */
+  /** Start of the first step with calls, or of an absolute period if that is later. Null if there are no calls. */
   readonly firstMs: number | null;
 }
 
@@ -77,10 +78,13 @@ export function findFirstActiveStep({ series }: CallRates): number | null {
   return firstSteps.length === 0 ? null : firstSteps.reduce((min, step) => Math.min(min, step));
 }
 
-export function trimRates(rates: CallRates, nowMs: number): TrimmedRates {
+export function trimRates(rates: CallRates, nowMs: number, period?: ViewPeriod): TrimmedRates {
+  // An absolute period can start and end within a step.
+  const startMs = period?.endMs == null ? 0 : period.endMs - period.durationMs;
+  const endMs = Math.min(nowMs, period?.endMs ?? nowMs);
   const { fromMs, stepMs, series } = rates;
   const stepCount = series[0]?.calls.length ?? 0;
-  const elapsedMs = Math.max(1_000, Math.min(nowMs - fromMs, stepCount * stepMs));
+  const elapsedMs = Math.max(1_000, Math.min(endMs - fromMs, stepCount * stepMs));
   const endStep = Math.ceil(elapsedMs / stepMs);
   const firstActiveStep = findFirstActiveStep(rates);
   const startStep = Math.max(0, Math.min(firstActiveStep ?? endStep, endStep - minSteps));
@@ -89,7 +93,7 @@ export function trimRates(rates: CallRates, nowMs: number): TrimmedRates {
     ...rates,
     fromMs: fromMs + startStep * stepMs,
     durationMs: elapsedMs - startStep * stepMs,
-    firstMs: firstActiveStep === null ? null : fromMs + firstActiveStep * stepMs,
+    firstMs: firstActiveStep === null ? null : Math.max(startMs, fromMs + firstActiveStep * stepMs),
     series: series.map((entry) => ({
       ...entry,
       calls: trim(entry.calls),
@@ -104,7 +108,7 @@ export function trimRates(rates: CallRates, nowMs: number): TrimmedRates {
 const minCoveredMs = 10_000;
 
 /**
- * Returns the time over which the calls arrived. It can exceed the requested period, whose start the node rounds down to
+ * Returns the time over which the calls arrived. It can exceed a relative period, whose start the node rounds down to
  * a whole step.
  */
 export const getCoveredMs = ({ fromMs, durationMs, firstMs }: TrimmedRates): number =>

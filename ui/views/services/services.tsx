@@ -50,7 +50,7 @@ export function ServicesView() {
   const { value, error, retry } = useRequest(
     period.key,
     async (abortSignal) =>
-      trimRates(await fetchRates('/api/v1/services', period.getParameters(), abortSignal), Date.now()),
+      trimRates(await fetchRates('/api/v1/services', period.getParameters(), abortSignal), Date.now(), period),
     period.last === null ? {} : { pollIntervalMs, isIncomplete: ({ series }) => series.length === 0 },
   );
   const { summaries, periodLabel } = useMemo(
