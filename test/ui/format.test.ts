@@ -1,5 +1,5 @@
 /** Tests the formatting of numbers and times, axis ticks, and zooming. */
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { panRange, computeTicks, clampRange, zoomRange } from '../../ui/charts/range.ts';
 import { computeTimeTicks } from '../../ui/charts/time-ticks.ts';
 import {
@@ -86,6 +86,18 @@ test('places ticks at round values', () => {
   const from = Date.UTC(2026, 11, 21, 23, 31);
   const ticks = computeTimeTicks({ from, to: from + 3_600_000 }, 4, 'utc');
   expect(ticks.map(({ text }) => text)).toEqual(['23:45', '12-22', '00:15', '00:30']);
+});
+
+test.each([
+  ['2026-03-27T12:00Z', ['03-28', '03-29', '03-30', '03-31']],
+  ['2026-10-23T12:00Z', ['10-24', '10-25', '10-26', '10-27']],
+])('keeps daily ticks at midnight across the daylight saving change after %s', (start, dates) => {
+  onTestFinished(() => void vi.unstubAllEnvs());
+  vi.stubEnv('TZ', 'Europe/Berlin');
+  const from = Date.parse(start);
+  expect(computeTimeTicks({ from, to: from + 4 * 86_400_000 }, 4, 'local')).toEqual(
+    dates.map((text) => ({ atMs: Date.parse(`2026-${text}T00:00`), text })),
+  );
 });
 
 test('parses a timestamp in any unit to the same instant', () => {

@@ -29,13 +29,17 @@ export interface ChartMark extends TimeTick {
 export function computeTimeTicks(range: AxisRange, maxTicks: number, zone: TimeZone): TimeTick[] {
   const stepMs = tickIntervalsMs.find((candidate) => getRangeLength(range) / candidate <= maxTicks) ?? dayMs * 365;
   // Align the ticks to midnight in the selected time zone.
-  const zoneOffsetMs = zone === 'utc' ? 0 : -new Date(range.from).getTimezoneOffset() * minuteMs;
+  const getOffsetMs = (ms: number): number => (zone === 'utc' ? 0 : -new Date(ms).getTimezoneOffset() * minuteMs);
+  const zoneOffsetMs = getOffsetMs(range.from);
   const ticks: TimeTick[] = [];
   for (
-    let atMs = Math.ceil((range.from + zoneOffsetMs) / stepMs) * stepMs - zoneOffsetMs;
-    atMs <= range.to;
-    atMs += stepMs
+    let gridMs = Math.ceil((range.from + zoneOffsetMs) / stepMs) * stepMs - zoneOffsetMs;
+    gridMs <= range.to;
+    gridMs += stepMs
   ) {
+    // A daylight saving change moves midnight, and a tick at 23:00 would be labeled with the previous date.
+    const atMs = stepMs < dayMs ? gridMs : gridMs + zoneOffsetMs - getOffsetMs(gridMs);
+    if (atMs > range.to) break;
     const [date = '', time = ''] = formatTime(atMs, zone, { date: true, fraction: false }).split(' ');
     const isMidnight = time === '00:00:00';
     ticks.push({
