@@ -42,6 +42,11 @@ export function findSpans(columns: SpanColumnTable, text: string): Uint8Array {
 
 const resourceAttributesTag = makeTag(1, wireTypes.bytes);
 const attributesTag = makeTag(9, wireTypes.bytes);
+/** The tags of a span's events and links, each paired with the tag of its attributes. */
+const nestedTags = [
+  [makeTag(11, wireTypes.bytes), makeTag(3, wireTypes.bytes)],
+  [makeTag(13, wireTypes.bytes), makeTag(4, wireTypes.bytes)],
+] as const;
 const keyTag = makeTag(1, wireTypes.bytes);
 const valueTag = makeTag(2, wireTypes.bytes);
 
@@ -49,9 +54,13 @@ const valueTag = makeTag(2, wireTypes.bytes);
 const normalizeValue = (value: string): string =>
   (/^\s*[[{]/.test(value) ? value.replaceAll(/["\\\s]/g, '') : value.trim()).toLowerCase();
 
-/** Whether the message has the attribute. An empty `value` matches any value. */
+/** Whether the message, or one of its events or links, has the attribute. An empty `value` matches any value. */
 function hasAttribute(message: WireReader, tag: number, { key, value }: { key: Uint8Array; value: string }): boolean {
   const { bytes } = message;
+  if (tag === attributesTag)
+    for (const [fieldTag, nestedTag] of nestedTags)
+      for (const range of scanFields(new WireReader(bytes, message.offset, message.end), fieldTag))
+        if (hasAttribute(new WireReader(bytes, ...range), nestedTag, { key, value })) return true;
   for (const [start, end] of scanFields(message, tag)) {
     // Fast path: the key is the first field, and its length rules out nearly all attributes.
     if (bytes[start] === keyTag && bytes[start + 1] !== key.length && key.length < 0x80) continue;

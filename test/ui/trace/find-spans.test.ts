@@ -2,6 +2,8 @@
 import { expect, test } from 'vitest';
 import { decodeSpanDetails, formatAnyValue } from '../../../ui/trace/span-details.ts';
 import { findSpans } from '../../../ui/trace/find-spans.ts';
+import { messageField } from '../../support/protobuf-writer.ts';
+import { encodeAttribute } from '../../support/shop-model.ts';
 import { createColumns } from './fixtures.ts';
 
 const columns = createColumns([
@@ -23,6 +25,18 @@ test.each([
   ['', [0, 0]],
 ])('finds the spans that match %s', (text, expected) => {
   expect([...findSpans(columns, text)]).toEqual(expected);
+});
+
+test.each([
+  ['an event', 11, 3],
+  ['a link', 13, 4],
+])('matches the attributes of %s', (_, spanField, attributesField) => {
+  const spans = [1, 2].map((attempt) =>
+    messageField(2, [messageField(spanField, [encodeAttribute(attributesField, 'attempt', attempt)])]),
+  );
+  const table = createColumns();
+  table.addPage(messageField(1, [messageField(2, spans)]));
+  expect([...findSpans(table, 'attempt=2')]).toEqual([0, 1]);
 });
 
 const unusualAttributes = {
