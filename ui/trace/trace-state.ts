@@ -74,6 +74,8 @@ export class TraceState {
   /** The range during a zoom gesture, before it is written to the URL. */
   readonly #pendingZoom = signal<AxisRange | null>(null);
   readonly #expansion = signal<ExpansionState | null>(null);
+  /** Distinguishes spans that share the ID in the URL. */
+  readonly #lastSelectedSpan = signal(noIndex);
   readonly traceId: string;
   readonly reader: SpanDataSource;
   readonly #disposers: (() => void)[] = [];
@@ -120,7 +122,10 @@ export class TraceState {
   /** The selected span, or `noIndex`. */
   readonly selectedSpan = computed(() => {
     const trace = this.loaded.value?.trace;
-    return trace === undefined ? noIndex : findSpanById(trace, getParameter('group') || getParameter('span'));
+    if (trace === undefined) return noIndex;
+    const id = getParameter('group') || getParameter('span');
+    const span = this.#lastSelectedSpan.value;
+    return span in trace.idLow && getSpanId(trace, span) === id ? span : findSpanById(trace, id);
   });
 
   /** The selected row. A group is identified by its first span. */
@@ -168,6 +173,7 @@ export class TraceState {
     if (trace === undefined) return;
     const id = span === noIndex ? null : getSpanId(trace, span);
     replaceParameters({ span: isGroup ? null : id, group: isGroup ? id : null });
+    this.#lastSelectedSpan.value = span;
     if (isGroup || span === noIndex) return;
     // Clear any filter or zoom that would hide the selected span.
     if (this.#expansion.peek()?.visible?.[span] === 0) replaceParameters({ show: null });

@@ -84,6 +84,15 @@ test('regroups repeated calls even if one of them is selected', () => {
   expect(getVisibleRows()).toEqual(['order', '*read ×3']);
 });
 
+test('moves the cursor through spans that share an ID', () => {
+  open(order, bank, { ...bank, from: 20, name: 'retry' }, mail);
+  state.select(1);
+  state.moveCursor(1);
+  expect(getVisibleRows()).toEqual(['order', 'bank', '*retry', 'mail']);
+  state.moveCursor(1);
+  expect(getVisibleRows()).toEqual(['order', 'bank', 'retry', '*mail']);
+});
+
 test('shows only the spans that overlap the selected time range', () => {
   open(order, bank, debit, mail);
   state.select(3);
