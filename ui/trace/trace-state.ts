@@ -383,22 +383,18 @@ export class TraceState {
     return { open: new Uint8Array(trace.count).fill(1), openGroups: new Set(), isGrouped, visible, gaps };
   }
 
-  /** Expands rows until the selected span has its own row, unless the filter hides the span. */
+  /** Expands rows until the selected span or group has its own row, unless the filter hides it. */
   #revealSelection(): void {
     const trace = this.loaded.peek()?.trace;
     const expansion = this.#expansion.peek();
     const selectedSpan = this.selectedSpan.peek();
-    if (
-      trace === undefined ||
-      expansion === null ||
-      selectedSpan === noIndex ||
-      currentLocation.peek().parameters['group'] !== undefined
-    )
-      return;
+    if (trace === undefined || expansion === null || selectedSpan === noIndex) return;
     if (expansion.visible?.[selectedSpan] === 0) return;
     const rows = this.#allRows.peek();
     const row = rows === null ? noIndex : findRowForSpan(rows, selectedSpan);
-    if (row === noIndex || (rows?.size[row] ?? 1) > 1)
-      this.#expansion.value = expandToSpan(trace, expansion, selectedSpan);
+    const isGroup = currentLocation.peek().parameters['group'] !== undefined;
+    if (row !== noIndex && (isGroup || rows?.size[row] === 1)) return;
+    this.#expansion.value = expandToSpan(trace, expansion, selectedSpan);
+    if (isGroup) this.toggleRow(this.cursor.peek(), false);
   }
 }

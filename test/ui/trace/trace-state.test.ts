@@ -93,6 +93,12 @@ test('moves the cursor through spans that share an ID', () => {
   expect(getVisibleRows()).toEqual(['order', 'bank', 'retry', '*mail']);
 });
 
+test('reveals a linked group that is inside a collapsed group', () => {
+  navigate('/ui/trace/1?group=0000000000000005');
+  open(order, ...[2, 3, 4].map((id) => ({ ...bank, id })), ...[5, 6, 7].map((id) => ({ ...debit, id })));
+  expect(getVisibleRows()).toEqual(['order', 'bank ×3', 'bank', '*debit ×3', 'bank', 'bank']);
+});
+
 test('shows only the spans that overlap the selected time range', () => {
   open(order, bank, debit, mail);
   state.select(3);
