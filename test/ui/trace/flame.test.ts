@@ -47,6 +47,17 @@ test('draws grouped calls at one height, and replaces the group with its members
   expect([...computeFlameLayout(trace, buildRows(trace, expandAll(trace, [1]))).top]).toEqual([0, noIndex, 21, 21, 21]);
 });
 
+test.each([
+  ['the last call', false, 3],
+  ['a failed call', true, 2],
+])('puts %s on top where grouped calls overlap', (_, failed, span) => {
+  const call = (id: number) => ({ id, parent: 1, from: id, to: 50 + id, name: 'read' });
+  const trace = createTrace({ id: 1, from: 0, to: 100 }, call(2), { ...call(3), failed }, call(4));
+  const rows = buildRows(trace, expandAll(trace));
+  const layout = computeFlameLayout(trace, rows);
+  expect(hitTest({ trace, rows, layout }, { y: boxHeightPx, ns: 30e6, toleranceNs: 0 })).toEqual({ row: 1, span });
+});
+
 test('never overlaps boxes, for arbitrary spans', () => {
   const spanArbitrary = fc.record({ parent: fc.integer({ min: 0, max: 9 }), from: fc.nat(50), to: fc.nat(90) });
   fc.assert(

@@ -35,8 +35,7 @@ export function drawFlame(ctx: CanvasRenderingContext2D, scene: FlameScene, { wi
   for (const [row, boxTop] of layout.top.entries()) {
     const y = boxTop - top;
     if (boxTop === noIndex || y > height || y + boxHeightPx < 0) continue;
-    const firstMember = rows.firstMember[row] as number;
-    for (const span of rows.members.slice(firstMember, firstMember + (rows.size[row] as number))) {
+    for (const span of getPaintOrder(scene, row)) {
       const left = Math.max(-2, toX(trace.startNs[span] as number));
       const right = Math.min(width + 2, Math.max(left + 1, toX(getEndNs(trace, span))));
       if (right < 0 || left > width) continue;
@@ -72,6 +71,14 @@ export function drawFlame(ctx: CanvasRenderingContext2D, scene: FlameScene, { wi
   }
 }
 
+/** Returns a row's spans from back to front. Grouped calls can overlap, so failed calls come last. */
+function getPaintOrder({ trace, rows }: Pick<Scene, 'trace' | 'rows'>, row: number): number[] {
+  const firstMember = rows.firstMember[row] as number;
+  return rows.members
+    .slice(firstMember, firstMember + (rows.size[row] as number))
+    .sort((a, b) => (trace.isError[a] as number) - (trace.isError[b] as number));
+}
+
 /** Returns the vertical line that connects a concurrent call to its caller, or null if their boxes already touch. */
 export function getConnector(
   { rows, layout }: Pick<FlameScene, 'rows' | 'layout'>,
@@ -99,8 +106,7 @@ export function hitTest(
 ): { readonly row: number; readonly span: number } | null {
   for (const [row, top] of layout.top.entries()) {
     if (top === noIndex || y < top || y >= top + boxHeightPx) continue;
-    const firstMember = rows.firstMember[row] as number;
-    for (const span of rows.members.slice(firstMember, firstMember + (rows.size[row] as number)))
+    for (const span of getPaintOrder({ trace, rows }, row).toReversed())
       if (ns >= (trace.startNs[span] as number) - toleranceNs && ns <= getEndNs(trace, span) + toleranceNs)
         return { row, span };
   }
