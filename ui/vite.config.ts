@@ -22,7 +22,8 @@ export default defineConfig(({ command }) => ({
     // By default, the modules that the first page shares with lazily loaded views become a dozen tiny files.
     rolldownOptions: { output: { codeSplitting: { groups: [{ name: 'app', tags: ['$initial'] }] } } },
   },
-  worker: { format: 'es' },
+  // Vite keeps tree-shaking annotations in a worker, although nothing bundles it again.
+  worker: { format: 'es', rolldownOptions: { output: { minify: true, comments: { annotation: false } } } },
   // `npx vite ui` serves this directory and proxies API requests to a running node.
   server: { proxy: { '/api': process.env['QUORATE_URL'] ?? 'http://127.0.0.1:4318' } },
 }));

@@ -153,6 +153,7 @@ const rules: Readonly<Record<string, ImportRule>> = {
       'src/common',
       'src/otlp/constants.ts',
       'src/otlp/wire.ts',
+      'src/otlp/span-tags.ts',
       'src/otlp/schema.ts',
       'src/otlp/trace-id.ts',
       'src/otlp/agents',

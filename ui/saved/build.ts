@@ -50,6 +50,7 @@ async function buildPage(entryPath: string, options: Pick<InlineConfig, 'build'>
         input: entryPath,
         output: { format: 'iife' },
         treeshake: { manualPureFunctions: schemaBuilders },
+        optimization: { inlineConst: { mode: 'all', pass: 3 } },
       },
     },
   });

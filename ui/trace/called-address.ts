@@ -1,12 +1,11 @@
 /** Finds the target of a call or the source of a message, by the same rules as search, charts and the service map. */
 import { rankAddress, isAddressKeyLength } from '../../src/otlp/address-keys.ts';
+import { attributesTag, valueTag } from '../../src/otlp/span-tags.ts';
 import { makeTag, WireReader, wireTypes } from '../../src/otlp/wire.ts';
 import { findLastField, scanFields } from './protobuf-fields.ts';
 
-const attributesTag = makeTag(9, wireTypes.bytes);
 /** The tag of both `KeyValue.key` and `AnyValue.string_value`. */
 const firstFieldTag = makeTag(1, wireTypes.bytes);
-const valueTag = makeTag(2, wireTypes.bytes);
 const decoder = new TextDecoder();
 
 /** Returns the byte range of the address, which is empty if the span has none. */

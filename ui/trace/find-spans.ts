@@ -3,7 +3,17 @@
  * is ignored. `key=value` also matches that attribute, including numbers and arrays.
  */
 import { anyValue } from '../../src/otlp/schema.ts';
-import { makeTag, WireReader, wireTypes } from '../../src/otlp/wire.ts';
+import {
+  attributesTag,
+  eventAttributesTag,
+  eventsTag,
+  keyTag,
+  linkAttributesTag,
+  linksTag,
+  resourceAttributesTag,
+  valueTag,
+} from '../../src/otlp/span-tags.ts';
+import { WireReader } from '../../src/otlp/wire.ts';
 import { formatAnyValue } from './span-details.ts';
 import { findLastField, scanFields } from './protobuf-fields.ts';
 import { readMessage } from './protobuf-message.ts';
@@ -40,15 +50,11 @@ export function findSpans(columns: SpanColumnTable, text: string): Uint8Array {
   return matches;
 }
 
-const resourceAttributesTag = makeTag(1, wireTypes.bytes);
-const attributesTag = makeTag(9, wireTypes.bytes);
 /** The tags of a span's events and links, each paired with the tag of its attributes. */
 const nestedTags = [
-  [makeTag(11, wireTypes.bytes), makeTag(3, wireTypes.bytes)],
-  [makeTag(13, wireTypes.bytes), makeTag(4, wireTypes.bytes)],
+  [eventsTag, eventAttributesTag],
+  [linksTag, linkAttributesTag],
 ] as const;
-const keyTag = makeTag(1, wireTypes.bytes);
-const valueTag = makeTag(2, wireTypes.bytes);
 
 /** Arrays and maps are compared without quotes or whitespace, so that `[a, b]` matches. */
 const normalizeValue = (value: string): string =>

@@ -1,4 +1,5 @@
 /** The minimap above the waterfall and the flame graph. `usePointer` handles dragging on it. */
+import './minimap.css';
 import type { RefObject } from 'preact';
 import { useEffect, useMemo, useRef } from 'preact/hooks';
 import { createFrameScheduler } from '../charts/canvas.ts';

@@ -6,6 +6,7 @@
  */
 import { canHavePeerAddress } from '../../src/otlp/address-keys.ts';
 import { placeholderKeyValue } from '../../src/otlp/logs/record-joiner.ts';
+import { attributesTag, kindTag, nameTag, statusCodeTag, statusTag } from '../../src/otlp/span-tags.ts';
 import { makeTag, WireReader, wireTypes } from '../../src/otlp/wire.ts';
 import { findCalledAddress } from './called-address.ts';
 import { findLastField, scanFields } from './protobuf-fields.ts';
@@ -23,13 +24,8 @@ const field1Tag = makeBytesTag(1);
  */
 const field2Tag = makeBytesTag(2);
 const parentTag = makeBytesTag(4);
-const nameTag = makeBytesTag(5);
-const attributesTag = makeBytesTag(9);
-const kindTag = makeTag(6, wireTypes.varint);
 const startTag = makeTag(7, wireTypes.fixed64);
 const endTag = makeTag(8, wireTypes.fixed64);
-const statusTag = makeBytesTag(15);
-const statusCodeTag = makeTag(3, wireTypes.varint);
 /** The field number that SDKs from 2022 and earlier use for `scope_spans`. */
 const legacyScopeSpansTag = makeBytesTag(1000);
 
