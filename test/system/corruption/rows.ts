@@ -165,6 +165,15 @@ export const corruptionRows: readonly CorruptionRow[] = [
     outcomes: ['exits'],
     messages: ['is corrupt'],
     inflict: createFileDamager('log', tableSuffix, { method: 'zero', extent: 4096 }),
+    mayCrash: true,
+  },
+  {
+    part: 'log',
+    damage: 'the first keys of a table zeroed',
+    outcomes: ['exits'],
+    messages: ['crashed repeatedly', 'is corrupt'],
+    inflict: createFileDamager('log', tableSuffix, { method: 'zero', extent: 300, findOffset: () => 0 }),
+    mayCrash: true,
   },
   {
     part: 'log',
