@@ -27,8 +27,14 @@ describe.each(pages)('$path', ({ path, text }) => {
 });
 
 it('package file names refer to the latest release', () => {
-  const [, release = ''] = /^## (\d+\.\d+\.\d+) /m.exec(changelog) ?? [];
-  const referenced = pages.flatMap(({ text }) => Array.from(text.matchAll(/quorate[-_](?:chart-)?(\d+\.\d+\.\d+)/g)));
+  const [, release = ''] = /^## (\d\S+) /m.exec(changelog) ?? [];
+  const fileName = /quorate([-_])(?:chart-)?(\d+\.\d+\.\d+(?:[-~]rc\.\d+)?)/g;
+  const referenced = pages.flatMap(({ text }) => Array.from(text.matchAll(fileName)));
   expect(referenced.length).toBeGreaterThan(3);
-  expect(referenced.filter(([, version]) => version !== release).map(([name]) => name)).toEqual([]);
+  // Debian marks a prerelease with a tilde.
+  const debianRelease = release.replace('-', '~');
+  const outdated = referenced.filter(
+    ([, separator, version]) => version !== (separator === '_' ? debianRelease : release),
+  );
+  expect(outdated.map(([name]) => name)).toEqual([]);
 });
