@@ -1,7 +1,7 @@
 /** Damages the pack files of one of three real nodes. It must repair them from its peers. */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, test } from 'vitest';
+import { expect, onTestFailed, test } from 'vitest';
 import { packStoreName } from '../../src/store/packs/pack-store.ts';
 import { runCli } from '../cli/run-quorate.ts';
 import { startTestCluster } from '../support/fixtures.ts';
@@ -12,6 +12,8 @@ import { SeededRandom } from '../support/seeded-random.ts';
 import { createFileDamager } from './corruption/rows.ts';
 
 const exportCount = 80;
+/** Covers the configuration and no-op entries, but not a block, which takes over 30 KB in this test. */
+const controlEntryBytesMax = 1024;
 
 /** Returns a cluster whose node n3 has packed its log and is stopped, and one trace of each export. */
 async function prepareCluster() {
@@ -46,11 +48,15 @@ test.each([
     const found = await eventually(traceId, () => client.fetchSpanIds(traceId).catch(() => undefined));
     expect(new Set(found)).toEqual(new Set(spanIds));
   }
+  // Packing races with the repairs, so a pack can end at any entry. An isolated configuration or no-op entry is too
+  // small to be packed. `pendingBytes` alone is not enough: it stays 0 until the packer's next poll.
+  const minEntryBytes = packedEntryBytes - controlEntryBytesMax;
+  let status = await fetchPackingStatus(node);
+  onTestFailed(() => console.error('last packing status:', status, { minEntryBytes }));
   await eventually('the repaired entries to be packed', async () => {
-    const { entryBytes, pendingBytes, error } = await fetchPackingStatus(node);
-    expect(error).toBeNull();
-    // `pendingBytes` alone is not enough: it stays 0 until the packer's next poll.
-    return entryBytes >= packedEntryBytes && pendingBytes === 0;
+    status = await fetchPackingStatus(node);
+    expect(status.error).toBeNull();
+    return status.entryBytes >= minEntryBytes && status.pendingBytes === 0;
   });
   expect(await node.stop()).toBe('exit code 0');
   expect(await runCli(['verify', '--data', node.data])).toMatchObject({ code: 0 });
