@@ -10,7 +10,7 @@ import type { FileFault } from '../common/archive-faults.ts';
 
 /** The part of the status that is available only on the leader. */
 export interface ArchiverProgress {
-  /** When the current file's period ends, or null if no new spans have been stored. */
+  /** When the next file becomes due, or null if no spans are waiting for that. */
   readonly nextMs: number | null;
   /** How long the oldest due file has been waiting, or 0 if no file is due. */
   readonly lagMs: number;

@@ -187,7 +187,7 @@ export class Archiver {
         ? platform.clock.monotonicMs() - (this.#failingSinceMs ?? Infinity)
         : group.expiry.computeEntryTimeMs(log.lastTimeMs) - nextDueRange.dueAtMs;
     return {
-      nextMs: this.#splitter?.periodEndMs ?? null,
+      nextMs: this.#splitter?.nextDueMs ?? null,
       lagMs: Math.max(0, Math.round(lagMs)),
       failure: this.#failure?.message ?? this.#publisher?.failure ?? null,
       spansPerHour: this.#spansPerHour,

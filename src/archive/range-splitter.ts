@@ -60,9 +60,9 @@ export class RangeSplitter {
   get nextIndex(): LogIndex {
     return this.#nextIndex;
   }
-  /** When the period of the open range ends, or null while it has no spans. */
-  get periodEndMs(): number | null {
-    return this.#periodEndMs;
+  /** When the margin of a closed range or the period of the open range ends. Null if no spans are waiting for either. */
+  get nextDueMs(): number | null {
+    return this.#pendingRanges[0]?.dueAtMs ?? this.#periodEndMs;
   }
   /**
    * The entry time that the log must reach for the next range to advance, or null if there are no entries. For a range
@@ -71,7 +71,7 @@ export class RangeSplitter {
    */
   get awaitedTimeMs(): number | null {
     const marginEndMs = this.#firstEntryMs === null ? null : this.#firstEntryMs + this.#options.marginMs;
-    return this.#pendingRanges[0]?.dueAtMs ?? this.#periodEndMs ?? marginEndMs;
+    return this.nextDueMs ?? marginEndMs;
   }
   /** The ranges that are ready to be written, oldest first. */
   get dueRanges(): readonly ArchiveRange[] {
