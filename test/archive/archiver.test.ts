@@ -479,3 +479,18 @@ test('purges a deleted trace from all files, including one that a former leader 
   await cluster.runUntil(() => getProgress()?.sinceMs != null);
   expect(cluster.spans).toHaveLength(9);
 });
+
+test.each([
+  ['without retention rules', []],
+  ['with retention rules', [{ service: '*', days: 7 }]],
+])('an idle leader %s reports the next file until it is due', async (_, keep) => {
+  const cluster = new ArchivingCluster(new MemoryWorker(), {}, keep);
+  await cluster.start(...cluster.nodes);
+  await cluster.waitUntilCaughtUp();
+  await cluster.writeFor(1, 1);
+  const getNextMs = (): number | null | undefined => cluster.leader?.runningStore.archive.status?.nextMs;
+  await cluster.runUntil(() => typeof getNextMs() === 'number');
+  await cluster.runUntil(() => getNextMs() === null);
+  await cluster.runFor(archiveMarginMs / 4);
+  expect(cluster.spans).toHaveLength(1);
+});

@@ -45,7 +45,10 @@ export const archiveStatus = schemaFor<NonNullable<Archive['status']>>()(
     sinceMs: [number.nullable(), 'When the first archived span was stored, in milliseconds since the Unix epoch.'],
     archivedTo: [integer, 'The last log entry that has been archived.'],
     archivedToMs: [number.nullable(), 'When the last archived span was stored, in milliseconds since the Unix epoch.'],
-    nextMs: [number.nullable(), 'When the next file ends, or null if nothing is waiting. Only the leader reports it.'],
+    nextMs: [
+      number.nullable(),
+      'When the next file is due, or null if nothing is waiting. Only the leader reports it.',
+    ],
     lagMs: [number, 'How long the oldest due file has been waiting, in milliseconds. Only the leader reports it.'],
     failure: [string.nullable(), 'Why the last write failed. Only the leader reports it.'],
     spansPerHour: [number.nullable(), 'The throughput while files are being written. Only the leader reports it.'],
