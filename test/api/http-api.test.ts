@@ -2,6 +2,8 @@
 import { connect } from 'node:net';
 import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import type { Route } from '../../src/api/v1/route.ts';
+import { routes } from '../../src/api/v1/routes.ts';
 import { limits } from '../../src/common/limits.ts';
 import { silentLogger } from '../../src/common/logger.ts';
 import { type BufferedResponse, HttpClient, type HttpRequest } from '../support/http.ts';
@@ -437,7 +439,12 @@ describe('cross-origin requests', () => {
     const exposed = headers['access-control-expose-headers']?.toString().split(', ');
     const quorateHeaders = Object.keys(headers).filter((name) => name.startsWith('quorate-'));
     expect(quorateHeaders.length).toBeGreaterThan(2);
-    expect(exposed).toEqual(expect.arrayContaining(quorateHeaders));
+    const declaredHeaders = Object.values<Route>(routes)
+      .flatMap(({ response }) => Object.keys(response.headers ?? {}))
+      .map((name) => name.toLowerCase())
+      .filter((name) => name.startsWith('quorate-'));
+    const tempoHeaders = ['quorate-more', 'quorate-repeated', 'quorate-searched-to'];
+    expect(exposed).toEqual(expect.arrayContaining([...quorateHeaders, ...declaredHeaders, ...tempoHeaders]));
   });
 
   // A 409 means that the request passed the origin check: there is no other node to transfer leadership to.

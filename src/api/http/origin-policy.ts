@@ -18,11 +18,17 @@ const anyOrigin = '*';
 const exposedHeaders = [
   'link',
   'quorate-applied-index',
+  'quorate-commit-index',
   'quorate-consistency',
   'quorate-ignored-parameters',
   'quorate-mode',
+  'quorate-more',
   'quorate-node',
   'quorate-partial',
+  'quorate-repeated',
+  'quorate-searched-to',
+  'quorate-skipped-cells',
+  'quorate-skipped-files',
   'quorate-unsettled',
   'retry-after',
 ].join(', ');
