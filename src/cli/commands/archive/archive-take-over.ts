@@ -28,7 +28,7 @@ export const archiveTakeOver = defineCommand({
       (await fetchJson(url, `${takeOverPath}?acceptLoss=${acceptLoss}&inPlace=${inPlace}`).catch((error: unknown) => {
         if (!(error instanceof ApiRequestError && error.details.code === 'no-such-path')) throw error;
         throw new CommandError(
-          `the node at ${url} does not support archive takeover: upgrade all nodes to Quorate 0.7.0 or later`,
+          `the node at ${url} does not support archive takeover: upgrade all nodes to Quorate 0.10.0 or later`,
         );
       })) as TakeOverPreview;
     const preview = await fetchPreview();
