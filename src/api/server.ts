@@ -13,7 +13,7 @@ import { limitJsonBodies } from './http/json-body.ts';
 import { isProbe } from './admin/health-routes.ts';
 import type { ServerOptions } from './api-options.ts';
 import { sendError } from './http/error-responses.ts';
-import { describeRequest } from './auth/audit.ts';
+import { describeClient, describeRequest } from './auth/audit.ts';
 import { ConnectionTracker } from './http/connection-tracker.ts';
 import { limitConnections } from './http/connections.ts';
 import { assertRouteHasRole } from './auth/authorizer.ts';
@@ -21,6 +21,7 @@ import { hasExportContentType, otlpHttpRoutes, sendOtlpError, tryFastPathExport 
 import { runInSpan } from './self-traces/request-span.ts';
 import { requireTls } from './http/tls.ts';
 import { OriginPolicy } from './http/origin-policy.ts';
+import { checkRouteAccess } from './v1/route.ts';
 import { acceptWebSockets } from './http/web-sockets.ts';
 import { sendRawResponse, noSuchPathError, rejectOtherProtocol } from './http/wrong-endpoint.ts';
 
@@ -112,22 +113,29 @@ export async function createHttpServer(
   //    credentials.
   // 3. A disallowed origin gets the same response for every user, so it cannot probe the user's permissions.
   // 4. The authorizer rejects clients that lack the route's role.
+  // 5. A route of /api/v1 can reject clients that are restricted to some tenants or services. A gateway checks this
+  //    too, because its nodes may run without `--auth`, or see only the gateway's token.
   server.decorateRequest('principal');
   server.decorateRequest('span', null);
   server.decorateRequest('outcome', null);
   server.addHook('onRequest', async (request, reply) => {
     if (request.is404) throw noSuchPathError(request, options);
     const { role, isAudited = role === 'read' || role === 'admin', isTraced = true } = request.routeOptions.config;
+    const { declaration } = request.routeOptions.config;
     request.principal = await audit.runAuthorization(
       () => describeRequest(request),
       () => {
         originPolicy.checkOrigin(request);
-        if (request.routeOptions.config.declaration?.tenantScope !== 'none')
-          return authorizer.authorize(request.raw, role);
+        if (declaration?.tenantScope !== 'none') return authorizer.authorize(request.raw, role);
         const { headers, rawHeaders, socket } = request.raw;
         return authorizer.authorize({ headers, rawHeaders, socket, readsNoSpans: true }, role);
       },
     );
+    if (declaration !== undefined)
+      await audit.runAuthorization(
+        () => ({ ...describeClient(request.principal), ...describeRequest(request) }),
+        () => checkRouteAccess(request.principal, declaration),
+      );
     if (isAudited) audit.logOnClose(request, reply);
     if (isAudited && role === 'read') tenants.countQuery(request.principal.tenants);
     if (isAudited && isTraced) selfTraces?.traceRequest(request, reply);

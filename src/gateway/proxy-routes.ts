@@ -15,7 +15,8 @@ import type { MemberResponse } from './member.ts';
 import { createDisconnectSignal } from './client-signal.ts';
 import { getUpstreamCredentials } from './credentials.ts';
 import { routes as declaredRoutes } from '../api/v1/routes.ts';
-import { checkRouteAccess, type Route } from '../api/v1/route.ts';
+import { isReadOnlyRequest } from '../api/auth/authorizer.ts';
+import type { Route } from '../api/v1/route.ts';
 import { strictTenantsHeader, tenantHeader } from '../common/tenants.ts';
 
 /** Returns the response if the gateway handles the request itself, or null to proxy it. */
@@ -63,8 +64,6 @@ export async function proxyRoutes(server: FastifyInstance, options: ProxyOptions
   const handler = async (request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply | void> => {
     const { raw, method, body, url, routeOptions } = request;
     const { declaration } = routeOptions.config;
-    // The nodes cannot check this if they run without `--auth`, or see only the gateway's token.
-    if (declaration !== undefined) checkRouteAccess(request.principal, declaration);
     // For a client with only a certificate, a node would list the tenants of the gateway's own token.
     if (declaration === declaredRoutes.listTenants && request.principal.grantedTenants !== undefined)
       return reply.send(describeTenants(request.principal));
@@ -80,7 +79,7 @@ export async function proxyRoutes(server: FastifyInstance, options: ProxyOptions
       return proxyWebSocket(reply, socket, response.headers);
     }
     const response = await forward({
-      kind: method === 'GET' || method === 'HEAD' ? 'read' : 'mutation',
+      kind: isReadOnlyRequest(request) ? 'read' : 'mutation',
       method,
       path: url,
       headers,

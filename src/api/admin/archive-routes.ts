@@ -2,11 +2,11 @@
  * `/api/v1/cluster/archive`: skips archive files that cannot be written, verifies files against the log, accepts files
  * that differ from it, and transfers ownership of the archive to a restored cluster.
  */
-import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
+import type { FastifyInstance } from 'fastify';
 import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { StatusOptions } from '../api-options.ts';
-import { createRouter, checkRouteAccess } from '../v1/route.ts';
+import { createRouter } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
 
 /** The connection is idle while a large file is downloaded or rewritten. */
@@ -46,11 +46,7 @@ async function integrityRoutes(
   { archive, clock }: Pick<StatusOptions, 'archive' | 'clock'>,
 ): Promise<void> {
   const serve = createRouter(server, clock);
-  server.addHook('preValidation', async ({ principal, routeOptions }: FastifyRequest, reply: FastifyReply) => {
-    // Check access before validating the parameters, so that a restricted client gets `forbidden` even if it misspelled
-    // a parameter.
-    const { declaration } = routeOptions.config;
-    if (declaration !== undefined) checkRouteAccess(principal, declaration);
+  server.addHook('preValidation', async (_request, reply) => {
     reply.raw.setTimeout(socketTimeoutMs);
   });
 

@@ -11,7 +11,7 @@ import { extractTraceId } from '../../otlp/trace-id.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { extractJaegerTraceId } from '../jaeger/trace-id.ts';
 import { getTraceLogFields } from '../self-traces/request-span.ts';
-import type { Principal } from './authorizer.ts';
+import { isReadOnlyRequest, type Principal } from './authorizer.ts';
 import type { User } from './users.ts';
 import { switchingProtocolsStatus } from '../http/web-sockets.ts';
 
@@ -59,7 +59,7 @@ export class AuditLog {
 
   /** Returns the result of `authorize`. If that fails with a `QuorateError`, logs the rejection and rethrows. */
   runAuthorization<Result>(
-    describeAuditedRequest: () => AuditedRequest,
+    describeAuditedRequest: () => AuditedRequest & Partial<AuditedClient>,
     authorize: () => Result | Promise<Result>,
   ): Result | Promise<Result> {
     const recordAndRethrow = (error: unknown): never => {
@@ -89,11 +89,10 @@ export class AuditLog {
     // A closed TLS socket no longer has its address.
     const address = request.socket.remoteAddress;
     const log = (): void => {
-      // Backups use the `admin` role but read all spans, and MCP clients read with POST.
-      const { role, readsSpans = request.method === 'GET' || role === 'read' } = request.routeOptions.config;
+      const isRead = isReadOnlyRequest(request);
       this.#logger.info(
         {
-          audit: readsSpans ? 'read' : 'change',
+          audit: isRead ? 'read' : 'change',
           ...describeClient(request.principal),
           ...describeRequest(request),
           address,
@@ -101,7 +100,7 @@ export class AuditLog {
           status: raw.headersSent || raw.statusCode === switchingProtocolsStatus ? raw.statusCode : null,
           ...getTraceLogFields(request.span),
         },
-        readsSpans ? 'read request' : 'change request',
+        isRead ? 'read request' : 'change request',
       );
     };
     // A request is served even if its client disconnected during authorization.

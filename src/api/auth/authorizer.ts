@@ -1,7 +1,7 @@
 /** The authorization interface. Every HTTP and gRPC request is authorized before its body is read. */
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Socket } from 'node:net';
-import type { RouteOptions } from 'fastify';
+import type { FastifyRequest, RouteOptions } from 'fastify';
 import { anonymousName } from '../../config/auth-file.ts';
 import type { GrantedRole } from '../../config/client-roles.ts';
 import type { ReadAccess, ServiceSet } from '../../otlp/services.ts';
@@ -72,11 +72,8 @@ declare module 'fastify' {
      * produce a new event.
      */
     isTraced?: false;
-    /**
-     * Whether the audit log classifies the request as a read. By default, GET requests and routes with the `read` role
-     * are reads.
-     */
-    readsSpans?: boolean;
+    /** Marks an admin route that changes nothing. It is audited as a read, and a gateway may retry it. */
+    readsSpans?: true;
   }
   interface FastifyRequest {
     /** Set once the request is authorized. */
@@ -91,3 +88,7 @@ export function assertRouteHasRole({ method, url, config }: RouteOptions): void 
   if (config?.role === undefined)
     throw new Error(`route ${String(method)} ${url} has no role: register it with { config: { role: 'read' } }`);
 }
+
+/** The method alone is not enough: MCP calls and deletion previews use POST. */
+export const isReadOnlyRequest = ({ method, routeOptions: { config } }: FastifyRequest): boolean =>
+  method === 'GET' || method === 'HEAD' || config.role === 'read' || config.readsSpans === true;

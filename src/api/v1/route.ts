@@ -130,10 +130,7 @@ export function createRouter(server: FastifyInstance, clock: ApiOptions['clock']
       ...(route.maxBodyBytes !== undefined && { bodyLimit: route.maxBodyBytes }),
       // A HEAD request for an endless stream would never complete.
       ...(route.response.events !== undefined && { exposeHeadRoute: false }),
-      handler: async (request, reply) => {
-        checkRouteAccess(request.principal, route);
-        return handler(bindRequest(route, request, clock.nowMs()), reply);
-      },
+      handler: async (request, reply) => handler(bindRequest(route, request, clock.nowMs()), reply),
     });
   };
 }

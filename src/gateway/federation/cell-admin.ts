@@ -20,6 +20,8 @@ export interface AdminRequest {
   readonly path: string;
   /** A `Uint8Array` is sent unchanged. Any other value is sent as JSON. */
   readonly body?: object;
+  /** Whether the request changes nothing, so that another member may retry it. Defaults to true for GET only. */
+  readonly isReadOnly?: boolean;
   readonly accept?: string;
   readonly signal?: AbortSignal;
 }
@@ -55,11 +57,12 @@ export class AdminCellClient {
   }
 
   /** Resolves with the body of a 200 response, or rejects with the error of the cell. */
-  async requestStream({ method, path, body, accept = 'application/json', signal }: AdminRequest): Promise<Readable> {
+  async requestStream(request: AdminRequest): Promise<Readable> {
+    const { method, path, body, isReadOnly = method === undefined, accept = 'application/json', signal } = request;
     const isBinary = body instanceof Uint8Array;
     const contentType = isBinary ? 'application/octet-stream' : 'application/json';
     const response = await this.#cell.request({
-      kind: method === undefined ? 'read' : 'mutation',
+      kind: isReadOnly ? 'read' : 'mutation',
       method: method ?? 'GET',
       path,
       headers: { ...this.#credentials, accept, ...(body !== undefined && { 'content-type': contentType }) },

@@ -267,7 +267,14 @@ async function* searchCells(
   const errorSummary = 'nothing was deleted, because the search failed';
   // Start all searches first: once the response to the client is streaming, it can no longer report why a cell failed.
   const { results, failures } = await admin.runOnCells((cell) =>
-    cell.requestStream({ method: 'POST', path: `${path}/found`, accept: 'application/x-ndjson', body, signal }),
+    cell.requestStream({
+      method: 'POST',
+      path: `${path}/found`,
+      isReadOnly: true,
+      accept: 'application/x-ndjson',
+      body,
+      signal,
+    }),
   );
   try {
     if (failures.length > 0) throw createCellsError(errorSummary, failures);

@@ -10,6 +10,8 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { AuditLog } from '../../../src/api/auth/audit.ts';
 import { jaegerRequests } from '../../../src/api/jaeger/grpc-messages.ts';
+import { getTenantScope, type Route } from '../../../src/api/v1/route.ts';
+import { routes } from '../../../src/api/v1/routes.ts';
 import { QuorateError } from '../../../src/common/errors.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { writeObject } from '../../../src/otlp/write-object.ts';
@@ -177,6 +179,31 @@ test('logs rejected requests over HTTP and gRPC', async () => {
     { ...rejection, request: 'POST /api/v1/cluster/mode', asked: {}, status: 403 },
     { ...rejection, client: 'ada', request: method, status: 403 },
   ]);
+});
+
+test.each([
+  ['services', { services: ['cart'] }, (route: Route) => route.requiresAllServices !== undefined],
+  ['tenants', { tenants: ['shop'] }, (route: Route) => getTenantScope(route) === 'cluster'],
+])('logs every route that rejects an admin who is restricted to some %s', async (name, restriction, isRejected) => {
+  const [auth, audit] = [join(directory, `${name}.json`), join(directory, `${name}.log`)];
+  writeFileSync(auth, JSON.stringify({ tokens: [{ ...createTokenEntry(name, ['read', 'admin']), ...restriction }] }));
+  const rejectingRoutes = Object.values<Route>(routes).filter(isRejected);
+  expect(rejectingRoutes.length).toBeGreaterThan(5);
+  const restrictedNode = await TestNode.start({ auth, audit });
+  try {
+    for (const { method, path } of rejectingRoutes)
+      await (await fetch(restrictedNode.url + path, { method, headers: authHeaders(name) })).arrayBuffer();
+  } finally {
+    await restrictedNode.stop();
+  }
+  expect(readLines(audit)).toMatchObject(
+    rejectingRoutes.map(({ method, path }) => ({
+      audit: 'refused',
+      client: name,
+      request: `${method} ${path}`,
+      status: 403,
+    })),
+  );
 });
 
 test('reopens the file after rotation, restricts it to its owner, and never writes a token', async () => {

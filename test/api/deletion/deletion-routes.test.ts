@@ -8,6 +8,7 @@ import { buildErrorBody } from '../../../src/api/http/error-responses.ts';
 import type { DeletionCommand } from '../../../src/service/deletion/deletions.ts';
 import { errorCodes, QuorateError } from '../../../src/common/errors.ts';
 import { realClock as clock } from '../../../src/platform/real/clock.ts';
+import { checkRouteAccess } from '../../../src/api/v1/route.ts';
 import { formatQuery } from '../../../src/query/language/format-query.ts';
 import { eventually } from '../../support/quorate-client.ts';
 import type { DeletionCriteria } from '../../../src/service/deletion/traces-to-delete.ts';
@@ -37,7 +38,11 @@ beforeEach(async () => {
     if (!(error instanceof QuorateError)) throw error;
     return reply.code(errorCodes[error.code].http).send(buildErrorBody(error));
   });
-  server.addHook('onRequest', async (request) => void (request.principal = principal));
+  server.addHook('onRequest', async (request) => {
+    request.principal = principal;
+    const { declaration } = request.routeOptions.config;
+    if (declaration !== undefined) checkRouteAccess(principal, declaration);
+  });
   server.addHook('onResponse', async ({ outcome }) => void outcomes.push(outcome));
   await server.register(deletionRoutes, {
     clock,
