@@ -14,6 +14,8 @@ export interface ReadStart {
   readonly sequence: number;
   /** The latest mode epoch in which any node had acknowledged locally. */
   readonly epoch: number;
+  /** A read that starts on a damaged node can wait for the last repair, and so finish after the node has caught up. */
+  readonly isNodeDamaged: boolean;
 }
 
 /** The result of a read. */
@@ -118,9 +120,9 @@ export class ApChecker {
       this.#appliedEpochs.set(boot, { epoch, step: this.#options.getStep() });
   }
 
-  beginRead(): ReadStart {
+  beginRead(node: string): ReadStart {
     this.#sequence += 1;
-    return { sequence: this.#sequence, epoch: this.#epoch };
+    return { sequence: this.#sequence, epoch: this.#epoch, isNodeDamaged: this.#options.isDamaged(node) };
   }
 
   checkRead({ trace, node, start, consistency, spanIds, undrainedMembers, epoch }: ObservedRead): void {
@@ -132,8 +134,9 @@ export class ApChecker {
     );
     for (const [spanId, span] of this.#acked.get(trace) ?? []) {
       if (span.sequence > start.sequence || spanIds.has(spanId)) continue;
+      const mayBeLost = this.#options.isDamaged(node) || (start.isNodeDamaged && this.#options.isCommitted(spanId));
       assertInvariant(
-        span.node !== node || span.isLostLocally === true || this.#options.isDamaged(node),
+        span.node !== node || span.isLostLocally === true || mayBeLost,
         () => `N3: ${node} did not return span ${spanId}, which it acknowledged locally`,
       );
       assertInvariant(

@@ -105,7 +105,7 @@ export class SearchClients {
     if (spanIds.length === 0) return;
     const spanId = random.pick(spanIds);
     const isCommitted = this.#committed[contents].get(trace)?.has(spanId) === true;
-    const start = apObserver?.beginRead();
+    const start = apObserver?.beginRead(target.id);
     const requestedConsistency = apObserver === null || random.below(4) === 0 ? 'linearizable' : null;
     // If the span of a record must be visible too, require one span to have the attributes of both.
     const ownerId = requestedConsistency === null ? undefined : records?.getSpanId(spanId);

@@ -970,7 +970,7 @@ function computeMinAgeMs({ ageMs, bytes }: SimRetention): number | null {
 /** Wraps the checker so that a violation ends the run, rather than just the client that triggered it. */
 function createApObserver(checker: ApChecker, captureViolation: (check: () => void) => void): ApObserver {
   return {
-    beginRead: () => checker.beginRead(),
+    beginRead: (node) => checker.beginRead(node),
     onLocalAck: (...args) => captureViolation(() => checker.onLocalAck(...args)),
     checkRead: (read) => captureViolation(() => checker.checkRead(read)),
   };

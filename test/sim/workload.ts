@@ -348,7 +348,7 @@ export class SimWorkload {
     const startMs = scheduler.nowMs;
     const setName = toSetName(trace, contents);
     const pending = history.read(`${client} through ${target.id}`, setName, 'linearizable');
-    const start = apObserver?.beginRead();
+    const start = apObserver?.beginRead(target.id);
     const requestedConsistency = apObserver === null || random.below(4) === 0 ? 'linearizable' : null;
     const response = await this.#readPages(
       target,
