@@ -25,14 +25,22 @@ export async function fetchMemberReports(url: string, status: ClusterStatus): Pr
   return [{ url, status }, ...(await Promise.all(otherReports)).flat()];
 }
 
-/** Returns the archive status, merged from the reports of all members, or null if there is no archive. */
+/**
+ * Returns the archive status, merged from the reports of all members, or null if there is no archive. Warns on stderr
+ * if the leader's report is missing.
+ */
 export async function fetchArchiveStatus(url: string): Promise<ArchiveStatus | null> {
   const status = await fetchClusterStatus(url);
-  const reports = await fetchMemberReports(url, status);
-  return mergeArchiveStatus(
-    status,
-    reports.map((report) => report.status),
-  );
+  const reports = (await fetchMemberReports(url, status)).map((report) => report.status);
+  const archive = mergeArchiveStatus(status, reports);
+  if (archive !== null && !reports.some(({ id }) => id === status.leader)) {
+    const cause =
+      status.leader === null ? `${status.id} has no leader` : `the leader, ${status.leader}, is unreachable`;
+    process.stderr.write(
+      `Warning: ${cause}, so this status omits pending files, failed writes and the alarm for a lagging archive. Run \`quorate cluster status\` for details.\n`,
+    );
+  }
+  return archive;
 }
 
 /**
