@@ -271,7 +271,7 @@ export class BlockLog {
     if (isBaseWrite(write)) this.#stageBase(write);
     else this.#stageEntries(write);
     this.#stagedWrites.push(write);
-    this.#cache.evict(this.#writtenIndex);
+    this.#cache.evict(this.#durableBase.index, this.#writtenIndex);
   }
 
   #stageBase({ base, replacesLog }: BaseWrite): void {
@@ -365,7 +365,7 @@ export class BlockLog {
       if (batch.base !== null) this.#durableBase = batch.base.position;
       // The accepted log may have been truncated below the batch's position during the write.
       this.#writtenIndex = this.#stagedWrites.getLastUnchangedIndex(batch.position.index);
-      this.#cache.evict(this.#writtenIndex);
+      this.#cache.evict(this.#durableBase.index, this.#writtenIndex);
       return { position: batch.position, sequence: batch.sequence };
     } catch (error) {
       this.#storage.markUnusable(error instanceof Error ? error : new Error(String(error)));

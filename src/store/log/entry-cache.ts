@@ -59,9 +59,13 @@ export class EntryCache {
     this.#firstIndex = Math.min(this.#firstIndex, fromIndex);
   }
 
-  /** Evicts the oldest entries, but none above `writtenIndex`, until the cache is within its limit. */
-  evict(writtenIndex: LogIndex): void {
-    while (this.#totalBytes > this.#maxBytes && this.#firstIndex <= writtenIndex && this.#entries.size > 0) {
+  /**
+   * Evicts the expired entries, up to `baseIndex`, and then the oldest entries until the cache is within its limit.
+   * Evicts nothing above `writtenIndex`.
+   */
+  evict(baseIndex: LogIndex, writtenIndex: LogIndex): void {
+    while (this.#firstIndex <= writtenIndex && this.#entries.size > 0) {
+      if (this.#firstIndex > baseIndex && this.#totalBytes <= this.#maxBytes) return;
       this.#drop(this.#firstIndex);
       this.#firstIndex += 1;
     }

@@ -21,8 +21,8 @@ const makeBase = (position: LogBase['position']): LogBase => ({
   formatLevel: 1,
 });
 
-async function createLog(machine: SimulatedMachine, entries: readonly Entry[]): Promise<BlockLog> {
-  const log = await BlockLog.open({ kvStore: await machine.platform.disk.openKeyValue('log'), maxCacheBytes: 0 });
+async function createLog(machine: SimulatedMachine, entries: readonly Entry[], maxCacheBytes = 0): Promise<BlockLog> {
+  const log = await BlockLog.open({ kvStore: await machine.platform.disk.openKeyValue('log'), maxCacheBytes });
   await log.bootstrap({ clusterId: 'c1', configuration, formatLevel: 1 });
   log.stage({ sequence: 1, truncateFrom: null, entries });
   await log.flush();
@@ -62,6 +62,20 @@ describe('trim', () => {
       expect(restarted.base).toEqual({ clusterId: 'c1', ...base });
       expect([restarted.last, restarted.recoveryResult.reason]).toEqual([getPosition(entries[5] as Entry), null]);
       expect(await restarted.readTermRuns()).toEqual([{ term: 1, first: 5 }]);
+    }),
+  );
+
+  test(
+    'evicts the trimmed entries from the cache once the new base is durable',
+    withMachine(async (machine) => {
+      const entries = makeChain(6);
+      const log = await createLog(machine, entries, 1_000_000);
+      const listCachedIndexes = (): number[] =>
+        entries.map(({ index }) => index).filter((index) => log.getCachedEntries(index, index) !== null);
+      log.stage({ sequence: 2, base: makeBase(getPosition(entries[3] as Entry)), replacesLog: false });
+      expect(listCachedIndexes()).toEqual([1, 2, 3, 4, 5, 6]);
+      await log.flush();
+      expect(listCachedIndexes()).toEqual([5, 6]);
     }),
   );
 
