@@ -293,10 +293,14 @@ export const limits = {
   entryCacheBytesMax: 16 * MiB,
   /** Capacity of the cache of encoded entries, which lets the leader encode each entry once for its log and all followers. */
   recordsBytesMax: 2 * MiB,
-  /** Growth of V8's old generation between collections, as a percentage of the live heap. V8's default is about 100. 225 would save about 15 MB at the cost of more full collections. */
+  /** Maximum growth of V8's old generation between collections, as a percentage of the live heap. V8's default is about 100. 225 would save about 15 MB at the cost of more full collections. */
   heapGrowingPercent: 300,
   /** Replaces `heapGrowingPercent` on a node that is not ingesting spans, or is reading heavily from disk. 40 would save about 35 MiB, but searches would spend a third of their CPU time in full collections. */
   heapGrowingPercentReading: 100,
+  /** Minimum growth of V8's old generation between collections, which applies under light load. */
+  heapGrowingPercentMin: 25,
+  /** A process reduces the growth of its heap while full collections are further apart than this. */
+  heapCycleMsTarget: 5_000,
   /** For heap tuning, the number of bytes read from or written to disk after which a node counts as read-heavy or write-heavy. */
   heapPhaseThresholdBytes: 2 * MiB,
   /** Time for which a node continues to count as read-heavy. */

@@ -1,5 +1,5 @@
 /**
- * Tunes how far V8's heap grows between collections. The heap is small, and external buffers count toward the limit
+ * Chooses the maximum headroom of a node's heap. The heap is small, and external buffers count toward the limit
  * that triggers a full collection, so ingest needs generous headroom, or V8 would mark the whole heap several times per
  * second. Data read from disk, however, quickly becomes garbage, and statistics queries read hundreds of megabytes.
  * Read-heavy phases therefore get less headroom and frequent minor collections: most of that garbage is in the young
@@ -11,17 +11,17 @@
 import { setFlagsFromString } from 'node:v8';
 import { limits } from '../../common/limits.ts';
 import type { KeyValueOperation } from '../key-value.ts';
-
-const setHeapGrowthPercent = (percent: number): void => setFlagsFromString(`--heap-growing-percent=${percent}`);
+import { controlHeapHeadroom, type HeapHeadroom } from './heap-headroom.ts';
 
 /** The garbage collector, which is defined only with `--expose-gc`. */
 const { gc } = globalThis;
 
 interface HeapState {
+  readonly headroom: HeapHeadroom;
   /** Ends the read-heavy phase when it fires. */
   readonly readPhaseTimer: NodeJS.Timeout;
   isReadHeavy: boolean;
-  hasHeadroom: boolean;
+  isWriteHeavy: boolean;
   /** Bytes read and written since the counters were last reset. */
   bytesRead: number;
   bytesWritten: number;
@@ -30,30 +30,25 @@ interface HeapState {
 /** Null unless this process is a cluster node. */
 let heapState: HeapState | null = null;
 
-/** Tunes the heap for a process that only ingests spans. */
-export function tuneHeapForIngest(): void {
-  setHeapGrowthPercent(limits.heapGrowingPercent);
-}
-
 /** Tunes the heap for a node, which alternates between ingesting and reading from disk. */
 export function enableAdaptiveHeapTuning(): void {
   // While a cache fills, all decoded packs and summaries survive, so V8 would allocate later ones directly in the old
   // generation. Every buffer that a scan reads would then stay in memory until a full collection.
   setFlagsFromString('--no-allocation-site-pretenuring');
-  setHeapGrowthPercent(limits.heapGrowingPercentReading);
+  const headroom = controlHeapHeadroom(limits.heapGrowingPercentReading);
   const readPhaseTimer = setTimeout(() => {
     if (heapState !== null) [heapState.isReadHeavy, heapState.bytesWritten] = [false, 0];
   }, limits.heapReadPhaseMs).unref();
-  heapState = { readPhaseTimer, isReadHeavy: false, hasHeadroom: false, bytesRead: 0, bytesWritten: 0 };
+  heapState = { headroom, readPhaseTimer, isReadHeavy: false, isWriteHeavy: false, bytesRead: 0, bytesWritten: 0 };
 }
 
 /** Accounts for operations that are about to be written to disk. */
 export function recordDiskWrite(operations: readonly KeyValueOperation[]): void {
-  if (heapState === null || heapState.hasHeadroom || heapState.isReadHeavy) return;
+  if (heapState === null || heapState.isWriteHeavy || heapState.isReadHeavy) return;
   for (const operation of operations) if (operation.type === 'put') heapState.bytesWritten += operation.value.length;
   if (heapState.bytesWritten < limits.heapPhaseThresholdBytes) return;
-  heapState.hasHeadroom = true;
-  setHeapGrowthPercent(limits.heapGrowingPercent);
+  heapState.isWriteHeavy = true;
+  heapState.headroom.setMaxPercent(limits.heapGrowingPercent);
 }
 
 /** Accounts for bytes that were read from disk. */
@@ -62,8 +57,8 @@ export function recordDiskRead(bytes: number): void {
   heapState.bytesRead += bytes;
   if (heapState.bytesRead < limits.heapPhaseThresholdBytes) return;
   heapState.bytesRead = 0;
-  if (heapState.hasHeadroom) setHeapGrowthPercent(limits.heapGrowingPercentReading);
-  heapState.hasHeadroom = false;
+  if (heapState.isWriteHeavy) heapState.headroom.setMaxPercent(limits.heapGrowingPercentReading);
+  heapState.isWriteHeavy = false;
   heapState.isReadHeavy = true;
   heapState.readPhaseTimer.refresh();
   gc?.({ type: 'minor' });

@@ -4,7 +4,7 @@ import type { CommandModule } from 'yargs';
 import { gatewaySettings, readGatewayConfig } from '../../../config/gateway-flags.ts';
 import type { RunningGateway } from '../../../gateway.ts';
 import { decodeTextFile } from '../../../platform/text-file.ts';
-import { tuneHeapForIngest } from '../../../platform/real/heap-growth.ts';
+import { controlHeapHeadroom } from '../../../platform/real/heap-headroom.ts';
 import { extractFlags, toYargsOptions, warnAboutRepeatedLists } from '../../command.ts';
 import { waitForStopSignal, stopAndExit } from '../../shutdown.ts';
 
@@ -22,7 +22,7 @@ export const gatewayCommand: CommandModule = {
         'Gateways are stateless. Run as many as you need, for example one per machine or several behind a load balancer.',
       ),
   handler: async (argv) => {
-    tuneHeapForIngest();
+    controlHeapHeadroom();
     warnAboutRepeatedLists(gatewaySettings, argv);
     const config = readGatewayConfig({
       flags: extractFlags(argv),

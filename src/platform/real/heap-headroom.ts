@@ -1,0 +1,71 @@
+/**
+ * Sets the heap's headroom, which is how far it may grow between full collections, from the allocation rate. With a
+ * fixed headroom that suits peak load, a lightly loaded process would accumulate garbage for minutes, and neither V8
+ * nor malloc reliably returns that memory to the kernel afterwards.
+ *
+ * V8 reads the setting at the end of a full collection. The setting therefore starts each cycle at its maximum and
+ * falls as the cycle lasts longer, so that it is correct whenever the collection happens.
+ */
+import { constants, type NodeGCPerformanceDetail, PerformanceObserver } from 'node:perf_hooks';
+import { setFlagsFromString } from 'node:v8';
+import { limits } from '../../common/limits.ts';
+
+const updateIntervalMs = 500;
+
+/** All percentages are relative to the live heap. */
+export class HeapHeadroom {
+  readonly #apply: (percent: number) => void;
+  #maxPercent: number;
+  /** The headroom of the current cycle. */
+  #cyclePercent: number;
+  #cycleAgeMs = 0;
+  /** The headroom that the next cycle would get if it started now. */
+  #nextPercent = 0;
+
+  constructor(maxPercent: number, apply: (percent: number) => void) {
+    this.#apply = apply;
+    this.#maxPercent = maxPercent;
+    this.#cyclePercent = maxPercent;
+    this.#update();
+  }
+
+  setMaxPercent(percent: number): void {
+    this.#maxPercent = percent;
+    this.#update();
+  }
+
+  recordElapsedTime(elapsedMs: number): void {
+    this.#cycleAgeMs += elapsedMs;
+    this.#update();
+  }
+
+  recordFullCollection(): void {
+    this.#cyclePercent = this.#nextPercent;
+    this.#cycleAgeMs = 0;
+    this.#update();
+  }
+
+  #update(): void {
+    const neededPercent = Math.ceil((this.#cyclePercent * limits.heapCycleMsTarget) / Math.max(1, this.#cycleAgeMs));
+    const percent = Math.min(this.#maxPercent, Math.max(limits.heapGrowingPercentMin, neededPercent));
+    if (percent === this.#nextPercent) return;
+    this.#nextPercent = percent;
+    this.#apply(percent);
+  }
+}
+
+/** Controls the headroom of this process's heap until the process exits. Call it once. */
+export function controlHeapHeadroom(maxPercent: number = limits.heapGrowingPercent): HeapHeadroom {
+  const headroom = new HeapHeadroom(maxPercent, (percent) => setFlagsFromString(`--heap-growing-percent=${percent}`));
+  // A busy process runs this timer late, which errs toward more headroom.
+  const timer = setInterval(() => headroom.recordElapsedTime(updateIntervalMs), updateIntervalMs).unref();
+  new PerformanceObserver((list) => {
+    for (const entry of list.getEntries()) {
+      const { detail } = entry as { detail?: NodeGCPerformanceDetail };
+      if (detail?.kind !== constants.NODE_PERFORMANCE_GC_MAJOR) continue;
+      headroom.recordFullCollection();
+      timer.refresh();
+    }
+  }).observe({ type: 'gc' });
+  return headroom;
+}
