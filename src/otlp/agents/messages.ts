@@ -1,7 +1,6 @@
 /**
  * Normalizes chat messages from the formats of OpenTelemetry, OpenAI, Anthropic, Bedrock, LangChain, OpenInference and
- * the AI SDK. The parts of a message take precedence over its role, because some senders give tool results the role
- * `user`.
+ * the AI SDK. A message that starts with a tool result gets the role `tool`, because some senders label it `user`.
  */
 import { formatValueAsJson } from '../format-value.ts';
 import type { AttributeValue } from '../read-trace.ts';
@@ -41,7 +40,10 @@ export function parseMessages(raw: AttributeValue, defaultRole: 'user' | 'assist
     const inner = findFirstValue(value, ['messages', 'generations']);
     return inner === null ? parseMessages([value], defaultRole) : parseMessages(inner, defaultRole);
   }
-  if (isList(value) && value.some(isList)) return value.flatMap((inner) => parseMessages(inner, defaultRole) ?? []);
+  if (isList(value) && value.some(isList)) {
+    const messages = value.flatMap((inner) => parseMessages(inner, defaultRole) ?? []);
+    return messages.length === 0 ? null : messages;
+  }
   if (isList(value) && value.some(isMessage))
     return value.filter(isMap).map((message) => parseMessage(message, defaultRole));
   const parts = parseParts(value);
@@ -76,10 +78,11 @@ function parseMessage(raw: ValueMap, defaultRole: string): ChatMessage {
 
 const reasoningTypes = new Set(['reasoning', 'thinking']);
 const fileTypePattern = /^(?:uri|blob|file|document|(?:input_)?(?:image|audio|video|file)(?:_url)?)$/;
-/** Bedrock and Gemini identify the type of a part by its only key. */
+/** In Bedrock and Gemini, a part has no `type` field: its single key names its type. */
 const toolCallKeys = ['toolUse', 'functionCall', 'function_call', 'tool_call'];
 const toolResultKeys = ['toolResult', 'functionResponse', 'function_response'];
 
+/** Matches the `type` of text, tool call and tool result parts. */
 const textOrToolTypePattern = /^(?:(?:input_|output_)?text$|(?:\w+_)?tool[-_](?:call|use|result)|function_)/;
 
 /** Distinguishes a serialized message part from the application's own JSON, such as structured output. */

@@ -26,6 +26,16 @@ test('keeps truncated messages as text', () => {
   ]);
 });
 
+test.each(['[]', '[[]]', '{"messages":[[]]}', '{"generations":[[],[]]}'])(
+  'falls back to another attribute if the messages are %s',
+  (emptyMessages) => {
+    const attributes: Attribute[] = [chat, ['gen_ai.input.messages', emptyMessages], ['gen_ai.prompt', 'Hello']];
+    expect(read(span(1, 0, attributes)).steps[0]?.said).toEqual([
+      { role: 'user', parts: [{ kind: 'text', text: 'Hello' }] },
+    ]);
+  },
+);
+
 const malformedValues: readonly AttributeValue[] = [
   ...[null, 5n, true, NaN, -5, new Uint8Array(3), [null], new Map([['role', null]])],
   ...['{', '""', 'null', '[[[[', '[null]', '{"messages":5}', '{"role":{"a":1}}', '[{"tool_calls":[null,"x"]}]'],
