@@ -30,6 +30,11 @@ test('verify compares the nodes of the first cell, and fails', async () => {
   expect(code).toBe(1);
 });
 
+test('rejects an unknown cell by name, and lists the valid names', async () => {
+  const response = await fetch(`${url}/api/v1/log?cell=typo`);
+  expect([response.status, await response.text()]).toEqual([400, expect.stringMatching(/typo.*a, b/)]);
+});
+
 test.each([
   [{ a: 'gone', b: 'write' }, '', 'a'],
   [{ a: 'write', b: 'write' }, '?cell=b', null],

@@ -82,3 +82,12 @@ test('a proof that may lack the spans of a file is printed, names the file, and 
     stderr: expect.stringContaining(`${fault.name} is corrupt (in cell b`),
   });
 });
+
+test('reports that there is no proof if the only file with the trace is unreadable', async () => {
+  b.fault = () => ({ status: 200, body: { proof: null, unproven: 0, provableFromMs: null, skippedFiles: [fault] } });
+  expect(await runCli(['trace', 'prove', traceId, '--url', url])).toEqual({
+    code: 1,
+    stdout: '',
+    stderr: expect.stringMatching(/no proof was found.* is corrupt \(in cell b/),
+  });
+});

@@ -49,19 +49,19 @@ export const traceProve = defineCommand({
       .map(({ cell }) => sanitizeForTerminal(cell));
     const location =
       pendingCells.length === 0 ? '' : ` in ${pendingCells.length === 1 ? 'cell' : 'cells'} ${pendingCells.join(', ')}`;
-    const reason =
+    const provabilityClause =
       provableFromMs === null
         ? 'cannot be proven: nodes must run with --archive and --archive-proofs when the spans are stored'
         : `can be proven after ${formatShortTime(provableFromMs)}, once the next archive file is written`;
     if (proof !== null) await printAll([proof]);
     if (skippedFiles.length > 0)
       throw new CommandError(
-        `parts of this trace may be missing from the proof: ${sanitizeForTerminal(describeFaults(skippedFiles))}. ${archiveRepairHint}`,
+        `${proof === null ? 'no proof was found in the readable archive files' : 'parts of this trace may be missing from the proof'}: ${sanitizeForTerminal(describeFaults(skippedFiles))}. ${archiveRepairHint}`,
       );
-    if (proof === null) throw new CommandError(`trace ${traceId} ${reason}`);
+    if (proof === null) throw new CommandError(`trace ${traceId} ${provabilityClause}`);
     if (unprovenSpanCount + unprovenRecords > 0)
       process.stderr.write(
-        `${formatRowCounts(unprovenSpanCount, unprovenRecords, 'more')} of this trace${location} ${reason}.\n`,
+        `${formatRowCounts(unprovenSpanCount, unprovenRecords, 'more')} of this trace${location} ${provabilityClause}.\n`,
       );
   },
 });
