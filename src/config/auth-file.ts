@@ -3,7 +3,7 @@
  * so reading it grants no access. Errors never quote a value, because an operator may have pasted a token by mistake.
  */
 import { type Permissions, parsePermissions, parseRoles, parseTenants, permissionKeys } from './client-roles.ts';
-import { parseBytes } from './flag-values.ts';
+import { parseStorageSize } from './flag-values.ts';
 import { expectList, expectObject, parseJsonFile } from './json-file.ts';
 import { type UserRule, parseUserRules } from './user-rules.ts';
 import { ConfigError } from './settings.ts';
@@ -147,7 +147,7 @@ function parseByteLimit(entry: Readonly<Record<string, unknown>>, path: string):
   const readBytes = (key: string): number | null => {
     const value = entry[key];
     if (value === undefined) return null;
-    const bytes = typeof value === 'string' || typeof value === 'number' ? parseBytes(String(value)) : null;
+    const bytes = typeof value === 'string' || typeof value === 'number' ? parseStorageSize(String(value)) : null;
     if (typeof bytes !== 'number')
       throw new ConfigError(`${path}.${key} must be a size of at least 1MB, written as a string such as "10MB"`);
     return bytes;

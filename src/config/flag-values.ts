@@ -17,8 +17,8 @@ const trueWords = ['', 'true', 'yes', 'on', '1', 'y', 't', 'enabled'];
 const falseWords = ['false', 'no', 'off', '0', 'n', 'f', 'disabled'];
 
 /**
- * Creates the parser of a boolean flag. The flag needs no value on the command line, but has one in the environment and
- * in a file.
+ * Creates the parser of a boolean flag. A bare flag on the command line means true. Environment variables and
+ * configuration files supply an explicit value.
  */
 export function createBooleanParser(name: string): (text: string) => boolean | InvalidValue {
   return (text) => {
@@ -51,8 +51,8 @@ export function parseCount(text: string, { min, max }: NumberRange): number | In
 const unitPrefixes = ['', 'k', 'm', 'g', 't', 'p'];
 
 /**
- * Parses a byte count such as `1000000`, `20GB`, `20 gb`, `1.5TiB` or `20Gi`. Rejects an ambiguous unit, and returns
- * NaN for anything else.
+ * Parses a byte count such as `1000000`, `20GB`, `20 gb`, `1.5TiB` or `20Gi`. Returns `InvalidValue` for an ambiguous
+ * unit, and NaN for other malformed input.
  */
 function parseByteQuantity(text: string): number | InvalidValue {
   const [, number = '', prefix = '', binaryMarker, byteSuffix] =
@@ -67,14 +67,16 @@ function parseByteQuantity(text: string): number | InvalidValue {
 }
 
 /** Parses a byte count within a range: `65536`, `64KiB`, `4MiB`. */
-export function parseSize(text: string, { min, max }: NumberRange): number | InvalidValue {
+export function parseSizeInRange(text: string, { min, max }: NumberRange): number | InvalidValue {
   const value = parseByteQuantity(text);
   if (value instanceof InvalidValue || (value >= min && value <= max)) return value;
-  return new InvalidValue(`is not a valid size. Use ${formatSize(min)} to ${formatSize(max)}, for example 4MiB`);
+  return new InvalidValue(
+    `is not a valid size. Use ${formatBinarySize(min)} to ${formatBinarySize(max)}, for example 4MiB`,
+  );
 }
 
-/** The inverse of `parseSize`. */
-export function formatSize(bytes: number): string {
+/** The inverse of `parseSizeInRange`. */
+export function formatBinarySize(bytes: number): string {
   if (bytes % MiB === 0) return `${bytes / MiB}MiB`;
   return bytes % KiB === 0 ? `${bytes / KiB}KiB` : `${bytes}B`;
 }
@@ -112,8 +114,8 @@ export function parseDurationMs(text: string): number | InvalidValue {
 }
 
 /**
- * Parses an age (`1h` is an hour ago), a date with an optional time, or a Unix timestamp, and returns a time in a form
- * that the HTTP API accepts. A time without a zone is local.
+ * Parses an age (`1h` is an hour ago), a date with an optional time, or a Unix timestamp, and returns an ISO 8601 string
+ * or Unix nanoseconds, both of which the HTTP API accepts. A time without a zone is local.
  */
 export function parseTime(text: string): string | InvalidValue {
   if (/^now$/i.test(text)) return new Date().toISOString();
@@ -154,7 +156,7 @@ const minStorageBytes = 1e6;
 const maxStorageBytes = 1e15;
 
 /** Parses a storage size with an optional decimal or binary unit: `50GB`, `500MB`, `2GiB`, `1000000`. */
-export function parseBytes(text: string): number | InvalidValue {
+export function parseStorageSize(text: string): number | InvalidValue {
   const bytes = parseByteQuantity(text);
   return bytes instanceof InvalidValue || (bytes >= minStorageBytes && bytes <= maxStorageBytes)
     ? bytes
@@ -168,7 +170,7 @@ export function parseBytes(text: string): number | InvalidValue {
 export function parseFreeSpace(text: string): FreeSpaceThreshold | InvalidValue {
   const percent = /^\d{1,2}(?:\.\d+)?\s*%$/.test(text) ? Number.parseFloat(text) : null;
   if (percent !== null && percent <= 50) return { percent, bytes: Number.POSITIVE_INFINITY };
-  const bytes = parseBytes(text);
+  const bytes = parseStorageSize(text);
   if (typeof bytes === 'number') return { percent: 50, bytes };
   return bytes.reason.startsWith('is ambiguous')
     ? bytes
@@ -177,8 +179,8 @@ export function parseFreeSpace(text: string): FreeSpaceThreshold | InvalidValue 
       );
 }
 
-/** The inverse of `parseBytes`. Uses the largest unit that divides the value exactly. */
-export const formatBytes = (bytes: number): string => formatInLargestUnit(bytes, byteUnits);
+/** The inverse of `parseStorageSize`. Uses the largest unit that divides the value exactly. */
+export const formatStorageSize = (bytes: number): string => formatInLargestUnit(bytes, byteUnits);
 
 function formatInLargestUnit(value: number, units: readonly (readonly [name: string, size: number])[]): string {
   const [name, size] = units.find(([, unit]) => value % unit === 0) ?? ['', 1];
@@ -302,7 +304,7 @@ export function parseUrl(input: string): string | InvalidValue {
 }
 
 /** Compiles a glob that matches whole names, in which `*` matches any characters. */
-export function parsePattern(text: string): RegExp | InvalidValue {
+export function parseGlob(text: string): RegExp | InvalidValue {
   if (!/[^*]/.test(text))
     return new InvalidValue(
       'is not a valid pattern. Use a name with optional wildcards, for example spiffe://mesh/*/quorate',

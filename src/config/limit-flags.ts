@@ -1,7 +1,7 @@
 /** The flags for the limits that an operator can configure. */
 import { type ClientLimits, limits, settableLimits } from '../common/limits.ts';
 import { KiB, MiB } from '../common/units.ts';
-import { formatSize, parseDurationMs, parseCount, parseSize, type NumberRange } from './flag-values.ts';
+import { formatBinarySize, parseDurationMs, parseCount, parseSizeInRange, type NumberRange } from './flag-values.ts';
 import { ConfigError, type InvalidValue, type Settings } from './settings.ts';
 
 /** Converts `requestBytesMax` to `request-bytes-max`. */
@@ -17,8 +17,8 @@ function createCountLimitSetting(name: keyof ClientLimits, range: NumberRange, d
   return { placeholder: 'NUMBER', description, parse, default: String(limits[name]) };
 }
 function createSizeLimitSetting(name: keyof ClientLimits, range: NumberRange, description: string) {
-  const parse = (text: string): number | InvalidValue => parseSize(text, range);
-  return { placeholder: 'SIZE', description, parse, default: formatSize(limits[name]) };
+  const parse = (text: string): number | InvalidValue => parseSizeInRange(text, range);
+  return { placeholder: 'SIZE', description, parse, default: formatBinarySize(limits[name]) };
 }
 
 export const limitSettings = {
@@ -117,8 +117,8 @@ export function resolveLimits(values: Partial<Record<string, unknown>>): ClientL
   const resolved = Object.fromEntries(settableLimits.map((name) => [name, getValue(name)])) as ClientLimits;
   if (resolved.requestBytesMax * 1.5 > resolved.admissionBytesMax) {
     throw new ConfigError(
-      `--request-bytes-max: ${formatSize(resolved.requestBytesMax)} exceeds two thirds of --admission-bytes-max ` +
-        `${formatSize(resolved.admissionBytesMax)}. Lower the former or raise the latter.`,
+      `--request-bytes-max: ${formatBinarySize(resolved.requestBytesMax)} exceeds two thirds of --admission-bytes-max ` +
+        `${formatBinarySize(resolved.admissionBytesMax)}. Lower the former or raise the latter.`,
     );
   }
   if (resolved.headersTimeoutMs > resolved.requestTimeoutMs) {

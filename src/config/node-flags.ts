@@ -11,7 +11,7 @@ import {
   parseDurationMs,
   parseAttributeNames,
   createBooleanParser,
-  parseBytes,
+  parseStorageSize,
   parseChoice,
   parseCluster,
   parseCount,
@@ -143,7 +143,7 @@ export const authSettings = {
     placeholder: 'SIZE',
     description:
       'Per-tenant ingest rate limit on this node, in decompressed bytes per second. Requires --tenant-header. If you use --auth, set "tenantLimits" in the auth file instead.',
-    parse: parseBytes,
+    parse: parseStorageSize,
     default: '<none>',
   },
   oidc: {
@@ -232,7 +232,7 @@ export const storageSettings = {
     placeholder: 'BYTES',
     description:
       'Raft log size above which the oldest spans expire, for example 50GB. Use the same value on all nodes.',
-    parse: parseBytes,
+    parse: parseStorageSize,
     default: '<no limit>',
   },
   'pack-after': {

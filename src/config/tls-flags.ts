@@ -1,6 +1,6 @@
 /** The TLS flags of `quorate start`. */
 import { resolve } from 'node:path';
-import { parseChoice, parsePattern } from './flag-values.ts';
+import { parseChoice, parseGlob } from './flag-values.ts';
 import { ConfigError, InvalidValue, type Setting, type SettingValues } from './settings.ts';
 
 /** `prefer` also accepts plaintext connections, for use while a running cluster or its clients migrate to TLS. */
@@ -71,7 +71,7 @@ export const tlsSettings = {
     placeholder: 'PATTERN',
     description:
       'Accepts peer certificates whose SAN matches this pattern, for example spiffe://mesh/*/quorate, in addition to those issued for the node ID. `*` matches any text. A certificate that matches the pattern is valid for any node.',
-    parse: parsePattern,
+    parse: parseGlob,
     default: '<none>',
   },
 } as const satisfies Record<string, Setting<unknown>>;

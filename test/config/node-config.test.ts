@@ -1,7 +1,7 @@
 import { expect, it, describe } from 'vitest';
 import { listVariableWarnings } from '../../src/config/command-flags.ts';
 import { traceGetSettings } from '../../src/config/trace-command-flags.ts';
-import { formatDurationFlag, formatBytes } from '../../src/config/flag-values.ts';
+import { formatDurationFlag, formatStorageSize } from '../../src/config/flag-values.ts';
 import { toLimitFlagName } from '../../src/config/limit-flags.ts';
 import { type NodeConfig, readNodeConfig } from '../../src/config/node-config.ts';
 import { nodeSettings } from '../../src/config/node-flags.ts';
@@ -225,12 +225,14 @@ describe('retention', () => {
     ['1000TB', 1e15],
   ])('parses sizes in decimal and binary units: %s', (text, bytes) => {
     expect(config({ flags: { ...requiredFlags, 'retention-bytes': text } }).retention.bytes).toBe(bytes);
-    expect(config({ flags: { ...requiredFlags, 'retention-bytes': formatBytes(bytes) } }).retention.bytes).toBe(bytes);
+    expect(config({ flags: { ...requiredFlags, 'retention-bytes': formatStorageSize(bytes) } }).retention.bytes).toBe(
+      bytes,
+    );
   });
 
   it('treats a size without a unit as bytes', () => {
     expect(config({ flags: { ...requiredFlags, 'retention-bytes': '1000000' } }).retention.bytes).toBe(1e6);
-    expect([2 ** 31, 50e9, 1_234_567].map(formatBytes)).toEqual(['2GiB', '50GB', '1234567B']);
+    expect([2 ** 31, 50e9, 1_234_567].map(formatStorageSize)).toEqual(['2GiB', '50GB', '1234567B']);
   });
 
   it.each(['x', '7', '0d', '-1d', '3M', 'd', '36501d', '1,5d', '500ms', '7d 3'])('rejects the age "%s"', (text) => {

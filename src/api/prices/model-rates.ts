@@ -6,7 +6,7 @@ export interface ModelRates {
   /** US dollars per token, by the field's name in the file. */
   readonly fields: Readonly<Record<string, number>>;
   /** The input sizes above which other rates apply, in thousands of tokens, descending. */
-  readonly thresholds: readonly number[];
+  readonly thresholdsKTokens: readonly number[];
 }
 
 const rateFields = {
@@ -18,7 +18,7 @@ const rateFields = {
 const fieldPattern = new RegExp(
   `^(?:${Object.values(rateFields).join('|')})(?:_above_([\\d.]+)k_tokens)?(?:_[a-z]+)?$`,
 );
-const standardTiers = new Set(['auto', 'default', 'standard', 'standard_only', 'on_demand']);
+const standardServiceTiers = new Set(['auto', 'default', 'standard', 'standard_only', 'on_demand']);
 
 type Fields = Readonly<Record<string, unknown>>;
 
@@ -27,7 +27,7 @@ const isObject = (value: unknown): value is Fields => typeof value === 'object' 
 /** Returns null if the entry has no price for input tokens. */
 export function parseRates(entry: unknown): ModelRates | null {
   if (!isObject(entry)) return null;
-  const entries = [...flattenTiers(entry['tiered_pricing']), ...Object.entries(entry)];
+  const entries = [...flattenTieredPricing(entry['tiered_pricing']), ...Object.entries(entry)];
   const fields = Object.fromEntries(
     entries.flatMap(([name, rate]) =>
       fieldPattern.test(name) && typeof rate === 'number' && Number.isFinite(rate) && rate >= 0
@@ -37,11 +37,11 @@ export function parseRates(entry: unknown): ModelRates | null {
   );
   if (fields[rateFields.input] === undefined) return null;
   const thresholds = new Set(Object.keys(fields).flatMap((name) => fieldPattern.exec(name)?.[1] ?? []));
-  return { fields, thresholds: Array.from(thresholds, Number).toSorted((a, b) => b - a) };
+  return { fields, thresholdsKTokens: Array.from(thresholds, Number).toSorted((a, b) => b - a) };
 }
 
 /** Rewrites a list of input ranges as fields with `_above_Nk_tokens`. */
-function flattenTiers(tiers: unknown): readonly (readonly [string, unknown])[] {
+function flattenTieredPricing(tiers: unknown): readonly (readonly [string, unknown])[] {
   return (Array.isArray(tiers) ? tiers.filter(isObject) : []).flatMap(({ range, ...rates }) => {
     const minTokens = Array.isArray(range) ? Number(range[0]) : 0;
     return Object.entries(rates).map(
@@ -61,19 +61,19 @@ export function getStandardPrice({ fields }: ModelRates): Price {
 
 /** Returns US dollars, or null if the file lacks a rate that the call needs. */
 export function computeCost(
-  { fields, thresholds }: ModelRates,
+  { fields, thresholdsKTokens: thresholds }: ModelRates,
   { tokens, serviceTier, isTotal }: BilledCall,
 ): number | null {
   const { read: inputTokens, cached: cacheReadTokens, cacheWritten: cacheWriteTokens, written: outputTokens } = tokens;
   // A long-context rate applies to the whole request, not only to the tokens above the threshold.
-  const exceededThresholds = thresholds.filter((thresholdThousands) => inputTokens > thresholdThousands * 1_000);
-  // A total covers several requests of unknown sizes, so it is unknown which of them had the long-context rate.
+  const exceededThresholds = thresholds.filter((kTokens) => inputTokens > kTokens * 1_000);
+  // If the counts are summed over several requests, there is no way to tell which of them had the long-context rate.
   if (isTotal && exceededThresholds.length > 0) return null;
   const tier = serviceTier?.toLowerCase() ?? 'standard';
-  const suffix = standardTiers.has(tier) ? '' : tier === 'batch' ? '_batches' : `_${tier}`;
+  const suffix = standardServiceTiers.has(tier) ? '' : tier === 'batch' ? '_batches' : `_${tier}`;
   const getRate = (name: string): number | undefined => {
     const longContextField = exceededThresholds
-      .map((thresholdThousands) => `${name}_above_${thresholdThousands}k_tokens`)
+      .map((kTokens) => `${name}_above_${kTokens}k_tokens`)
       .find((field) => field in fields);
     return fields[(longContextField ?? name) + suffix];
   };

@@ -44,12 +44,14 @@ export interface SpanCounts extends MetricResult, Freshness {
 export type CountSpans = (metric: BaseMetric, getGrid: (isByMinute: boolean) => SampleGrid) => Promise<SpanCounts>;
 
 /**
- * Returns a function that counts spans. It scans all spans if the range holds little data, or if rollups cannot
- * evaluate the metric. Otherwise it uses the per-minute rollups. For steps shorter than a minute, it scans all spans if
- * the deadline allows, and otherwise estimates from a sample.
+ * Returns a function that counts spans with the first of these methods that applies:
+ *
+ * 1. A full scan, if the range holds little data or the rollups cannot evaluate the metric.
+ * 2. For steps shorter than a minute, a full scan with a larger budget, or else an estimate from a sample.
+ * 3. The per-minute rollups. If they turn out to lack the data, a full scan follows.
  */
 export const createSpanCounter = (reads: Pick<NodeReadApi, 'searches' | 'statistics'>): CountSpans => {
-  const countSpans = createBaseCounter(reads);
+  const countSpans = createCounterWithoutResendCheck(reads);
   return async ({ spans, metric }, getGrid) => {
     const counts = await countSpans({ spans, metric }, getGrid);
     const condition = getMetricSpanCondition(spans, metric);
@@ -68,10 +70,10 @@ export const createSpanCounter = (reads: Pick<NodeReadApi, 'searches' | 'statist
 };
 
 /** If the alternative is a sample rather than rollups, a scan may cost this many times `countedBytesMax`. */
-const sampleAvoidanceFactor = 4;
+const subMinuteScanBudgetFactor = 4;
 
 /** Like `createSpanCounter`, but the returned function does not check for resent spans. */
-const createBaseCounter =
+const createCounterWithoutResendCheck =
   ({ searches, statistics }: Pick<NodeReadApi, 'searches' | 'statistics'>): CountSpans =>
   async ({ spans, metric }, getGrid) => {
     const minuteGrid = getGrid(true);
@@ -94,7 +96,7 @@ const createBaseCounter =
       return { ...exactScan, ...exactScan.measured, isByMinute: false, wholeFromNs: exactScan.measured.searchedToNs };
     const condition = grid.stepNs < nsPerMinute ? getMetricSpanCondition(spans, metric) : null;
     if (usesRollups && condition !== null) {
-      const maxBytes = sampleAvoidanceFactor * limits.countedBytesMax;
+      const maxBytes = subMinuteScanBudgetFactor * limits.countedBytesMax;
       const { measured, ...scanFreshness } = await searches.withSearchView(
         limits.searchStreamMs - limits.sampleMs,
         null,

@@ -47,7 +47,7 @@ export class TraceRetention {
     this.#applyRules(payload, codec, (traces, fingerprint) => traces.add(fingerprint));
   }
 
-  /** Adds a block from just outside the range. It affects only traces that were already added. */
+  /** Adds a block adjacent to the range being archived. It affects only the traces that `addBlock` has seen. */
   addAdjacentBlock(payload: Uint8Array, codec: Codec): void {
     this.#applyRules(payload, codec, (traces, fingerprint) => traces.find(fingerprint));
   }

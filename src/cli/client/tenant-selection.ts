@@ -5,8 +5,8 @@ import { enableStrictTenants, getSelectedTenants } from './credentials.ts';
 import { ApiRequestError, fetchJson } from './fetch-json.ts';
 
 /**
- * Throws CommandError if the server ignores `--tenant`, because the command would then change the default tenant. A
- * client without the `read` role cannot find that out in advance, so the server is told to reject its requests instead.
+ * Throws CommandError if the server ignores `--tenant`, because the command would then change the default tenant. The
+ * check requires the `read` role. Without it, later requests ask the server to reject them if it would ignore `--tenant`.
  */
 export async function assertServerHonorsTenant(url: string): Promise<void> {
   const tenants = getSelectedTenants();
@@ -33,8 +33,8 @@ export async function fetchSelectedTenants(url: string): Promise<readonly string
   }
 }
 
-/** `output` names what the command writes, such as `backup`. */
-export function warnIfTenantIsSelected(output: string): void {
+/** `outputName` is what the command writes, such as `backup`. */
+export function warnIfTenantIsSelected(outputName: string): void {
   if (getSelectedTenants() !== null)
-    process.stderr.write(`Warning: --tenant has no effect: the ${output} contains the spans of all tenants.\n`);
+    process.stderr.write(`Warning: --tenant has no effect: the ${outputName} contains the spans of all tenants.\n`);
 }

@@ -94,7 +94,7 @@ export async function recoverDirectory(
       const entryBuilder = new RecoveryEntryBuilder(log.last, { term, timeMs: Math.max(log.lastTimeMs, nowMs) });
       if (getCarriedFormatLevel(carried) > formatLevel)
         entryBuilder.append('format-level', encodeFormatLevel(getCarriedFormatLevel(carried)));
-      entryBuilder.appendDeletions(carried.deletions ?? []);
+      entryBuilder.appendTombstones(carried.deletions ?? []);
       if (carried.archive !== null)
         appendInheritedArchive(entryBuilder, carried.archive, {
           previousCluster: source.clusterId,

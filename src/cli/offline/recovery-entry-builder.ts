@@ -30,13 +30,10 @@ export class RecoveryEntryBuilder {
     return entry;
   }
 
-  /**
-   * Starts a new journal of deletions with these tombstone records, so that the new cluster does not depend on entries
-   * that it may lack.
-   */
-  appendDeletions(parts: readonly TombstoneRecord[]): void {
+  /** Starts a new tombstone journal. It does not link to entries of the old log, which may be missing. */
+  appendTombstones(records: readonly TombstoneRecord[]): void {
     let previousEntry: EntryRef = emptyLog;
-    for (const part of parts)
-      previousEntry = this.append('erase', encodeTombstoneRecord({ ...part, previous: previousEntry }));
+    for (const record of records)
+      previousEntry = this.append('erase', encodeTombstoneRecord({ ...record, previous: previousEntry }));
   }
 }

@@ -10,7 +10,7 @@ export class FieldSegments {
   readonly #writer: WireWriter;
   readonly #fieldNumbers: number[] = [];
   readonly #starts: number[] = [];
-  /** The number of segments of all open messages. A message records this value as its `mark` when it is opened. */
+  /** The number of segments of all open messages. When a message is opened, this is the index of its first segment. */
   count = 0;
 
   constructor(writer: WireWriter) {
@@ -25,12 +25,12 @@ export class FieldSegments {
   }
 
   /**
-   * Removes the segment of a field, which must be at or above `mark`, along with its bytes. Removing them immediately
-   * means that an endlessly repeated key uses no extra memory. The following bytes are shifted, but at most once for
-   * each field that precedes them.
+   * Removes the segment of a field, which must be at or above `firstSegment`, along with its bytes. Removing them immediately
+   * means that an endlessly repeated key uses no extra memory. Each later byte moves at most once per
+   * distinct preceding field, so the total cost stays linear.
    */
-  remove(mark: number, fieldNumber: number): void {
-    let index = mark;
+  remove(firstSegment: number, fieldNumber: number): void {
+    let index = firstSegment;
     while (this.#fieldNumbers[index] !== fieldNumber) index += 1;
     const start = this.#getStart(index);
     const size = this.#getStart(index + 1) - start;
@@ -42,14 +42,14 @@ export class FieldSegments {
     this.#writer.remove(start, start + size);
   }
 
-  /** Sorts the segments at and above `mark` by field number. */
-  sort(mark: number): void {
-    const order = Array.from({ length: this.count - mark }, (_, index) => mark + index);
+  /** Reorders the output from `firstSegment` onward by field number. The offsets of these segments become invalid. */
+  sort(firstSegment: number): void {
+    const order = Array.from({ length: this.count - firstSegment }, (_, index) => firstSegment + index);
     order.sort((a, b) => (this.#fieldNumbers[a] as number) - (this.#fieldNumbers[b] as number));
-    const firstMoved = order.findIndex((segment, index) => segment !== mark + index);
+    const firstMoved = order.findIndex((segment, index) => segment !== firstSegment + index);
     if (firstMoved < 0) return;
     const ranges = order.slice(firstMoved).flatMap((segment) => [this.#getStart(segment), this.#getStart(segment + 1)]);
-    this.#writer.rearrange(this.#getStart(mark + firstMoved), ranges);
+    this.#writer.rearrange(this.#getStart(firstSegment + firstMoved), ranges);
   }
 
   #getStart(index: number): number {

@@ -43,14 +43,14 @@ const valueTests: ReadonlyMap<string, (value: string) => boolean> = new Map([
 ]);
 
 const genAiNameSet = new AttributeNames(genAiNames);
-const notGenAiNameSet = new AttributeNames(notGenAiNames);
+const genAiNameExceptions = new AttributeNames(notGenAiNames);
 const ambiguousNameSet = new AttributeNames(ambiguousContentNames);
 const relevantNameSet = new AttributeNames([...genAiNames, ...ambiguousContentNames, ...valueTests.keys()]);
 const noBytes = new Uint8Array(0);
 const dot = Buffer.from('.');
 
 export const isGenAiName = (bytes: Uint8Array, offset = 0, length = bytes.length): boolean =>
-  genAiNameSet.has(bytes, offset, length) && !notGenAiNameSet.has(bytes, offset, length);
+  genAiNameSet.has(bytes, offset, length) && !genAiNameExceptions.has(bytes, offset, length);
 
 /** `scopeBytes` holds the fields of a ScopeSpans message. */
 export function isGenAiScope(scopeBytes: Uint8Array): boolean {
@@ -119,7 +119,7 @@ export function classifyAttribute(bytes: Uint8Array, start: number, end: number)
   return classifyEntry(bytes.subarray(start, end), noBytes);
 }
 
-/** Rules out long strings and large numbers without allocating a view for each field. */
+/** Whether an entry has a scalar value and a key that is irrelevant to detection. Allocates no view for its fields. */
 function isIrrelevantScalar(reader: WireReader): boolean {
   if (reader.offset === reader.end || reader.readTag() !== keyTag) return false;
   const keyLength = reader.readLength();

@@ -55,12 +55,12 @@ export interface Pruner {
   ): Generator<void, CandidateFrames[], void>;
 }
 
-/** With `records`, the candidates are the blocks whose log records may meet the condition. */
+/** If `contents` is `'records'`, the candidates are the blocks whose log records may meet the condition. */
 export function compilePruner(condition: SpanCondition, contents: 'spans' | 'records' = 'spans'): Pruner {
   const scanCandidates = contents === 'spans' ? scanSpanCandidates : scanRecordCandidates;
   const shards = new Set<number>();
-  const compiledPredicate = compile(condition, shards);
-  const labelPredicate = compiledPredicate([], null);
+  const bindPredicate = compile(condition, shards);
+  const labelPredicate = bindPredicate([], null);
   return {
     contents,
     evaluate: (labels, durations) => {
@@ -69,7 +69,7 @@ export function compilePruner(condition: SpanCondition, contents: 'spans' | 'rec
     },
     filterShards: [...shards].toSorted((a, b) => a - b),
     *hasCandidates(window) {
-      for (const candidate of scanCandidates(window, compiledPredicate(window.names, null))) {
+      for (const candidate of scanCandidates(window, bindPredicate(window.names, null))) {
         if (candidate !== null) return true;
         yield;
       }
@@ -77,7 +77,7 @@ export function compilePruner(condition: SpanCondition, contents: 'spans' | 'rec
     },
     *findCandidates(window, filters) {
       const candidates: CandidateFrames[] = [];
-      for (const candidate of scanCandidates(window, compiledPredicate(window.names, filters))) {
+      for (const candidate of scanCandidates(window, bindPredicate(window.names, filters))) {
         if (candidate === null) yield;
         else candidates.push(candidate);
       }
@@ -125,11 +125,11 @@ function* scanSpanCandidates(
     let frameMask = 0;
     if (predicate(stats) !== no)
       for (let index = 0; index < block.series.length; index += 1) {
-        const series = block.series[index] as number;
+        const labelSetIndex = block.series[index] as number;
         const frames = block.frames[index] as number;
-        if (isPossible[series] === 0 || (frames & ~frameMask) === 0) continue;
-        stats.labels = labels[series] as SeriesLabels | null;
-        stats.serviceHash = serviceHashes[series] as number;
+        if (isPossible[labelSetIndex] === 0 || (frames & ~frameMask) === 0) continue;
+        stats.labels = labels[labelSetIndex] as SeriesLabels | null;
+        stats.serviceHash = serviceHashes[labelSetIndex] as number;
         stats.longestNs = getStepLimitNs(block.longest[index] as number);
         if (predicate(stats) !== no) frameMask |= frames;
       }
@@ -162,10 +162,10 @@ function getServiceHashes(labels: WindowSummary['labels']): readonly number[] {
   const hashes = serviceHashCache.get(labels) ?? [];
   serviceHashCache.set(labels, hashes);
   const hashesByName = new Map<string, number>();
-  for (const series of labels.slice(hashes.length)) {
-    if (series !== null && !hashesByName.has(series.service) && !series.service.includes(replacementCharacter))
-      hashesByName.set(series.service, hashServiceName(Buffer.from(series.service)));
-    hashes.push(series === null ? 0 : (hashesByName.get(series.service) ?? 0));
+  for (const labelSet of labels.slice(hashes.length)) {
+    if (labelSet !== null && !hashesByName.has(labelSet.service) && !labelSet.service.includes(replacementCharacter))
+      hashesByName.set(labelSet.service, hashServiceName(Buffer.from(labelSet.service)));
+    hashes.push(labelSet === null ? 0 : (hashesByName.get(labelSet.service) ?? 0));
   }
   return hashes;
 }
@@ -174,24 +174,25 @@ function compile(condition: SpanCondition, shards: Set<number>): SummaryPredicat
   switch (condition.kind) {
     case 'and':
     case 'or': {
-      const compiledPredicate = condition.operands.map((operand) => compile(operand, shards));
+      const operandBinders = condition.operands.map((operand) => compile(operand, shards));
       const isAnd = condition.kind === 'and';
       return (names, filters) => {
-        const predicates = compiledPredicate.map((operand) => operand(names, filters));
+        const predicates = operandBinders.map((operand) => operand(names, filters));
         return isAnd ? combineAnd(predicates) : combineOr(predicates);
       };
     }
     case 'not': {
-      const compiledPredicate = compile(condition.operands, shards);
+      const bindPredicate = compile(condition.operands, shards);
       return (names, filters) => {
-        const predicate = compiledPredicate(names, filters);
+        const predicate = bindPredicate(names, filters);
+        // Three-valued NOT: swaps yes and no, and keeps maybe.
         return (stats) => (yes - predicate(stats)) as Ternary;
       };
     }
     case 'predicate': {
-      const compiledPredicate = compile(condition.operands, shards);
+      const bindPredicate = compile(condition.operands, shards);
       return (names, filters) => {
-        const predicate = compiledPredicate(names, filters);
+        const predicate = bindPredicate(names, filters);
         return (stats) => (predicate(stats) === no ? no : maybe);
       };
     }

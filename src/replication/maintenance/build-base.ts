@@ -1,6 +1,6 @@
 /**
- * Builds the base for a trim: the snapshot metadata from which the trimmed log starts. It reflects the state as of the
- * last trimmed entry (rule E1 in docs/protocol.md). Only the format level may be newer.
+ * Builds the base record for a trim: the snapshot metadata from which the trimmed log starts. It reflects the state as
+ * of the last trimmed entry (rule E1 in docs/protocol.md). Only the format level may be newer.
  */
 import type { IndexedConfiguration, Entry, LogBase, LogIndex } from '../../raft/types.ts';
 import { decodeConfiguration } from '../../store/log/configuration-record.ts';

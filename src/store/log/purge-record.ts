@@ -19,16 +19,16 @@ export interface PurgeRecord {
 export const getPurgedIndex = (record: PurgeRecord | null): LogIndex =>
   record === null || record.blocks.length > 0 ? emptyLog.index : record.cleanTo;
 
-const purgeRecord: Reader<PurgeRecord> = shape({
+const purgeRecordReader: Reader<PurgeRecord> = shape({
   cleanTo: logIndex,
   sinceMs: wholeNumber,
   blocks: list(logIndex),
 } satisfies ReadersOf<PurgeRecord>);
 
-const location = 'purge record';
+const errorContext = 'purge record';
 
 export const encodePurgeRecord = (record: PurgeRecord): Uint8Array => encodeJsonRecord({ ...record });
 
 /** Throws `CorruptionError`. */
 export const decodePurgeRecord = (record: Uint8Array): PurgeRecord =>
-  validateFields(purgeRecord, decodeJsonRecord(record, location), location);
+  validateFields(purgeRecordReader, decodeJsonRecord(record, errorContext), errorContext);

@@ -1,6 +1,6 @@
 /** `quorate cluster status`: shows the nodes, the leader, and each node's replication progress and health. */
 import { connectionSettings } from '../../../config/client-flags.ts';
-import { formatDurationFlag, formatBytes } from '../../../config/flag-values.ts';
+import { formatDurationFlag, formatStorageSize } from '../../../config/flag-values.ts';
 import type { RetentionStatus } from '../../../replication/maintenance/expiry.ts';
 import type { MemberStatus } from '../../../replication/membership/status.ts';
 import { formatArchiveStatus, describeArchiveSettingsMismatch, mergeArchiveStatus } from '../archive/archive-status.ts';
@@ -227,7 +227,7 @@ const unlimitedRetention = 'unlimited';
 function formatRetention({ ageMs, bytes }: RetentionStatus): string {
   const parts = [
     ...(ageMs === null ? [] : [formatDurationFlag(ageMs)]),
-    ...(bytes === null ? [] : [formatBytes(bytes)]),
+    ...(bytes === null ? [] : [formatStorageSize(bytes)]),
   ];
   return parts.length === 0 ? unlimitedRetention : parts.join(', ');
 }

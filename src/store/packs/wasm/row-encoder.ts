@@ -9,10 +9,10 @@ import { getStream } from './streams';
 import { coarsestUnits, durationShift, eventShift, getUnit, refineUnit, startShift, toUnit } from './time-units';
 import { allocateZeroed, getU32, increment, setU32, toZigzag } from './vector';
 
-/** A span ID. Its owner is its trace. */
+/** A span ID, interned per trace. */
 @unmanaged
 class SpanId extends Interned {
-  /** The position of its row among the rows of the trace plus one, or 0 if no row has this ID. */
+  /** The one-based number of the span's row within its trace, or 0 if no row has this ID. */
   position: u32;
 }
 
@@ -68,8 +68,8 @@ export function encodeSpanIds(): void {
 }
 
 @inline
-function getEventOffsetNs(row: Row, eventTime: u32): i64 {
-  return load<i64>(eventTimes.start + (<usize>eventTime << 3)) - <i64>row.startNs;
+function getEventOffsetNs(row: Row, eventIndex: u32): i64 {
+  return load<i64>(eventTimes.start + (<usize>eventIndex << 3)) - <i64>row.startNs;
 }
 
 function chooseUnits(): void {
@@ -78,8 +78,8 @@ function chooseUnits(): void {
     const row = getRow(index);
     const shape = shapes.at<Shape>(row.shape);
     let units = refineUnit(refineUnit(shape.units, startShift, row.startNs), durationShift, row.endNs - row.startNs);
-    for (let eventTime = row.firstEventTime; eventTime < row.eventTimeEnd; eventTime += 1)
-      units = refineUnit(units, eventShift, getEventOffsetNs(row, eventTime));
+    for (let eventIndex = row.firstEventTime; eventIndex < row.eventTimeEnd; eventIndex += 1)
+      units = refineUnit(units, eventShift, getEventOffsetNs(row, eventIndex));
     shape.units = units;
   }
 }
@@ -90,12 +90,12 @@ let pendingBitCount: u64 = 0;
 
 /** Writes the bit length of a difference, and its bits below the leading one (Elias gamma coding). */
 @inline
-function writeTime(difference: i64): void {
+function writeTimeDelta(difference: i64): void {
   const value = toZigzag(difference);
-  const size = 64 - clz(value);
-  getStream(timeSizesStream).push<u8>(<u8>size);
-  if (size <= 1) return;
-  const bitCount = size - 1;
+  const bitLength = 64 - clz(value);
+  getStream(timeSizesStream).push<u8>(<u8>bitLength);
+  if (bitLength <= 1) return;
+  const bitCount = bitLength - 1;
   const bits = value & ((<u64>1 << bitCount) - 1);
   pendingBits |= bits << pendingBitCount;
   pendingBitCount += bitCount;
@@ -124,10 +124,10 @@ export function encodeTimes(): void {
     }
     store<i64>(previousStart, row.startNs);
     const startUnit = getUnit(units, startShift);
-    writeTime(toUnit(row.startNs, startUnit) - toUnit(referenceNs, startUnit));
-    writeTime(toUnit(row.endNs - row.startNs, getUnit(units, durationShift)));
-    for (let eventTime = row.firstEventTime; eventTime < row.eventTimeEnd; eventTime += 1)
-      writeTime(toUnit(getEventOffsetNs(row, eventTime), getUnit(units, eventShift)));
+    writeTimeDelta(toUnit(row.startNs, startUnit) - toUnit(referenceNs, startUnit));
+    writeTimeDelta(toUnit(row.endNs - row.startNs, getUnit(units, durationShift)));
+    for (let eventIndex = row.firstEventTime; eventIndex < row.eventTimeEnd; eventIndex += 1)
+      writeTimeDelta(toUnit(getEventOffsetNs(row, eventIndex), getUnit(units, eventShift)));
   }
   getStream(timeBitsStream).push<u64>(pendingBits);
 }
