@@ -31,6 +31,7 @@ export class ConfigurationTracker {
   readonly #requestedChanges = new Set<(configuration: Configuration) => ConfigurationChange | null>();
   /** The cached result of `getPossibleVoterSets()`, or null if it is outdated. */
   #cachedVoterSets: NodeId[][] | null = null;
+  // Coverage flags.
   sawJoint = false;
   sawPromotion = false;
   sawReplacement = false;
@@ -78,7 +79,7 @@ export class ConfigurationTracker {
   }
 
   /** Returns the configuration in force at a committed index, or null before bootstrap. */
-  asOf(index: number): IndexedConfiguration | null {
+  getConfigurationAt(index: number): IndexedConfiguration | null {
     return this.#committed.findLast((indexed) => indexed.index <= index) ?? null;
   }
 
@@ -94,8 +95,7 @@ export class ConfigurationTracker {
     const position = this.#committed.findLastIndex((indexed) => indexed.index <= index);
     const later = [...this.#written.values()].filter((indexed) => indexed.index > index);
     const candidates = [...this.#committed.slice(Math.max(0, position)), ...later];
-    // Entries are checked in order, so an earlier joint configuration is committed, and the leader may already have
-    // left it.
+    // A joint configuration below `index` is already committed, so the leader may have left it.
     const earlierJoint = candidates.filter((joint) => joint.index < index && isJoint(joint.configuration));
     return [
       ...candidates.map(({ configuration }) => configuration),
@@ -116,7 +116,7 @@ export class ConfigurationTracker {
   getPossibleVoterSets(
     extraChange: ((configuration: Configuration) => ConfigurationChange | null) | null = null,
   ): NodeId[][] {
-    // A requested change depends on the current state of a disk, so its result cannot be cached.
+    // The callbacks of requested changes read live state, so the result cannot be cached.
     if (extraChange !== null || this.#requestedChanges.size > 0) return this.#computeVoterSets(extraChange);
     return (this.#cachedVoterSets ??= this.#computeVoterSets(null));
   }
@@ -128,9 +128,9 @@ export class ConfigurationTracker {
     const logged = [latest, ...[...this.#written.values()].map(({ configuration }) => configuration)];
     const voterSets: NodeId[][] = [];
     let configurations: readonly Configuration[] = logged;
-    // Two rounds of a requested change and its promotion: no run gets further while the result is in use.
+    // Look ahead by one requested change, with the automatic transitions before and after it.
     for (let depth = 0; depth < 2; depth += 1) {
-      const reachable = configurations.flatMap(withSuccessors);
+      const reachable = configurations.flatMap(listWithSuccessors);
       voterSets.push(...reachable.flatMap(getVoterSets).map((voterSet) => voterSet.map(toNodeId)));
       configurations = reachable.flatMap((configuration) =>
         isJoint(configuration) ? [] : changes.flatMap((change) => tryApplyChange(configuration, change(configuration))),
@@ -148,7 +148,7 @@ function tryApplyChange(configuration: Configuration, change: ConfigurationChang
 }
 
 /** Returns a configuration and its automatic successors: leaving joint consensus and promoting learners. */
-function withSuccessors(configuration: Configuration): Configuration[] {
+function listWithSuccessors(configuration: Configuration): Configuration[] {
   const beforePromotion = isJoint(configuration) ? [configuration, leaveJoint(configuration)] : [configuration];
   const last = beforePromotion.at(-1) ?? configuration;
   const promoted = listSubsets(last.learners).map((learners) => promoteLearners(last, learners));

@@ -19,7 +19,7 @@ const traceCache = new WeakMap<Uint8Array, readonly string[]>();
 /**
  * Returns the keys of the traces that have spans in `payload`. False positives are possible, but match no real trace.
  */
-export function scanTraces(payload: Uint8Array): readonly string[] {
+export function scanTraceKeys(payload: Uint8Array): readonly string[] {
   const cached = traceCache.get(payload);
   if (cached !== undefined) return cached;
   const bytes = Buffer.from(payload.buffer, payload.byteOffset, payload.length);
@@ -38,7 +38,7 @@ export function scanTraces(payload: Uint8Array): readonly string[] {
 
 /** Like `scanTraces`, without the tenants. */
 export const scanTraceIds = (payload: Uint8Array): readonly string[] => [
-  ...new Set(scanTraces(payload).map((key) => parseTraceKey(key).traceId)),
+  ...new Set(scanTraceKeys(payload).map((key) => parseTraceKey(key).traceId)),
 ];
 
 export class DeletedTraces {
@@ -61,9 +61,9 @@ export class DeletedTraces {
   }
 
   /** Describes a trace in `payloads` that was deleted by an entry up to `upTo`. Returns null if there is none. */
-  findDeleted(payloads: readonly Uint8Array[], upTo = Infinity): string | null {
+  describeDeletedTrace(payloads: readonly Uint8Array[], upTo = Infinity): string | null {
     for (const payload of payloads)
-      for (const key of scanTraces(payload)) {
+      for (const key of scanTraceKeys(payload)) {
         const index = this.#deletedBy.get(key);
         if (index !== undefined && index <= upTo) return `trace ${key}, which entry ${index} deleted`;
       }

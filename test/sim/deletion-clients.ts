@@ -10,7 +10,7 @@ import { SeededRandom } from '../support/seeded-random.ts';
 import { parseTraceKey } from '../support/trace-keys.ts';
 import type { ClientOptions, ClientTarget } from './client.ts';
 import { sendExport } from './export-request.ts';
-import { scanTraces } from './deleted-traces.ts';
+import { scanTraceKeys } from './deleted-traces.ts';
 import type { RecordGenerator } from './log-records.ts';
 import type { SimRandom } from './platform/random.ts';
 import type { SimTenants } from './tenants.ts';
@@ -102,7 +102,7 @@ export class DeletionClients {
 
   /** Returns the keys of up to two long-lived traces that have spans in these blocks and are not deleted yet. */
   findLongLivedTraces(payloads: readonly Uint8Array[]): readonly string[] {
-    const presentKeys = new Set(this.#isEnabled ? payloads.flatMap(scanTraces) : []);
+    const presentKeys = new Set(this.#isEnabled ? payloads.flatMap(scanTraceKeys) : []);
     const longLived = this.#traces.filter(
       ({ key, isLongLived, deletedBy }) => isLongLived && deletedBy === null && presentKeys.has(key),
     );

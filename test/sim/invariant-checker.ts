@@ -560,7 +560,7 @@ export class InvariantChecker {
     { position: { index }, configuration, configurationIndex }: LogBase,
     description: string,
   ): void {
-    const inForce = this.#configurations.asOf(index);
+    const inForce = this.#configurations.getConfigurationAt(index);
     assertInvariant(
       inForce === null ||
         (inForce.index === configurationIndex &&

@@ -51,7 +51,7 @@ export class PurgeChecker {
 
   /** Returns whether the entry is a block that contains deleted traces. */
   containsDeletedTraces({ kind, payload }: Entry): boolean {
-    return kind === 'block' && !this.#deleted.isEmpty && this.#deleted.findDeleted([payload]) !== null;
+    return kind === 'block' && !this.#deleted.isEmpty && this.#deleted.describeDeletedTrace([payload]) !== null;
   }
 
   getOriginalPayload(index: LogIndex): Uint8Array | undefined {
@@ -64,7 +64,7 @@ export class PurgeChecker {
    */
   hasPurged(node: NodeId, index: number | null): boolean {
     const payload = index === null ? undefined : this.#written.get(node)?.get(asIndex(index));
-    return payload !== undefined && this.#deleted.findDeleted([payload]) === null;
+    return payload !== undefined && this.#deleted.describeDeletedTrace([payload]) === null;
   }
 
   /** Called when an entry becomes durable on the disk of `node`. */
@@ -88,9 +88,9 @@ export class PurgeChecker {
     const last = Math.max(after, cleanTo, peerMessage.applied);
     for (let index = asIndex(after + 1); index <= last; index = asIndex(index + 1)) {
       const payload = this.#written.get(node)?.get(index);
-      const trace = payload === undefined ? null : this.#deleted.findDeleted([payload], cleanTo);
+      const trace = payload === undefined ? null : this.#deleted.describeDeletedTrace([payload], cleanTo);
       const entry = trace === null ? null : disk.entry(index);
-      if (entry !== null && this.#deleted.findDeleted([entry.payload], cleanTo) !== null)
+      if (entry !== null && this.#deleted.describeDeletedTrace([entry.payload], cleanTo) !== null)
         throw createViolation(
           `Y2: ${node} reports that it has purged up to entry ${cleanTo}, but its entry ${index} contains ${trace}`,
         );
@@ -107,7 +107,7 @@ export class PurgeChecker {
     for (const pack of this.#disks.get(node)?.packVersions ?? []) {
       if (this.#checkedPacks.get(pack) === cleanTo) continue;
       for (const { index, payload } of pack.entries ?? []) {
-        const trace = this.#deleted.findDeleted([payload], cleanTo);
+        const trace = this.#deleted.describeDeletedTrace([payload], cleanTo);
         if (trace === null || (this.#everDamaged.has(node) && this.hasPurged(node, index))) continue;
         throw createViolation(
           `Y2: ${node} reports that it has purged up to entry ${cleanTo}, but entry ${index} in its ${describePack(pack)} contains ${trace}`,

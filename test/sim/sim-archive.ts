@@ -21,7 +21,7 @@ import { getHoldTenant, type HeldTrace, replayHolds } from '../../src/store/log/
 import { decodeTrim } from '../../src/store/log/trim-record.ts';
 import { createMemoryStore } from '../archive/memory-store.ts';
 import { toTraceKey } from '../support/trace-keys.ts';
-import { DeletedTraces, scanTraces } from './deleted-traces.ts';
+import { DeletedTraces, scanTraceKeys } from './deleted-traces.ts';
 import type { ViolationMessage } from './invariants.ts';
 import { simCodec } from './platform/codec.ts';
 import type { SimProcess } from './platform/process.ts';
@@ -206,7 +206,7 @@ export class SimArchive {
   /** True if no file contains a deleted trace, whether or not the log references the file. */
   get isPurged(): boolean {
     this.#isPurgedCache ??= [...this.#files.values()].every(
-      ({ payloads }) => this.#deleted.findDeleted(payloads) === null,
+      ({ payloads }) => this.#deleted.describeDeletedTrace(payloads) === null,
     );
     return this.#isPurgedCache;
   }
@@ -230,7 +230,7 @@ export class SimArchive {
 
   #checkPurged(name: string, occasion: string): void {
     const cleanTo = this.#referenced.get(name) ?? 0;
-    const trace = this.#deleted.findDeleted(this.#files.get(name)?.payloads ?? [], cleanTo);
+    const trace = this.#deleted.describeDeletedTrace(this.#files.get(name)?.payloads ?? [], cleanTo);
     if (trace !== null)
       this.#options.reportViolation(
         `V4: ${occasion}. The log records ${name} as purged through entry ${cleanTo}, but it contains ${trace}`,
@@ -258,7 +258,9 @@ export class SimArchive {
   /** Returns the joined hashes of the file's blocks that contain the trace. */
   #findBlocksWithTrace(name: string, trace: HeldTrace): string {
     const { blocks = [], payloads = [] } = this.#files.get(name) ?? {};
-    return blocks.filter((_, position) => scanTraces(payloads[position] as Uint8Array).includes(toKey(trace))).join();
+    return blocks
+      .filter((_, position) => scanTraceKeys(payloads[position] as Uint8Array).includes(toKey(trace)))
+      .join();
   }
 
   /** Called when a leader has appended an `erase` entry. */

@@ -18,7 +18,7 @@ import { FaultAtlas } from './fault-atlas.ts';
 import type { ApObserver, ClientTarget } from './client.ts';
 import { toSetName } from './export-request.ts';
 import { CountedSpans } from './counted-spans.ts';
-import { scanTraces } from './deleted-traces.ts';
+import { scanTraceKeys } from './deleted-traces.ts';
 import type { PackChange } from './disk-view.ts';
 import type { FeatureOverrides } from './features.ts';
 import { checkReceivedFormat, checkWrittenFormat, drawOldFormats, getNewFormats } from './format-levels.ts';
@@ -669,7 +669,7 @@ class Simulation {
       for (const [name, { contents }] of disk.keyValues)
         for (const key of contents.all()) {
           if (name === 'log' && this.#purgeChecker.hasPurged(id, parseEntryKey(fromByteKey(key)))) continue;
-          const leaked = scanTraces(contents.get(key) ?? new Uint8Array(0)).find((trace) =>
+          const leaked = scanTraceKeys(contents.get(key) ?? new Uint8Array(0)).find((trace) =>
             deletedKeys.includes(trace),
           );
           if (leaked !== undefined)
