@@ -21,7 +21,7 @@ export const takeOverSettings = defineSettings({
   'accept-loss': {
     placeholder: '',
     description:
-      'Takes over an archive location that lacks quorate-archive.json and some or all archive files, such as a new, empty location. The missing files are dropped from the archive.',
+      'Takes over the archive even if quorate-archive.json and some or all archive files are missing, for example because the location is new and empty. The missing files are dropped from the archive.',
     parse: createBooleanParser('accept-loss'),
     default: 'false',
   },
@@ -55,7 +55,7 @@ export const archiveAcceptSettings = defineSettings({
 export const proofSettings = defineSettings({
   checkpoint: {
     placeholder: 'FILE',
-    description: 'File containing the output of `quorate checkpoint`, as kept by the auditor.',
+    description: 'File containing the copy of the `quorate checkpoint` output that the auditor kept.',
     parse: parseFile,
     requiredHint: 'FILE, the checkpoints kept by the auditor',
   },

@@ -40,7 +40,7 @@ export function parsePermissions(entry: Readonly<Record<string, unknown>>, path:
   const tenants = entry['tenants'] === undefined ? null : parseTenants(entry['tenants'], `${path}.tenants`);
   if (tenants?.has(anyTenant) === false && grantedRoles.has('metrics'))
     throw new ConfigError(
-      `${path} sets "tenants" and has the metrics role, but metrics cover all tenants: use two entries`,
+      `${path} sets "tenants" and has the metrics role, but metrics cover all tenants: move the metrics role to a separate entry`,
     );
   if (tenants !== null && grantedRoles.size === 0)
     throw new ConfigError(`${path} sets "tenants", which requires a role`);

@@ -55,7 +55,7 @@ export const limitSettings = {
   'span-bytes-max': createSizeLimitSetting(
     'spanBytesMax',
     { min: KiB, max: limits.spanBytesMax },
-    'Maximum size of a span. The same limit applies to its resource and scope combined. Larger spans are rejected.',
+    'Maximum size of a span. The same limit applies separately to the combined size of its resource and scope. Larger spans are rejected.',
   ),
   'any-value-depth-max': createCountLimitSetting(
     'anyValueDepthMax',

@@ -280,7 +280,7 @@ export const storageSettings = {
   'free-space-min': {
     placeholder: 'PERCENT|BYTES',
     description:
-      'Minimum free disk space, for example 5% or 2GiB. The node rejects exports when free space falls below this threshold. The minimum threshold is 64MiB, or an eighth of the disk if that is smaller.',
+      'Minimum free disk space, for example 5% or 2GiB. The node rejects exports when free space falls below this threshold. The threshold is never lower than 64MiB or an eighth of the disk, whichever is smaller.',
     parse: parseFreeSpace,
     default: '<5%, but at most 2GiB>',
   },
@@ -290,7 +290,7 @@ export const telemetrySettings = {
   'self-traces': {
     placeholder: 'self|URL',
     description:
-      'Traces the lookups, searches, slow exports and cluster changes of this node, at up to ten spans per second. `self` stores the spans in this cluster under the service name `quorate`. A URL sends them to that OTLP/HTTP endpoint.',
+      'Records traces of the lookups, searches, slow exports and cluster changes of this node, at up to ten spans per second. `self` stores the spans in this cluster under the service name `quorate`. A URL sends them to that OTLP/HTTP endpoint.',
     parse: (text) => {
       const url = text === 'self' ? text : parseUrl(text);
       return url instanceof InvalidValue

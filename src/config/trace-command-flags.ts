@@ -37,7 +37,7 @@ export const searchSettings = defineSettings({
   by: {
     placeholder: 'KEY',
     description:
-      'Groups the matching spans (from the last hour by default) by an attribute, or by `service`, `version`, `operation`, `to`, `kind` or `status`, and counts each group.',
+      'Counts the matching spans, grouped by an attribute or by `service`, `version`, `operation`, `to` (the destination of a call), `kind` or `status`. Covers the last hour by default.',
     parse: (text) =>
       text.trim() === ''
         ? new InvalidValue('is empty. Use a field such as service, or an attribute such as tenant.id')

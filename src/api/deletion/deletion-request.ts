@@ -114,7 +114,7 @@ function noMatchError(coverage: DeletionCoverage): QuorateError {
   const reasons = new Set(coverage.gaps.filter((gap) => gap.mayRemainReadable).map(({ reason }) => reason));
   return new QuorateError(
     'conflict',
-    `nothing was deleted, but matching traces may exist because the search was incomplete (${[...reasons].join(', ')}): see "gaps"`,
+    `nothing was deleted, but the search was incomplete (${[...reasons].join(', ')}) and may have missed matching traces: see "gaps"`,
     { details },
   );
 }

@@ -133,7 +133,7 @@ export class EventPublisher {
     const streamEnd = await this.#reader.findEnd(manager);
     if (streamEnd === null || streamEnd.position >= (this.#options.events.parseId(id) ?? 0)) return;
     throw new Error(
-      'events were deleted from the stream, which rejects them as duplicates until its duplicate window has passed (2 minutes by default): no action is needed',
+      'cannot republish events that were deleted from the stream, because JetStream rejects them as duplicates until the duplicate window has passed (2 minutes by default): no action is needed',
     );
   }
 

@@ -26,7 +26,7 @@ import { routes } from '../v1/routes.ts';
 import { nsPerMs } from '../../common/units.ts';
 
 const noBaselineMessage =
-  'all traces are selected, so there is no baseline to compare with: set q, over, upTo, slow, failed or against';
+  'all traces are selected, so there is no baseline to compare with: set one of the parameters q, over, upTo, slow, failed or against';
 const failedCondition: SpanCondition = { kind: 'status', value: 2 };
 
 type TraceComparison = ResponseBody<typeof routes.compareTraces> & { readonly freshness: Freshness };

@@ -237,7 +237,7 @@ test('by default, compares the traces that match a query with those that do not'
 });
 
 test.each([
-  [{ q: 'root' }, 'set q, over, upTo, slow, failed or against'],
+  [{ q: 'root' }, 'q, over, upTo, slow, failed or against'],
   [{ over: 'long' }, 'over must be a duration such as 200ms'],
   [{ over: '1', against: '(' }, 'Unclosed bracket'],
   [{ failed: 'no' }, 'failed must be true'],

@@ -24,7 +24,7 @@ const timeoutMs = 60_000;
 
 export const loginCommand = defineCommand({
   command: 'login',
-  describe: 'Sign in to a cluster with a browser and save the session for later commands',
+  describe: 'Sign in to a cluster through your browser, and save the session for later commands',
   settings: connectionSettings,
   examples: { '$0 login --url https://traces.example.com': '' },
   run: async ({ url }) => {

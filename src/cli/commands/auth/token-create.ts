@@ -15,9 +15,9 @@ export const tokenCreate = defineCommand({
   args: { name: 'Client name, shown in logs and metrics' },
   settings: tokenSettings,
   examples: {
-    '$0 token create shop --roles write > shop.token': 'Writes the token to stdout and its config entry to stderr',
+    '$0 token create shop --roles write > shop.token': 'Write the token to stdout and its config entry to stderr',
     '$0 token create shop --roles write --tenants production --writes cart,pay':
-      'Creates a token that can write spans for two services in one tenant',
+      'Create a token that can write spans for two services in one tenant',
   },
   run: ({ roles, tenants, writes }, argv) => {
     const name = String(argv['name']);

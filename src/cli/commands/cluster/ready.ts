@@ -5,7 +5,7 @@ import { fetchJson } from '../../client/fetch-json.ts';
 
 export const readyCommand = defineCommand({
   command: 'ready',
-  describe: 'Check that a node is ready for writes and reads; exits with code 1 if it is not',
+  describe: 'Check whether a node is ready for reads and writes (exit code 1 if not)',
   settings: readySettings,
   run: async ({ url }) => {
     await fetchJson(url, '/readyz');

@@ -5,7 +5,7 @@ import { extractFlags, toYargsOptions } from '../../command.ts';
 
 export const devCommand: CommandModule = {
   command: 'dev',
-  describe: 'Run a local three-node cluster with the web UI, for trying out Quorate',
+  describe: 'Try out Quorate on a local three-node cluster with the web UI',
   builder: (parser) =>
     parser
       .options(toYargsOptions(devSettings))

@@ -24,7 +24,7 @@ export const startCommand: CommandModule = {
         '',
       )
       .epilogue(
-        'Run the example on three machines, with --id n1, n2 and n3. `quorate dev` starts three nodes on this machine.',
+        'Run the example on three machines, setting --id to n1, n2 and n3 respectively. To run three nodes on this machine instead, use `quorate dev`.',
       ),
   handler: async (argv) => {
     // This must be set before anything uses the thread pool, and therefore before src/node.ts is loaded (rule F4 in

@@ -36,7 +36,7 @@ const examples = `Examples:
   quorate trace search                                the newest traces
   quorate trace search service:checkout error         traces with a failed span in this service
   quorate trace search service:checkout '>200ms'      quote > to protect it from the shell
-  quorate trace search 'operation:"GET /cart"'        quote a query that contains quotes
+  quorate trace search 'operation:"GET /cart"'        wrap double quotes in single quotes
   quorate trace search '*=4711'                       any attribute with this value
   quorate trace search root --by tenant.id --sort p95 the slowest tenants
   quorate trace search user.id=4711 --archive --from 2026-03-01`;
