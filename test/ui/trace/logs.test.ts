@@ -53,6 +53,35 @@ test.each([
     ],
   ],
   ['a single line', `{"_time":"${iso}","_msg":"one"}\n`, [[toTimestampNs(407_000_000n), 'one']]],
+  ['a single line with an empty array', `{"time":${epochSeconds},"msg":"x","tags":[]}`, [[toTimestampNs(0n), 'x']]],
+  [
+    'a single line with an array of objects',
+    `{"time":${epochSeconds},"msg":"x","frames":[{"file":"a.go"}]}`,
+    [[toTimestampNs(0n), 'x']],
+  ],
+  [
+    'lines in an envelope that resembles a line',
+    `{"time":1,"message":"ok","logs":[{"time":${epochSeconds},"msg":"x"}]}`,
+    [[toTimestampNs(0n), 'x']],
+  ],
+  ['lines after an empty array', '{"warnings":[],"logs":[{"msg":"x"}]}', [[null, 'x']]],
+  [
+    'Elasticsearch hits after shard failures',
+    JSON.stringify({
+      _shards: { failures: [{ shard: 0 }] },
+      hits: { hits: [{ _source: { '@timestamp': iso, message: 'paid' } }] },
+    }),
+    [[toTimestampNs(407_000_000n), 'paid']],
+  ],
+  [
+    'lines around one without a timestamp',
+    `[{"time":${epochSeconds + 1n},"msg":"b"},{"msg":"c"},{"time":${epochSeconds},"msg":"a"}]`,
+    [
+      [toTimestampNs(0n), 'a'],
+      [toTimestampNs(1_000_000_000n), 'b'],
+      [null, 'c'],
+    ],
+  ],
   ['an empty body', '', []],
   ['a JSON array', `[{"time":${epochSeconds},"user":7}]`, [[toTimestampNs(0n), `{"time":${epochSeconds},"user":7}`]]],
 ])('parses %s', (_, response, lines) => {

@@ -15,10 +15,10 @@ const messageFields = ['_msg', 'message', 'msg', 'line', 'body', 'log', 'text'];
 const maxDepth = 3;
 const ansiColorPattern = new RegExp(String.raw`${String.fromCodePoint(27)}\[[\d;]*m`, 'g');
 
-/** Returns the lines, oldest first, or null if the format is not recognized. */
+/** Returns the lines, oldest first and those without a timestamp last, or null if the format is not recognized. */
 export function parseLogLines(body: string): LogLine[] | null {
   const value = parseJsonOrNdjson(body);
-  const lines = parseLokiLines(value) ?? (findEntryList(value, maxDepth) ?? asSingleEntry(value))?.map(toLogLine);
+  const lines = parseLokiLines(value) ?? findEntries(value)?.map(toLogLine);
   return lines?.sort(compareByTime) ?? null;
 }
 
@@ -41,26 +41,29 @@ function parseLokiLines(value: unknown): LogLine[] | null {
     .flatMap((line) => (Array.isArray(line) ? [{ timeNs: parseTime(line[0]), text: toPlainText(line[1] ?? '') }] : []));
 }
 
-/** Returns the first array of objects, depth first. An empty array is a valid result. */
-function findEntryList(value: unknown, remainingDepth: number): readonly JsonObject[] | null {
-  if (Array.isArray(value)) return value.every(isJsonObject) ? value : null;
-  if (!isJsonObject(value) || remainingDepth === 0) return null;
-  for (const child of Object.values(value)) {
-    const entries = findEntryList(child, remainingDepth - 1);
-    if (entries !== null) return entries;
-  }
-  return null;
+/** A response may also contain other arrays, such as warnings. An empty array is a valid result. */
+function findEntries(value: unknown): readonly JsonObject[] | undefined {
+  const lists = findObjectLists(value, maxDepth);
+  // Newline-delimited JSON with a single line parses as one object.
+  const candidates = isJsonObject(value) ? [...lists, [value]] : lists;
+  return candidates.find((list) => list.some(isLogEntry)) ?? lists.find((list) => list.length > 0) ?? lists[0];
 }
 
-/** Newline-delimited JSON with a single line parses as one object. */
-const asSingleEntry = (value: unknown): readonly JsonObject[] | null =>
-  isJsonObject(value) && [timeFields, messageFields].every((names) => names.some((name) => name in value))
-    ? [value]
-    : null;
+/** Returns the arrays of objects, depth first. */
+function findObjectLists(value: unknown, remainingDepth: number): readonly (readonly JsonObject[])[] {
+  if (Array.isArray(value)) return value.every(isJsonObject) ? [value] : [];
+  if (!isJsonObject(value) || remainingDepth === 0) return [];
+  return Object.values(value).flatMap((child) => findObjectLists(child, remainingDepth - 1));
+}
+
+const isLogEntry = (entry: JsonObject): boolean =>
+  [timeFields, messageFields].every((names) => names.some((name) => name in getEntryFields(entry)));
+
+/** Elasticsearch nests the fields in `_source`. */
+const getEntryFields = (entry: JsonObject): JsonObject => (isJsonObject(entry['_source']) ? entry['_source'] : entry);
 
 function toLogLine(entry: JsonObject): LogLine {
-  const source = getField(entry, '_source');
-  const fields = isJsonObject(source) ? source : entry;
+  const fields = getEntryFields(entry);
   const getFirstField = (names: readonly string[]): unknown =>
     names.map((name) => fields[name]).find((candidate) => candidate != null);
   return { timeNs: parseTime(getFirstField(timeFields)), text: toPlainText(getFirstField(messageFields) ?? fields) };
@@ -81,4 +84,4 @@ const toPlainText = (value: unknown): string =>
   (typeof value === 'string' ? value : JSON.stringify(value)).replaceAll(ansiColorPattern, '').trimEnd();
 
 const compareByTime = ({ timeNs: a }: LogLine, { timeNs: b }: LogLine): number =>
-  a === b || a === null || b === null ? 0 : a < b ? -1 : 1;
+  a === b ? 0 : b === null || (a !== null && a < b) ? -1 : 1;
