@@ -52,7 +52,7 @@ const tenants = Array.from({ length: 100 }, (_, index) => `tenant-${index}`);
 const [quietTenant, floodingTenant] = ['tenant-0', 'tenant-1'];
 /** A client that reads all tenants, so that its searches have the same results as those on the other clusters. */
 const reader = 'reader';
-/** Filters cannot prune a comparison, so every span is read. User IDs are strings, so no span matches. */
+/** Bloom filters cannot prune a range comparison, so every span is read. User IDs are strings, so no span matches. */
 const fullScanQuery = 'user.id>5';
 const quietQuery = 'service:payment';
 const queries = [quietQuery, 'service:payment error', 'http.status=500', fullScanQuery];
@@ -226,12 +226,15 @@ async function measureIsolation(
 ): Promise<TenantsResult['isolation']> {
   const result: TenantsResult['isolation'] = { alone: [], flooded: [], flood: [] };
   const spec = { seconds, nodeIndexes: [0], noRetry: true };
-  const combine = async (exports: Promise<LoadResult>, load: Omit<SearchLoad, 'seconds'>): Promise<TenantRun> => {
+  const runSearchesDuring = async (
+    exports: Promise<LoadResult>,
+    load: Omit<SearchLoad, 'seconds'>,
+  ): Promise<TenantRun> => {
     const [exportResult, searches] = await Promise.all([exports, runSearches(system, { ...load, seconds })]);
     return { exports: exportResult, searches };
   };
   const runQuietTenant = (): Promise<TenantRun> =>
-    combine(
+    runSearchesDuring(
       system.runLoad({ ...spec, ingest: { kind: 'open', bytesPerSecond: quietLoad.bytesPerSecond, isCoarse: true } }),
       { query: quietQuery, client: quietTenant, pauseMs: quietLoad.searchPauseMs },
     );
@@ -243,7 +246,7 @@ async function measureIsolation(
       logProgress(`round ${round}: a quiet tenant, alone and during a flood`);
       result.alone.push(await runQuietTenant());
       const [flood, flooded] = await Promise.all([
-        combine(floodGenerator.run({ ...spec, ...closedLoop(floodLoad.exportsInFlight) }), {
+        runSearchesDuring(floodGenerator.run({ ...spec, ...closedLoop(floodLoad.exportsInFlight) }), {
           query: fullScanQuery,
           client: floodingTenant,
           inFlight: floodLoad.searchesInFlight,

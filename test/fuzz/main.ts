@@ -1,7 +1,7 @@
 /**
  * `make fuzz`: differential fuzzing. Feeds random and malformed messages to pairs of decoders that must agree. Runs for
- * FOR seconds (default 60) or INPUTS inputs per target, with a random seed unless SEED is set, on all targets unless
- * TARGET is set. Exits with 1 if there is a finding.
+ * FOR seconds in total (default 60), or for INPUTS inputs per target. SEED fixes the seed, and TARGET selects a single
+ * target. Exits with 1 if there is a finding.
  */
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
@@ -10,7 +10,7 @@ import { loadCorpus, readInput } from './corpus.ts';
 import { formatCount, saveFinding, formatSummaryTable } from './report.ts';
 import { targetNames, type Target, type TargetName } from './target.ts';
 
-/** Targets are imported lazily, because loading one can take longer than another needs to find a bug. */
+/** Targets are imported lazily, because some of them load slowly. */
 const targets: Readonly<Record<TargetName, () => Promise<Target>>> = {
   wire: async () => (await import('./targets/wire.ts')).wireTarget,
   json: async () => (await import('./targets/json.ts')).jsonTarget,
@@ -63,7 +63,7 @@ function runCampaign(campaign: Campaign, { inputs, seconds }: Bounds): number {
     if (process.stderr.isTTY && (isDone || nowMs - lastProgressMs > 500)) {
       lastProgressMs = nowMs;
       const rate = formatCount(campaign.inputCount / ((nowMs - startMs) / 1_000));
-      const progress = `${campaign.target.name}: ${formatCount(campaign.inputCount)} inputs, ${rate} a second, ${campaign.poolSize} kept`;
+      const progress = `${campaign.target.name}: ${formatCount(campaign.inputCount)} inputs, ${rate}/s, pool size ${campaign.poolSize}`;
       process.stderr.write(`\r\u001B[K${isDone ? '' : progress}`);
     }
     if (isDone) return (nowMs - startMs) / 1_000;

@@ -29,7 +29,7 @@ const listTraceNumbers = (first: number): number[] =>
 export const visibleTraces = listTraceNumbers(1);
 export const mixedTraces = listTraceNumbers(11);
 export const hiddenTraces = listTraceNumbers(21);
-export const longTraceNumber = 11;
+export const multiPageTraceNumber = 11;
 
 const makeId = (id: number, length = 8): Buffer => Buffer.alloc(length, id);
 export const toHexTraceId = (trace: number): string => makeId(trace, 16).toString('hex');
@@ -99,8 +99,8 @@ export const encodeVisibleSpans = (trace: number): Buffer =>
   ]);
 
 /**
- * Encodes two hidden spans: the parent of one visible span, and the child of another. They start earlier and last
- * longer than the visible spans, and one fails, so a leak would change every statistic.
+ * Encodes two hidden spans: the parent of one visible span, and the child of another. Both last longer than the
+ * visible spans, and the parent starts earlier and fails, so a leak would change every statistic.
  */
 export const encodeHiddenSpans = (trace: number, service = hiddenService): Buffer =>
   encodeSpans(service, [
@@ -131,6 +131,7 @@ export const encodeHiddenSpans = (trace: number, service = hiddenService): Buffe
     },
   ]);
 
+/** These spans are sent under a service name that is too long for rollups. */
 export const longServiceNameSpans: readonly SpanSpec[] = [
   { trace: 21, id: 7, name: `PUT /${leakMarker}`, startedMsAgo: 61_000, durationMs: 70_000 },
 ];

@@ -18,7 +18,7 @@ import {
   encodeHiddenSpans,
   hiddenTraces,
   longServiceNameSpans,
-  longTraceNumber,
+  multiPageTraceNumber,
   encodeVisibleSpans,
   visibleTraces,
   buildPath,
@@ -72,10 +72,10 @@ beforeAll(async () => {
     concatTraces(mixedTraces, (trace) => Buffer.concat([encodeHiddenSpans(trace), encodeVisibleSpans(trace)])),
   );
   await sendExport(referenceNode, concatTraces(mixedTraces, encodeVisibleSpans));
-  await sendExport(fullNode, encodeHiddenSpans(longTraceNumber));
+  await sendExport(fullNode, encodeHiddenSpans(multiPageTraceNumber));
   // Together with the previous block, these fill two pages. Hidden spans follow.
   for (let n = 0; n < 3; n += 1)
-    for (const node of [fullNode, referenceNode]) await sendExport(node, encodeVisibleSpans(longTraceNumber));
+    for (const node of [fullNode, referenceNode]) await sendExport(node, encodeVisibleSpans(multiPageTraceNumber));
   await sendExport(fullNode, concatTraces([...mixedTraces, ...hiddenTraces], encodeHiddenSpans));
   // Rollups do not record a service name that is this long.
   await sendExport(fullNode, encodeSpans(`${hiddenService}-${'x'.repeat(130)}`, longServiceNameSpans));
@@ -201,7 +201,7 @@ test('protobuf and NDJSON responses omit the hidden spans', async () => {
 test('paginates a trace by its visible spans only', async () => {
   const fetchPages = async (node: TestNode): Promise<object[]> => {
     const pages: object[] = [];
-    let path: string | undefined = `/api/v1/traces/${toHexTraceId(longTraceNumber)}`;
+    let path: string | undefined = `/api/v1/traces/${toHexTraceId(multiPageTraceNumber)}`;
     while (path !== undefined && pages.length < 9) {
       const page: TextResponse = await fetchText(node, path, restrictedToken);
       pages.push(normalizeResponse(page));

@@ -35,7 +35,7 @@ import {
   hiddenTraces,
   leakMarker,
   longServiceNameSpans,
-  longTraceNumber,
+  multiPageTraceNumber,
   mixedTraces,
   normalizeResponse,
   nowMs,
@@ -206,7 +206,7 @@ describe.each([
       Buffer.concat(longServices.map((service) => encodeSpans(service, longServiceNameSpans))),
     );
     for (let copy = 0; copy < 2; copy += 1)
-      await sendTogether(encodeVisibleSpans(longTraceNumber), encodeHiddenSpans(longTraceNumber));
+      await sendTogether(encodeVisibleSpans(multiPageTraceNumber), encodeHiddenSpans(multiPageTraceNumber));
     for (const node of [fullNode, referenceNode])
       await sendRecords(node, asClient('visible'), visibleTraces.slice(0, 2), 'visible');
     await sendRecords(fullNode, asClient(leakMarker, hiddenTenant), allTraces, leakMarker);
@@ -296,16 +296,19 @@ describe.each([
     });
 
     test('so do the pages of a long trace', async () => {
-      await expectIsolation([`/api/v1/traces/${toHexTraceId(longTraceNumber)}`], async (node, token, firstPath) => {
-        const pages: object[] = [];
-        for (let path: string | undefined = firstPath; path !== undefined;) {
-          const page = await fetchText(node, path, token);
-          pages.push(normalizeResponse(page));
-          path = /<(.*)>/.exec(page.headers['link'] ?? '')?.[1];
-        }
-        expect(pages.length).toBeGreaterThan(1);
-        return pages;
-      });
+      await expectIsolation(
+        [`/api/v1/traces/${toHexTraceId(multiPageTraceNumber)}`],
+        async (node, token, firstPath) => {
+          const pages: object[] = [];
+          for (let path: string | undefined = firstPath; path !== undefined;) {
+            const page = await fetchText(node, path, token);
+            pages.push(normalizeResponse(page));
+            path = /<(.*)>/.exec(page.headers['link'] ?? '')?.[1];
+          }
+          expect(pages.length).toBeGreaterThan(1);
+          return pages;
+        },
+      );
     });
 
     test('so does the live tail', async () => {

@@ -4,24 +4,24 @@ import type { Clock } from '../../../src/platform/clock.ts';
 import { WriteLatencyTracker } from '../../../src/replication/replica/write-times.ts';
 
 class Fixture {
-  nowMs = 1_000;
-  readonly times: WriteLatencyTracker;
+  monotonicMs = 1_000;
+  readonly tracker: WriteLatencyTracker;
 
   constructor() {
-    const clock: Clock = { nowMs: () => 0, monotonicMs: () => this.nowMs, after: () => () => undefined };
-    this.times = new WriteLatencyTracker(clock);
+    const clock: Clock = { nowMs: () => 0, monotonicMs: () => this.monotonicMs, after: () => () => undefined };
+    this.tracker = new WriteLatencyTracker(clock);
   }
 
   /** Simulates a write that is queued for `queueMs` and then syncs for `syncMs`. */
   async write(syncMs: number, queueMs = 0): Promise<void> {
-    this.times.recordQueued();
-    this.nowMs += queueMs;
-    await this.times.measure(async () => (this.nowMs += syncMs));
+    this.tracker.recordQueued();
+    this.monotonicMs += queueMs;
+    await this.tracker.measure(async () => (this.monotonicMs += syncMs));
   }
 }
 
 test('returns null before the first write', () => {
-  expect(new Fixture().times.recent).toBeNull();
+  expect(new Fixture().tracker.recent).toBeNull();
 });
 
 test('reports queue time and sync time separately', async () => {
@@ -32,40 +32,40 @@ test('reports queue time and sync time separately', async () => {
     [4, 50],
   ] as const)
     await fixture.write(sync, queue);
-  expect(fixture.times.recent).toEqual({ syncP50Ms: 3, syncP99Ms: 4, queueP50Ms: 40, queueP99Ms: 50 });
-  expect(fixture.times.count).toBe(3);
+  expect(fixture.tracker.recent).toEqual({ syncP50Ms: 3, syncP99Ms: 4, queueP50Ms: 40, queueP99Ms: 50 });
+  expect(fixture.tracker.count).toBe(3);
 });
 
 test('measures queue time from when a write arrives during another write', async () => {
   const fixture = new Fixture();
-  fixture.times.recordQueued();
-  await fixture.times.measure(async () => {
-    fixture.nowMs += 10;
-    fixture.times.recordQueued();
-    fixture.nowMs += 5;
+  fixture.tracker.recordQueued();
+  await fixture.tracker.measure(async () => {
+    fixture.monotonicMs += 10;
+    fixture.tracker.recordQueued();
+    fixture.monotonicMs += 5;
   });
   await fixture.write(1);
-  expect(fixture.times.recent?.queueP99Ms).toBe(5);
+  expect(fixture.tracker.recent?.queueP99Ms).toBe(5);
 });
 
 test('excludes old writes', async () => {
   const fixture = new Fixture();
   await fixture.write(500);
-  fixture.nowMs += 9_000;
+  fixture.monotonicMs += 9_000;
   await fixture.write(1);
-  expect(fixture.times.recent?.syncP99Ms).toBe(500);
-  fixture.nowMs += 2_000;
-  expect(fixture.times.recent).toMatchObject({ syncP50Ms: 1, syncP99Ms: 1 });
-  fixture.nowMs += 10_000;
-  expect(fixture.times.recent).toBeNull();
+  expect(fixture.tracker.recent?.syncP99Ms).toBe(500);
+  fixture.monotonicMs += 2_000;
+  expect(fixture.tracker.recent).toMatchObject({ syncP50Ms: 1, syncP99Ms: 1 });
+  fixture.monotonicMs += 10_000;
+  expect(fixture.tracker.recent).toBeNull();
 });
 
 test('counts a hung write with its current age, even after all others have expired', async () => {
   const fixture = new Fixture();
   for (let n = 0; n < 10; n += 1) await fixture.write(1);
-  void fixture.times.measure(() => new Promise(() => undefined));
-  fixture.nowMs += 5_000;
-  expect(fixture.times.recent).toMatchObject({ syncP50Ms: 1, syncP99Ms: 5_000 });
-  fixture.nowMs += 10_000;
-  expect(fixture.times.recent).toMatchObject({ syncP50Ms: 15_000 });
+  void fixture.tracker.measure(() => new Promise(() => undefined));
+  fixture.monotonicMs += 5_000;
+  expect(fixture.tracker.recent).toMatchObject({ syncP50Ms: 1, syncP99Ms: 5_000 });
+  fixture.monotonicMs += 10_000;
+  expect(fixture.tracker.recent).toMatchObject({ syncP50Ms: 15_000 });
 });

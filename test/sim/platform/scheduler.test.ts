@@ -31,12 +31,12 @@ describe('scheduler', () => {
     scheduler.at(1, () => {
       void (async () => {
         for (let n = 0; n < 5000; n++) await Promise.resolve();
-        seen.push('chain of the first');
+        seen.push('microtasks of the first');
       })();
     });
     scheduler.at(1, () => seen.push('second'));
-    await scheduler.run({ afterEvent: () => void seen.push('at rest') });
-    expect(seen).toEqual(['chain of the first', 'at rest', 'second', 'at rest']);
+    await scheduler.run({ afterEvent: () => void seen.push('afterEvent') });
+    expect(seen).toEqual(['microtasks of the first', 'afterEvent', 'second', 'afterEvent']);
   });
 
   it('stops at the given time, and resumes from there', async () => {
@@ -66,7 +66,7 @@ describe('process', () => {
     const process = new SimProcess(scheduler);
     const seen: string[] = [];
     for (const timeMs of [1, 2, 3]) process.after(timeMs, () => seen.push(`${timeMs} at ${scheduler.nowMs}`));
-    const cancel = process.after(2.5, () => seen.push('cancelled while held'));
+    const cancel = process.after(2.5, () => seen.push('cancelled while deferred'));
     process.pauseFor(10);
     // Scheduled for the instant at which the pause ends: it must not overtake the deferred actions.
     process.after(10, () => seen.push('10'));

@@ -14,12 +14,12 @@ import { simCodec } from '../../sim/platform/codec.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { randomExport } from './random-spans.ts';
 
-test('format 1 summaries are identical to those of 0.3.1', () => {
+test('format level 1 summaries are identical to those of 0.3.1', () => {
   const nowMs = 1_750_000_000_000;
   const random = new SeededRandom(6);
   const builder = new BlockBuilder({ codec: realCodec, bootId: 'ab'.repeat(16), frameRawBytesTarget: 2_000 });
   const hash = createHash('sha256');
-  // The last block has too many series.
+  // The last block exceeds the series limit, which exercises the overflow series.
   for (const operationCount of [5, 50, 3_000]) {
     const request = randomExport(random, 2_000, {
       nowMs,

@@ -2,7 +2,7 @@
  * Vertical layout of the flame graph. A call sits directly below its caller. Concurrent calls are stacked, each with
  * its whole subtree, separated by a gap.
  *
- * Invariant: two boxes at the same height never overlap in time.
+ * Invariant: boxes that overlap vertically never overlap in time.
  */
 import type { AxisRange } from '../../charts/range.ts';
 import type { TraceRows } from '../rows.ts';

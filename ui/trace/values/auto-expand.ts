@@ -3,6 +3,7 @@ import { JsonIndex, rootNode } from './json-index.ts';
 
 /** Number of children of an object or array that are shown at a time. */
 export const itemsPerPage = 100;
+/** Number of lines of a long string that are shown until it is expanded. */
 export const maxCollapsedLines = 12;
 /** The row budget of an automatic expansion. The first level is always expanded. */
 const maxExpandedRows = 30;
@@ -44,7 +45,7 @@ interface Expansion {
 }
 const noExpansion: Expansion = { open: [], children: [], rowCount: 0 };
 
-/** A single-element array does not count as a level. */
+/** Expands `node`, and descends through single-element arrays. */
 function expandNode(json: JsonIndex, node: number): Expansion {
   const openNodes = [node];
   let children = json.getChildren(node);

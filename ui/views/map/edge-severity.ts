@@ -1,5 +1,5 @@
 /**
- * Maps an edge's error rate to a shade of red. Most systems have some failures, so red starts only above a normal rate.
+ * Maps an edge's error rate to a shade of red. Most systems have some failures, so red starts only above 1%.
  */
 import type { MapEdge } from '../../../src/common/api-types.ts';
 import { findMostFailing } from '../services/outliers.ts';
@@ -19,6 +19,6 @@ export function getEdgeSeverity({ errors, calls }: Pick<MapEdge, 'errors' | 'cal
 export const findWorstEdge = <Edge extends Pick<MapEdge, 'errors' | 'calls'>>(edges: readonly Edge[]): Edge | null =>
   findMostFailing(edges.map((edge) => ({ edge, failed: edge.errors, total: edge.calls })))?.edge ?? null;
 
-/** `baseColor` is the color of a healthy edge. */
+/** `baseColor` names the CSS variable with the color of a healthy edge. */
 export const getEdgeColor = (edge: Pick<MapEdge, 'errors' | 'calls'>, baseColor: 'quiet' | 'bar'): string =>
   `color-mix(in oklab, var(--error) ${Math.round(100 * getEdgeSeverity(edge))}%, var(--${baseColor}))`;
