@@ -59,6 +59,8 @@ const idleTimeoutMs = 60_000;
  * several times as much. The other two flags stop V8 from using that headroom for garbage.
  */
 const heapFlags = ['--max-old-space-size=1024', '--initial-old-space-size=48', '--heap-growing-percent=30'];
+/** Inherited from the node, because only some versions of Node.js accept it (see bin/quorate). */
+const inheritedFlags = process.execArgv.filter((flag) => flag === '--no-separate-gc-phases');
 
 /** The node's end of the connection. */
 export class WorkerClient<Request, Source = never> {
@@ -101,7 +103,7 @@ export class WorkerClient<Request, Source = never> {
     const { entryPoint, getArgs, nodeFlags } = this.#options;
     const child = fork(entryPoint, getArgs(), {
       serialization: 'advanced',
-      execArgv: [...heapFlags, ...nodeFlags],
+      execArgv: [...heapFlags, ...inheritedFlags, ...nodeFlags],
     });
     child.on('message', (message: MessageFromWorker<Source>) => this.#receive(child, message));
     // Use `on` rather than `once`: after a failed fork, every `send` emits an error too, and an unhandled error would
