@@ -37,10 +37,22 @@ test.each([
   expect(new HeapModel().allocate(percentPerSecond, 3)).toBe(expected);
 });
 
-test('restores the maximum headroom after one collection when light load becomes heavy', () => {
+test('restores the maximum headroom after three collections when light load becomes heavy', () => {
   const heap = new HeapModel();
   heap.allocate(1, 3);
-  expect(heap.allocate(200, 1)).toBe(maxPercent);
+  expect(heap.allocate(200, 3)).toBe(maxPercent);
+});
+
+test.each([1, 2])('keeps the minimum headroom after a burst of %i short cycles', (cycles) => {
+  const heap = new HeapModel();
+  heap.allocate(1, 3);
+  expect(heap.allocate(200, cycles)).toBe(limits.heapGrowingPercentMin);
+});
+
+test('returns to the minimum headroom after one collection when heavy load becomes light', () => {
+  const heap = new HeapModel();
+  heap.allocate(200, 3);
+  expect(heap.allocate(1, 1)).toBe(limits.heapGrowingPercentMin);
 });
 
 test('applies a lower maximum at the next collection', () => {

@@ -3,14 +3,19 @@
  * fixed headroom that suits peak load, a lightly loaded process would accumulate garbage for minutes, and neither V8
  * nor malloc reliably returns that memory to the kernel afterwards.
  *
- * V8 reads the setting at the end of a full collection. The setting therefore starts each cycle at its maximum and
- * falls as the cycle lasts longer, so that it is correct whenever the collection happens.
+ * V8 reads the setting at the end of a full collection. The setting therefore starts each cycle high and falls
+ * as the cycle lasts longer, so that it is correct whenever the collection happens.
  */
 import { constants, type NodeGCPerformanceDetail, PerformanceObserver } from 'node:perf_hooks';
 import { setFlagsFromString } from 'node:v8';
 import { limits } from '../../common/limits.ts';
 
 const updateIntervalMs = 500;
+/**
+ * The headroom rises only if this many consecutive cycles were short. A brief burst causes one or two short cycles, and
+ * so does V8's memory reducer, which collects twice in a row. The light load that follows would fill all the headroom.
+ */
+const cyclesBeforeIncrease = 3;
 
 /** All percentages are relative to the live heap. */
 export class HeapHeadroom {
@@ -21,6 +26,8 @@ export class HeapHeadroom {
   #cycleAgeMs = 0;
   /** The headroom that the next cycle would get if it started now. */
   #nextPercent = 0;
+  /** The values of `#neededPercent` at the end of the preceding cycles. */
+  readonly #recentNeededPercents: number[] = [];
 
   constructor(maxPercent: number, apply: (percent: number) => void) {
     this.#apply = apply;
@@ -40,13 +47,20 @@ export class HeapHeadroom {
   }
 
   recordFullCollection(): void {
+    this.#recentNeededPercents.push(this.#neededPercent);
+    if (this.#recentNeededPercents.length === cyclesBeforeIncrease) this.#recentNeededPercents.shift();
     this.#cyclePercent = this.#nextPercent;
     this.#cycleAgeMs = 0;
     this.#update();
   }
 
+  /** The headroom with which the current cycle would have had the target duration, assuming that it ends now. */
+  get #neededPercent(): number {
+    return Math.ceil((this.#cyclePercent * limits.heapCycleMsTarget) / Math.max(1, this.#cycleAgeMs));
+  }
+
   #update(): void {
-    const neededPercent = Math.ceil((this.#cyclePercent * limits.heapCycleMsTarget) / Math.max(1, this.#cycleAgeMs));
+    const neededPercent = Math.min(this.#neededPercent, ...this.#recentNeededPercents);
     const percent = Math.min(this.#maxPercent, Math.max(limits.heapGrowingPercentMin, neededPercent));
     if (percent === this.#nextPercent) return;
     this.#nextPercent = percent;
