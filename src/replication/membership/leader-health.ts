@@ -92,7 +92,9 @@ export class LeaderHealthMonitor {
     const durationMs = nowMs - this.#problem.sinceMs;
     if (durationMs < (decision.reason === 'low space' ? limits.reliefLowSpaceMs : limits.reliefSlowDiskMs)) return;
     if (this.#isTransferring || nowMs < this.#nextAttemptMs || this.#hasRecentTransfer(nowMs)) return;
-    void this.#transfer(decision);
+    // With few writes, the median stays high for ten seconds after a brief slowdown, so the latest write must confirm it.
+    const currentDisk = { ...this.#localDisk, writeMs: replica.writeLatency.latestSyncMs };
+    if (chooseHealthTransfer(currentDisk, candidates, replica.status.commit) !== null) void this.#transfer(decision);
   }
 
   /** Whether any leader of this cluster has transferred leadership because of its disk within the last minute. */

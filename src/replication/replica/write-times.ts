@@ -22,6 +22,7 @@ interface Sample {
 /** Long enough that one compaction does not dominate the median, and short enough to detect a recovery quickly. */
 const windowMs = 10_000;
 const maxSamples = 512;
+const latestWindowMs = 1_000;
 
 export class WriteLatencyTracker {
   /** Cumulative since startup. A write that hangs is counted only when it finishes. */
@@ -64,6 +65,17 @@ export class WriteLatencyTracker {
     this.#samples.push({ atMs, queueMs, syncMs: atMs - startMs });
     if (this.#samples.length > maxSamples) this.#samples.shift();
     return result;
+  }
+
+  /**
+   * The longer of the write in progress and the last completed write, which counts for only one second. Zero if the
+   * disk is idle.
+   */
+  get latestSyncMs(): number {
+    const nowMs = this.#clock.monotonicMs();
+    const last = this.#samples.at(-1);
+    const completedMs = last !== undefined && nowMs - last.atMs <= latestWindowMs ? last.syncMs : 0;
+    return Math.max(completedMs, nowMs - (this.#writingSinceMs ?? nowMs));
   }
 
   /** The percentiles of the last ten seconds, or null if nothing was written. */

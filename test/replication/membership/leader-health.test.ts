@@ -68,6 +68,35 @@ describe('a leader with a slow disk', () => {
       });
   });
 
+  test.each([
+    { scenario: 'one slow write on an idle cluster', slowMs: 1, fastWrites: 0 },
+    { scenario: 'a burst of slow writes on an idle cluster', slowMs: 2_000, fastWrites: 0 },
+    { scenario: 'a burst of slow writes that outnumber the later fast ones', slowMs: 3_000, fastWrites: 8 },
+  ])('remains the leader after $scenario', async ({ slowMs, fastWrites }) => {
+    const fixture = await startCluster();
+    const { cluster, leader } = fixture;
+    await cluster.runFor(11_000);
+    slowDown(leader, [100, 150]);
+    await writeFor(fixture, slowMs);
+    slowDown(leader, [0.2, 3]);
+    for (let second = 0; second < 12; second += 1) {
+      await cluster.runFor(1_000);
+      if (second < fastWrites) await writeFor(fixture, 1);
+    }
+    expect([cluster.leader?.id, getTransferWarnings(fixture)]).toEqual([leader.id, []]);
+  });
+
+  test('transfers leadership if writes are infrequent but always slow', async () => {
+    const fixture = await startCluster();
+    const { cluster, leader } = fixture;
+    slowDown(leader, [100, 150]);
+    for (let write = 0; write < 6; write += 1) {
+      await writeFor(fixture, 1);
+      await cluster.runFor(4_000);
+    }
+    expect(leader.runningStore.cluster.status.lastHandOver).toMatchObject({ from: leader.id, why: 'slow disk' });
+  });
+
   deepTest('remains the leader after a brief slowdown', async () => {
     const fixture = await startCluster();
     const { cluster, leader } = fixture;
