@@ -64,6 +64,9 @@ test.each([
     `{"time":1,"message":"ok","logs":[{"time":${epochSeconds},"msg":"x"}]}`,
     [[toTimestampNs(0n), 'x']],
   ],
+  ['an empty envelope that resembles a line', '{"time":1,"message":"ok","logs":[]}', []],
+  ['such an envelope with untimed lines', '{"time":1,"message":"ok","logs":[{"msg":"x"}]}', [[null, 'x']]],
+  ['shard failures without hits', '{"_shards":{"failures":[{"shard":0}]},"hits":{"hits":[]}}', []],
   ['lines after an empty array', '{"warnings":[],"logs":[{"msg":"x"}]}', [[null, 'x']]],
   [
     'Elasticsearch hits after shard failures',
@@ -85,7 +88,7 @@ test.each([
   ['an empty body', '', []],
   ['a JSON array', `[{"time":${epochSeconds},"user":7}]`, [[toTimestampNs(0n), `{"time":${epochSeconds},"user":7}`]]],
 ])('parses %s', (_, response, lines) => {
-  expect(parseLogLines(response)?.map(({ timeNs, text }) => [timeNs, text])).toEqual(lines);
+  expect(parseLogLines(response)?.lines.map(({ timeNs, text }) => [timeNs, text])).toEqual(lines);
 });
 
 test.each(['<!doctype html><title>Login</title>', '{"status":"error"}', '7', '[1,2]', 'null'])(
@@ -95,10 +98,25 @@ test.each(['<!doctype html><title>Login</title>', '{"status":"error"}', '7', '[1
   },
 );
 
+const hits = [{ _source: { '@timestamp': iso, message: 'paid' } }];
+
+test.each([
+  ['a complete response', { timed_out: false, _shards: { failed: 0 }, hits: { total: { value: 1 }, hits } }, null],
+  ['failed shards', { _shards: { failed: 2 }, hits: { hits } }, '2 shards failed'],
+  ['a timeout', { timed_out: true, hits: { hits: [] } }, 'ended early'],
+  ['early termination', { terminated_early: true, hits: { hits } }, 'ended early'],
+  ['one page of the hits', { hits: { total: { value: 30 }, hits } }, '1 of 30'],
+  ['one page of the hits, with a numeric total', { hits: { total: 30, hits } }, '1 of 30'],
+  ['a Loki warning', { warnings: ['limit reached'], data: { result: streams } }, 'limit reached'],
+  ['a single line with similar fields', { time: 1, msg: 'x', timed_out: true, warnings: ['slow'] }, null],
+])('reports whether lines may be missing: %s', (_, response, warning) => {
+  expect(parseLogLines(JSON.stringify(response))?.warning).toEqual(warning && expect.stringContaining(warning));
+});
+
 afterEach(() => vi.unstubAllGlobals());
 
 test.each([
-  [() => new Response('[]'), 'https://node', { lines: [] }],
+  [() => new Response('[]'), 'https://node', { lines: [], warning: null }],
   [() => new Response('<html>'), 'https://node', { reason: 'loki:3100 did not return logs as JSON.' }],
   [() => new Response('', { status: 401 }), 'https://node', { reason: 'loki:3100 returned HTTP 401.' }],
   [null, 'http://node', { reason: expect.stringContaining('CORS policy does not allow http://node') }],

@@ -1,8 +1,8 @@
 /** Fetches the logs of a span from a third-party server. Every outcome becomes either log lines or an error message. */
-import { type LogLine, parseLogLines } from './log-lines.ts';
+import { type ParsedLogs, parseLogLines } from './log-lines.ts';
 
 export type LogResult =
-  | { readonly lines: readonly LogLine[] }
+  | ParsedLogs
   /** Explains why no logs can be shown. */
   | { readonly reason: string };
 
@@ -24,6 +24,5 @@ export async function fetchLogs(url: string, pageOrigin: string): Promise<LogRes
       return { reason: `The browser blocks HTTP requests to ${host} from an HTTPS page.` };
     return { reason: `${host} is unreachable, or its CORS policy does not allow ${pageOrigin}.` };
   }
-  const lines = parseLogLines(body);
-  return lines === null ? { reason: `${host} did not return logs as JSON.` } : { lines };
+  return parseLogLines(body) ?? { reason: `${host} did not return logs as JSON.` };
 }

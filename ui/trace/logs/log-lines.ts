@@ -1,5 +1,5 @@
 /** Extracts log lines from a response of Loki, VictoriaLogs or Elasticsearch, or from any JSON list of objects. */
-import { parseTimestampNs } from '../../format.ts';
+import { parseTimestampNs, pluralize } from '../../format.ts';
 
 export interface LogLine {
   /** Nanoseconds since the epoch, or null if the line has no timestamp. */
@@ -7,19 +7,44 @@ export interface LogLine {
   readonly text: string;
 }
 
+export interface ParsedLogs {
+  /** Oldest first, followed by the lines without a timestamp. */
+  readonly lines: readonly LogLine[];
+  /** Why lines may be missing, or null if the server reported no such problem. */
+  readonly warning: string | null;
+}
+
 type JsonObject = Readonly<Record<string, unknown>>;
 
 const timeFields = ['_time', '@timestamp', 'timestamp', 'time', 'ts', 'date'];
 const messageFields = ['_msg', 'message', 'msg', 'line', 'body', 'log', 'text'];
+/** A list in one of these fields is the result, even if it is empty or its envelope resembles a log line. */
+const resultFields = ['hits', 'logs', 'entries'];
 /** Deep enough for Elasticsearch's `hits.hits`. */
 const maxDepth = 3;
 const ansiColorPattern = new RegExp(String.raw`${String.fromCodePoint(27)}\[[\d;]*m`, 'g');
 
-/** Returns the lines, oldest first and those without a timestamp last, or null if the format is not recognized. */
-export function parseLogLines(body: string): LogLine[] | null {
+/** Returns null if the format is not recognized. */
+export function parseLogLines(body: string): ParsedLogs | null {
   const value = parseJsonOrNdjson(body);
   const lines = parseLokiLines(value) ?? findEntries(value)?.map(toLogLine);
-  return lines?.sort(compareByTime) ?? null;
+  return lines === undefined ? null : { lines: lines.sort(compareByTime), warning: findWarning(value) };
+}
+
+/** Loki and Elasticsearch return partial results with status 200. */
+function findWarning(response: unknown): string | null {
+  const warnings = getField(response, 'warnings');
+  if (isJsonObject(getField(response, 'data')) && Array.isArray(warnings) && warnings.length > 0)
+    return warnings.map(toPlainText).join('; ');
+  const hits = getField(getField(response, 'hits'), 'hits');
+  if (!Array.isArray(hits)) return null;
+  const failedShards = Number(getField(getField(response, '_shards'), 'failed'));
+  if (failedShards > 0) return `${pluralize(failedShards, 'shard')} failed`;
+  if (['timed_out', 'terminated_early'].some((name) => getField(response, name) === true))
+    return 'the search ended early';
+  const total = getField(getField(response, 'hits'), 'total');
+  const matchCount = Number(isJsonObject(total) ? total['value'] : total);
+  return matchCount > hits.length ? `the server returned ${hits.length} of ${pluralize(matchCount, 'line')}` : null;
 }
 
 /** Some servers return newline-delimited JSON. */
@@ -44,9 +69,13 @@ function parseLokiLines(value: unknown): LogLine[] | null {
 /** A response may also contain other arrays, such as warnings. An empty array is a valid result. */
 function findEntries(value: unknown): readonly JsonObject[] | undefined {
   const lists = findObjectLists(value, maxDepth);
+  const entries =
+    lists.find((list) => list.some(isLogEntry)) ??
+    resultFields.flatMap((name) => findObjectLists(getField(value, name), 1))[0];
+  if (entries !== undefined) return entries;
   // Newline-delimited JSON with a single line parses as one object.
-  const candidates = isJsonObject(value) ? [...lists, [value]] : lists;
-  return candidates.find((list) => list.some(isLogEntry)) ?? lists.find((list) => list.length > 0) ?? lists[0];
+  if (isJsonObject(value) && isLogEntry(value)) return [value];
+  return lists.find((list) => list.length > 0) ?? lists[0];
 }
 
 /** Returns the arrays of objects, depth first. */

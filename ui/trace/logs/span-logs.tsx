@@ -29,10 +29,11 @@ export function SpanLogs({ url }: SpanLogsProps) {
   if (error !== null) return <p class="quiet">Could not load the logs. Reload the page to try again.</p>;
   if (value === null) return <p class="quiet appears">Loading logs…</p>;
   if ('reason' in value) return <p class="quiet">Could not load the logs. {value.reason}</p>;
-  const { lines } = value;
+  const { lines, warning } = value;
   return (
     <section>
       <h3>{lines.length === 0 ? 'No logs' : pluralize(lines.length, 'log line')}</h3>
+      {warning === null ? null : <p class="warn">Some lines may be missing: {warning}</p>}
       <ul class="attributes">
         {lines.slice(0, visibleCount).map(({ timeNs, text }, index) => (
           <li key={index}>
