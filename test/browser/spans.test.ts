@@ -57,7 +57,12 @@ beforeAll(async () => {
     requestedUrls.push(request.url ?? '');
     const values = [[`${nowMs}000000`, xssPayload]];
     response.writeHead(200, isCorsEnabled ? { 'access-control-allow-origin': '*' } : {});
-    response.end(JSON.stringify({ data: { resultType: 'streams', result: [{ stream: {}, values }] } }));
+    response.end(
+      JSON.stringify({
+        warnings: ['limit reached'],
+        data: { resultType: 'streams', result: [{ stream: {}, values }] },
+      }),
+    );
   }).listen(0, '127.0.0.1');
   [node, browser] = await Promise.all([TestNode.start(), TestBrowser.start()]);
   const exported = await fetch(`${node.url}/v1/traces`, {
@@ -123,6 +128,7 @@ test("shows a span's logs as plain text, or explains why they are unavailable", 
   await page.reload();
   const panel = page.getByRole('complementary', { name: 'Span details' });
   await panel.getByText('1 log line').waitFor();
+  await panel.getByText('Some lines may be missing: limit reached').waitFor();
   await panel.getByText(xssPayload).waitFor();
   expect(new URL(requestedUrls[0] ?? '', 'http://logs').searchParams.get('query')).toBe(
     `{app="shop"} |= "${'1'.padStart(32, '0')}"`,
