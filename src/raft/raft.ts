@@ -8,7 +8,7 @@
  * - A leader only appends to its log. It commits by counting replicas only for entries of its own term, and earlier
  *   entries commit with them.
  * - A message of term T is sent only after T and the vote in T are durable. The driver enforces this.
- * - A voter that has lost entries compares candidates with its lost tail, not with what remains of its log (rule A2 in
+ * - A voter that has lost entries compares candidates with its lost tail as well as with its current log (rule A2 in
  *   docs/protocol.md).
  */
 import {
@@ -481,11 +481,12 @@ export class Raft {
   }
 
   /**
-   * Returns the position with which a candidate's log is compared: the lost tail if there is one, or else the last
-   * entry (rule A2).
+   * Returns the position with which a candidate's log is compared: the last entry or the lost tail, whichever is more
+   * up to date (rule A2). The log can pass the lost tail during recovery, which ends only when the new entries are synced.
    */
   #getTailForVoting(): LogPosition {
-    return this.#lostTail ?? this.#log.last;
+    const { last } = this.#log;
+    return this.#lostTail === null || RaftLog.isUpToDate(last, this.#lostTail) ? last : this.#lostTail;
   }
 
   #onPreVote(message: PreVote): void {

@@ -227,6 +227,28 @@ describe('elections and persistence', () => {
     expect(replica.raft.lostTail).toBeNull();
   });
 
+  describe.each(['pre-vote', 'vote'] as const)('rule A2: a replica that lost entry 3 receives a %s', (type) => {
+    test.each([
+      { appended: 2, candidate: 2, granted: false },
+      { appended: 2, candidate: 3, granted: true },
+      { appended: 5, candidate: 4, granted: false },
+      { appended: 5, candidate: 5, granted: true },
+    ])(
+      'unsynced log ends at $appended, candidate at $candidate: granted is $granted',
+      ({ appended, candidate, granted }) => {
+        const entries = createLog([1, 1, 1, 1, 1]);
+        const durableTail = entries[2];
+        const replica = createReplica(createDisk({ terms: [1], ...(durableTail && { durableTail }) }));
+        replica.step(appendRequest({ from: '3', term: 1, previous: [1, 1], entries: entries.slice(1, appended) }));
+        // A newer term clears the leader, so that the replica considers the request.
+        replica.step(voteReply({ from: '3', term: 2 }));
+        expect(replica.raft.lostTail).not.toBeNull();
+        replica.step(voteRequest({ type, from: '2', term: 2, last: [candidate, 1] }));
+        expect(takeSentOfType(replica, `${type}-reply`)).toMatchObject([{ granted }]);
+      },
+    );
+  });
+
   test('bug e16: acknowledges entries only as they become durable', () => {
     const replica = createReplica();
     const entries = createLog([1, 1, 1]);

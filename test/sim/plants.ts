@@ -368,7 +368,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'a recovering voter compares candidates with its remaining log',
     from: 'rule A2',
     file: core,
-    find: 'return this.#lostTail ?? this.#log.last;',
+    find: 'return this.#lostTail === null || RaftLog.isUpToDate(last, this.#lostTail) ? last : this.#lostTail;',
     replace: 'return this.#log.last;',
     caughtBy: ['Z4', 'O5', 'O6'],
   },
