@@ -5,8 +5,9 @@
  * Read-heavy phases therefore get less headroom and frequent minor collections: most of that garbage is in the young
  * generation, where the size of buffers does not trigger a collection.
  *
- * A forced minor collection finishes any incremental marking in one long pause, so the headroom must still keep full
- * collections rare. Without the forced collections, statistics queries need about 100 MiB more.
+ * Unless V8 runs with `--no-separate-gc-phases` (see bin/quorate), a forced minor collection finishes any incremental
+ * marking in one long pause, so the headroom must still keep full collections rare. Without the forced collections,
+ * statistics queries need about 100 MiB more.
  */
 import { setFlagsFromString } from 'node:v8';
 import { limits } from '../../common/limits.ts';

@@ -68,8 +68,8 @@ export class WriteLatencyTracker {
   }
 
   /**
-   * The longer of the write in progress and the last completed write, which counts for only one second. Zero if the
-   * disk is idle.
+   * The duration of the write in progress or of the last completed write, whichever is longer. A write that completed
+   * more than a second ago is ignored, so the result is zero for an idle disk.
    */
   get latestSyncMs(): number {
     const nowMs = this.#clock.monotonicMs();
