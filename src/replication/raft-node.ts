@@ -92,7 +92,9 @@ export class RaftNode {
     const link = new PeerLink(transport);
     const addresses = new AddressBook({ ...options, log, hardState });
     const bootId = asBootId(Buffer.from(random.bytes(16)).toString('hex'));
-    const peers = new PeerRegistry({ node, boot: bootId, clock, logger, addresses });
+    const effectiveLimits = { ...limits, ...options.limits, ...options.tuning };
+    const maxClockDelayMs = effectiveLimits.clockToleranceMs;
+    const peers = new PeerRegistry({ node, boot: bootId, clock, logger, addresses, maxClockDelayMs });
     const peerAccess = {
       peers: () => [...addresses.preferredByNode.keys()].filter((peer) => peer !== node),
       sendFetch: (peer: NodeId, ref: EntryRef) => link.send(peer, { kind: 'fetch', ...ref }),
@@ -115,7 +117,7 @@ export class RaftNode {
     this.context = {
       platform,
       logger,
-      limits: { ...limits, ...options.limits, ...options.tuning },
+      limits: effectiveLimits,
       retention: options.retention ?? { ageMs: null, bytes: null },
       hasArchive: options.hasArchive ?? false,
       packAfterMs: options.packAfterMs === undefined ? limits.packAfterMs : options.packAfterMs,

@@ -123,7 +123,7 @@ export class ExpiryCoordinator {
 
   /**
    * False while age-based retention is enabled and a majority of the voters have not reported their clocks. A new
-   * leader may wait a quarter of a second for them, and accepts no spans meanwhile, because its clock may be wrong.
+   * leader may wait half a second for them, and accepts no spans meanwhile, because its clock may be wrong.
    */
   get hasTrustedClock(): boolean {
     return this.#options.retention.ageMs === null || this.#clockGuard.hasQuorumOfReadings(this.#now);

@@ -58,6 +58,8 @@ export interface PeerRegistryOptions {
   readonly logger: Logger;
   /** The known nodes, including this one. */
   readonly addresses: Pick<AddressBook, 'preferredByNode'>;
+  /** A clock reading is discarded if it may have been in transit for longer than this. */
+  readonly maxClockDelayMs: number;
 }
 
 /**
@@ -72,6 +74,7 @@ const maxApplicants = 8;
 
 export class PeerRegistry {
   readonly #options: PeerRegistryOptions;
+  readonly #startedAtMs: number;
   readonly #peers = new Map<NodeId, Peer>();
   /**
    * The highest hard state counter seen from each replica, and the boot in which it was seen. A replica that starts
@@ -81,7 +84,7 @@ export class PeerRegistry {
   readonly #hardStateCounters = new Map<ReplicaId, { readonly boot: BootId; readonly counter: number }>();
   /** The most recent transfers that peers have reported, keyed by term, because each term ends with at most one. */
   readonly #transfers = new Map<Term, LeadershipTransfer>();
-  /** The last wall-clock reading that each node reported. It is retained after the node disconnects. */
+  /** The last wall-clock reading accepted from each node. It is retained after the node disconnects. */
   readonly #clockReadings = new Map<NodeId, ClockReading & { readonly replica: ReplicaId }>();
   /** The latest CP epoch in which each replica reported that its local log is drained (rule H7). */
   readonly #drainedEpochs = new Map<ReplicaId, number>();
@@ -92,6 +95,7 @@ export class PeerRegistry {
 
   constructor(options: PeerRegistryOptions) {
     this.#options = options;
+    this.#startedAtMs = options.clock.monotonicMs();
   }
 
   get(node: NodeId): Peer | undefined {
@@ -186,7 +190,7 @@ export class PeerRegistry {
     }
     this.#recordCounter(hello, report.hardStateCounter);
     this.#recordTransfer(hello.node, report);
-    this.#recordClock(hello, report);
+    this.#recordClock(hello, report, peer?.reportCreatedAfterMs ?? -Infinity);
     this.#recordStopPermit(hello, report);
     // A node in CP mode stays drained, because nothing more can enter its local log.
     if (report.modeEpoch % 2 === 0 && report.uncopied.blocks === 0)
@@ -209,12 +213,16 @@ export class PeerRegistry {
     else if (ready) this.#stopPermits.delete(node);
   }
 
-  #recordClock({ node, replica }: Hello, { clockMs }: PeerReport): void {
-    this.#clockReadings.set(node, { replica, wallMs: clockMs, monotonicMs: this.#options.clock.monotonicMs() });
+  /** A delayed reading looks like a slow clock, so readings with a long round trip are discarded, as in NTP (rule E3). */
+  #recordClock({ node, replica }: Hello, { clockMs }: PeerReport, createdAfterMs: number): void {
+    const arrivalMs = this.#options.clock.monotonicMs();
+    // Peers report only over open connections, so no report predates this node's startup.
+    if (arrivalMs - Math.max(createdAfterMs, this.#startedAtMs) > this.#options.maxClockDelayMs) return;
+    this.#clockReadings.set(node, { replica, wallMs: clockMs, monotonicMs: arrivalMs });
   }
 
   /**
-   * Returns the last wall-clock time that a replica reported, with the report's arrival time on this node's monotonic
+   * Returns the last wall-clock time accepted from a replica, with the report's arrival time on this node's monotonic
    * clock.
    */
   getClockReading(replica: ReplicaId): ClockReading | null {

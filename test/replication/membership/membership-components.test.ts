@@ -76,7 +76,7 @@ test('fails a change whose entry was superseded by another configuration', async
     logger: silentLogger,
     replica,
     log: { durable: emptyLog },
-    peers: new PeerRegistry({ ...makeHello('n4'), clock, logger: silentLogger, addresses }),
+    peers: new PeerRegistry({ ...makeHello('n4'), clock, logger: silentLogger, addresses, maxClockDelayMs: 60_000 }),
     addresses,
     localWrites: {
       modeEpoch: 0,
@@ -98,6 +98,7 @@ test('fails a change whose entry was superseded by another configuration', async
 
 test('an empty node admits an unknown cluster member, but not an unknown empty node', () => {
   const peers = new PeerRegistry({
+    maxClockDelayMs: 60_000,
     ...makeHello('n4'),
     clock,
     logger: silentLogger,
@@ -112,6 +113,7 @@ test('an empty node admits an unknown cluster member, but not an unknown empty n
 
 test('a member admits at most eight nodes that are waiting to be added', () => {
   const peers = new PeerRegistry({
+    maxClockDelayMs: 60_000,
     ...makeHello('n4'),
     clock,
     logger: silentLogger,

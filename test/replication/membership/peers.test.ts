@@ -2,14 +2,15 @@
 import { expect, test } from 'vitest';
 import { silentLogger } from '../../../src/common/logger.ts';
 import { asBootId, asIndex, asReplicaId } from '../../../src/raft/types.ts';
-import { PeerRegistry } from '../../../src/replication/membership/peers.ts';
+import { PeerRegistry, type PeerReport } from '../../../src/replication/membership/peers.ts';
 import { makeHello, n1, makeReport } from '../transport/samples.ts';
 
 const boot = asBootId('boot-of-n1');
 
 function createRegistry(monotonicMs: () => number): PeerRegistry {
   const clock = { nowMs: () => 0, monotonicMs, after: () => () => undefined };
-  return new PeerRegistry({ node: n1, boot, clock, logger: silentLogger, addresses: { preferredByNode: new Map() } });
+  const addresses = { preferredByNode: new Map() };
+  return new PeerRegistry({ node: n1, boot, clock, logger: silentLogger, addresses, maxClockDelayMs: 1_000 });
 }
 
 test("keeps a peer's clock reading and its arrival time across reconnects, but not across incarnations", () => {
@@ -49,4 +50,32 @@ test.each([
   monotonicMs = 350;
   peers.recordReport(hello, makeReport(fields), asIndex(0));
   expect(peers.get(hello.node)?.reportCreatedAfterMs).toBe(expectedMs);
+});
+
+const echoing = (monotonicMs: number, echoedBoot = boot): Partial<PeerReport> => ({
+  timestamp,
+  echo: { boot: echoedBoot, monotonicMs },
+});
+
+// Simulator seed 63300536: a leader with a slow clock relied on a delayed reading, so an entry expired early.
+test.each([
+  ['accepts', 'has a round trip at the limit', echoing(4_000), 5_000],
+  ['discards', 'has a longer round trip', echoing(3_999), 5_000],
+  ['accepts', 'echoes nothing, soon after startup', { timestamp }, 1_100],
+  ['discards', 'echoes nothing, long after startup', { timestamp }, 1_101],
+  ['discards', 'echoes an earlier boot', echoing(4_999, asBootId('earlier')), 5_000],
+  ['accepts', 'has no timestamp, and closely follows another', {}, 1_500],
+  ['discards', 'has no timestamp, and follows a long silence', {}, 1_501],
+])('%s the clock reading of a report that %s', (outcome, _, fields, arrivalMs) => {
+  let monotonicMs = 100;
+  const peers = createRegistry(() => monotonicMs);
+  const hello = makeHello('n2');
+  peers.onConnect(hello);
+  monotonicMs = 500;
+  peers.recordReport(hello, makeReport({ clockMs: 50_000 }), asIndex(0));
+  monotonicMs = arrivalMs;
+  peers.recordReport(hello, makeReport({ ...fields, clockMs: 50_250 }), asIndex(0));
+  expect(peers.getClockReading(hello.replica)).toMatchObject(
+    outcome === 'accepts' ? { wallMs: 50_250, monotonicMs: arrivalMs } : { wallMs: 50_000, monotonicMs: 500 },
+  );
 });
