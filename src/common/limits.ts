@@ -383,7 +383,7 @@ export const limits = {
   /** Delay before a failed leadership transfer is retried with another voter. */
   reliefRetryMs: 5_000,
 
-  /** A node raises the clock alarm when its clock differs from the voters' median by more than this. Age-based retention is paused while that node is the leader (rule E3). */
+  /** A node raises the clock alarm when its clock differs from the voters' median by more than this. Age-based retention is paused while that node is the leader. Clock readings with a round trip longer than this are discarded (rule E3). */
   clockToleranceMs: 60_000,
   /** Time for which a voter's reported clock reading remains valid. */
   clockReportMs: 60_000,

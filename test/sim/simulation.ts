@@ -962,7 +962,7 @@ function drawRetention(random: SimRandom): SimRetention {
   };
 }
 
-/** Entry times and the retention clock can each be off by the tolerance, and clocks can run 10% fast. */
+/** Clock skew and a delayed reading can each make an entry time early by the tolerance, and clocks can run 10% fast. */
 function computeMinAgeMs({ ageMs, bytes }: SimRetention): number | null {
   return ageMs === null || bytes !== null ? null : 0.9 * ageMs - 2 * clockToleranceMs;
 }

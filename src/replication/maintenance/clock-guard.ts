@@ -34,7 +34,7 @@ export interface ClockGuardOptions {
   readonly logger: Logger;
   /** Returns the configuration whose voters' clocks count, or null if this node has none yet. */
   readonly getConfiguration: () => Configuration | null;
-  /** Returns a replica's last clock reading, or null if it has not reported one. */
+  /** Returns a replica's last clock reading, or null if none has been accepted. */
   readonly getClockReading: (replica: ReplicaId) => ClockReading | null;
 }
 

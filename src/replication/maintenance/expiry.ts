@@ -28,7 +28,7 @@ export interface ExpiryCoordinatorOptions {
   readonly retention: RetentionLimits;
   readonly hasArchive: boolean;
   readonly limits: Pick<Limits, 'archiveMarginMs' | 'trimEveryMs' | 'clockToleranceMs'>;
-  /** Provides each peer's last clock reading, or null if it has not reported one. */
+  /** Provides each peer's last clock reading, or null if none has been accepted. */
   readonly peers: { getClockReading(replica: ReplicaId): ClockReading | null };
   readonly diskMonitor: { readonly level: SpaceLevel };
   readonly metadata: Pick<LogMetadataTracker, 'current'>;
