@@ -7,7 +7,7 @@ import { createSampleShop, type SampleCall, type SampleShop, type SampleSpans } 
 import { SeededRandom } from './seeded-random.ts';
 import { SupportAgent } from './support-agent.ts';
 
-/** The same for history and live traffic, so that charts have no step. Higher rates would delay startup. */
+/** History and live traffic share this rate, so charts do not jump where they meet. A higher rate delays startup. */
 const tracesPerSecond = 1.5;
 const incidentAgeMs = 18 * minuteMs;
 /** Each export of the history covers this much time. */

@@ -120,7 +120,10 @@ export interface UsageResponse {
   readonly usage: readonly ModelUsage[];
   readonly fromMs: number;
   readonly stepMs: number;
-  /** With `deferTotals=true`, which gateways send: the traces whose agent totals were left out. */
+  /**
+   * With `deferTotals=true`, the response excludes the token totals that agents report, and lists the IDs of their
+   * traces here. Gateways use this to avoid counting tokens twice.
+   */
   readonly deferredTraces?: readonly string[];
   /** The totals across all values. */
   readonly overTime: UsageSeries;
@@ -171,8 +174,8 @@ export interface MapEdge {
   readonly from: string;
   readonly to: string;
   /**
-   * A query that matches exactly the counted spans. Absent if the caller records no address, so that its calls were
-   * derived from parent spans in traces.
+   * A query that matches exactly the counted spans. Absent if the caller records no destination address, in which case
+   * the edge is derived from parent-child relationships in traces.
    */
   readonly query?: string;
   /** True if the numbers are estimates. */
@@ -260,7 +263,10 @@ export interface DetectedChange {
   readonly attribute: { readonly key: string; readonly value: string } | null;
   /** The interval in which the change began, in milliseconds since the Unix epoch. */
   readonly sinceMs: readonly [number, number];
-  /** Null if no recovery is proven. `time.to` is then when the change was last seen: it is ongoing if that is recent. */
+  /**
+   * When the change ended, or null if no recovery has been confirmed. If null, `time.to` is when the change was last
+   * observed, and a recent `time.to` means that the change is ongoing.
+   */
   readonly untilMs: number | null;
   /** The interval in which the change ended. Absent if `untilMs` is null, or if an older version published it. */
   readonly untilRangeMs?: readonly [number, number];
@@ -367,8 +373,8 @@ export interface DeletionPreview extends Partial<DeletionCoverage> {
     readonly traces: number;
     readonly cells: readonly string[];
     /**
-     * The trace count that was confirmed for the interrupted deletion: the traces that it has deleted, plus the current
-     * matches.
+     * The trace count that confirms a retry of the newest unfinished deletion: the size of the union of that deletion's
+     * traces and the current matches.
      */
     readonly confirm: number;
   };

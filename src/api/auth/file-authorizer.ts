@@ -35,7 +35,7 @@ export interface FileAuthorizerOptions {
 /** A client from the file, a signed-in user, or the anonymous client. */
 interface AuthenticatedClient {
   readonly identity: Identity;
-  /** The principal on a server without tenants. */
+  /** Used as is if the server has no tenants. Otherwise `selectTenants` derives each request's principal from it. */
   readonly principal: Principal;
   /** The entries of the file that apply to the client. */
   readonly grants: readonly Permissions[];
@@ -168,7 +168,7 @@ export class FileAuthorizer implements Authorizer {
       const session = this.#options.userResolver?.readSession(headers) ?? null;
       const user =
         session === null ? null : (this.#userCache?.get(session) ?? this.#userCache?.resolve(session, session));
-      // Browsers also send expired sessions, so fall back to anonymous access.
+      // A browser may still send an expired session, which must not block a request that anonymous access allows.
       if (user instanceof Promise && anonymous.identity.roles.has(role)) return user.catch(() => anonymous);
       if (user != null) return user;
       // A gateway's certificate does not identify the client whose request it forwards.

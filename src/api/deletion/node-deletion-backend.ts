@@ -39,8 +39,8 @@ export function createNodeDeletionBackend({ archive, cluster, store, deletions, 
     archive: maskFailure(archive.getPurgeProgress(index), client),
   });
   /**
-   * A search reads only the archive files whose log entries have expired. Returns the faults of the remaining files,
-   * which a deletion must rewrite too.
+   * Returns the faults of archive files whose entries are all still in the log. A search skips these files, so it does
+   * not report their faults, but a deletion must still rewrite them.
    */
   const listUnsearchedFaults = (): readonly FileFault[] => {
     const { trimmedTo } = cluster.status.retention;
@@ -88,7 +88,7 @@ export function createNodeDeletionBackend({ archive, cluster, store, deletions, 
       const completedDeletion = listTenantDeletions(client).findLast(({ deletion }) => deletion === deletionNumber);
       if (completedDeletion === undefined) throw createBugError(`deletion ${deletionNumber} is not in the log`);
       const recordedDeletion = addProgress(completedDeletion, client);
-      // The operator may have just restored a file, and be repeating the deletion as its result advised.
+      // The known faults may be stale: the operator may be retrying after restoring a file, as an earlier gap advised.
       await archive.integrity.recheckNow(listUnsearchedFaults());
       const gaps = [
         ...findNodeGaps(recordedDeletion.nodes, deletions.listLaggingNodes(completedDeletion.index)),
@@ -105,7 +105,10 @@ export function createNodeDeletionBackend({ archive, cluster, store, deletions, 
   };
 }
 
-/** The failure can name the copy of another tenant's held trace. */
+/**
+ * Masks trace IDs in the purge error for restricted clients. The error can name a legal hold file, whose name contains
+ * the ID of a trace that may belong to another tenant.
+ */
 const maskFailure = (status: Deletion['archive'], client: Principal): Deletion['archive'] =>
   status?.failure != null && Visibility.forClient(client).isRestricted
     ? { ...status, failure: maskLegalHoldFileNames(status.failure) }

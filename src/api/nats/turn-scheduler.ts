@@ -1,6 +1,6 @@
 /**
- * Clusters that share a subject by mistake take turns publishing, and log a warning that explains the fix. The
- * invariant:
+ * Time-slices publishing when several clusters are misconfigured with the same NATS subject. The clusters take turns,
+ * and log a warning that explains the fix. The invariant:
  *
  *   no cluster blocks another from publishing for longer than one turn
  *

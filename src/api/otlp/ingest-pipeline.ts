@@ -81,7 +81,7 @@ const noFieldWarnings = { hint: null, ignoredKey: null };
 const noRejections: WalkedExport['rejected'] = { count: 0, firstMessage: null, countsByReason: new Map() };
 /** Translated spans take up to this many times the memory of their JSON. */
 const translationMemoryFactor = 8;
-/** The buffer for the stored form of log records grows to at most about this many times their size. */
+/** Converting log records to their stored form needs a buffer of up to roughly this multiple of the request size. */
 const recordMemoryFactor = 2;
 /** A longer User-Agent is truncated in the log. */
 const maxUserAgentLength = 200;
@@ -151,7 +151,8 @@ export class IngestPipeline {
       const result = await store.write(request, principal);
       metrics.countSpans(0, rejectedInTranslation.countsByReason);
       if (usage !== null) usage.spans.rejected += rejectedInTranslation.count;
-      // This is a gateway. It may still be sending the export to a slower node, so the buffer must not be reused.
+      // Only a gateway's store returns an `Acknowledgement`. The gateway may still be sending the export to a slower
+      // node, so this branch must not return the buffer to the pool.
       if ('rejectedSpans' in result) {
         // The node received protobuf, so it cannot report misspelled fields in the client's JSON.
         const isEmptyWithWarnings = request.length === 0 && (hint !== null || ignoredKey !== null);
@@ -228,7 +229,7 @@ export class IngestPipeline {
       return { mode, rejectedSpans: 0, message: formatNoRecordsMessage(decoded) };
     const message = joinMessages(firstMessage, hint, unselected.firstMessage, warning);
     if (warning !== null) this.#warn(client, 'received timestamps in the wrong unit', { why: warning });
-    // Unselected records are not logged, because most applications send them all the time.
+    // Do not warn about records that the log policy excludes (`unselected`): most applications send them constantly.
     if (rejected > (countsByReason.get('deleted') ?? 0))
       this.#warn(client, 'rejected invalid log records', { records: rejected, why: message });
     return { mode, rejectedSpans: rejected + unselected.count, message };
@@ -250,7 +251,10 @@ export class IngestPipeline {
     return fill(bytes).then(() => ({ bytes, receivedBytes: declaredBytes }));
   }
 
-  /** Throws `overloaded`, or `too-large` if the whole budget is insufficient, because a retry could not succeed. */
+  /**
+   * Throws `overloaded` if the memory is not available now. Throws `too-large` if the conversion needs more than the
+   * whole admission budget, because a retry could not succeed.
+   */
   #reserveForConversion(reservation: Reservation, sizeBytes: number, memoryFactor: number): void {
     const maxBytes = Math.floor(this.#options.limits.admissionBytesMax / memoryFactor);
     if (sizeBytes > maxBytes) throw createTooLargeError(maxBytes);

@@ -128,7 +128,8 @@ async function* decompress(chunks: Chunks, decompressor: Decompressor): AsyncGen
   source.pipe(decompressor).on('error', onError).pipe(output);
   try {
     yield* output as AsyncIterable<Buffer>;
-    // A decompressor can end without an error at bytes that do not start another frame, so check the remaining input.
+    // A decompressor can stop at trailing garbage without an error. Drain the input, so that `unpaddedBytes` reveals
+    // any data that it skipped.
     if (errors.length === 0) await finished(source.unpipe().resume());
   } finally {
     source.destroy();

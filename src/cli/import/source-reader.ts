@@ -48,7 +48,7 @@ export class SourceReader {
   readonly gaps: Set<string>;
   /** The number of traces that searches listed, and how many of them could not be read. */
   readonly counts = { found: 0, missing: 0 };
-  /** The tenant that is read, or null if the store is not known to have others. */
+  /** The source tenant. Null if the store reports no tenants and none was requested. */
   readonly tenant: string | null;
 
   private constructor(adapter: SourceAdapter, gaps: Set<string>, requestedTenant: string | null) {
@@ -73,7 +73,10 @@ export class SourceReader {
     return this.#adapter.name;
   }
 
-  /** Yields all traces of the period. Calls `onProgress` with the time back to which all traces have been yielded. */
+  /**
+   * Yields all traces of the period, working backward from its end. After each step, calls `onProgress` with the start
+   * of the range covered so far.
+   */
   async *readTraces(
     { fromMs, toMs }: SearchPeriod,
     onProgress: (yieldedBackToMs: number) => Promise<void>,
@@ -97,8 +100,8 @@ export class SourceReader {
   }
 
   /**
-   * Yields the traces that were not seen before. Returns the number of traces that the search of the whole period
-   * listed, and all IDs found, including those from its halves.
+   * Yields the period's unseen traces, and bisects the period if the search result may be truncated. In the return
+   * value, `listedCount` covers only this period's own search, while `ids` also covers the recursive searches.
    */
   async *#readPeriod(
     service: string | null,

@@ -55,7 +55,7 @@ export const runWithClient = (client: ClientContext, work: () => void): void => 
 
 /**
  * Returns a hash that distinguishes clients with different permissions or tenants, without exposing their credentials.
- * Requests that allow partial results get their own keys, so that a result that lacks a cell reaches no other request.
+ * It also covers `isPartialAllowed`, so a partial result is never served to a request that requires all cells.
  */
 export const getClientCacheKey = (client: ClientContext | undefined = clientStorage.getStore()): string =>
   createHash('sha256')
@@ -107,9 +107,9 @@ export class CellFanOut {
     this.#options = options;
     this.#cells = options.cells();
     this.#client = options.client ?? clientStorage.getStore();
-    // Honor `stale` only while partial results are allowed, which means that the client requested it. Some routes use
-    // a stale read internally, to fetch a trace from the node whose search has just found it. A gateway may reach a
-    // different, lagging node, so such reads use the default consistency.
+    // Some routes use `stale` internally, to fetch a trace from the node whose search has just found it. Through a
+    // gateway, that read could reach a different, lagging node, so it uses the default consistency instead. `stale` is
+    // forwarded only while partial results are allowed, which implies that the client itself requested it.
     this.#consistency = consistency === 'stale' && !this.#isPartialAllowed ? null : consistency;
   }
 

@@ -68,7 +68,7 @@ export async function federatedMetricRoutes(
   await server.register(tempoMetricRoutes, { ...options, prefix: '', createCounter, isGateway: true });
 }
 
-/** Fixes the range and step, so that all cells use the same grid regardless of their clocks and default steps. */
+/** Pins the range and step, so that all cells use the same grid regardless of their clocks and default steps. */
 function toRangeParameters({ time: { startNs, endNs }, getGrid }: MetricRequest): CellParameters {
   return { start: formatTime(startNs), end: formatTime(endNs), since: null, step: Number(getGrid(false).stepNs) / 1e9 };
 }

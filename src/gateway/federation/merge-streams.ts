@@ -3,8 +3,8 @@
 type Source<Value> = AsyncGenerator<Value, void, void>;
 
 /**
- * Reads each source at most one value ahead. Settled reads are queued, because `Promise.race` would retain every value
- * for as long as one source is silent.
+ * Reads each source at most one value ahead. Uses a queue of settled reads because `Promise.race` would leak memory: a
+ * read that stays pending retains the result of every race that included it.
  */
 export async function* mergeStreams<Value>(sources: readonly Source<Value>[]): Source<Value> {
   const settledReads: { readonly source: Source<Value>; readonly read: Promise<IteratorResult<Value, void>> }[] = [];

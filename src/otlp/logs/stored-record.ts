@@ -1,7 +1,7 @@
 /**
  * The stored form of a log record (rule C8 in docs/protocol.md). A record is stored as a Span message with one event,
  * under a scope that starts with `recordScopeMarker`. Everything that protects, moves or deletes spans therefore covers
- * records too, and a reader tells the two apart once per scope. The mapping loses nothing:
+ * records too, and readers check the marker once per scope rather than per message. The mapping is lossless:
  *
  *   Span.trace_id, Span.span_id    the record's IDs; `missingSpanId` if it has no span ID
  *   Span.name                      event_name
@@ -15,8 +15,8 @@
  *   Event.attributes               attributes, then severity_text as `severityKey`, then body as `bodyKey`
  *   Event.dropped_attributes_count dropped_attributes_count
  *
- * If the record has an attribute with one of those two keys but lacks the corresponding field, a KeyValue without a
- * value stands for the field. The last attribute with the key is therefore never the client's.
+ * A client's own attributes can also use `severityKey` or `bodyKey`. If one does and the record lacks that field, a
+ * KeyValue without a value is appended as a placeholder, so the last attribute with the key always holds the field.
  *
  * The web UI shares this file, so it must not use Node.js APIs.
  */
@@ -62,7 +62,7 @@ export const withoutRecordMarker = ({ resourceBytes, scopeBytes }: Scope): Scope
 });
 
 /**
- * The request header with which a client of `GET /api/v1/traces/:traceId` also receives the trace's records, in their
- * stored form. Earlier releases ignore it.
+ * A request header that makes `GET /api/v1/traces/:traceId` include the trace's log records, in their stored form.
+ * Earlier releases ignore it.
  */
 export const storedRecordsHeader = 'quorate-stored-records';

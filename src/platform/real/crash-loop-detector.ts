@@ -1,7 +1,7 @@
 /**
- * Records starts that did not end in a clean shutdown, so that a crash loop ends with a diagnosis. Some table
- * corruption triggers a LevelDB assertion, and a supervisor would restart the node into the same crash indefinitely.
- * Verifying all checksums is too slow for every start, but worthwhile after several consecutive crashes.
+ * Detects crash loops by recording each start and clearing the record on a clean exit. Some table corruption triggers a
+ * LevelDB assertion, and a supervisor would restart the node into the same crash indefinitely. Verifying all checksums
+ * diagnoses this, but is too slow for every start, so it runs only after several consecutive crashes.
  */
 import { readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';

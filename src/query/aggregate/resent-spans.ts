@@ -22,8 +22,8 @@ interface ResentOptions {
   /** Selects the resent exports that may have been counted twice. */
   readonly filter?: (resent: ResentSpans) => boolean;
   /**
-   * Maximum number of blocks to read, at about a millisecond each. In older blocks, all resent spans are assumed to
-   * match.
+   * Maximum number of blocks to read, newest first, at about a millisecond each. In the blocks beyond this limit, all
+   * resent spans are assumed to match.
    */
   readonly maxBlocks?: number;
 }

@@ -21,8 +21,8 @@ function compilePatternTest({ pattern, prefixLimit }: PatternTest): StringPredic
   // These assertions can match at the truncation point although they do not match in the whole string.
   const dependsOnEnd = /\$|\\[zbB]/.test(pattern);
   return (bytes, start, end) => {
-    // The whole string is searched, regardless of `maxBytes`. A string without the substring is therefore never
-    // undecided, and scans can skip it without changing the result.
+    // Search the whole string for the required substring, ignoring `maxBytes`. A string that lacks it is then a
+    // definite mismatch that never reaches `onUndecided`, so scans can skip it without changing the result.
     if (requiredSubstring !== null && !containsBytes(requiredSubstring, bytes, start, end)) return false;
     const isMatch = compiled.test(decodeUtf8Range(bytes, start, Math.min(end, start + maxBytes)));
     if (prefixLimit === undefined || end - start <= maxBytes || (isMatch && !dependsOnEnd)) return isMatch;

@@ -26,7 +26,7 @@ function findPrimarySpanCondition(query: TraceCondition): SpanCondition | null {
   }
 }
 
-/** Whether every trace with a span that meets the primary span condition matches the query. */
+/** Whether one span that meets the primary span condition is sufficient for its trace to match the query. */
 export const hasOnlySpanConditions = (query: TraceCondition): boolean =>
   query.kind === 'some' || (query.kind === 'or' && query.operands.every(hasOnlySpanConditions));
 

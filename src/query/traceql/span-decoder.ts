@@ -17,7 +17,8 @@ export interface EncodedSpan {
 let lastDecoded: (EncodedSpan & { readonly span: DecodedSpan }) | null = null;
 
 export function decodeStoredSpan({ scope, bytes, start, end }: EncodedSpan): DecodedSpan {
-  // The offset alone does not identify a span, because a partial span from a pack can be empty.
+  // `start` alone is not a valid cache key. A partial span, rebuilt from only some columns of a pack, can be zero bytes
+  // long, and then starts at the same offset as the next span.
   if (
     lastDecoded?.bytes !== bytes ||
     lastDecoded.start !== start ||

@@ -36,8 +36,8 @@ export interface LogVerifierOptions {
 
 const entriesPerRead = 16;
 /**
- * Only one block in this many is decompressed to compare its summary with its spans, which takes ten times as long as
- * the other checks.
+ * Block summaries are verified only at every Nth log index. Comparing a summary with its spans requires decompressing
+ * the block, which takes ten times as long as the other checks.
  */
 const summaryCheckInterval = 16;
 

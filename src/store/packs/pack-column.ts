@@ -1,4 +1,7 @@
-/** One column of a pack. Its codes and its dictionary are decoded on first use. */
+/**
+ * A dictionary-encoded column of a pack, the columnar span format in pack-format.ts. It consists of a dictionary of
+ * values and a sequence of codes, each of which selects one value. Both are decoded on first use.
+ */
 import { eventsTag, keyTag, textTag, valueTag } from '../../otlp/span-fields.ts';
 import { measureVarint, VarintReader } from '../varint.ts';
 import type { FieldBuffer } from './field-buffer.ts';
@@ -24,7 +27,7 @@ import {
 } from './pack-constants.ts';
 import type { PackStreams } from './pack-format.ts';
 
-/** The sizes of a column in the streams, or the offsets at which it starts. */
+/** A column's size or start offset, in bytes, in each of the four streams that hold column data. */
 interface StreamParts {
   lengths: number;
   texts: number;
@@ -48,7 +51,7 @@ const hexDigits = Buffer.from('0123456789abcdef');
 const maxAttributeOverheadBytes = 24;
 
 export class PackColumn {
-  /** See pack-constants.ts. */
+  /** `level` and `layout` hold the `*Level` and `*Layout` constants of pack-constants.ts. */
   readonly level: number;
   readonly layout: number;
   /** The first byte of the field's tag. */
@@ -196,7 +199,11 @@ export class PackColumn {
 const includes = (bytes: Uint8Array, substring: Buffer): boolean =>
   bytes.length >= substring.length && Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).includes(substring);
 
-/** Returns the whole bytes that a substring of a hex string or UUID becomes if it starts at an even or an odd digit. */
+/**
+ * Returns the byte sequences to search for in hex strings and UUIDs, which are stored as binary. A match can start at
+ * either nibble of a byte, so there is one sequence per alignment, without the partial bytes at its ends. Returns an
+ * empty array if `substring` contains anything but lowercase hex digits and dashes.
+ */
 function toBinaryForms(substring: Buffer): Buffer[] {
   const digits = substring.toString('latin1').replaceAll('-', '');
   return /^[0-9a-f]*$/.test(digits) ? [Buffer.from(digits, 'hex'), Buffer.from(digits.slice(1), 'hex')] : [];

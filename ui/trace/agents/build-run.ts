@@ -19,7 +19,8 @@ export function buildAgentRun(columns: SpanColumnTable, maxBytes: number): Agent
   if (steps.length === 0) return null;
   const spansById = new Map(spans.map((span) => [span.spanId, span]));
   const toolStepBySpanId = new Map(
-    // The span of a log record does not represent the tool, so its children did not run inside the tool.
+    // Skip tool calls known only from a log record. Their `spanId` is the span that emitted the record, whose children
+    // did not run inside the tool.
     steps.flatMap(({ spanId, tool, record }, stepIndex) =>
       tool === null || record !== undefined ? [] : [[spanId, stepIndex]],
     ),
@@ -58,7 +59,7 @@ export function buildAgentRun(columns: SpanColumnTable, maxBytes: number): Agent
   };
 }
 
-/** Some agents report the user's prompt on their own span, which is a step but not a call. */
+/** Returns false for a step that only carries the user's prompt, which some SDKs record on the agent's span. */
 const isCall = ({ model, tool, said }: ConversationStep): boolean =>
   model !== null || tool !== null || said.length === 0 || said.some(({ role }) => role === 'assistant');
 

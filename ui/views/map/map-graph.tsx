@@ -84,7 +84,7 @@ export function MapGraph({
       : getEdgeKey(edge) === getEdgeKey(highlightedItem));
   const neighbors = new Set(map.edges.filter(isHighlighted).flatMap(({ from, to }) => [from, to]));
   const callers = new Set(map.edges.map(({ from }) => from));
-  /** An address has outgoing edges only if several services are behind it. */
+  /** An `outside` node with outgoing edges is an address that several services share, not an external system. */
   const describeKind = (name: string, kind: keyof typeof kindLabels): string =>
     kind === 'outside' && callers.has(name) ? 'shared address' : kindLabels[kind];
   const maxCalls = Math.max(1, ...map.edges.map(({ calls }) => calls));

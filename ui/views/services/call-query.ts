@@ -41,7 +41,7 @@ export function buildCallQuery(
   ].join(' ');
 }
 
-/** Returns a link to the traces in a range of steps. */
+/** Returns a link to the traces in a chart selection. `steps` is a range of bucket indexes on the time axis. */
 export function buildStepTracesLink(
   callFilter: CallFilter,
   axis: Pick<TraceHistogram, 'fromMs' | 'stepMs'>,

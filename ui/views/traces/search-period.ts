@@ -52,7 +52,10 @@ const relativeDurationPattern = /^[1-9]\d{0,5}[smhdw]$/;
 const toInclusiveEnd = (to: string | null): string | null =>
   to !== null && /^[1-9]\d*$/.test(to) ? String(BigInt(to) - 1n) : to;
 
-/** Returns the parameters for the list. `last:6h` starts on a whole minute: see `toAlignedRelativeTime`. */
+/**
+ * Returns the search parameters for the result list. A condition such as `last:6h` becomes a `from` that is rounded to
+ * a whole minute or hour, so that the list and the counts cover the same spans.
+ */
 export function getListPeriod({ q, from, to }: QueryAndPeriod): QueryAndPeriod {
   const durationText = parseLastCondition(q);
   if (durationText === null || !relativeDurationPattern.test(durationText) || from !== null || to !== null)

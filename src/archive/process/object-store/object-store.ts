@@ -24,7 +24,10 @@ export interface ObjectStore {
   createTempPath(): Promise<string>;
   /** Deletes all of this process's temporary files synchronously, because it is about to exit. */
   removeTempFilesSync(): void;
-  /** Deletes the temporary files of killed processes, as `createTempPath` also does. See `TempFileTracker.removeStaleFiles`. */
+  /**
+   * Deletes the temporary files left by killed processes. `createTempPath` runs this cleanup too. With `includeRecent`,
+   * also deletes the files of other running processes: see `TempFileTracker.removeStaleFiles`.
+   */
   removeStaleTempFiles(includeRecent: boolean): Promise<void>;
   /** Stores the file atomically under `key`, and removes it from its local path. */
   putFile(key: string, file: LocalFile): Promise<void>;
@@ -40,8 +43,9 @@ export interface ObjectStore {
   /** Succeeds even if the object does not exist. */
   remove(key: string): Promise<void>;
   /**
-   * Deletes all versions of the matching objects, which a versioned bucket keeps after `remove`. If the bucket rejects
-   * version listings, `recentKey` is used to check whether it is versioned. It is null if there is no recent file.
+   * Deletes all versions of the matching objects, which a versioned bucket keeps after `remove`. `recentKey` names a
+   * recent object, or is null if there is none. If the bucket does not allow listing versions, that object is probed to
+   * determine whether the bucket is versioned.
    */
   removeVersions?(matches: (key: string) => Promise<boolean>, recentKey: string | null): Promise<void>;
   /** Deletes all versions of one removed file. Rejects if some may remain. */

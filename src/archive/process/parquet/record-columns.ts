@@ -25,7 +25,10 @@ export class RecordColumns {
   readonly body = new ArrowStringColumn();
   readonly attributes = new AttributeColumn();
 
-  /** `spans` holds the same rows, decoded as spans with one event each. Repeated keys must not have been renamed. */
+  /**
+   * `spans` holds the same rows, decoded as spans with one event each. Do not call `makeKeysUnique` on its event
+   * attributes first: the body and severity text are found by key, and would be missed if renamed.
+   */
   constructor(rows: readonly SpanRow[], spans: SpanColumns) {
     this.traceFlags = new Int32Array(rows.length);
     this.severityNumber = new Int32Array(rows.length);
