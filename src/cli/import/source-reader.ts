@@ -42,6 +42,10 @@ export class SourceReader {
   #maxLimit = Infinity;
   /** The largest result size that has been shown not to be truncated by the store. */
   #maxCompleteCount = assumedCompleteCount;
+  /** The size of the largest result so far. The store's result limit is at least this high. */
+  #maxListedCount = 0;
+  /** Gaps that exist only if the store silently limits its results to `#maxListedCount`. */
+  #suspectedGaps: string[] = [];
   /** The longest period that the store accepts, as inferred so far. */
   #maxStepMs = dayMs;
   /** Descriptions of missing data. Each completes a sentence that starts with the name of the store. */
@@ -110,7 +114,7 @@ export class SourceReader {
     const { fromMs, toMs } = period;
     const { minPeriodMs, isPaginated } = this.#adapter;
     const isShortest = toMs - fromMs <= minPeriodMs;
-    const { traces, limit } = await this.#search(service, period, isShortest);
+    const { traces, limit } = await this.#search(service, period, isShortest ? shortestPeriodLimit : defaultLimit);
     const ids = new Set(traces?.map(({ id }) => id));
     const listedCount = traces?.length ?? Infinity;
     const mayBeTruncated =
@@ -120,6 +124,7 @@ export class SourceReader {
       const newerHalf = yield* this.#readPeriod(service, { fromMs: middleMs, toMs });
       const olderHalf = yield* this.#readPeriod(service, { fromMs, toMs: middleMs });
       for (const id of newerHalf.ids.union(olderHalf.ids)) ids.add(id);
+      if (traces !== null && ids.size > this.#maxListedCount) await this.#checkSuspectedGaps(service, period);
       if (
         listedCount < limit &&
         ids.size > listedCount &&
@@ -127,34 +132,51 @@ export class SourceReader {
       )
         this.#maxLimit = Math.min(this.#maxLimit, listedCount);
       else if (listedCount < limit && Math.max(newerHalf.listedCount, olderHalf.listedCount) < listedCount)
-        this.#maxCompleteCount = listedCount;
-    } else if (mayBeTruncated && listedCount >= limit) {
+        // This result was complete, but its size may equal the store's limit, so only smaller results are safe.
+        this.#maxCompleteCount = listedCount - 1;
+    } else if (mayBeTruncated) {
       const serviceSuffix = service === null ? '' : ` of ${service}`;
-      this.gaps.add(
-        `returned only ${pluralize(limit, 'trace')}${serviceSuffix} at ${new Date(fromMs).toISOString()}, and may have more`,
-      );
+      const gap = `returned only ${pluralize(listedCount, 'trace')}${serviceSuffix} at ${new Date(fromMs).toISOString()}, and may have more`;
+      if (listedCount >= limit) this.gaps.add(gap);
+      else if (listedCount === this.#maxListedCount) this.#suspectedGaps.push(gap);
     }
     yield* this.#readUnseenTraces(traces ?? []);
     return { listedCount, ids };
+  }
+
+  /**
+   * Reports the suspected gaps, unless the store can return a larger result than it has so far. `period` must contain
+   * more than `#maxListedCount` traces.
+   */
+  async #checkSuspectedGaps(service: string | null, period: SearchPeriod): Promise<void> {
+    if (this.#suspectedGaps.length === 0) return;
+    // A larger result clears the suspected gaps.
+    await this.#search(service, period, this.#maxListedCount + 1);
+    for (const gap of this.#suspectedGaps.splice(0)) this.gaps.add(gap);
   }
 
   /** `traces` is null if the store rejected the search, and a shorter period may succeed. */
   async #search(
     service: string | null,
     period: SearchPeriod,
-    isShortest: boolean,
+    desiredLimit: number,
   ): Promise<{ readonly traces: readonly ListedTrace[] | null; readonly limit: number }> {
-    const limit = Math.min(isShortest ? shortestPeriodLimit : defaultLimit, this.#maxLimit);
+    const limit = Math.min(desiredLimit, this.#maxLimit);
     try {
-      return { traces: await this.#adapter.search(service, period, limit), limit };
+      const traces = await this.#adapter.search(service, period, limit);
+      if (traces.length > this.#maxListedCount) {
+        this.#maxListedCount = traces.length;
+        this.#suspectedGaps = [];
+      }
+      return { traces, limit };
     } catch (error) {
       if (!(error instanceof RequestRejectedError)) throw error;
       const allowedLimit = Number(/exceeds max limit (\d+)/.exec(error.message)?.[1]);
       if (allowedLimit > 0 && allowedLimit < limit) {
         this.#maxLimit = allowedLimit;
-        return this.#search(service, period, isShortest);
+        return this.#search(service, period, desiredLimit);
       }
-      if (isShortest) throw error;
+      if (period.toMs - period.fromMs <= this.#adapter.minPeriodMs) throw error;
       if (error.message.includes('range specified by start and end exceeds'))
         this.#maxStepMs = Math.min(this.#maxStepMs, (period.toMs - period.fromMs) / 2);
       return { traces: null, limit };

@@ -173,6 +173,47 @@ test('reports a gap if even the shortest period exceeds the result limit', async
   expect([...store.gaps]).toContainEqual(expect.stringContaining('only 50 traces'));
 });
 
+describe('a store that limits its results silently', () => {
+  /** Returns the start times of `count` traces, the oldest of which is `ageMs` old. */
+  const createTimes = (count: number, ageMs: number, intervalMs = 0): number[] =>
+    Array.from({ length: count }, (_, index) => nowMs - ageMs + index * intervalMs);
+
+  const readWithLimit = async (storeLimit: number, timesMs: readonly number[]): ReturnType<typeof readAll> =>
+    readAll('Jaeger', (path, query) => {
+      if (!isSearch(path)) return path === '/api/services' ? { data: ['shop'] } : undefined;
+      const data = timesMs
+        .map((atMs, index) => ({ atMs, traceID: (index + 1).toString(16), spans: [], processes: {} }))
+        .filter(({ atMs }) => 1_000 * atMs >= Number(query('start')) && 1_000 * atMs <= Number(query('end')));
+      return { data: data.slice(0, Math.min(storeLimit, Number(query('limit')))) };
+    });
+
+  const burst = createTimes(250, 60_000);
+  test.each([
+    { limit: 20, others: 'in the same hour', timesMs: createTimes(1, 120_000) },
+    { limit: 100, others: 'in the same hour', timesMs: createTimes(1, 120_000) },
+    { limit: 200, others: 'in the same hour', timesMs: createTimes(1, 120_000) },
+    { limit: 20, others: 'on the previous day', timesMs: createTimes(50, 86_400_000, 10) },
+  ])('reports a burst that exceeds a limit of $limit, given other traces $others', async ({ limit, timesMs }) => {
+    const { ids, store } = await readWithLimit(limit, [...burst, ...timesMs]);
+    expect(ids).toHaveLength(limit + timesMs.length);
+    expect([...store.gaps]).toContainEqual(expect.stringContaining(`only ${limit} traces of shop`));
+  });
+
+  test.each([
+    { scenario: 'a burst is just below the limit', limit: 251, timesMs: [...burst, ...createTimes(5, 120_000)] },
+    { scenario: 'a burst below the limit is the only data', limit: 1_000, timesMs: burst },
+    {
+      scenario: 'an earlier result had exactly as many traces as the limit',
+      limit: 20,
+      timesMs: [...createTimes(20, 3_000_000, 140_000), ...createTimes(50, 86_400_000, 10)],
+    },
+  ])('reads every trace if $scenario', async ({ limit, timesMs }) => {
+    const { ids, store } = await readWithLimit(limit, timesMs);
+    expect(ids).toHaveLength(timesMs.length);
+    expect([...store.gaps]).toEqual([]);
+  });
+});
+
 test.each<[string, unknown]>([
   ['404', new RawResponse(404, '')],
   ['no spans', Buffer.from('0a00', 'hex')],
