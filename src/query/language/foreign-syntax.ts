@@ -284,9 +284,11 @@ function formatCondition(key: string, operator: string, value: string | null): s
     const text = /\D$/.test(value) ? value : `${value}${normalizeUnit(duration[1])}`;
     return `${key.toLowerCase().startsWith('trace') ? 'trace' : ''}${operator}${text}`;
   }
-  if (key === 'error' && (value === 'true' || value === 'false')) return value === 'true' ? 'error' : '-error';
+  const isNegated = operator === '!=';
+  if (key === 'error' && (value === 'true' || value === 'false'))
+    return (value === 'true') === isNegated ? '-error' : 'error';
   const name = translateKey(key);
-  if (value === null || value === '*') return `${name}=*`;
+  if (value === null || value === '*') return `${isNegated ? '-' : ''}${name}=*`;
   const isField = (fieldKeywords as readonly string[]).includes(name);
   const text = /^[\w.+-]+\*?$/.test(value)
     ? value

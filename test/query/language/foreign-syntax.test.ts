@@ -39,6 +39,10 @@ test.each([
     'service:checkout (http.status_code>=500) -root',
   ],
   ['_exists_:user.id', 'user.id=*'],
+  ['SELECT * FROM spans WHERE error != true', '-error'],
+  ['SELECT * FROM spans WHERE error <> false', 'error'],
+  ['SELECT * FROM spans WHERE error = false', '-error'],
+  ['SELECT * FROM spans WHERE user.id != *', '-user.id=*'],
   ['http.status_code:[400 TO 499]', '(http.status_code>=400 http.status_code<=499)'],
   [
     "SELECT * FROM spans WHERE service_name = 'x' AND duration_ms > 200 ORDER BY time DESC LIMIT 20",
