@@ -101,4 +101,11 @@ test('follows a span link from the producer to the consumer, and back', async ()
   await page.getByRole('complementary').getByRole('heading', { name: 'take orders' }).waitFor();
   await page.getByRole('link', { name: 'send orders' }).click();
   await page.getByRole('complementary').getByRole('heading', { name: 'send orders' }).waitFor();
+
+  // A search that timed out without a result does not prove that no span links to this one.
+  await page.route('**/tempo/api/search?*', (route) =>
+    route.fulfill({ json: { traces: [] }, headers: { 'quorate-partial': 'time' } }),
+  );
+  await page.reload();
+  expect(await page.getByRole('definition').filter({ hasText: 'No spans' }).textContent()).toContain('incomplete');
 });

@@ -73,7 +73,8 @@ export function SpanLinks({ traceId, spanId, startMs, kind, details }: SpanLinks
             </>
           ) : (
             <>
-              No spans within {searchRangeMs === shortSearchMs ? '10 minutes' : '24 hours'}.{' '}
+              No spans found within {searchRangeMs === shortSearchMs ? '10 minutes' : '24 hours'}
+              {incomingRequest.value.isPartial ? ', but the search was incomplete' : ''}.{' '}
               {searchRangeMs === shortSearchMs ? (
                 <button class="bare" onClick={() => setSearchRangeMs(longSearchMs)}>
                   Search 24 hours
