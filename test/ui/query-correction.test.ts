@@ -18,6 +18,7 @@ test.each([
   ['error -trips POST >2s last:1h', ['error -service:trips http.request.method=POST >2s last:1h']],
   ['servce:trips', ['service:trips']],
   ['tool:acme text:"steel burr" version:2 to:db trips', ['tool:acme text:"steel burr" version:2 to:db service:trips']],
+  ['error OR trips', ['error OR service:trips']],
   ['acme nobody', []],
   ['user.id:tri', []],
   ['(acme)', []],

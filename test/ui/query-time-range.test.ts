@@ -45,6 +45,9 @@ test.each([
   ['{root} {db.pool=orders}', true],
   ['service:cart', false],
   ['error or root', false],
+  ['error OR root', false],
+  ['root or(error)', false],
+  ['root name:"this or that"', true],
   ['{service:cart} {root}', false],
 ])('determines whether %j counts traces: %s', (query, expected) => {
   expect(isRootOnlyQuery(query)).toBe(expected);

@@ -19,6 +19,8 @@ test.each([
   ['error -(service:cart or root)', null],
   ['service:cart or service:checkout', null],
   ['(service:cart or root) error', null],
+  ['service:cart OR error', null],
+  ['(service:cart)or(error)', null],
   ['{service:cart} {service:checkout}', null],
   ['service:cart*', null],
   ['service:/^cart/', null],

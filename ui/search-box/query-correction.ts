@@ -20,7 +20,7 @@ const maxQueries = 3;
 const maxPhraseWords = 4;
 const wordPattern = /(?:"(?:\\.|[^"\\])*"?|[^\s"])+/g;
 const validConditionPattern =
-  /^[-!]?(?:(?:error|root|or)$|(?:service|operation|name|kind|status|last|trace|version|to|text|tool|model|agent|conversation):|[^:]*[=<>])/;
+  /^[-!]?(?:(?:error|root|or|OR)$|(?:service|operation|name|kind|status|last|trace|version|to|text|tool|model|agent|conversation):|[^:]*[=<>])/;
 
 /**
  * Returns corrected queries, most likely first. Empty if a word matches nothing, or the query has parentheses or

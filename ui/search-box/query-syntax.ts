@@ -60,3 +60,7 @@ const tokenPattern =
 
 /** Splits a query into terms and the whitespace between them. Joining the tokens restores the query. */
 export const splitQuery = (query: string): string[] => query.match(tokenPattern) ?? [];
+
+/** Whether the query contains the `or` operator at any depth. */
+export const hasAlternatives = (query: string): boolean =>
+  splitQuery(query).some((token) => /(?:^|[)}])or(?:$|[({])/i.test(token));

@@ -5,6 +5,7 @@ import { replaceParameters, navigate, pushParameters } from '../../router.ts';
 import { formatDurationRange, type TraceHistogram, sumHistogram, trimEmptySteps } from '../../charts/heatmap-grid.ts';
 import { type HeatmapArea, Heatmap, type HeatmapDot } from '../../charts/heatmap.tsx';
 import { toMs, toNs } from '../../format.ts';
+import { hasAlternatives } from '../../search-box/query-syntax.ts';
 import { lazy } from '../../shared/lazy.tsx';
 import { Card, PageHeader } from '../../shared/layout.tsx';
 import { SegmentedControl } from '../../shared/segmented-control.tsx';
@@ -213,7 +214,7 @@ function buildFailedQuery(histogram: TraceHistogram, criteria: SearchCriteria): 
   const [count, failedCount] = sumHistogram(histogram, getDurationRange(criteria));
   const q = getCountQuery(criteria);
   // With braces, `error` would have to go inside the first group, so it cannot simply be appended.
-  const canAppendError = (criteria.isSpanList === true ? !/\bor\b/.test(q) : isRootOnlyQuery(q)) && !q.includes('{');
+  const canAppendError = (criteria.isSpanList === true ? !hasAlternatives(q) : isRootOnlyQuery(q)) && !q.includes('{');
   return failedCount > 0 && failedCount < count && canAppendError ? `${q} error`.trim() : null;
 }
 

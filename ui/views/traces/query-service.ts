@@ -1,4 +1,5 @@
 /** Determines whether a query is restricted to a single service. */
+import { hasAlternatives } from '../../search-box/query-syntax.ts';
 
 const quotedPattern = /"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'/g;
 /** Matches only positive conditions, not `-service:cart`. Negated groups are removed beforehand. */
@@ -13,7 +14,7 @@ export function extractSingleService(query: string): string | null {
   const simplifiedQuery = maskedQuery
     .replaceAll(/\((?![^()]*service[:=])[^()]*\)/g, ' ')
     .replaceAll(/!\{[^}]*\}/g, ' ');
-  if (/(?:^|\s)or\s|-\(/.test(simplifiedQuery)) return null;
+  if (hasAlternatives(simplifiedQuery) || simplifiedQuery.includes('-(')) return null;
   const values = new Set(
     Array.from(simplifiedQuery.matchAll(serviceConditionPattern), ({ groups }) => groups?.['value'] ?? ''),
   );

@@ -1,5 +1,5 @@
 /** The period of a search: either a `last:1h` condition in its query (docs/search.md), or `from` and `to`. */
-import { splitQuery } from '../../search-box/query-syntax.ts';
+import { hasAlternatives, splitQuery } from '../../search-box/query-syntax.ts';
 import { toAlignedRelativeTime, defaultPreset } from '../../shared/period.ts';
 
 /** Returns the value of the query's `last:` condition, such as `1h`, or null if it has none. */
@@ -32,8 +32,7 @@ export const ensureSpanCondition = (query: string): string =>
 /** Whether the query counts at most one span per trace, because its first group requires the root. */
 export function isRootOnlyQuery(query: string): boolean {
   const [group = ''] = ensureSpanCondition(query).replace(/^\{/, '').split('}');
-  const tokens = splitQuery(group);
-  return tokens.includes('root') && !tokens.includes('or');
+  return splitQuery(group).includes('root') && !hasAlternatives(group);
 }
 
 interface QueryAndPeriod {

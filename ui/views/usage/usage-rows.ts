@@ -5,7 +5,7 @@ import {
   formatAttributeCondition,
   formatQueryKey,
   formatQueryValue,
-  splitQuery,
+  hasAlternatives,
 } from '../../search-box/query-syntax.ts';
 import { addBraces } from './query-groups.ts';
 
@@ -96,8 +96,7 @@ interface RowQueryOptions {
 
 /** Returns a query for the traces behind a row, optionally only failed calls. Null if no query can express it. */
 export function buildUsageQuery({ kind, value, q, isFailed = false }: RowQueryOptions): string | null {
-  const hasAlternatives = splitQuery(q).some((token) => /(?:^|\))or(?:$|\()/i.test(token));
-  const extraConditions = [...(q === '' ? [] : [hasAlternatives ? `(${q})` : q]), ...(isFailed ? ['error'] : [])];
+  const extraConditions = [...(q === '' ? [] : [hasAlternatives(q) ? `(${q})` : q]), ...(isFailed ? ['error'] : [])];
   const valueCondition = buildValueCondition(kind, value);
   if (kind === 'model' || kind === 'tool')
     return value === null ? null : [valueCondition, ...extraConditions].join(' ');
