@@ -56,7 +56,8 @@ export function getBooleanParameter(query: RawParameters, name: string): boolean
   throw badRequest(`${name} must be true or false, got ${quote(text)}`);
 }
 
-const durationPartPattern = /(\d+(?:\.\d*)?|\.\d+)([a-zµμ]+)/g;
+/** Sticky, so that a number without a unit is not rescanned from each of its digits. */
+const durationPartPattern = /(\d+(?:\.\d*)?|\.\d+)([a-zµμ]+)/gy;
 
 /** Parses a Go duration, such as 1.5s or 1h30m, into nanoseconds. */
 export function getDurationParameter(query: RawParameters, name: string): bigint | null {

@@ -29,8 +29,9 @@ const lookalikeSymbols: ReadonlyMap<string, string> = new Map([
  * Returns the equivalent native query, undefined if no foreign syntax is recognized, or null if there is no equivalent.
  */
 export function translateForeignQuery(text: string): string | null | undefined {
+  // The closing quote is optional. Otherwise, an unterminated string would be rescanned from each escaped quote in it.
   const normalized = text.replaceAll(
-    /"(?:[^"\\]|\\.)*"|&\w+;|&#39;|[^\w\s]/gs,
+    /"(?:[^"\\]|\\.)*"?|&\w+;|&#39;|[^\w\s]/gs,
     (part) => lookalikeSymbols.get(part) ?? part,
   );
   if (normalized !== text) return normalized;

@@ -64,6 +64,7 @@ export function tokenizeTraceql(query: string): TraceqlToken[] {
   for (;;) {
     offset += matchAtOffset(whitespacePattern)?.[0].length ?? 0;
     if (offset >= query.length) return [...tokens, { kind: 'end', offset }];
+    if (query.startsWith('/*', offset)) throw new TraceqlError('unterminated comment (missing closing */)', offset);
     const [token, length] = readToken(query, offset, matchAtOffset);
     tokens.push(token);
     offset += length;
