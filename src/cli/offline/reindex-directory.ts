@@ -1,19 +1,22 @@
 /**
  * Rebuilds the index of a stopped node from its log, up to the commit index in the hard state. Later entries are not
  * known to be committed, and the next start applies them. The rebuild can be interrupted at any time: the flushed part
- * is a valid index, and the next start continues from there.
+ * is a valid index, and the next start continues from there. The node never reapplies the indexed entries, so each flush
+ * must store their log metadata, which includes the archive's state and its legal holds (rule H3).
  */
 import { PackedLogStore } from '../../store/packs/packed-log-store.ts';
 import { localStoreNames } from '../../replication/ap/local-log.ts';
+import { computeWindowBounds } from '../../replication/maintenance/retention.ts';
 import { limits } from '../../common/limits.ts';
 import type { Platform } from '../../platform/platform.ts';
-import { asIndex, type LogIndex } from '../../raft/types.ts';
+import { asIndex, type Entry, type LogIndex } from '../../raft/types.ts';
 import { BlockLog } from '../../store/log/block-log.ts';
 import { Summarizer } from '../../store/blocks/summarizer.ts';
 import { readIndexedBlock } from '../../store/blocks/indexed-block.ts';
 import { CorruptEntryError } from '../../store/storage-errors.ts';
 import { getEntryStats } from '../../store/log/entry.ts';
 import type { HardState } from '../../store/log/hard-state.ts';
+import { LogMetadataTracker, toStoredMetadata } from '../../store/log/log-metadata.ts';
 import { TraceIndex, type TraceIndexOptions } from '../../store/index/trace-index.ts';
 import { openIndexStore } from '../../store/index/trace-indexer.ts';
 import { readStoredHardState } from './stored-state.ts';
@@ -73,7 +76,9 @@ async function replayLog(
 ): Promise<ReindexResult> {
   const { disk, clock, executor, codec } = platform;
   if (log.base === null) throw new Error('this data directory has no log, so there is nothing to index');
-  const { clusterId, position } = log.base;
+  const { clusterId, position, facts } = log.base;
+  const metadata = new LogMetadataTracker();
+  metadata.merge(facts);
   const traceIndex = await TraceIndex.open({
     ...indexOptions,
     openStore: () => openIndexStore(disk, 'index'),
@@ -83,18 +88,24 @@ async function replayLog(
     codec,
     clusterId,
     incarnation,
+    metadata: (lastIndex) => toStoredMetadata(metadata.snapshotAt(lastIndex)),
   });
+  const shouldCloseWindowBefore = createWindowSplitter();
   const summarizer = new Summarizer();
   const last = asIndex(Math.max(position.index, Math.min(commit, log.last.index)));
   try {
     await traceIndex.reset({ applied: position.index, hash: position.hash });
     while (traceIndex.applied < last && !shouldStop()) {
+      const previousFlush = traceIndex.flushed;
       const batchEndIndex = asIndex(Math.min(last, traceIndex.applied + batchSize));
       for (const entry of await log.readRange(asIndex(traceIndex.applied + 1), batchEndIndex, limits.appendBytesMax)) {
+        if (shouldCloseWindowBefore(entry)) await traceIndex.flush();
+        metadata.apply(entry);
         const block = readIndexedBlock(entry, { codec, summarizer, alwaysSummarize: true });
         traceIndex.apply(entry.index, entry.hash, block, getEntryStats(entry));
       }
-      if (await traceIndex.maybeFlush()) await traceIndex.updater.writeDueSignatures();
+      await traceIndex.maybeFlush();
+      if (traceIndex.flushed !== previousFlush) await traceIndex.updater.writeDueSignatures();
       onProgress?.(traceIndex.applied, last);
       await executor.nextTurn();
     }
@@ -102,4 +113,27 @@ async function replayLog(
   } finally {
     await traceIndex.close();
   }
+}
+
+/**
+ * Returns a function that takes each entry in order, and returns true if the entry must start a new window.
+ *
+ * Retention expires whole windows, so each window must be a small fraction of the retention limits. The limits are not
+ * stored in the data directory. The log is normally within them, so the time span and size of the blocks read so far
+ * are used as lower bounds. The number of extra windows grows only logarithmically with the log.
+ */
+function createWindowSplitter(): (entry: Entry) => boolean {
+  let firstBlockMs: number | undefined;
+  let totalBytes = 0;
+  let windowStart = { timeMs: 0, totalBytes };
+  return (entry) => {
+    const { timeMs, bytes } = getEntryStats(entry);
+    if (entry.kind === 'block') firstBlockMs ??= timeMs;
+    if (firstBlockMs === undefined) return false;
+    const { windowMs, windowBytes } = computeWindowBounds({ ageMs: timeMs - firstBlockMs, bytes: totalBytes });
+    const isFull = timeMs - windowStart.timeMs > windowMs || totalBytes - windowStart.totalBytes >= windowBytes;
+    if (isFull) windowStart = { timeMs, totalBytes };
+    totalBytes += bytes;
+    return isFull;
+  };
 }
