@@ -181,7 +181,12 @@ async function downloadNextFile(
         endPosition = getPosition(entry);
         addedFile = { ...addedFile, endTimeMs: entry.timeMs };
       }
-      if (endPosition.index === base.position.index) return null;
+      if (endPosition.index === base.position.index) {
+        if (endPosition.index >= addedFile.commitIndex) return null;
+        throw new CommandError(
+          `the log entries after ${endPosition.index} expired on ${url} while they were being copied: run the command again`,
+        );
+      }
       const range = {
         first: base.position.index + 1,
         last: endPosition.index,

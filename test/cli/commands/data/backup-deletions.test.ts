@@ -159,6 +159,25 @@ test.each(['backup', 'archive write'])('%s fails if the node was stale when its 
   });
 });
 
+test('a backup fails if the node returns none of its new entries, because they expired during the request', async () => {
+  let expiredEntryCount = 0;
+  const proxy = createServer(({ url: path = '', headers }, response) => {
+    get(node.url + path, { headers }, (upstream) => {
+      if (path.startsWith('/api/v1/log'))
+        upstream.headers['quorate-commit-index'] =
+          `${Number(upstream.headers['quorate-commit-index']) + expiredEntryCount}`;
+      upstream.pipe(response.writeHead(upstream.statusCode ?? 500, upstream.headers));
+    });
+  });
+  await once(proxy.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => void proxy.close());
+  const url = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`;
+  const command = ['backup', '--url', url, '--to', join(directory, 'expiring')];
+  expect(await runCli(command)).toMatchObject({ code: 0 });
+  expiredEntryCount = 3;
+  expect(await runCli(command)).toMatchObject({ code: 1, stderr: expect.stringContaining('expired') });
+});
+
 test('purges nothing from the backup of another cluster', async () => {
   const otherCluster = await TestNode.start();
   onTestFinished(async () => otherCluster.stop());
