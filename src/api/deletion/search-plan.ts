@@ -159,9 +159,10 @@ export class DeletionSearchPlan {
     const hashInput = condition.kind === 'text' && condition.speaker === undefined ? condition.text : value;
     // Any attribute can be a map with a hashed entry, so this does not depend on the name.
     if (hashInput !== null && rules.hash.length > 0 && condition.kind !== 'operation') {
-      passingConditions.push(
-        withTest(condition, { kind: 'equals', text: computeRedactionHash(rules.hashKey, Buffer.from(hashInput)) }),
-      );
+      const hash = computeRedactionHash(rules.hashKey, Buffer.from(hashInput));
+      // `quorate export` and `quorate import` resend stored spans, whose hashes the receiving node hashes again.
+      for (const text of [hash, computeRedactionHash(rules.hashKey, Buffer.from(hash))])
+        passingConditions.push(withTest(condition, { kind: 'equals', text }));
       if (hashing !== 'none') this.#reportGap('hash-key', name);
     }
     // A value is hashed before card numbers are masked.

@@ -4,7 +4,7 @@
  */
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import type { DeletionGapReason } from '../../../src/common/api-types.ts';
-import type { RedactionRules } from '../../../src/otlp/redaction/redaction-rules.ts';
+import { computeRedactionHash, type RedactionRules } from '../../../src/otlp/redaction/redaction-rules.ts';
 import { toAnyValue } from '../../support/json-logs.ts';
 import { deriveTraceId, type JsonSpan, sendSpans, toNs } from '../../support/json-spans.ts';
 import { TestNode } from '../test-node.ts';
@@ -24,6 +24,7 @@ interface Scenario {
   readonly rows: readonly Row[];
 }
 
+const hashKey = Buffer.alloc(32, 7);
 const card = '4111111111111111';
 const token = `tok_${'0a'.repeat(12)}`;
 const padding = (bytes: number): string => 'item '.repeat(bytes / 5);
@@ -93,6 +94,20 @@ const scenarios: Readonly<Record<string, Scenario>> = {
       ['text:acme', 'bob', hashed],
       ['-text:acm', '', hashed],
       ['plan=gold or user.id=47*', 'ada', hashed],
+    ],
+  },
+  '--redact-hash, after `quorate export` or `import` has resent a hashed value': {
+    rules: { hash: ['user.id'] },
+    traces: {
+      ada: { 'user.id': '4711' },
+      resent: { 'user.id': computeRedactionHash(hashKey, Buffer.from('4711')) },
+      bob: { 'user.id': '7' },
+    },
+    rows: [
+      ['user.id=4711', 'ada resent'],
+      ['*=4711', 'ada resent'],
+      ['user.id!=4711', 'bob'],
+      ['!{user.id=4711}', 'bob'],
     ],
   },
   '--redact': {
@@ -218,7 +233,7 @@ const scenarios: Readonly<Record<string, Scenario>> = {
 };
 
 const createRules = (rules: Partial<RedactionRules>): RedactionRules => ({
-  ...{ remove: [], hash: [], hashKey: Buffer.alloc(32, 7), cards: false, prompts: false },
+  ...{ remove: [], hash: [], hashKey, cards: false, prompts: false },
   ...rules,
 });
 const toTraceId = (name: string): string => Buffer.from(name.padEnd(16)).toString('hex');
