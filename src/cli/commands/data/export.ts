@@ -26,6 +26,7 @@ const retryDelayMs = 1_000;
 const timeoutMs = 30_000;
 const logsUnsupportedMessage =
   'the cluster does not accept log records: upgrade it, or start its nodes without --logs off';
+const logsForwardedMessage = 'the gateway sends log records only to its --logs-to backend: set --url to a node';
 const tenantsUnsupportedMessage = 'the cluster does not support tenants: upgrade it';
 const itemNames: Readonly<Record<Signal, string>> = { traces: 'span', logs: 'log record' };
 
@@ -142,6 +143,7 @@ async function sendExport(url: string, { tenant, signal, request, count }: Local
           throw createNotANodeError(url, 'an acknowledgment');
         if (tenant !== defaultTenant && !headers.has(strictTenantsHeader))
           return { count, reason: tenantsUnsupportedMessage };
+        if (signal === 'logs' && !headers.has('quorate-mode')) return { count, reason: logsForwardedMessage };
         const { rejectedSpans, message } = decodeExportResponse(body);
         return { count: rejectedSpans, reason: message };
       }

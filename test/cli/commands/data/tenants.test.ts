@@ -209,3 +209,15 @@ test('`export` rejects an empty 200 from a server that is not a node', async () 
   const { stdout, stderr } = await runAs('ops', member.url, 'export', '--data', dataDir);
   expect([stdout, stderr]).toEqual(['', expect.stringContaining('not a Quorate node')]);
 });
+
+test('`export` reports log records that a gateway only forwarded to a log backend', async () => {
+  const gateway = await FakeMember.start('n1');
+  onTestFinished(() => gateway.stop());
+  gateway.onRequest = ({ url }, response) => {
+    if (url === '/v1/traces') response.setHeader('quorate-mode', 'cp');
+    response.setHeader('content-type', 'application/x-protobuf').end();
+  };
+  const { stdout, stderr } = await runAs('ops', gateway.url, 'export', '--data', dataDir, '--tenant', 'default');
+  expect(stdout).toContain('1 span and 0 log records');
+  expect(stderr).toMatch(/Rejected: 1 log record \(.*--logs-to/);
+});
