@@ -69,13 +69,24 @@ export async function detectSource(client: SourceClient, onGap: GapListener): Pr
   return null;
 }
 
-async function probeQuorate(client: SourceClient, onGap: GapListener): Promise<SourceAdapter | null> {
-  const status = tryParseJson((await client.request('/api/v1/cluster')).body) as {
+/** Returns null if the response is not the status of a Quorate cluster. */
+function countArchivedFiles(body: Buffer): number | null {
+  const status = tryParseJson(body) as {
     readonly clusterId?: string;
     readonly archive?: { readonly files: number } | null;
   } | null;
-  if (status?.clusterId === undefined) return null;
-  const hasArchive = (status.archive?.files ?? 0) > 0;
+  return status?.clusterId === undefined ? null : (status.archive?.files ?? 0);
+}
+
+async function probeQuorate(client: SourceClient, onGap: GapListener): Promise<SourceAdapter | null> {
+  const { body, headers } = await client.request('/api/v1/cluster');
+  const fileCount = countArchivedFiles(body);
+  if (fileCount === null) return null;
+  let hasArchive = fileCount > 0;
+  // A gateway returns the status of its first cell. A cell whose status is unknown is assumed to have an archive.
+  for (const cell of headers.get('quorate-skipped-cells')?.split(', ') ?? [])
+    hasArchive ||=
+      countArchivedFiles((await client.request(`/api/v1/cluster?cell=${encodeURIComponent(cell)}`)).body) !== 0;
   /** A large trace has several pages. Concatenated protobuf messages form a single message. */
   const readTrace = async (id: string): Promise<InputRecord | null> => {
     const pages: Buffer[] = [];

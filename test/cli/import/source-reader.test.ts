@@ -67,10 +67,11 @@ const backends: Readonly<Record<string, Handler>> = {
   },
 };
 
-async function serve(handler: Handler): Promise<string> {
+async function serve(handler: Handler, responseHeaders: Readonly<Record<string, string>> = {}): Promise<string> {
   const server = createServer(({ url = '', headers }, response) => {
     const { pathname, searchParams } = new URL(url, 'http://x');
     const body = handler(pathname, (name) => searchParams.get(name) ?? '', headers);
+    response.setHeaders(new Headers(responseHeaders));
     if (body instanceof RawResponse) {
       response.writeHead(body.status, { 'content-type': body.type }).end(body.body);
       return;
@@ -249,4 +250,19 @@ test('reports an unrecognized or unreachable server', async () => {
   await expect(SourceReader.open(new SourceClient('http://me:secret@127.0.0.1:1', {}, 0))).rejects.toThrow(
     /^failed to read from http:\/\/127\.0\.0\.1:1 \(.*\): check --from/,
   );
+});
+
+test.each<[string, unknown, number]>([
+  ['has archived files', { clusterId: 'b', archive: { files: 1 } }, 1],
+  ['has no archive', { clusterId: 'b', archive: null }, 0],
+  ['is gone', new RawResponse(400, '{"error":{}}'), 1],
+])('expired traces behind a gateway whose second cell %s', async (_, secondStatus, gapCount) => {
+  const handler: Handler = (path, query) => {
+    if (path === '/api/v1/cluster') return query('cell') === 'b' ? secondStatus : { clusterId: 'a', archive: null };
+    return path === '/api/v1/traces' ? { traces: [], next: null, expired: true } : undefined;
+  };
+  const url = await serve(handler, { 'quorate-skipped-cells': 'b' });
+  const store = await SourceReader.open(new SourceClient(url, {}, 0));
+  await store.readTraces({ fromMs: nowMs - 1_000, toMs: nowMs }, async () => undefined).next();
+  expect(store.gaps.size).toBe(gapCount);
 });
