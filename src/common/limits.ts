@@ -87,7 +87,7 @@ export const limits = {
   tempoTraceBytesMax: 32 * MiB,
   /** Maximum number of spans in a Grafana search response: the trace limit multiplied by the spans per trace. */
   tempoSpansMax: 100_000,
-  /** Maximum total size of the log blocks that a Grafana metrics query scans for an exact result; larger queries use per-minute rollups where possible. A query with a step shorter than a minute scans up to four times as much before it uses a sample. */
+  /** Maximum total size of the span blocks that a Grafana metrics query scans to compute an exact result; larger queries use per-minute rollups where possible. A query with a step shorter than a minute scans up to four times as much before it uses a sample. */
   countedBytesMax: 8 * MiB,
   /** Maximum number of `--service-graph` series, applied separately to operations and to service-to-service edges. Additional operations are combined under `other`. */
   serviceGraphSeriesMax: 2_000,
@@ -141,7 +141,7 @@ export const limits = {
   sampleTracesMax: 200,
   /** Maximum number of traces on each side of a trace comparison. */
   comparedTracesMax: 60,
-  /** Maximum number of spans that the TraceQL `compare()` function examines on each side. */
+  /** Maximum number of spans that the TraceQL `compare()` function examines in each of the two groups being compared. */
   comparedSpansMax: 2_000,
   /** Maximum total size of the log blocks that the service map reads for exact counts. Packed blocks count as a sixth of their original size. */
   joinedBytesMax: 24 * MiB,
@@ -167,7 +167,7 @@ export const limits = {
   stopLagMs: 1_000,
   /** Maximum body size of a cluster administration request. */
   adminBodyBytesMax: 16 * KiB,
-  /** Maximum size of a JSON request body other than an export, and the default for routes without their own limit. */
+  /** Maximum size of a JSON request body, except for exports; this is also the default for routes that do not set their own limit. */
   jsonBodyBytesMax: 1 * MiB,
   /** Maximum nesting depth of arrays and objects in a JSON request body other than an export. */
   jsonBodyDepthMax: 64,
@@ -360,7 +360,7 @@ export const limits = {
 
   /** Interval at which a node checks its free disk space (rule A5). */
   spacePollMs: 500,
-  /** A node rejects exports when free space falls below this share of its disk or 2 GiB, whichever is smaller; `--free-space-min` overrides this threshold. The cap is `spaceLowBytesMax`. */
+  /** A node rejects exports when free space falls below this share of its disk or 2 GiB, whichever is smaller; `--free-space-min` overrides this threshold, down to a minimum of 64 MiB (less on very small disks). The cap is `spaceLowBytesMax`. */
   spaceLowPercent: 5,
   spaceLowBytesMax: 2048 * MiB,
   /** A node also rejects exports when fewer bytes than this are free. On disks below 512 MiB, the threshold is an eighth of the disk. */

@@ -55,7 +55,7 @@ export const archiveAcceptSettings = defineSettings({
 export const proofSettings = defineSettings({
   checkpoint: {
     placeholder: 'FILE',
-    description: 'File containing the copy of the `quorate checkpoint` output that the auditor kept.',
+    description: "File containing the auditor's copy of the `quorate checkpoint` output.",
     parse: parseFile,
     requiredHint: 'FILE, the checkpoints kept by the auditor',
   },

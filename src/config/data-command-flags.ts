@@ -107,7 +107,8 @@ export const recoverSettings = defineSettings({
   },
   'accept-loss': {
     placeholder: '',
-    description: 'Keeps the data of the --keep node even if another node has more. The additional data is lost.',
+    description:
+      'Recovers from the node specified by --keep even if another node has more data. The additional data is lost.',
     parse: createBooleanParser('accept-loss'),
     default: 'false',
   },
@@ -145,7 +146,8 @@ export const restoreSettings = defineSettings({
   },
   id: {
     placeholder: 'ID',
-    description: 'ID of the node that will use the restored data. The other nodes join it with empty data directories.',
+    description:
+      'ID of the node that will use the restored data. Start the other nodes with empty data directories, and have them join this node.',
     parse: parseNodeId,
     default: 'n1',
   },

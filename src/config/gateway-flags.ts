@@ -143,7 +143,7 @@ export const gatewaySettings = {
   'token-file': {
     ...credentialSettings['token-file'],
     description:
-      'File containing the token that the gateway presents to nodes that use --auth. The token needs the `read` and `write` roles. The gateway sends this token with forwarded exports only if it also runs with --auth; otherwise, the nodes authenticate the client.',
+      'File containing the token that the gateway presents to nodes that use --auth. The token needs the `read` and `write` roles. This token is sent with forwarded exports only if the gateway itself runs with --auth; otherwise, the nodes authenticate the client.',
   },
   'log-level': nodeSettings['log-level'],
   'request-bytes-max': nodeSettings['request-bytes-max'],

@@ -97,7 +97,7 @@ export const limitSettings = {
   'lookup-blocks-max': createCountLimitSetting(
     'lookupBlocksMax',
     { min: 1, max: 100_000 },
-    'Maximum number of log blocks read for one page of a trace lookup. Larger traces are paginated.',
+    'Maximum number of blocks (compressed batches of spans) read for one page of a trace lookup. Larger traces are paginated.',
   ),
   'lookup-bytes-max': createSizeLimitSetting(
     'lookupBytesMax',

@@ -290,7 +290,7 @@ export const telemetrySettings = {
   'self-traces': {
     placeholder: 'self|URL',
     description:
-      'Records traces of the lookups, searches, slow exports and cluster changes of this node, at up to ten spans per second. `self` stores the spans in this cluster under the service name `quorate`. A URL sends them to that OTLP/HTTP endpoint.',
+      'Traces lookups, searches, slow exports and cluster changes on this node, recording up to ten spans per second. `self` stores the spans in this cluster under the service name `quorate`. A URL sends them to that OTLP/HTTP endpoint.',
     parse: (text) => {
       const url = text === 'self' ? text : parseUrl(text);
       return url instanceof InvalidValue

@@ -258,7 +258,7 @@ export class ClusterAdmin {
     const createErrorIfHung = (): QuorateError | null =>
       clock.monotonicMs() < scan.deadlineMs
         ? null
-        : new QuorateError('unavailable', 'timed out scanning the index for a digest: check the disk of this node');
+        : new QuorateError('unavailable', "timed out while computing the index digest: check this node's disk");
     if (scan.index !== index)
       throw (
         createErrorIfHung() ?? new QuorateError('overloaded', 'this node is already computing a digest: retry later')

@@ -22,7 +22,7 @@ import type { DeletionMatches } from './deletion-backend.ts';
 const conditionBodyMessage =
   'the body must be {"where": "CONDITION"}, such as {"where": "user.id=4711"}, with optional "from" and "to"';
 const deletionBodyMessage =
-  'the body must be {"traceId": "ID"}, or {"where": "CONDITION", "confirm": NUMBER} with the number of matching traces; "ticket", "from" and "to" are optional';
+  'the body must be {"traceId": "ID"} or {"where": "CONDITION", "confirm": NUMBER}, where NUMBER is the number of matching traces; "ticket", "from" and "to" are optional';
 
 /** Throws `bad-request`. */
 export function parseDeletionCondition(

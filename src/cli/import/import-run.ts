@@ -230,7 +230,7 @@ export class ImportRun {
         );
       if (tenant !== defaultTenant && tenant !== this.#targetTenant.name && !this.#targetTenant.isExplicit)
         throw new CommandError(
-          `the spans belong to tenant "${name}": pass --tenant ${name} to keep their tenant, or another name to change it`,
+          `the spans belong to tenant "${name}": pass --tenant ${name} to import them into the same tenant, or specify a different tenant`,
         );
     }
   }

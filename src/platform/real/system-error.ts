@@ -45,7 +45,7 @@ export function toDiskError(error: unknown, path: string, flag = '--data'): Disk
     case 'LEVEL_CORRUPTION':
       return new DiskError(
         'damaged',
-        `${path} is corrupt (${message}): run \`quorate verify\` on it, or start this node with an empty ${flag}`,
+        `${path} is corrupt (${message}): run \`quorate verify\` on it, or start this node with ${flag} set to an empty directory`,
         error,
       );
     default:

@@ -73,7 +73,7 @@ export class TrimmedEntryDeleter {
     this.#hasPendingWork = false;
     this.#options.logger.error(
       { error: error.message },
-      'failed to delete expired log entries because of a disk read error; to reclaim their space, start this node with an empty data directory or replace the disk',
+      'failed to delete expired log entries because of a disk read error; see docs/retention.md for how to reclaim their space',
     );
   }
 

@@ -36,7 +36,10 @@ describe.each(['cp', 'ap'] as const)('in %s mode', (mode) => {
     ['an interrupted', 2],
   ])('%s rebuild keeps the legal holds and all other log metadata', async (_, remainingEntries) => {
     const settings = { everyMs: 3_600_000, keep: [] };
-    const cluster = await startCluster({ archive: { location: 'memory', settings, worker: new MemoryLocation() } }, mode);
+    const cluster = await startCluster(
+      { archive: { location: 'memory', settings, worker: new MemoryLocation() } },
+      mode,
+    );
     const [first, second] = cluster.nodes;
     const deleteTrace = (trace: number): Promise<number> =>
       cluster.scheduler.complete(

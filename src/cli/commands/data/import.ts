@@ -15,7 +15,7 @@ import { assertServerHonorsTenant, fetchSelectedTenants } from '../../client/ten
 
 export const importTraces = defineCommand({
   command: 'import [file..]',
-  describe: 'Import traces from the OpenTelemetry Collector, Jaeger, Tempo or Zipkin',
+  describe: 'Import traces from the OpenTelemetry Collector, Jaeger, Tempo, Zipkin or Quorate',
   args: { file: 'Files or directories to import; use - for standard input' },
   settings: importSettings,
   examples: {

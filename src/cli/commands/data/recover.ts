@@ -158,6 +158,8 @@ export const formatNextSteps = (node: string, dataDir: string): string =>
   quorate start --id ${node} --data ${dataDir} --cluster ${node}=HOST:PORT ...
   quorate start --id ID --data EMPTY_DIR --join HOST:PORT --peer ...
   quorate cluster add ID
+
+Finally, list all members in the --cluster flag of ${node}. Otherwise, it would start a new cluster if it lost its disk.
 `;
 
 function formatCommandLine({
