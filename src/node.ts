@@ -118,7 +118,9 @@ async function startOnPlatform(
     const status = openedStore?.cluster.replicaStatus;
     return status?.role === 'leader' ? status.term : null;
   };
-  const consumers = config.serviceGraph ? [new ServiceGraph({ ...platform, metrics, getLeaderTerm })] : [];
+  const isDeleted = (traceId: Uint8Array, tenant: string): boolean =>
+    openedStore?.cluster.isDeleted(traceId, tenant) === true;
+  const consumers = config.serviceGraph ? [new ServiceGraph({ ...platform, metrics, getLeaderTerm, isDeleted })] : [];
   const hasTenants = (): boolean => apiResources.auth.authorizer?.hasTenants ?? config.trustsTenantHeader;
   const store = await TraceStore.open({
     consumers,

@@ -12,7 +12,9 @@
  * Spans are paired only within a tenant. The series of tenants other than `default` have a `tenant` label.
  */
 import { limits } from '../../common/limits.ts';
+import { defaultTenant } from '../../common/tenants.ts';
 import { nsPerMsNumber } from '../../common/units.ts';
+import { traceIdBytes } from '../../otlp/constants.ts';
 import { readPeerAddress } from '../../otlp/peer-address.ts';
 import { readTenant } from '../../otlp/provenance.ts';
 import { readServiceName } from '../../otlp/span-fields.ts';
@@ -80,6 +82,8 @@ export interface ServiceGraphOptions {
   readonly metrics: Pick<ServerMetrics, 'registry' | 'registerCounter'>;
   /** Returns the current term if this node is the leader, and otherwise null. */
   readonly getLeaderTerm: () => Term | null;
+  /** A block can follow the tombstone of one of its traces, for example if it was acknowledged in AP mode. */
+  readonly isDeleted: (traceId: Uint8Array, tenant: string) => boolean;
   /** Overrides the number of spans in one generation, for tests. */
   readonly generationSize?: number;
 }
@@ -197,7 +201,9 @@ export class ServiceGraph implements LogConsumer {
         source = { tenant: toTenantLabel(readTenant(span.scope)), service };
         sources.set(span.scope, source);
       }
-      this.#addSpan(span, source);
+      const { traceIdOffset } = span.fields;
+      const traceId = span.bytes.subarray(traceIdOffset, traceIdOffset + traceIdBytes);
+      if (!this.#options.isDeleted(traceId, source.tenant ?? defaultTenant)) this.#addSpan(span, source);
     });
   }
 

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { expect, onTestFinished, test } from 'vitest';
 import { ServerMetrics } from '../../../src/api/metrics/server-metrics.ts';
-import { ServiceGraph } from '../../../src/api/metrics/service-graph.ts';
+import { ServiceGraph, type ServiceGraphOptions } from '../../../src/api/metrics/service-graph.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { walkExportSync } from '../../../src/otlp/walk.ts';
 import { realClock as clock } from '../../../src/platform/real/clock.ts';
@@ -48,7 +48,10 @@ test('counts each span on exactly one node, across a leader change', async () =>
   const nodes = [1, 2].map((node) => {
     const metrics = new ServerMetrics();
     const getLeaderTerm = (): Term | null => (leader === node ? asTerm(leader) : null);
-    return { metrics, graph: new ServiceGraph({ clock, codec, executor, metrics, getLeaderTerm }) };
+    return {
+      metrics,
+      graph: new ServiceGraph({ isDeleted: () => false, clock, codec, executor, metrics, getLeaderTerm }),
+    };
   });
   let last: LogPosition = emptyLog;
   let spans = 0;
@@ -80,6 +83,7 @@ test('counts calls without a server span by their address, like the service map'
   const metrics = new ServerMetrics();
   let nowMs = 1_000_000;
   const graph = new ServiceGraph({
+    isDeleted: () => false,
     ...{ codec, metrics, clock: { nowMs: () => nowMs }, executor: openRealExecutor() },
     getLeaderTerm: () => asTerm(1),
   });
@@ -128,6 +132,7 @@ test('counts calls without a server span by their address, like the service map'
 test('a deletion removes the series whose labels came only from deleted traces', async () => {
   const metrics = new ServerMetrics();
   const graph = new ServiceGraph({
+    isDeleted: () => false,
     ...{ codec, metrics, clock: { nowMs: () => 1_000_000 }, executor: openRealExecutor() },
     getLeaderTerm: () => asTerm(1),
   });
@@ -176,10 +181,18 @@ test('pairs and counts spans within their tenant, and labels all tenants but the
 });
 
 /** Counts the spans in order, and returns the lines of the counters. */
-async function countSpans(spans: readonly object[], options: { generationSize?: number } = {}): Promise<string[]> {
+async function countSpans(spans: readonly object[], options: Partial<ServiceGraphOptions> = {}): Promise<string[]> {
   const metrics = new ServerMetrics();
   const executor = openRealExecutor();
-  const graph = new ServiceGraph({ clock, codec, executor, metrics, getLeaderTerm: () => asTerm(1), ...options });
+  const graph = new ServiceGraph({
+    isDeleted: () => false,
+    clock,
+    codec,
+    executor,
+    metrics,
+    getLeaderTerm: () => asTerm(1),
+    ...options,
+  });
   const spansWithIds = spans.map((span, index) => ({
     traceId: 'ab'.repeat(16),
     spanId: String(index + 1).padStart(16, '0'),
@@ -224,7 +237,14 @@ test('bounds the series of many services, and still counts every span', async ()
   Object.assign(limits, { serviceGraphSeriesMax: 2 });
   const metrics = new ServerMetrics();
   const executor = openRealExecutor();
-  const graph = new ServiceGraph({ clock, codec, executor, metrics, getLeaderTerm: () => asTerm(1) });
+  const graph = new ServiceGraph({
+    isDeleted: () => false,
+    clock,
+    codec,
+    executor,
+    metrics,
+    getLeaderTerm: () => asTerm(1),
+  });
   const resourceSpans = Array.from({ length: 9 }, (_, index) => ({
     resource: { attributes: [{ key: 'service.name', value: { stringValue: `pod-${index}` } }] },
     scopeSpans: [{ spans: [{ name: 'GET', traceId: 'ab'.repeat(16), spanId: `${index + 1}`.repeat(16) }] }],
@@ -237,4 +257,12 @@ test('bounds the series of many services, and still counts every span', async ()
   const counter = await metrics.registry.getSingleMetricAsString('traces_spanmetrics_calls_total');
   expect(counter.match(/service="pod-/g)).toHaveLength(4);
   expect(counter).toMatch(/service="other",span_name="other".* 5$/m);
+});
+
+test('ignores the spans of a deleted trace that are replicated after its tombstone', async () => {
+  const deletedId = 'cd'.repeat(16);
+  const lines = await countSpans([{ name: 'kept' }, { name: 'secret', traceId: deletedId }], {
+    isDeleted: (traceId, tenant) => Buffer.from(traceId).toString('hex') === deletedId && tenant === 'default',
+  });
+  expect(lines.flatMap((line) => /span_name="(\w+)"/.exec(line)?.[1] ?? [])).toEqual(['kept']);
 });
