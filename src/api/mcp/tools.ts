@@ -17,6 +17,7 @@ import { isPlaceholder } from '../../otlp/logs/record-joiner.ts';
 import type { DecodedSpan } from '../../otlp/read-trace.ts';
 import { usageKeys } from '../../query/analysis/agent-usage.ts';
 import type { Query } from '../../query/language/query.ts';
+import { isTraceIdLookup } from '../../query/language/trace-id-conditions.ts';
 import { createOperationGrouping, serviceGrouping, type CallSeries } from '../../query/aggregate/call-rates.ts';
 import { createStepsWithin, computeCoveringStepMs } from '../../query/scan/time-steps.ts';
 import type { TraceSummary } from '../../query/filter/trace-matcher.ts';
@@ -104,7 +105,9 @@ export function createMcpServer(access: ReadAccess, options: McpOptions): McpSer
   };
   const search = async (queryString: string, limit: number, cursor: string | null = null): Promise<SearchResult> => {
     const query = parseQueryParameter(queryString);
-    const time = parseRange({ to: String(latestNs) }, clock.nowMs(), query.lastMs);
+    const time = isTraceIdLookup(query.traces)
+      ? { fromNs: 0n, toNs: latestNs }
+      : parseRange({ to: String(latestNs) }, clock.nowMs(), query.lastMs);
     const turnCollector = new TurnCollector(prices.computeCost.bind(prices));
     const request = {
       query,

@@ -5,7 +5,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Shop } from '../../../demo/shop.ts';
 import { sdkFormatNames } from '../../support/agents/sdk-formats.ts';
 import { ConversationGenerator } from '../../support/agents/conversation-generator.ts';
-import { sendSpans, toNs } from '../../support/json-spans.ts';
+import { deriveTraceId, sendSpans, toNs } from '../../support/json-spans.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { TestNode } from '../test-node.ts';
 
@@ -180,4 +180,11 @@ test('group_spans ranks a failing group that is not among the 100 largest', asyn
   await sendSpans(node.url, spans);
   const { text } = await call('group_spans', { query: 'service:ranked', by: 'customer', first: 'errors' });
   expect(text.split('\n')[1]).toContain('"c120": 1 call, 100% failed');
+});
+
+test('find_traces finds a trace by its ID, even outside the default time range', async () => {
+  const startNs = toNs(Date.now() - 7_200_000);
+  await sendSpans(node.url, [{ trace: 'old', id: 'root', startNs, endNs: startNs + 1_000n }]);
+  const { text } = await call('find_traces', { query: `trace:${deriveTraceId('old')}` });
+  expect(text).toContain(`- ${deriveTraceId('old')}`);
 });
