@@ -18,6 +18,7 @@ export const describeArchiveGap = (skippedFiles: readonly FileFault[]): string =
     : `Part of this trace may be missing: ${describeFaults(skippedFiles)}.`;
 
 export const recordGapMessage = 'This trace has too many log records, so the later ones are omitted.';
+const expiryMessage = 'Part of this trace has expired.';
 
 type TraceSource = Pick<TraceReadApi, 'read' | 'executor'>;
 
@@ -119,7 +120,7 @@ export class FullTraceReader {
   get gapMessage(): string | null {
     if (this.isArchiveUnavailable) return describeArchiveGap(this.skippedFiles);
     if (this.lacksRecords) return recordGapMessage;
-    return this.hasExpired ? 'Part of this trace has expired.' : null;
+    return this.hasExpired ? expiryMessage : null;
   }
 
   get freshness(): Freshness {
@@ -149,13 +150,14 @@ export class FullTraceReader {
     }
   }
 
-  /** Like `readPages`, but reports each gap that `openComplete` would reject in the attribute `key` of the next span. */
+  /** Like `readPages`, but reports each gap in the attribute `key` of the next span. */
   async *readPagesWithWarnings(key: string): AsyncGenerator<Uint8Array, void, void> {
     const reportedWarnings: string[] = [];
     for await (const page of this.readPages()) {
       const warnings = [
         ...(this.isArchiveUnavailable ? [describeArchiveGap(this.skippedFiles)] : []),
         ...(this.lacksRecords ? [recordGapMessage] : []),
+        ...(this.hasExpired ? [expiryMessage] : []),
       ].filter((warning) => !reportedWarnings.includes(warning));
       const markedPage =
         warnings.length === 0 ? null : await this.#reads.executor.run(addSpanWarnings(page, key, warnings));

@@ -64,6 +64,21 @@ test.each([0, 1])('reports or rejects an archive outage that affects only page %
   await expect(readAll('openComplete')).rejects.toMatchObject({ code: 'unavailable' });
 });
 
+test('warns once that part of a trace has expired', async () => {
+  const span = { traceId: deriveTraceId('t'), spanId: deriveSpanId('a') };
+  const trace = encode({ resourceSpans: [{ scopeSpans: [{ spans: [span] }] }] }, 'traces');
+  const source = createTwoPageSource();
+  const reader = await FullTraceReader.openComplete(
+    { ...source, read: async (...request) => ({ ...(await source.read(...request)), trace, expired: true }) },
+    span.traceId,
+    null,
+  );
+  const hasWarningByPage: boolean[] = [];
+  for await (const page of reader?.readPagesWithWarnings('warnings') ?? [])
+    hasWarningByPage.push(Buffer.from(page).includes('has expired'));
+  expect(hasWarningByPage).toEqual([true, false]);
+});
+
 test('joins records from earlier and later pages once, in the order of their times', async () => {
   const late = { span: 'a', eventName: 'late', timeNs: 9n };
   const { pageCount, spans } = await readJoined([
