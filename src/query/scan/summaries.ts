@@ -6,15 +6,15 @@ import { getStartUpperBound, type TimeRangeNs } from '../time-range.ts';
 import { type Sample, sampleBlocks } from './sample.ts';
 
 /**
- * Returns the labels of the visible series in a window. Hidden series can fill its summary. The labels then come from
- * its rollups, which have no such limit.
+ * Returns the labels of the visible series in a window. If its summary is full, the labels come from its rollups,
+ * which have no such limit.
  */
 export async function readLabels(
   { visibility }: ReadView,
   window: Pick<RollupWindow, 'summary' | 'readRollups'>,
 ): Promise<SeriesLabels[]> {
   const summary = await window.summary();
-  const rollups = summary?.isFull === true && visibility.isRestricted ? await window.readRollups() : null;
+  const rollups = summary?.isFull === true ? await window.readRollups() : null;
   const labels: readonly (SeriesLabels | null)[] = (rollups ?? summary)?.labels ?? [];
   return labels.filter((series): series is SeriesLabels => series !== null && visibility.allowsLabels(series));
 }
