@@ -259,7 +259,7 @@ export const storageSettings = {
   'archive-keep': {
     placeholder: 'SERVICE=AGE,...',
     description:
-      'Archive retention period for each service, in whole days, for example payment=400d,*=30d. `*` matches all other services. A rule such as *=7d@staging applies to one tenant, and takes precedence over the rules without a tenant. A trace is kept for the longest period that applies to any of its services. Changes apply only to new files.',
+      'Archive retention period for each service, in whole days, for example payment=400d,*=30d. `*` matches all other services. A rule such as *=7d@staging applies to one tenant, and takes precedence over the rules without a tenant. A trace is kept for the longest period that applies to any of its services, but spans that arrive more than a minute apart can expire separately. A change can take two archive periods to apply, and never affects existing files.',
     parse: parseKeepRules,
     default: '<forever>',
   },

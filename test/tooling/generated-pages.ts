@@ -60,6 +60,7 @@ QUORATE_LOG_LEVEL=debug QUORATE_REDACT_CARDS=true quorate start --config /etc/qu
 \`\`\`
 
 - A flag takes precedence over its environment variable. An unknown \`QUORATE_\` variable is ignored with a warning.
+- An empty variable normally counts as unset, but **it enables a boolean flag**, including \`--force\` and \`--yes\`. Set the variable to \`false\` to disable the flag.
 - If a flag is repeated, only its last value is used. Separate the items of a list with commas.
 - \`quorate COMMAND --help\` lists the flags of any command.
 
