@@ -32,14 +32,14 @@ import {
 } from './archive-status.ts';
 import type { ArchiveReader } from './archive-reader.ts';
 import { findCompleteFromMs } from './coverage.ts';
-import { hasUnarchivedBlock } from './legal-holds.ts';
+import { findContentKinds, hasUnarchivedBlock } from './legal-holds.ts';
 import { type ArchivePurgeProgress, computePurgeProgress, listLiveFiles } from './live-files.ts';
 import { encodeFileRecords } from './write-delegator.ts';
 import { type ArchiveOptions, Archiver } from './archiver.ts';
-import { type Ownership, getOwnership } from './ownership.ts';
+import { type Ownership, countUnadoptedFiles, getOwnership } from './ownership.ts';
 import { Prover } from './prover.ts';
 import { TakeOverService } from './take-over-service.ts';
-import { countRows } from './file-name.ts';
+import { countRows, type FileContentKind } from './file-name.ts';
 
 export interface OwnershipStatus {
   readonly ownership: Ownership;
@@ -53,6 +53,8 @@ export interface OwnershipStatus {
 
 const notTakenOverMessage =
   'this cluster was restored or recovered and has not taken over its archive: run `quorate archive take-over`';
+const unadoptedFilesMessage =
+  'files that were not adopted may contain the traces: repair or remove them, and repeat `quorate archive take-over`';
 const inheritedAlarmMessage = `${notTakenOverMessage}. Until then, nothing is archived, unarchived spans do not expire, and deleted traces stay in the archive's files`;
 
 export class Archive {
@@ -128,7 +130,7 @@ export class Archive {
 
   /** Whether the trace has spans that will expire from the log without being in the archive. See `hasUnarchivedBlock`. */
   async hasUnprotectedSpans(traceId: Uint8Array, tenant = defaultTenant): Promise<boolean> {
-    const { archiveJournal, log, platform, retention } = this.#node.context;
+    const { archiveJournal, log, logReader, platform, retention } = this.#node.context;
     const { index, replica } = this.#node.requireGroup();
     // The leader's limits apply. Peers do not report theirs, so a follower infers them from an earlier trim.
     const mayLeaderTrim = replica.status.role !== 'leader' && replica.base.position.index > emptyLog.index;
@@ -138,7 +140,14 @@ export class Archive {
     const { entries } = archiveJournal;
     const [baseIndex, archivedThrough] = [log.base?.position.index ?? 0, entries.at(-1)?.to ?? 0];
     const blocks = indexedBlocks.filter((block) => block > baseIndex && block <= archivedThrough);
-    return withTimeout(platform.clock, hasUnarchivedBlock({ traceId, tenant, blocks, entries, reader: this.#reader }), {
+    const deadlineMs = platform.clock.monotonicMs() + limits.archiveReadMs;
+    const readBlockKinds = async (block: LogIndex): Promise<ReadonlySet<FileContentKind>> =>
+      findContentKinds(await logReader.readRange(block, block, limits.appendBytesMax, deadlineMs), platform.codec, {
+        traceId,
+        tenant,
+      });
+    const check = hasUnarchivedBlock({ traceId, tenant, blocks, entries, reader: this.#reader, readBlockKinds });
+    return withTimeout(platform.clock, check, {
       timeoutMs: limits.archiveReadMs,
       createError: () => new QuorateError('unavailable', 'timed out reading the archive: retry later'),
     });
@@ -182,7 +191,7 @@ export class Archive {
         : formatArchiveAlarm(progress, this.#estimateTimeToDiskFullMs(group)),
       ownership,
       awaitsTakeOver: ownership !== 'owned',
-      unadoptedFiles: entries.findLast((entry) => entry.what === 'taken-over')?.skipped.length ?? 0,
+      unadoptedFiles: countUnadoptedFiles(entries),
     };
   }
 
@@ -200,6 +209,11 @@ export class Archive {
     const progress = computePurgeProgress(entries, deletionIndex) ?? pendingSweep;
     const isInherited = getOwnership(entries) === 'inherited';
     const failure = isInherited ? notTakenOverMessage : (this.#archiver?.purgeFailure ?? null);
+    const unadoptedFileCount = countUnadoptedFiles(entries);
+    if (unadoptedFileCount > 0) {
+      const { files = 0, left = 0 } = progress ?? {};
+      return { files, left: left + unadoptedFileCount, sinceMs: null, failure: failure ?? unadoptedFilesMessage };
+    }
     return progress && { ...progress, failure: progress.sinceMs === null ? failure : null };
   }
 

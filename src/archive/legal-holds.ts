@@ -2,18 +2,31 @@
  * Legal holds: validates `quorate trace hold` and `release`, and finds the held traces that skipping a log range would
  * lose, and the spans that a hold cannot protect.
  */
-import type { LogIndex } from '../raft/types.ts';
+import type { Entry, LogIndex } from '../raft/types.ts';
 import { QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
 import { defaultTenant } from '../common/tenants.ts';
+import { isRecordScope } from '../otlp/logs/stored-record.ts';
+import { readTenant } from '../otlp/provenance.ts';
+import type { Codec } from '../platform/codec.ts';
+import { BlockReader } from '../store/blocks/block-reader.ts';
 import { computeFingerprint } from '../store/blocks/fingerprint.ts';
+import { getScope } from '../store/blocks/scope-table.ts';
+import { SpanCursor } from '../store/blocks/span-cursor.ts';
 import type { TraceIndexer } from '../store/index/trace-indexer.ts';
 import type { ArchivedFile, Hold } from '../store/log/archive-record.ts';
 import { createHoldsUpdate, formatTenantSuffix, selectTraceHolds, toHeldTrace } from '../store/log/hold-list.ts';
 import type { ArchiveJournal, JournalEntry } from '../store/log/archive-journal.ts';
 import type { ArchiveChange, ArchiveChangeResult } from '../replication/transport/transport.ts';
 import type { ArchiveReader } from './archive-reader.ts';
-import { isHeldByOtherTenant, parseFileRange, parseHeldTraceId } from './file-name.ts';
+import {
+  type FileContentKind,
+  getContentKind,
+  isHeldByOtherTenant,
+  parseFileRange,
+  parseHeldTraceId,
+  selectFiles,
+} from './file-name.ts';
 import { listLiveFiles } from './live-files.ts';
 import { selectTenantSpans } from './tenant-spans.ts';
 
@@ -99,20 +112,40 @@ export interface ArchivedBlocks {
   readonly blocks: readonly LogIndex[];
   readonly entries: readonly JournalEntry[];
   readonly reader: Pick<ArchiveReader, 'locateTrace' | 'readTrace'> | null;
+  /** Reads a block from the log. See `findContentKinds`. */
+  readonly readBlockKinds: (block: LogIndex) => Promise<ReadonlySet<FileContentKind>>;
+}
+
+/** Returns whether the trace has spans, log records or both in these blocks. */
+export function findContentKinds(
+  blocks: readonly Entry[],
+  codec: Codec,
+  { traceId, tenant }: { readonly traceId: Uint8Array; readonly tenant: string },
+): ReadonlySet<FileContentKind> {
+  const kinds = new Set<FileContentKind>();
+  for (const { payload } of blocks)
+    for (const { raw, start, end, scopes } of new BlockReader(payload, codec).traceSlices(computeFingerprint(traceId)))
+      for (const cursor = new SpanCursor(raw, start, end); cursor.next();) {
+        const scope = getScope(scopes, cursor.scope);
+        if (readTenant(scope) === tenant) kinds.add(isRecordScope(scope) ? 'records' : 'spans');
+      }
+  return kinds;
 }
 
 /**
- * Whether one of the blocks is in no archive file, because its range was skipped or its file has expired. A hold copies
- * spans only from files, so it cannot keep that block from expiring. Throws `unavailable` if only the contents of the
- * files can tell, and there is no reader.
+ * Whether one of the blocks is in no archive file, because its range was skipped, or its file has expired or is lost. A
+ * hold copies spans only from files, so it cannot keep that block from expiring. Throws `unavailable` if only the
+ * contents of the files can tell, and there is no reader.
  */
-export async function hasUnarchivedBlock({
-  traceId,
-  tenant = defaultTenant,
-  blocks,
-  entries,
-  reader,
-}: ArchivedBlocks): Promise<boolean> {
+export async function hasUnarchivedBlock(trace: ArchivedBlocks): Promise<boolean> {
+  // Spans and log records are in separate files, and either file can be lost without the other.
+  return (await hasUnarchivedContent(trace, 'spans')) || hasUnarchivedContent(trace, 'records');
+}
+
+async function hasUnarchivedContent(
+  { traceId, tenant = defaultTenant, blocks, entries, reader, readBlockKinds }: ArchivedBlocks,
+  kind: FileContentKind,
+): Promise<boolean> {
   const [firstBlock] = blocks;
   if (firstBlock === undefined) return false;
   const tenants = new Set([tenant]);
@@ -121,20 +154,24 @@ export async function hasUnarchivedBlock({
     ranges.some((range) => range !== null && range.first <= block && block <= range.last);
   // A held copy that a take-over adopted has its range only in its name.
   const hexId = Buffer.from(traceId).toString('hex');
-  const copiedRanges = liveFiles.flatMap(({ name }) =>
-    parseHeldTraceId(name) === hexId ? [parseFileRange(name)] : [],
-  );
-  const uncopiedBlocks = blocks.filter((block) => !isCovered(block, copiedRanges));
-  if (uncopiedBlocks.some((block) => !isCovered(block, liveFiles))) return true;
-  // A range has a file for each retention rule, and the remaining ones may hold only other traces.
-  const expiredRanges = entries.flatMap((entry) =>
-    entry.what === 'expire' && entry.index > firstBlock ? entry.names.map(parseFileRange) : [],
-  );
-  const doubtfulBlocks = uncopiedBlocks.filter((block) => isCovered(block, expiredRanges));
+  const copies = liveFiles.filter(({ name }) => parseHeldTraceId(name) === hexId);
+  const liveRanges = [...liveFiles, ...copies.map(({ name }) => parseFileRange(name))];
+  if (blocks.some((block) => !isCovered(block, liveRanges))) return true;
+  const copiedRanges = selectFiles(copies, kind).map(({ name }) => parseFileRange(name));
+  // A range has a file for each retention rule, and the remaining ones may hold only other traces. Even a rewritten
+  // file can lack the trace, if an operator edited and accepted it.
+  const removedRanges = entries
+    .flatMap((entry) => ('names' in entry && entry.index > firstBlock ? entry.names : []))
+    .filter((name) => getContentKind(name) === kind)
+    .map(parseFileRange);
+  const doubtfulBlocks: LogIndex[] = [];
+  for (const block of blocks)
+    if (isCovered(block, removedRanges) && !isCovered(block, copiedRanges) && (await readBlockKinds(block)).has(kind))
+      doubtfulBlocks.push(block);
   if (doubtfulBlocks.length === 0) return false;
   if (reader === null)
     throw new QuorateError('unavailable', 'only a node that runs with --archive can check the archive files');
-  const files = liveFiles.filter((file) => doubtfulBlocks.some((block) => isCovered(block, [file])));
+  const files = selectFiles(liveFiles, kind).filter((file) => doubtfulBlocks.some((block) => isCovered(block, [file])));
   const filesWithTrace: ArchivedFile[] = [];
   // The trace index has no tenants, and another tenant's trace with the same ID can have a longer retention period.
   for (const { file, groups } of await reader.locateTrace(traceId, files, listLiveFiles(entries)))

@@ -21,6 +21,11 @@ export const getOwnership = memoizeByJournal((entries): Ownership => {
   return latestEntry?.what === 'take-over' ? 'taking-over' : 'owned';
 });
 
+/** Returns the number of files that the last take-over could not adopt. */
+export const countUnadoptedFiles = memoizeByJournal(
+  (entries): number => entries.findLast((entry) => entry.what === 'taken-over')?.skipped.length ?? 0,
+);
+
 export const hasEverListedFiles = (entries: readonly JournalEntry[]): boolean =>
   entries.some((entry) => getAddedFiles(entry).length > 0);
 

@@ -1,6 +1,6 @@
 /** A held trace stays in the archive until it is released, regardless of the retention rules. */
 import { expect, test } from 'vitest';
-import { parseHeldTrace, parseHeldTraceId, toHeldCopyName } from '../../src/archive/file-name.ts';
+import { type FileContentKind, parseHeldTrace, parseHeldTraceId, toHeldCopyName } from '../../src/archive/file-name.ts';
 import { hasUnarchivedBlock } from '../../src/archive/legal-holds.ts';
 import { toError } from '../../src/common/errors.ts';
 import { minFormatLevelForTenants } from '../../src/raft/format-level.ts';
@@ -18,6 +18,7 @@ import { hasTrace, MemoryWorker } from './memory-worker.ts';
 const everyMs = 5_000;
 const dayMs = 86_400_000;
 const toHexTraceId = (trace: number): string => Buffer.from(makeTraceId(trace)).toString('hex');
+const readBlockKinds = async (): Promise<ReadonlySet<FileContentKind>> => new Set(['spans']);
 
 class HoldCluster extends StoreCluster {
   readonly worker: MemoryWorker;
@@ -310,7 +311,7 @@ test('a held copy protects its trace after a take-over has adopted it', async ()
   const copy = { ...file, name: toHeldCopyName(file.name, toHexTraceId(1)), first: asIndex(0), last: asIndex(0) };
   const entries = [{ what: 'adopt', names: [], files: [copy] }] as unknown as JournalEntry[];
   const check = (trace: number): Promise<boolean> =>
-    hasUnarchivedBlock({ traceId: makeTraceId(trace), blocks: [file.last], entries, reader: null });
+    hasUnarchivedBlock({ traceId: makeTraceId(trace), blocks: [file.last], entries, reader: null, readBlockKinds });
   expect([await check(1), await check(2)]).toEqual([false, true]);
 });
 
@@ -355,7 +356,7 @@ test('a node without --archive cannot confirm a hold if only some files of a ran
     { what: 'archive', index: file.last + 1, files: [file, expiredFile] },
     { what: 'expire', index: file.last + 2, names: [expiredFile.name], held: [] },
   ] as unknown as JournalEntry[];
-  const blocks = { traceId: makeTraceId(1), blocks: [file.last], reader: null };
+  const blocks = { traceId: makeTraceId(1), blocks: [file.last], reader: null, readBlockKinds };
   expect(await hasUnarchivedBlock({ ...blocks, entries: entries.slice(0, 1) })).toBe(false);
   await expect(hasUnarchivedBlock({ ...blocks, entries })).rejects.toMatchObject({ code: 'unavailable' });
 });
@@ -376,10 +377,42 @@ test.each(['held copy', 'file with a longer retention period'])(
     reader.locateTrace = async (_, files) => files.map((file) => ({ file, groups: [0] }));
     reader.readTrace = async () => [encodeSpansAsExport(encodeSpanFields())];
     const check = (tenant: string): Promise<boolean> =>
-      hasUnarchivedBlock({ traceId: traceIdA, tenant, blocks: [asIndex(5)], entries, reader });
+      hasUnarchivedBlock({ traceId: traceIdA, tenant, blocks: [asIndex(5)], entries, reader, readBlockKinds });
     expect([await check('default'), await check('staging')]).toEqual([false, true]);
   },
 );
+
+const spanFile = 'keep=30d/date=2026-12-17/687f40c2-000000000001-000000000009';
+const recordFile = spanFile.replace('687f', 'logs-687f');
+const unrelatedFile = spanFile.replace('30d', '400d');
+
+test.for([
+  ['a take-over dropped its file', true, 'adopt', spanFile, unrelatedFile, ['spans']],
+  ['its file was accepted as lost', true, 'clean', spanFile, unrelatedFile, ['spans']],
+  ['only its log records remain', true, 'expire', spanFile, recordFile, ['spans', 'records']],
+  ['only its spans remain', true, 'clean', recordFile, spanFile, ['spans', 'records']],
+  [
+    'only a copy of its log records remains',
+    true,
+    'clean',
+    spanFile,
+    toHeldCopyName(recordFile, toHexTraceId(1)),
+    ['spans', 'records'],
+  ],
+  ['the log records of other traces are gone', false, 'clean', recordFile, spanFile, ['spans']],
+  ['its file was rewritten', false, 'clean', spanFile, `${spanFile}-c000000000010`, ['spans']],
+] as const)('a trace is unprotected if %s: %s', async ([, expected, what, removedName, liveName, kinds]) => {
+  const entries = [
+    { what: 'files', index: 10, files: [removedName, liveName].map((name) => ({ name, first: 1, last: 9 })) },
+    { what, index: 11, names: [removedName], held: [], files: [] },
+  ] as unknown as JournalEntry[];
+  const reader = new FakeArchive([]);
+  reader.locateTrace = async (_, files) =>
+    files.filter(({ name }) => name !== unrelatedFile).map((file) => ({ file, groups: [0] }));
+  reader.readTrace = async () => [encodeSpansAsExport(encodeSpanFields())];
+  const blocks = { traceId: makeTraceId(1), blocks: [asIndex(5)], readBlockKinds: async () => new Set(kinds) };
+  expect(await hasUnarchivedBlock({ ...blocks, entries, reader })).toBe(expected);
+});
 
 test('the journal drops old hold records, and a restarted node still has all active holds', async () => {
   const cluster = new HoldCluster(new MemoryWorker());
