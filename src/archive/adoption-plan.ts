@@ -65,6 +65,8 @@ export function planAdoption(input: AdoptionInput): AdoptionPlan {
   const liveStems = new Set([...liveNames].map(toStem));
   const publishedFiles = survey.publishedStates.flatMap((state) => (state.kind === 'files' ? state.files : []));
   const publishedStems = new Set(publishedFiles.map(({ name }) => toStem(name)));
+  // A list of deletions alone may be left over from an earlier owner, and implies nothing about files.
+  const hasOwnerState = survey.publishedStates.some(({ kind }) => kind !== 'deletions');
   const recordsByRevision = new Map(
     [...input.abandonedRecords, ...publishedFiles, ...entries.flatMap(getAddedFiles)].map((file) => [
       toRevisionKey(file.name),
@@ -101,7 +103,7 @@ export function planAdoption(input: AdoptionInput): AdoptionPlan {
       const adoption = createAdoption(storedNames, file);
       if (adoption.name !== file.name || adoption.renameTo !== null) adoptions.push(adoption);
     } else if (!namesWithoutFilter.has(file.name)) {
-      const wasDropped = survey.publishedStates.length > 0 && !publishedStems.has(toStem(file.name));
+      const wasDropped = hasOwnerState && !publishedStems.has(toStem(file.name));
       (survey.owner !== null && (wasDropped || computeExpiryMs(file) <= nowMs) ? removedFiles : missingFiles).push(
         file,
       );
@@ -110,9 +112,18 @@ export function planAdoption(input: AdoptionInput): AdoptionPlan {
 
   const isCandidate = createCandidateFilter(input, liveStems);
   for (const [stem, names] of namesByStem) if (isCandidate(stem)) adoptions.push(createAdoption(names, null));
+  const usableNamesByStem = Map.groupBy(
+    [...survey.names, ...survey.namesWithoutFilter.filter((name) => liveNames.has(name))],
+    toStem,
+  );
+  /** Whether the journal will list this file, or a revision that makes it obsolete. */
+  const isCovered = (name: string): boolean =>
+    (usableNamesByStem.get(toStem(name)) ?? []).some(
+      (usableName) => isFromThisCluster(name) || parseRevision(usableName) >= parseRevision(name),
+    );
   const skippedFiles = [
     ...survey.namesWithoutFilter
-      .filter((name) => !namesByStem.has(toStem(name)) && isCandidate(toStem(name)))
+      .filter((name) => !isCovered(name) && (liveStems.has(toStem(name)) || isCandidate(toStem(name))))
       .map((name) => ({ name, reason: 'its filter is missing' })),
     ...survey.names
       .filter((name) => parseFileRange(name) === null)

@@ -4,6 +4,7 @@
  */
 import { traceIdBytes } from '../otlp/constants.ts';
 import type { TraceSet } from '../store/blocks/trace-removal.ts';
+import { getClusterEpoch } from '../store/epoch.ts';
 import { hasTrace, toTraceSet } from '../store/tombstone-set.ts';
 import type { Hold } from '../store/log/archive-record.ts';
 import { decodeDeletions } from '../store/log/deletion-list.ts';
@@ -21,10 +22,12 @@ export interface CompliancePlan {
   /** Each deletion fits into one tombstone entry. */
   readonly deletions: readonly InheritedDeletion[];
   /**
-   * Holds that this cluster placed on traces that the previous cluster has deleted. The take-over does not delete these
-   * traces.
+   * Holds on traces that a previous cluster has deleted, possibly without knowing of the hold. The take-over does not
+   * delete these traces.
    */
   readonly conflicts: readonly Hold[];
+  /** Holds of the previous cluster on traces that this cluster has deleted. The take-over purges these traces. */
+  readonly lostHolds: readonly Hold[];
 }
 
 export interface ComplianceInput {
@@ -57,28 +60,16 @@ const isCoveredBy = (publishedVersion: LogVersion, logEnd: LogVersion): boolean 
 
 export function planCompliance(input: ComplianceInput): CompliancePlan {
   const { publishedStates, holds, tombstones, inheritedAtMs, nowMs } = input;
-  const deletionParts = publishedStates.flatMap((state) =>
-    state.kind === 'deletions' ? decodeDeletions(state.list, 'published deletion list').parts : [],
+  const deletionLists = publishedStates.flatMap((state) =>
+    state.kind === 'deletions' ? [decodeDeletions(state.list, 'published deletion list')] : [],
   );
-  const deletedTraces = toTraceSet(deletionParts);
-  const affectedHolds = holds.filter((hold) => hasTrace(deletedTraces, hold));
-  const conflicts = affectedHolds.filter(({ sinceMs }) => sinceMs > inheritedAtMs);
-  const exemptTraces = toTraceSet(
-    conflicts.map(({ tenant, traceId }) => ({ tenant, traceIds: Buffer.from(traceId, 'hex') })),
+  const deletedTraces = toTraceSet(deletionLists.flatMap(({ parts }) => parts));
+  // Only a deletion by the last cluster that published its holds proves a release. The list of an earlier owner remains
+  // in the location precisely because a hold blocked one of its deletions.
+  const holdEpochs = new Set(publishedStates.flatMap((state) => (state.kind === 'holds' ? [state.asOf.epoch] : [])));
+  const releasedTraces = toTraceSet(
+    deletionLists.flatMap(({ clusterId, parts }) => (holdEpochs.has(getClusterEpoch(clusterId)) ? parts : [])),
   );
-
-  const deletions = deletionParts.flatMap((part) => {
-    const { traceIds, isLast, spans, ticket, by, atMs } = part;
-    const tenant = getDeletionTenant(part);
-    const ids: Uint8Array[] = [];
-    for (let offset = 0; offset < traceIds.length; offset += traceIdBytes)
-      if (!tombstones.has(traceIds, offset, tenant) && !exemptTraces.has(traceIds, offset, tenant))
-        ids.push(traceIds.subarray(offset, offset + traceIdBytes));
-    // Every part of a deletion carries the total span count, so count it only once.
-    return ids.length === 0
-      ? []
-      : [{ tenant: part.tenant, traceIds: Buffer.concat(ids), spans: isLast ? spans : 0, ticket, by, atMs }];
-  });
 
   // Ignore a published list of holds if an inherited log already covers it. It adds nothing, and may be stale: it would
   // restore a hold that has since been released.
@@ -93,8 +84,32 @@ export function planCompliance(input: ComplianceInput): CompliancePlan {
     .flatMap((name) => parseHeldTrace(name) ?? [])
     .filter((trace) => !heldKeys.has(formatHeldTraceKey(trace)))
     .map((trace) => ({ ...trace, ticket: unknownHoldTicket, sinceMs: Math.round(nowMs), by: 'take-over' }));
-  const addedHolds = findMissingHolds(holds, [...previousHolds, ...impliedHolds]).filter(
-    (hold) => !hasTrace(deletedTraces, hold) && !hasTrace(tombstones, hold),
+  const missingHolds = findMissingHolds(holds, [...previousHolds, ...impliedHolds]).filter(
+    (hold) => !hasTrace(releasedTraces, hold),
   );
-  return { addedHolds, endedHolds: affectedHolds.filter((hold) => !conflicts.includes(hold)), deletions, conflicts };
+  const addedHolds = missingHolds.filter((hold) => !hasTrace(tombstones, hold));
+  const lostHolds = missingHolds.filter((hold) => hasTrace(tombstones, hold));
+  const endedHolds = holds.filter((hold) => hasTrace(releasedTraces, hold) && hold.sinceMs <= inheritedAtMs);
+  const conflicts = [...holds, ...addedHolds].filter(
+    (hold) => hasTrace(deletedTraces, hold) && !endedHolds.includes(hold),
+  );
+
+  const heldTraces = conflicts.map(({ tenant, traceId }) => ({ tenant, traceIds: Buffer.from(traceId, 'hex') }));
+  const deletions = deletionLists.flatMap((list, position) => {
+    // The lists of successive owners overlap.
+    const exemptTraces = toTraceSet([...heldTraces, ...deletionLists.slice(0, position).flatMap(({ parts }) => parts)]);
+    return list.parts.flatMap((part) => {
+      const { traceIds, isLast, spans, ticket, by, atMs } = part;
+      const tenant = getDeletionTenant(part);
+      const ids: Uint8Array[] = [];
+      for (let offset = 0; offset < traceIds.length; offset += traceIdBytes)
+        if (!tombstones.has(traceIds, offset, tenant) && !exemptTraces.has(traceIds, offset, tenant))
+          ids.push(traceIds.subarray(offset, offset + traceIdBytes));
+      // Every part of a deletion carries the total span count, so count it only once.
+      return ids.length === 0
+        ? []
+        : [{ tenant: part.tenant, traceIds: Buffer.concat(ids), spans: isLast ? spans : 0, ticket, by, atMs }];
+    });
+  });
+  return { addedHolds, endedHolds, deletions, conflicts, lostHolds };
 }

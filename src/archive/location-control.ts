@@ -71,7 +71,7 @@ export interface LocationOperations {
   readonly inspect: (request: { readonly name: string }) => Promise<FileContents>;
   /** Copies a file and its filter byte for byte, and then removes the originals. */
   readonly rename: (request: { readonly from: string; readonly to: string }) => Promise<void>;
-  /** Replaces all published state of this kind. */
+  /** Replaces all published state of this kind, except objects that a repeated take-over needs. */
   readonly publish: (request: { readonly epoch: string; readonly state: PublishedState }) => Promise<void>;
 }
 

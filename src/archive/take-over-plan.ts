@@ -7,6 +7,7 @@ import { minFormatLevelForTenants, firstReleaseByFormatLevel } from '../raft/for
 import { getClusterEpoch } from '../store/epoch.ts';
 import { decodeArchiveRecord, type Hold, type SkippedFile } from '../store/log/archive-record.ts';
 import { getArchiveState } from '../store/log/log-metadata.ts';
+import { hasTrace } from '../store/tombstone-set.ts';
 import { type AdoptionPlan, planAdoption } from './adoption-plan.ts';
 import { type CompliancePlan, planCompliance } from './compliance-plan.ts';
 import { parseRevision } from './file-name.ts';
@@ -49,10 +50,14 @@ export async function planTakeOver(
     shouldRename: !inPlace && !survey.hasState,
     nowMs,
   });
+  const hasTakenOver = entries.some(({ what }) => what === 'taken-over');
   const compliancePlan = planCompliance({
     publishedStates: survey.publishedStates,
     holds,
-    abandonedHolds: abandonedJournal?.holds ?? [],
+    // An abandoned journal never changes, so every later take-over would report the same lost holds again.
+    abandonedHolds: (abandonedJournal?.holds ?? []).filter(
+      (hold) => !hasTakenOver || !hasTrace(group.tombstones, hold),
+    ),
     newFileNames: adoptionPlan.adoptions.filter(({ replaces }) => replaces === null).map(({ name }) => name),
     tombstones: group.tombstones,
     inheritedLogEnds: entries.flatMap((entry) =>
@@ -68,12 +73,19 @@ export async function planTakeOver(
       (hold) =>
         `the previous cluster deleted trace ${hold.traceId}${formatTenantSuffix(hold)}, but this cluster holds it for ${JSON.stringify(hold.ticket)}, so it is not deleted here`,
     ),
+    ...compliancePlan.lostHolds.map(
+      (hold) => `${formatLostHold(hold)}, so the hold is dropped and the trace is purged from the archive`,
+    ),
     ...survey.unreadableStateFiles.map(
-      ({ name, reason }) => `${name} is corrupt (${reason}), so the holds, deletions or checksums in it are lost`,
+      ({ name, reason }) =>
+        `${name} is corrupt (${reason}), so the holds, deletions or checksums in it are not applied: restore the object, or remove it to accept their loss`,
     ),
   ];
   return { ...adoptionPlan, ...compliancePlan, warnings };
 }
+
+const formatLostHold = (hold: Hold): string =>
+  `the previous cluster holds trace ${hold.traceId}${formatTenantSuffix(hold)} for ${JSON.stringify(hold.ticket)}, but this cluster has deleted it`;
 
 /** The response of `GET /api/v1/cluster/archive/take-over`. */
 export interface TakeOverPreview {
@@ -155,7 +167,11 @@ function findRejectionReason(
     return 'this location was written by `quorate archive write` and cannot be taken over: choose another location for --archive';
   if (owner !== null && !isSameLineage(owner.cluster, log.clusterId ?? ''))
     return `the archive belongs to unrelated cluster ${owner.cluster}: check --archive`;
-  if (owner !== null || acceptLoss) return null;
+  if (acceptLoss) return null;
+  const [lostHold] = plan.lostHolds;
+  if (lostHold !== undefined)
+    return `${formatLostHold(lostHold)}: restore the backup again to keep the trace, or use --accept-loss to purge it (without --yes, this lists all affected holds)`;
+  if (owner !== null) return null;
   if (plan.missingFiles.length > 0)
     return `the location has no quorate-archive.json and is missing ${plan.missingFiles.length} of the archived files: mount its disk, check --archive, or use --accept-loss to drop these files`;
   if (names.length > 0 && listLiveFiles(archiveJournal.entries).length === 0)

@@ -10,6 +10,7 @@ import { listFilesToDelete, listLiveFiles } from '../../src/archive/live-files.t
 import { findAdoptedFiles } from '../../src/archive/ownership.ts';
 import { sweepOrphans } from '../../src/archive/sweep.ts';
 import { asIndex, emptyLog } from '../../src/raft/types.ts';
+import { getClusterEpoch } from '../../src/store/epoch.ts';
 import { toTraceSet } from '../../src/store/tombstone-set.ts';
 import type { ArchivedFile } from '../../src/store/log/archive-record.ts';
 import { encodeDeletions } from '../../src/store/log/deletion-list.ts';
@@ -199,7 +200,10 @@ test.each([
     parts: [{ ...part, traceIds: Buffer.from(traceId, 'hex') }],
   });
   const result = planCompliance({
-    publishedStates: [{ kind: 'deletions', list }],
+    publishedStates: [
+      { kind: 'deletions', list },
+      { kind: 'holds', holds: [], asOf: { epoch: getClusterEpoch('c'), term: 1, index: 1 } },
+    ],
     holds: [{ traceId, ticket: 'case 12', sinceMs, by: 'ada' }],
     ...{
       abandonedHolds: [],

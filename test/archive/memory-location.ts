@@ -2,26 +2,35 @@
  * An in-memory archive that another cluster can take over. It does not check the ownership marker;
  * process/location-control.test.ts tests that check.
  */
-import type { LocationControl, PublishedState } from '../../src/archive/location-control.ts';
+import type { LocationControl } from '../../src/archive/location-control.ts';
+import { publishState, readPublishedState, type StateStore } from '../../src/archive/process/published-state.ts';
 import { MemoryWorker } from './memory-worker.ts';
+
+const createStateStore = (objects: Map<string, Uint8Array>): StateStore => ({
+  async *list() {
+    for (const [key, { length }] of objects) yield { key, bytes: length };
+  },
+  read: async (key) => objects.get(key) ?? null,
+  putBytes: async (key, bytes) => void objects.set(key, bytes),
+  remove: async (key) => void objects.delete(key),
+});
 
 export class MemoryLocation extends MemoryWorker {
   owner: string | null = null;
   /** Runs before a take-over inspects a file for which it has no metadata record. */
   beforeInspect = (_name: string): Promise<void> => Promise.resolve();
-  readonly state = new Map<PublishedState['kind'], { readonly epoch: string; readonly state: PublishedState }>();
+  /** The objects under `state/`, by key. */
+  readonly state = new Map<string, Uint8Array>();
+  readonly namesWithoutFilter = new Set<string>();
+  readonly #stateStore = createStateStore(this.state);
 
   readonly control: LocationControl = {
     enforceOwnership: () => undefined,
     survey: async ({ epoch }) => ({
       owner: this.owner === null ? null : { cluster: this.owner, writer: 'nodes' },
-      names: [...this.files.keys()],
-      namesWithoutFilter: [],
-      hasState: this.state.size > 0,
-      publishedStates: [...this.state.values()]
-        .filter((published) => published.epoch !== epoch)
-        .map(({ state }) => state),
-      unreadableStateFiles: [],
+      names: [...this.files.keys()].filter((name) => !this.namesWithoutFilter.has(name)),
+      namesWithoutFilter: [...this.namesWithoutFilter],
+      ...(await readPublishedState(this.#stateStore, epoch)),
     }),
     fence: async ({ cluster }) => void (this.owner = cluster),
     inspect: async ({ name }) => {
@@ -32,7 +41,7 @@ export class MemoryLocation extends MemoryWorker {
       this.files.set(to, this.files.get(from) ?? []);
       this.files.delete(from);
     },
-    publish: async (published) => void this.state.set(published.state.kind, published),
+    publish: ({ epoch, state }) => publishState(this.#stateStore, epoch, state),
   };
 
   override write(task: Parameters<MemoryWorker['write']>[0]): ReturnType<MemoryWorker['write']> {

@@ -2,14 +2,23 @@
  * Stores the owner's holds, deletions and file records under `state/` in the object store. An object is named
  * `EPOCH-KIND-CHECKSUM`, so it is written only when its content changes, and is verified when it is read. New objects
  * are written before old ones are removed. File records are split by day, so a new file rewrites only one small object.
+ *
+ * An object of a previous owner is kept while it is corrupt, or has a deletion that this cluster has not applied, so
+ * that a repeated take-over still finds it.
  */
 import { toError } from '../../common/errors.ts';
 import { dayMs } from '../../common/units.ts';
+import { traceIdBytes } from '../../otlp/constants.ts';
 import { sha256Hex } from '../../platform/digest.ts';
 import { archivedFile, type SkippedFile, storedHold } from '../../store/log/archive-record.ts';
+import { decodeDeletions } from '../../store/log/deletion-list.ts';
+import { getDeletionTenant } from '../../store/log/tombstone-record.ts';
 import { list, shape, string, wholeNumber } from '../../store/shape.ts';
+import { toTraceSet } from '../../store/tombstone-set.ts';
 import type { LocationSurvey, PublishedState } from '../location-control.ts';
 import type { ObjectStore } from './object-store/object-store.ts';
+
+export type StateStore = Pick<ObjectStore, 'list' | 'read' | 'putBytes' | 'remove'>;
 
 const statePrefix = 'state/';
 const keyPattern = /^state\/([\da-f]{8})-(holds|files|deletions)-([\da-f]{32})$/;
@@ -27,7 +36,10 @@ function encodeState(state: PublishedState): readonly Uint8Array[] {
   return [...Map.groupBy(state.files, ({ firstMs }) => Math.floor(firstMs / dayMs)).values()].map(encodeJson);
 }
 
-function decodeState(kind: string, bytes: Uint8Array): PublishedState {
+/** Throws if the object is corrupt. */
+function decodeState(key: string, bytes: Uint8Array): PublishedState {
+  const [, , kind, checksum] = keyPattern.exec(key) ?? [];
+  if (sha256Hex(bytes) !== checksum) throw new Error('its checksum does not match');
   if (kind === 'deletions') return { kind, list: bytes };
   const value: unknown = JSON.parse(Buffer.from(bytes).toString());
   return kind === 'holds'
@@ -35,35 +47,52 @@ function decodeState(kind: string, bytes: Uint8Array): PublishedState {
     : { kind: 'files', files: list(archivedFile)(value) };
 }
 
-export async function publishState(store: ObjectStore, epoch: string, state: PublishedState): Promise<void> {
-  const obsoleteKeys = new Set<string>();
-  for await (const { key } of store.list(statePrefix))
-    if (keyPattern.exec(key)?.[2] === state.kind) obsoleteKeys.add(key);
+export async function publishState(store: StateStore, epoch: string, state: PublishedState): Promise<void> {
+  const oldSizesByKey = new Map<string, number>();
+  for await (const { key, bytes } of store.list(statePrefix))
+    if (keyPattern.exec(key)?.[2] === state.kind) oldSizesByKey.set(key, bytes);
   for (const bytes of encodeState(state)) {
     const key = `${statePrefix}${epoch}-${state.kind}-${sha256Hex(bytes)}`;
-    if (!obsoleteKeys.delete(key)) await store.putBytes(key, bytes);
+    if (!oldSizesByKey.delete(key)) await store.putBytes(key, bytes);
   }
-  for (const key of obsoleteKeys) await store.remove(key);
+  for (const [key, sizeBytes] of oldSizesByKey) {
+    const foreignContent = keyPattern.exec(key)?.[1] === epoch ? null : await store.read(key, 0, sizeBytes + 1);
+    if (foreignContent === null || isSuperseded(key, foreignContent, state)) await store.remove(key);
+  }
+}
+
+/** Whether `state` makes this object of a previous owner obsolete. Returns false if the object is corrupt. */
+function isSuperseded(key: string, content: Uint8Array, state: PublishedState): boolean {
+  try {
+    const previousState = decodeState(key, content);
+    if (previousState.kind !== 'deletions' || state.kind !== 'deletions') return true;
+    const deletedTraces = toTraceSet(decodeDeletions(state.list, 'published deletion list').parts);
+    for (const part of decodeDeletions(previousState.list, key).parts)
+      for (let offset = 0; offset < part.traceIds.length; offset += traceIdBytes)
+        if (!deletedTraces.has(part.traceIds, offset, getDeletionTenant(part))) return false;
+    return true;
+  } catch {
+    return false;
+  }
 }
 
 /** Reads the state of all clusters except the one with `ownEpoch`. Rejects if the store cannot be read. */
 export async function readPublishedState(
-  store: ObjectStore,
+  store: StateStore,
   ownEpoch: string,
 ): Promise<Pick<LocationSurvey, 'hasState' | 'publishedStates' | 'unreadableStateFiles'>> {
   const publishedStates: PublishedState[] = [];
   const unreadableStateFiles: SkippedFile[] = [];
   let hasState = false;
   for await (const { key, bytes } of store.list(statePrefix)) {
-    const [, epoch, kind = '', checksum] = keyPattern.exec(key) ?? [];
+    const [, epoch] = keyPattern.exec(key) ?? [];
     hasState ||= epoch !== undefined;
     if (epoch === undefined || epoch === ownEpoch) continue;
     const content = await store.read(key, 0, bytes + 1);
     // An owner that is not fenced yet has replaced the object since it was listed.
     if (content === null) continue;
     try {
-      if (sha256Hex(content) !== checksum) throw new Error('its checksum does not match');
-      publishedStates.push(decodeState(kind, content));
+      publishedStates.push(decodeState(key, content));
     } catch (error) {
       unreadableStateFiles.push({ name: key, reason: toError(error).message });
     }

@@ -100,17 +100,17 @@ class RecoveryCluster extends StoreCluster {
     for (const node of [...this.nodes, ...this.joiningNodes]) if (node.store !== null) node.crash();
   }
 
-  async restore(options: Backup & Partial<RestoreOptions>): Promise<ClusterNode> {
+  async restore(options: Backup & Partial<RestoreOptions>, id = 'n7'): Promise<ClusterNode> {
     this.crashAll();
     const disk = new SimDiskState(this.random.fork('restored'));
     const restoring = restoreBackup({
       platform: bootPlatform(this, disk),
-      node: asNodeId('n7'),
+      node: asNodeId(id),
       until: null,
       ...options,
     });
     ({ losses: this.losses } = await this.scheduler.complete(restoring));
-    return startSingleNode(this, 'n7', disk);
+    return startSingleNode(this, id, disk);
   }
 
   async recover(keptNode = this.first, ...others: readonly ClusterNode[]): Promise<ClusterNode> {
@@ -129,6 +129,14 @@ class RecoveryCluster extends StoreCluster {
   async takeOver({ runningStore: { archive } }: ClusterNode, acceptLoss = false): Promise<void> {
     await this.scheduler.complete(archive.takeOverService.takeOver({ acceptLoss, inPlace: false, by: 'ada' }));
     await this.runUntil(() => archive.status?.ownership === 'owned');
+  }
+
+  /** Takes over, lets the leader publish and purge, and returns the warnings. */
+  async takeOverAndSettle(node: ClusterNode, acceptLoss = false): Promise<readonly string[] | undefined> {
+    await this.takeOver(node, acceptLoss);
+    await this.runFor(5_000);
+    const preview = node.runningStore.archive.takeOverService.preview({ acceptLoss, inPlace: false });
+    return (await this.scheduler.complete(preview)).last?.warnings;
   }
 
   async listHeldTraces({ runningStore: { archive } }: ClusterNode): Promise<readonly string[]> {
@@ -328,7 +336,7 @@ test('a take-over resumes after a crash, and reports a file that it cannot read'
   const [cluster, earlyBackup] = await RecoveryCluster.prepare();
   const node = await cluster.restore(earlyBackup);
   const { location } = cluster;
-  location.state.delete('files');
+  for (const key of location.state.keys()) if (key.includes('-files-')) location.state.delete(key);
   const unreadable = [...location.files.keys()].at(-1);
   let isInspecting = false;
   location.beforeInspect = () => new Promise(() => void (isInspecting = true));
@@ -343,11 +351,17 @@ test('a take-over resumes after a crash, and reports a file that it cannot read'
   await cluster.deleteTrace(node, 3);
   await cluster.runFor(5_000);
   expect(cluster.filterArchived([3, 12])).toEqual([12]);
+  const { archive, deletions } = node.runningStore;
+  const getProgress = (): unknown =>
+    deletions.completedDeletions.map(({ index }) => archive.getPurgeProgress(index)).at(-1);
+  expect(getProgress()).toMatchObject({ left: 1, sinceMs: null, failure: expect.stringContaining('take-over') });
 
   location.beforeInspect = () => Promise.resolve();
   await cluster.takeOver(node);
   expect(node.runningStore.archive.status?.unadoptedFiles).toBe(0);
   expect(listFileNames(node)).toContain(unreadable);
+  await cluster.runFor(5_000);
+  expect(getProgress()).toMatchObject({ left: 0, sinceMs: expect.any(Number), failure: null });
 });
 
 test('a take-over is rejected until every member supports log records and tenants', async () => {
@@ -384,4 +398,76 @@ test('taking over an empty location requires --accept-loss, and then archives th
   await cluster.takeOver(node, true);
   await cluster.runFor(4_000);
   expect(cluster.filterArchived([1, 4], listFileNames(node))).toEqual([4]);
+});
+
+test('purging a trace that the previous cluster holds requires --accept-loss', async () => {
+  const [cluster] = await RecoveryCluster.prepare();
+  const saved = await cluster.backUp();
+  await cluster.hold(cluster.first, 10);
+  await cluster.runFor(2_000);
+  const node = await cluster.restore(saved);
+  await cluster.deleteTrace(node, 10);
+  await expect(cluster.takeOver(node)).rejects.toThrow('--accept-loss');
+  await cluster.runFor(4_000);
+  expect(cluster.filterArchived([10])).toEqual([10]);
+  expect(await cluster.takeOverAndSettle(node, true)).toEqual([expect.stringContaining(toHexTraceId(10))]);
+  expect(cluster.filterArchived([10])).toEqual([]);
+  expect(await cluster.takeOverAndSettle(node)).toEqual([]);
+});
+
+test.each(['the same cluster', 'a recovered cluster', 'a second restore'])(
+  'a deletion that a hold blocked is applied by %s only after the release',
+  async (successor) => {
+    const [cluster] = await RecoveryCluster.prepare();
+    const saved = await cluster.backUp();
+    for (const trace of [10, 11]) await cluster.deleteTrace(cluster.first, trace);
+    await cluster.runFor(4_000);
+    let node = await cluster.restore(saved);
+    await cluster.hold(node, 10);
+    const warnings = [expect.stringContaining(toHexTraceId(10))];
+    expect(await cluster.takeOverAndSettle(node)).toEqual(warnings);
+    if (successor === 'a recovered cluster') node = await cluster.recover(node);
+    if (successor === 'a second restore') node = await cluster.restore(saved, 'n8');
+    for (let attempt = 0; attempt < 2; attempt += 1) expect(await cluster.takeOverAndSettle(node)).toEqual(warnings);
+    expect(node.runningStore.deletions.completedDeletions).toHaveLength(2);
+
+    await cluster.release(node, 10);
+    expect(await cluster.takeOverAndSettle(node)).toEqual([]);
+    expect(node.runningStore.deletions.completedDeletions).toHaveLength(3);
+    expect([...cluster.location.state.keys()].filter((key) => key.includes('-deletions-'))).toHaveLength(1);
+  },
+);
+
+test.each(['holds', 'deletions', 'files'])('a corrupt list of %s is reported until it is removed', async (kind) => {
+  const [cluster] = await RecoveryCluster.prepare();
+  const node = await cluster.restore(await cluster.backUp());
+  const { state } = cluster.location;
+  const corruptKey = state.keys().find((key) => key.includes(kind)) ?? '';
+  state.set(corruptKey, Buffer.from('corrupt'));
+  for (let attempt = 0; attempt < 2; attempt += 1)
+    expect(await cluster.takeOverAndSettle(node)).toEqual([expect.stringContaining(corruptKey)]);
+  state.delete(corruptKey);
+  expect(await cluster.takeOverAndSettle(node)).toEqual([]);
+});
+
+test.each([false, true])('a newer revision without a filter is reported (old revision kept: %s)', async (isKept) => {
+  const [cluster] = await RecoveryCluster.prepare();
+  const { files, namesWithoutFilter } = cluster.location;
+  await cluster.archiveAndTrim(cluster.first, 20, 21);
+  const [saved, oldFiles] = [await cluster.backUp(), new Map(files)];
+  await cluster.deleteTrace(cluster.first, 20);
+  await cluster.runFor(4_000);
+  const node = await cluster.restore(saved);
+  for (const name of files.keys()) if (!oldFiles.has(name)) namesWithoutFilter.add(name);
+  expect(namesWithoutFilter.size).toBe(1);
+  if (isKept) for (const [name, entries] of oldFiles) files.set(name, entries);
+  await cluster.takeOver(node);
+  expect(node.runningStore.archive.status?.unadoptedFiles).toBe(1);
+
+  namesWithoutFilter.clear();
+  await cluster.takeOver(node);
+  await cluster.deleteTrace(node, 21);
+  await cluster.runFor(5_000);
+  expect(node.runningStore.archive.status?.unadoptedFiles).toBe(0);
+  expect(cluster.filterArchived([20, 21])).toEqual([]);
 });

@@ -1,6 +1,7 @@
 /** A deletion affects one tenant, although other tenants have a trace with the same ID in the same blocks and packs. */
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { planCompliance } from '../../../src/archive/compliance-plan.ts';
+import { getClusterEpoch } from '../../../src/store/epoch.ts';
 import { BackupPurger } from '../../../src/cli/offline/backup-purger.ts';
 import { dropHoldsOnDeletedTraces } from '../../../src/cli/offline/inherited-archive.ts';
 import { restoreBackup } from '../../../src/cli/offline/restore-backup.ts';
@@ -237,8 +238,12 @@ describe('a deletion that a recovered or restored cluster inherits from the orig
     ["is blocked by its own tenant's new hold", holds, 0, { conflicts: [holds[0]], deletions: [] }],
     ["is not blocked by other tenants' holds", holds.slice(1), 0, { conflicts: [], deletions: [{ tenant: 'a' }] }],
   ] as const)('%s in a take-over', ([, currentHolds, inheritedAtMs, expected]) => {
+    const asOf = { epoch: getClusterEpoch(createList('a').clusterId), term: 1, index: 1 };
     const plan = planCompliance({
-      publishedStates: [{ kind: 'deletions', list: encodeDeletions(createList('a')) }],
+      publishedStates: [
+        { kind: 'deletions', list: encodeDeletions(createList('a')) },
+        { kind: 'holds', holds: [], asOf },
+      ],
       holds: currentHolds,
       abandonedHolds: [],
       newFileNames: [],
