@@ -51,7 +51,7 @@ export const traceProve = defineCommand({
       pendingCells.length === 0 ? '' : ` in ${pendingCells.length === 1 ? 'cell' : 'cells'} ${pendingCells.join(', ')}`;
     const provabilityClause =
       provableFromMs === null
-        ? 'cannot be proven: nodes must run with --archive and --archive-proofs when the spans are stored'
+        ? 'cannot be proven: --archive and --archive-proofs must be in effect before the spans are stored, and enabling proofs usually takes up to two --archive-every periods'
         : `can be proven after ${formatShortTime(provableFromMs)}, once the next archive file is written`;
     if (proof !== null) await printAll([proof]);
     if (skippedFiles.length > 0)
