@@ -5,12 +5,16 @@
  *
  * Loss of quorum is not a failure of any one member. All members report it, none is marked as down, and the client
  * receives their 503 with its Retry-After.
+ *
+ * The configured URLs determine which cluster this is. An advertised address can lead to another cluster from where the
+ * gateway runs, so it is used only while it reports the same cluster ID.
  */
 import { busyHeader } from '../api/http/error-responses.ts';
 import type { CellConfig, CellState } from '../config/cells-file.ts';
 import { QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
 import type { Random } from '../platform/random.ts';
+import { findClusterMismatch } from '../raft/cluster-epoch.ts';
 import { Member, type MemberResponse, type MemberOptions, type MemberRequest, type SocketResponse } from './member.ts';
 import { RetryBudget } from './retry-budget.ts';
 
@@ -32,6 +36,8 @@ export interface CellRequest extends MemberRequest {
 /** The configured URLs are seeds: the remaining members are discovered from their status responses. */
 export interface CellOptions extends Omit<MemberOptions, 'onStatus' | 'isConfigured' | 'hasHealthyPeer'>, CellConfig {
   readonly random: Pick<Random, 'below'>;
+  /** Called when `clusterIds` changes. */
+  readonly onClusterChange?: () => void;
 }
 
 /** Statuses which indicate that another member might succeed. */
@@ -44,6 +50,9 @@ const retryableStatuses: ReadonlySet<number> = new Set([502, 503, 504]);
 const shouldTryAnotherMember = ({ status, headers }: MemberResponse): boolean =>
   retryableStatuses.has(status) && headers[busyHeader] === undefined;
 
+const collectClusterIds = (members: readonly Member[]): ReadonlySet<string> =>
+  new Set(members.flatMap(({ status }) => status?.clusterId ?? []));
+
 export class Cell {
   readonly name: string;
   state: CellState;
@@ -51,10 +60,15 @@ export class Cell {
    * The cell's relative weight when spans are routed by trace ID. A cell receives traces in proportion to its weight.
    */
   weight: number;
+  /** The name of another cell that is the same cluster. While it is set, all requests are rejected. */
+  duplicateName: string | null = null;
   readonly #options: CellOptions;
   readonly #retryBudget = new RetryBudget();
   /** Keyed by URL. */
   readonly #members = new Map<string, Member>();
+  /** The members that have reported this cell's cluster ID at some time. */
+  readonly #verifiedMembers = new WeakSet<Member>();
+  #clusterIds: ReadonlySet<string> = new Set();
   #mayHaveServiceRetention = true;
 
   constructor(options: CellOptions) {
@@ -69,6 +83,11 @@ export class Cell {
     return this.#options.urls;
   }
 
+  /** Empty until a configured URL reports its cluster. Has several IDs if those URLs disagree, as during a recovery. */
+  get clusterIds(): ReadonlySet<string> {
+    return this.#clusterIds;
+  }
+
   /** Number of requests whose response has not finished. */
   get inFlightCount(): number {
     return this.members.reduce((sum, { inFlightCount }) => sum + inFlightCount, 0);
@@ -76,15 +95,14 @@ export class Cell {
 
   /** The members that may receive requests, regardless of their current health. */
   get members(): readonly Member[] {
-    const allMembers = [...this.#members.values()];
+    const allMembers = [...this.#members.values()].filter(
+      (member) => this.#isConfigured(member) || this.#isInCluster(member),
+    );
     // A member can have two addresses: the configured one, and the one that it advertises. Prefer the latter.
-    const isDiscovered = ({ url, status }: Member): boolean => !this.#options.urls.includes(url) && status !== null;
     const discoveredIds = new Set(
-      allMembers.filter((member) => isDiscovered(member) && !member.isDown).map(({ status }) => status?.id),
+      allMembers.filter((member) => !this.#isConfigured(member) && !member.isDown).map(({ status }) => status?.id),
     );
-    return allMembers.filter((member) =>
-      this.#options.urls.includes(member.url) ? !discoveredIds.has(member.status?.id) : member.hasResponded,
-    );
+    return allMembers.filter((member) => !this.#isConfigured(member) || !discoveredIds.has(member.status?.id));
   }
 
   /** Number of requests that were retried on a second member. */
@@ -99,7 +117,9 @@ export class Cell {
 
   /** Whether the cell is writable, and some member accepts spans. */
   get canAcceptSpans(): boolean {
-    return this.state === 'write' && this.members.some((member) => member.canAcceptSpans);
+    return (
+      this.state === 'write' && this.duplicateName === null && this.members.some((member) => member.canAcceptSpans)
+    );
   }
 
   /** Whether any member has per-service `--archive-keep` rules. True until a member has reported its settings. */
@@ -144,6 +164,7 @@ export class Cell {
   /** Returns null if the member did not respond. */
   async #trySend(member: Member, request: CellRequest): Promise<MemberResponse | null> {
     const { signal = null } = request;
+    this.#requireDistinctCluster();
     try {
       return await member.send(request, signal);
     } catch (error) {
@@ -174,6 +195,7 @@ export class Cell {
 
   /** Opens a WebSocket to a member; see `Member.openWebSocket`. Rejects with `unavailable` if no member responds. */
   async openWebSocket(request: MemberRequest): Promise<SocketResponse> {
+    this.#requireDistinctCluster();
     for (let triedMember: Member | null = null, attempts = 0; attempts < 2; attempts += 1) {
       const member = this.#pickMember('read', triedMember);
       if (member === null) break;
@@ -212,15 +234,55 @@ export class Cell {
   #addMember(url: string): void {
     const member = new Member(url, {
       ...this.#options,
-      isConfigured: this.#options.urls.includes(url),
+      isConfigured: this.#isConfigured({ url }),
       hasHealthyPeer: (probedMember) => this.members.some((peer) => peer !== probedMember && !peer.isDown),
       onStatus: (updatedMember) => {
-        this.#syncMembership(updatedMember);
+        this.#updateClusterIds(updatedMember);
+        if (this.#isInCluster(updatedMember)) {
+          this.#verifiedMembers.add(updatedMember);
+          this.#syncMembership(updatedMember);
+        }
         this.#updateMayHaveServiceRetention();
       },
     });
     this.#members.set(url, member);
     member.probe();
+  }
+
+  #isConfigured({ url }: Pick<Member, 'url'>): boolean {
+    return this.#options.urls.includes(url);
+  }
+
+  #isInCluster({ status }: Member): boolean {
+    return status?.clusterId != null && this.#clusterIds.has(status.clusterId);
+  }
+
+  /** While no configured URL reports an ID, keeps the previous IDs, unless the cluster was recovered on another member. */
+  #updateClusterIds(updatedMember: Member): void {
+    const seeds = [...this.#members.values()].filter((member) => this.#isConfigured(member) && !member.isDown);
+    let clusterIds = collectClusterIds(seeds);
+    if (clusterIds.size === 0 && this.#hasRecoveredCluster(updatedMember))
+      clusterIds = collectClusterIds([updatedMember]);
+    if (clusterIds.size === 0 || clusterIds.symmetricDifference(this.#clusterIds).size === 0) return;
+    this.#clusterIds = clusterIds;
+    this.#options.onClusterChange?.();
+  }
+
+  /** Whether a former member reports a later epoch. At any other address, that could be a restored copy of the cluster. */
+  #hasRecoveredCluster(member: Member): boolean {
+    const reported = { node: member.url, clusterId: member.status?.clusterId ?? null };
+    const isSuperseded = (clusterId: string): boolean =>
+      findClusterMismatch(reported, { node: this.name, clusterId })?.code === 'recovered-without-you';
+    return this.#verifiedMembers.has(member) && [...this.#clusterIds].every(isSuperseded);
+  }
+
+  /** The error is retryable, so that exporters keep their spans. */
+  #requireDistinctCluster(): void {
+    if (this.duplicateName === null) return;
+    throw new QuorateError(
+      'unavailable',
+      `cells ${this.name} and ${this.duplicateName} are the same cluster: correct their URLs in the cells file`,
+    );
   }
 
   /** Adds and removes members according to the membership that a ready member reports. */
@@ -229,7 +291,7 @@ export class Cell {
     const urls = new Set(status.members.flatMap(({ http: httpUrl }) => (httpUrl === null ? [] : [httpUrl])));
     for (const url of urls) if (!this.#members.has(url)) this.#addMember(url);
     for (const [url, member] of this.#members) {
-      if (urls.has(url) || this.#options.urls.includes(url)) continue;
+      if (urls.has(url) || this.#isConfigured(member)) continue;
       this.#members.delete(url);
       void member.close();
     }

@@ -41,7 +41,7 @@ export class CellPool {
     const cells = activeConfigs.map((config): [string, Cell] => {
       const existingCell = previousCells.get(config.name);
       if (existingCell === undefined || String(existingCell.urls) !== String(config.urls))
-        return [config.name, new Cell({ ...this.#options, ...config })];
+        return [config.name, new Cell({ ...this.#options, ...config, onClusterChange: () => this.#markDuplicates() })];
       existingCell.state = config.state;
       existingCell.weight = config.weight ?? 1;
       return [config.name, existingCell];
@@ -50,6 +50,22 @@ export class CellPool {
     this.#writableCells = this.all.filter(({ state }) => state === 'write');
     this.#goneCellNames = configs.filter(({ state }) => state === 'gone').map(({ name }) => name);
     for (const cell of previousCells.values()) if (!this.all.includes(cell)) void cell.close();
+    this.#markDuplicates();
+  }
+
+  /** If two cells are the same cluster, the intended cluster of one is missing. It is unknown which, so both must fail. */
+  #markDuplicates(): void {
+    const cells = this.all;
+    for (const cell of cells) {
+      const duplicateName =
+        cells.find((other) => other !== cell && !other.clusterIds.isDisjointFrom(cell.clusterIds))?.name ?? null;
+      if (duplicateName !== null && cell.duplicateName === null)
+        this.#options.logger.error(
+          { cell: cell.name, otherCell: duplicateName },
+          'two cells are the same cluster; rejecting their requests',
+        );
+      cell.duplicateName = duplicateName;
+    }
   }
 
   /** The cells that serve lookups. */

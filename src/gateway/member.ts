@@ -41,6 +41,8 @@ export interface MemberOptions {
 /** The fields of a member's `GET /api/v1/cluster` response that the gateway uses. */
 interface MemberStatus {
   readonly id: string;
+  /** Null until the node has joined a cluster. */
+  readonly clusterId: string | null;
   readonly mode: string;
   readonly role: string;
   readonly ready: boolean;

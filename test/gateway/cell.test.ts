@@ -17,7 +17,7 @@ let cell: Cell;
 beforeEach(async () => {
   members = await Promise.all([FakeMember.start('n1'), FakeMember.start('n2'), FakeMember.start('n3')]);
   const memberList = members.map(({ id, url }) => ({ id, http: url }));
-  for (const member of members) member.members = memberList;
+  for (const member of members) Object.assign(member, { clusterId: 'c1', members: memberList });
   clock = new ManualClock();
   cell = createCell([members[0].url], clock);
   await waitForHealthy('n1', 'n2', 'n3');
@@ -102,6 +102,7 @@ test.each([
 ])('when the %s is busy, sends an export to %i cell(s)', async (busy, count) => {
   const [first, second] = members;
   for (const member of [first, second]) {
+    member.clusterId = member.id;
     member.members = [{ id: member.id, http: member.url }];
     member.onRequest = (_request, response) => void response.writeHead(503, { 'quorate-busy': busy }).end('busy');
   }
@@ -220,6 +221,7 @@ test('sends requests that prefer the leader to the leader', async () => {
 test('follows membership changes', async () => {
   const added = await FakeMember.start('n4');
   const [first, , last] = members;
+  added.clusterId = first.clusterId;
   for (const member of [...members, added])
     member.members = [first, last, added].map(({ id, url }) => ({ id, http: url }));
   clock.advance(limits.memberProbeMs);

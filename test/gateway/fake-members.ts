@@ -1,4 +1,5 @@
 /** Scriptable cluster members, for testing how a gateway balances and retries requests. */
+import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -18,6 +19,7 @@ export const respondUnavailable: RequestHandler = (_request, response) => {
 
 export class FakeMember {
   readonly id: string;
+  clusterId: string | null = randomUUID();
   ready = true;
   role = 'follower';
   mode = 'cp';
@@ -26,8 +28,8 @@ export class FakeMember {
   /** Handles every request except health probes. */
   onRequest: RequestHandler = respondOk;
   onProbe: RequestHandler = (_request, response) => {
-    const { id, mode, ready, role, members } = this;
-    response.end(JSON.stringify({ id, mode, ready, role, disk: null, members }));
+    const { id, clusterId, mode, ready, role, members } = this;
+    response.end(JSON.stringify({ id, clusterId, mode, ready, role, disk: null, members }));
   };
   /** The number of requests received, excluding health probes. */
   requestCount = 0;

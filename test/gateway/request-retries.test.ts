@@ -36,6 +36,7 @@ test.each([
   const receiverIds = new Set<string>();
   for (const member of members) {
     onTestFinished(() => member.stop());
+    member.clusterId = 'c1';
     member.members = members.map(({ id, url }) => ({ id, http: url }));
     member.onRequest = (request, response) => {
       if (request.url === path) {
