@@ -16,7 +16,8 @@ import { createDisconnectSignal } from './client-signal.ts';
 import { getUpstreamCredentials } from './credentials.ts';
 import { routes as declaredRoutes } from '../api/v1/routes.ts';
 import { isReadOnlyRequest } from '../api/auth/authorizer.ts';
-import type { Route } from '../api/v1/route.ts';
+import { bindRequest, type Route } from '../api/v1/route.ts';
+import { badRequest } from '../common/errors.ts';
 import { strictTenantsHeader, tenantHeader } from '../common/tenants.ts';
 
 /** Returns the response if the gateway handles the request itself, or null to proxy it. */
@@ -67,6 +68,12 @@ export async function proxyRoutes(server: FastifyInstance, options: ProxyOptions
     // For a client with only a certificate, a node would list the tenants of the gateway's own token.
     if (declaration === declaredRoutes.listTenants && request.principal.grantedTenants !== undefined)
       return reply.send(describeTenants(request.principal));
+    // A permit applies to the node that receives the request, which may not be the one that the client will stop.
+    if (
+      declaration === declaredRoutes.requestStopPermit &&
+      !bindRequest(declaredRoutes.requestStopPermit, request, options.clock.nowMs()).body.all
+    )
+      throw badRequest('a gateway cannot check whether a single node may stop: send the request directly to that node');
     const overrideResponse = options.overrides?.(request, reply) ?? null;
     if (overrideResponse !== null) return reply.send(await overrideResponse);
     const headers = { ...stripHeaders(request.headers), ...getUpstreamCredentials(request.principal, options.token) };
