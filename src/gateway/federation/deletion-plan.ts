@@ -84,21 +84,21 @@ export class DeletionPlan {
 
   /**
    * Returns the request to send to all cells. A request that contains only traces of the newest unfinished deletion
-   * resumes that deletion, and is widened to all its traces. Throws `conflict` if a trace is held.
+   * resumes that deletion, and is widened to all its traces. An empty request resumes the newest deletion that can
+   * make progress, without its held traces. Throws `conflict` if a requested trace is held, or only held traces remain.
    */
   resolveRequest(clientRequest: CellDeletionRequest): CellDeletionRequest {
-    const [latestDeletion] = this.#unfinishedDeletions;
-    const isEmpty = clientRequest.traceIds.length === 0;
-    if (isEmpty && latestDeletion === undefined)
+    const resumedDeletion = this.#findResumedDeletion(clientRequest);
+    if (clientRequest.traceIds.length === 0 && resumedDeletion === undefined)
       throw badRequest('the request body must be a sequence of 16-byte trace IDs');
     const request =
-      latestDeletion !== undefined && this.#isResumptionRequest(clientRequest, latestDeletion)
-        ? {
-            traceIds: parseTraceIds(latestDeletion.traceIds),
-            spans: latestDeletion.spans,
-            ticket: clientRequest.ticket ?? latestDeletion.ticket,
-          }
-        : clientRequest;
+      resumedDeletion === undefined
+        ? clientRequest
+        : {
+            traceIds: parseTraceIds(resumedDeletion.traceIds),
+            spans: resumedDeletion.spans,
+            ticket: clientRequest.ticket ?? resumedDeletion.ticket,
+          };
     if (this.#holds.length === 0) return request;
     // The request and the holds belong to the same tenant, so only their IDs are compared.
     const traces = toTraceSet([{ traceIds: request.traceIds }]);
@@ -110,11 +110,19 @@ export class DeletionPlan {
     );
   }
 
-  #isResumptionRequest({ traceIds }: CellDeletionRequest, deletion: UnfinishedDeletion): boolean {
-    if (traceIds.length === 0) return true;
+  #findResumedDeletion({ traceIds }: CellDeletionRequest): UnfinishedDeletion | undefined {
+    const [latestDeletion] = this.#unfinishedDeletions;
+    const isDeletable = (traceId: string): boolean => !this.#heldIds.has(traceId);
+    if (traceIds.length === 0) {
+      const deletion = this.#unfinishedDeletions.find(({ missingByCell }) =>
+        missingByCell.values().some((missingIds) => missingIds.some(isDeletable)),
+      );
+      // If only held traces remain, keep them in the request, so that its rejection names the holds.
+      return deletion === undefined ? latestDeletion : { ...deletion, traceIds: deletion.traceIds.filter(isDeletable) };
+    }
     // A hold on another trace of that deletion must not block this request.
-    if (deletion.traceIds.some((traceId) => this.#heldIds.has(traceId))) return false;
-    return new Set(formatTraceIds(traceIds)).isSubsetOf(new Set(deletion.traceIds));
+    if (latestDeletion === undefined || !latestDeletion.traceIds.every(isDeletable)) return undefined;
+    return new Set(formatTraceIds(traceIds)).isSubsetOf(new Set(latestDeletion.traceIds)) ? latestDeletion : undefined;
   }
 
   /**

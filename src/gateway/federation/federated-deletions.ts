@@ -223,21 +223,26 @@ export function createFederatedDeletions({
       const [firstResult] = results;
       if (firstResult === undefined)
         throw new QuorateError('unavailable', 'this gateway currently has no cells: retry later');
+      const holdGaps = clientRequest.traceIds.length === 0 ? plan.findGapsCausedByHolds() : [];
       return {
         ...firstResult,
         nodes: results.flatMap(({ nodes }) => nodes),
         archive: mergePurgeProgress(results),
-        gaps: [...listGoneGaps(admin), ...results.flatMap(readGaps)],
+        gaps: [...listGoneGaps(admin), ...holdGaps, ...results.flatMap(readGaps)],
       };
     },
 
     async list(client) {
-      const lists = await createAdmin(client).runOnAllOrThrow('the list of deletions is incomplete', (cell) =>
+      const admin = createAdmin(client);
+      const { results, failures } = await admin.runOnCells((cell) =>
         cell.requestJson<{ readonly deletions: readonly Deletion[] }>({ path }),
       );
-      return lists
+      const deletions = results
         .flatMap(({ cell, value }) => value.deletions.map((deletion) => qualifyWithCell(cell.name, deletion)))
         .toSorted((a, b) => b.atMs - a.atMs);
+      const allFailures = [...failures, ...admin.goneFailures];
+      if (allFailures.length > 0) throw createCellsError('the list of deletions is incomplete', allFailures);
+      return deletions;
     },
   };
 }

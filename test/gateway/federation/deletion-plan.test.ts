@@ -143,7 +143,6 @@ test('a hold placed during a deletion keeps the remaining spans until it is rele
     matchCellFailure(409, ['b'], { deletedIn: ['a'] }),
   );
   a.fault = null;
-  expect((await requestJson(url, 'POST', deletionsPath, deletion)).status).toBe(409);
   expect(await locate(traceIds)).toEqual(['b', 'b']);
 
   // Other deletions proceed, and also finish deleting the trace that is not held.
@@ -161,6 +160,30 @@ test('a hold placed during a deletion keeps the remaining spans until it is rele
   expect((await requestJson(url, 'POST', deletionsPath, deletion)).status).toBe(200);
   expect(await locate(traceIds)).toEqual(['', '']);
 });
+
+test.each(['by condition', 'with an empty list of IDs'])(
+  'resuming a deletion %s skips a held trace, and reports it',
+  async (form) => {
+    const { where, traceIds } = await storeTraces(a, a);
+    const [traceId] = traceIds;
+    const deletion = { where, confirm: 2 };
+    await a.requestJson('POST', deletionsPath, deletion);
+    await b.requestJson('POST', holdsPath, { traceId, ticket: 'case 13' });
+    const [contentType, body] =
+      form === 'by condition' ? ['application/json', JSON.stringify(deletion)] : ['application/octet-stream', ''];
+    const resume = (): Promise<Response> =>
+      fetch(url + deletionsPath, { method: 'POST', headers: { 'content-type': contentType }, body });
+    const result = await (await resume()).text();
+    expect(JSON.parse(result)).toMatchObject({ traces: 1, complete: false });
+    expect(result.match(/case 13/g)).toHaveLength(1);
+    expect(await locate(traceIds)).toEqual(['b', '']);
+    // Only the held trace remains.
+    expect((await resume()).status).toBe(409);
+    await b.requestJson('DELETE', `${holdsPath}/${traceId}`);
+    expect(await (await resume()).json()).toMatchObject({ complete: true });
+    expect(await locate(traceIds)).toEqual(['', '']);
+  },
+);
 
 test('a lost connection during the deletion is retried', async () => {
   const { where, traceIds } = await storeTraces(a);

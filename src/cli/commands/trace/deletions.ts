@@ -12,6 +12,8 @@ import { sanitizeForTerminal, formatJsonLine } from '../../output/terminal-text.
 /** Lists the copies that operators must delete themselves. */
 const uncoveredCopiesNote =
   'Not covered: backups (run `quorate backup` again for each), earlier --audit log entries, and copies held by NATS, webhook receivers or users.';
+const otherCellsNote =
+  'This status does not cover other cells, which number their deletions separately. Run `quorate deletions` to check all cells.';
 
 /** Returns a phrase such as `312 traces with 4,870 spans`. */
 export const formatTraceCount = (traceCount: number, spanCount: number | null = null): string =>
@@ -73,14 +75,16 @@ function formatUnpurgedLocations({ nodes, archive }: Deletion): string {
 }
 
 function formatDeletion(deletion: Deletion): string {
-  const { traces, spans, by, ticket, atMs, nodes, archive } = deletion;
+  const { traces, spans, by, ticket, atMs, nodes, archive, cell } = deletion;
+  const cellSuffix = cell === undefined ? '' : ` in cell ${sanitizeForTerminal(cell)}`;
   const attribution = `${by === null ? '' : ` by ${sanitizeForTerminal(by)}`} on ${formatLocalTime(atMs).slice(0, 16)}${ticket === null ? '' : ` (${sanitizeForTerminal(ticket)})`}`;
   const locations = groupByPurgeState(nodes);
   if (archive !== null) locations.push(['archive', formatArchivePurge(archive)]);
   const width = Math.max(0, ...locations.map(([name]) => name.length));
   return [
-    `${formatTraceCount(traces, spans)}${formatTenantSuffix(deletion)}, deleted${attribution} and no longer readable.`,
+    `${formatTraceCount(traces, spans)}${formatTenantSuffix(deletion)}, deleted${attribution} and no longer readable${cellSuffix}.`,
     ...locations.map(([name, text]) => `${name.padEnd(width)}  ${text}`),
+    ...(cell === undefined ? [] : [otherCellsNote]),
     uncoveredCopiesNote,
   ].join('\n');
 }

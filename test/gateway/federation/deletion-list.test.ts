@@ -1,0 +1,31 @@
+/** `quorate deletions` does not present the purge status of some cells as that of all. */
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { runCli } from '../../cli/run-quorate.ts';
+import { createTraceId, matchCellFailure, ProxiedCells, requestJson } from '../proxied-cells.ts';
+
+const path = '/api/v1/deletions';
+let setup: ProxiedCells<'a' | 'b'>;
+let deletionNumber: string;
+
+beforeAll(async () => {
+  setup = await ProxiedCells.start({ a: null, b: null });
+  const { body } = await setup.cells.a.requestJson('POST', path, { traceId: createTraceId(), ticket: 'DSR-1' });
+  deletionNumber = String(body['deletion']);
+});
+afterAll(() => setup.stop());
+
+test('if a cell is gone, the list fails and names the cell', async () => {
+  const { url } = await setup.startGateway({ a: 'write', b: 'gone' });
+  expect(await requestJson(url, 'GET', path)).toMatchObject(matchCellFailure(409, ['b']));
+  expect(await runCli(['deletions', '--url', url])).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining('cell b'),
+  });
+});
+
+test('the details of a deletion name the only cell that they cover', async () => {
+  const { url } = await setup.startGateway({ a: 'write', b: 'write' });
+  expect(await runCli(['deletions', '--url', url])).toMatchObject({ code: 0, stderr: '' });
+  const { stdout } = await runCli(['deletions', deletionNumber, '--url', url]);
+  expect(stdout).toMatch(/readable in cell a.*other cells/s);
+});
