@@ -5,7 +5,7 @@ import type { MemberStatus } from '../../replication/membership/status.ts';
 import type { RetentionStatus } from '../../replication/maintenance/expiry.ts';
 import type { PackingStatus } from '../../replication/maintenance/packer.ts';
 import { CommandError } from '../command.ts';
-import { fetchJson } from './fetch-json.ts';
+import { createNotANodeError, fetchResponse } from './fetch-json.ts';
 
 /**
  * The fields of the response that commands use. Null means that the node does not know the value. Older nodes omit the
@@ -40,9 +40,21 @@ export interface ClusterStatus extends Partial<Pick<HealthStatus, 'disk' | 'logW
   readonly archive?: ArchiveStatus | null;
 }
 
+/** A gateway returns the status of its first cell, and names the others in the headers. Throws CommandError. */
+export async function fetchClusterResponse(
+  url: string,
+): Promise<{ readonly status: ClusterStatus; readonly headers: Headers }> {
+  const { headers, body } = await fetchResponse(url, '/api/v1/cluster');
+  try {
+    return { status: JSON.parse(new TextDecoder().decode(body)) as ClusterStatus, headers };
+  } catch {
+    throw createNotANodeError(url, 'JSON');
+  }
+}
+
 /** Throws CommandError. */
 export const fetchClusterStatus = async (url: string): Promise<ClusterStatus> =>
-  (await fetchJson(url, '/api/v1/cluster')) as ClusterStatus;
+  (await fetchClusterResponse(url)).status;
 
 /** A different node responded at the address of a member. */
 export class WrongNodeError extends CommandError {}

@@ -3,13 +3,14 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { runCli } from '../../cli/run-quorate.ts';
+import { FakeMember } from '../fake-members.ts';
 import { createTraceId, ProxiedCells } from '../proxied-cells.ts';
 
 let setup: ProxiedCells<'a' | 'b'>;
 let url: string;
 
 beforeAll(async () => {
-  setup = await ProxiedCells.start({ a: null, b: null });
+  setup = await ProxiedCells.start({ a: {}, b: null });
   ({ url } = await setup.startGateway({ a: 'write', b: 'write' }));
   await setup.cells.a.storeTrace(createTraceId());
 });
@@ -44,4 +45,24 @@ test.each([
   const response = await fetch(`${gateway.url}/api/v1/log${query}`);
   await response.arrayBuffer();
   expect([response.status, response.headers.get('quorate-skipped-cells')]).toEqual([200, expected]);
+});
+
+test.each(['cluster status', 'archive', 'archive skip', 'archive stop'])(
+  '%s names the skipped cell once, and fails',
+  async (command) => {
+    const { code, stdout, stderr } = await runCli([...command.split(' '), '--url', url]);
+    expect([code, stderr.match(/skipped cell b/g)?.length]).toEqual([1, 1]);
+    expect(stdout).toContain(setup.directory);
+  },
+);
+
+test('archive accept does not bypass a gateway that has several cells', async () => {
+  const [gateway, leader] = await Promise.all([FakeMember.start('n1'), FakeMember.start('n2')]);
+  const status = { id: 'n1', clusterId: leader.clusterId, leader: 'n2', members: [{ id: 'n2', http: leader.url }] };
+  gateway.onProbe = (_request, response) =>
+    void response.writeHead(200, { 'quorate-skipped-cells': 'b' }).end(JSON.stringify(status));
+  gateway.onRequest = (_request, response) => void response.writeHead(400).end();
+  const { code } = await runCli(['archive', 'accept', 'x.parquet', '--ticket', 'T-1', '--yes', '--url', gateway.url]);
+  await Promise.all([gateway.stop(), leader.stop()]);
+  expect([code, gateway.requestCount, leader.requestCount]).toEqual([1, 1, 0]);
 });

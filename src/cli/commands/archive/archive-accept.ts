@@ -5,7 +5,7 @@ import { acceptTimeoutMs } from '../../../archive/file-acceptor.ts';
 import type { FileInspection } from '../../../archive/archive-integrity.ts';
 import { getContentKind, toFilterKey, toParquetKey } from '../../../archive/file-name.ts';
 import { archiveAcceptSettings } from '../../../config/archive-command-flags.ts';
-import { fetchClusterStatus, fetchMemberStatus } from '../../client/cluster-api.ts';
+import { fetchClusterResponse, fetchMemberStatus } from '../../client/cluster-api.ts';
 import { defineCommand, CommandError } from '../../command.ts';
 import { fetchJson, clientTimeoutMs } from '../../client/fetch-json.ts';
 import { formatTable } from '../../output/table.ts';
@@ -53,7 +53,9 @@ export const archiveAccept = defineCommand({
 
 /** Returns the leader's URL. Falls back to `url`, which may be a gateway, if the leader cannot be reached directly. */
 async function findLeaderUrl(url: string): Promise<string> {
-  const status = await fetchClusterStatus(url);
+  const { status, headers } = await fetchClusterResponse(url);
+  // This is only the first of several cells, so the gateway must decide whether the request is ambiguous.
+  if (headers.has('quorate-skipped-cells')) return url;
   const { id, http } = status.members.find((member) => member.id === status.leader) ?? {};
   if (id === undefined || id === status.id || http == null) return url;
   return fetchMemberStatus({ id, http }, status.clusterId).then(

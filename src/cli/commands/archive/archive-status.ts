@@ -3,8 +3,8 @@ import { formatBytes, pluralize } from '../../../common/format.ts';
 import { describeFault, deduplicateFaults } from '../../../common/archive-faults.ts';
 import type { ArchiveStatus } from '../../../archive/archive-status.ts';
 import { formatDurationFlag } from '../../../config/flag-values.ts';
-import { fetchClusterStatus, fetchMemberStatus, type ClusterStatus } from '../../client/cluster-api.ts';
-import { archiveRepairHint } from '../../client/fetch-json.ts';
+import { fetchClusterResponse, fetchMemberStatus, type ClusterStatus } from '../../client/cluster-api.ts';
+import { archiveRepairHint, reportSkippedCells } from '../../client/fetch-json.ts';
 import { formatShortTime } from '../../output/local-time.ts';
 import { formatRowCounts } from './row-counts.ts';
 
@@ -27,12 +27,14 @@ export async function fetchMemberReports(url: string, status: ClusterStatus): Pr
 
 /**
  * Returns the archive status, merged from the reports of all members, or null if there is no archive. Warns on stderr
- * if the leader's report is missing.
+ * if the leader's report is missing. Cells that a gateway skipped are reported only if the command `isReadOnly` or
+ * there is no archive to change, because a successful change must not exit with code 1.
  */
-export async function fetchArchiveStatus(url: string): Promise<ArchiveStatus | null> {
-  const status = await fetchClusterStatus(url);
+export async function fetchArchiveStatus(url: string, { isReadOnly = false } = {}): Promise<ArchiveStatus | null> {
+  const { status, headers } = await fetchClusterResponse(url);
   const reports = (await fetchMemberReports(url, status)).map((report) => report.status);
   const archive = mergeArchiveStatus(status, reports);
+  if (isReadOnly || archive === null) reportSkippedCells(headers);
   if (archive !== null && !reports.some(({ id }) => id === status.leader)) {
     const cause =
       status.leader === null ? `${status.id} has no leader` : `the leader, ${status.leader}, is unreachable`;

@@ -53,7 +53,7 @@ export const archiveCommand = defineCommand({
   epilogue: `The archive consists of Parquet files that DuckDB, ClickHouse and other tools can read. See ${getManualPagePath('archive')} for details.`,
   subcommands: [archiveWrite, archiveAccept, archiveSkip, archiveStop, archiveTakeOver],
   run: async ({ url }) => {
-    const status = await fetchArchiveStatus(url);
+    const status = await fetchArchiveStatus(url, { isReadOnly: true });
     process.stdout.write(
       status === null
         ? 'No archive is configured. To enable one, start all nodes with --archive DIR or --archive s3://BUCKET/PREFIX.\n'
@@ -68,7 +68,7 @@ async function applyArchiveChange(
   action: 'skip' | 'stop',
   { previewMessage, successMessage }: { readonly previewMessage: string; readonly successMessage: string },
 ): Promise<void> {
-  const status = await fetchArchiveStatus(url);
+  const status = await fetchArchiveStatus(url, { isReadOnly: !isConfirmed });
   if (status === null) throw new CommandError('no archive is configured');
   if (!isConfirmed) {
     process.stdout.write(

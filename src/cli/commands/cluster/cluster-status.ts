@@ -4,10 +4,15 @@ import { formatDurationFlag, formatStorageSize } from '../../../config/flag-valu
 import type { RetentionStatus } from '../../../replication/maintenance/expiry.ts';
 import type { MemberStatus } from '../../../replication/membership/status.ts';
 import { formatArchiveStatus, describeArchiveSettingsMismatch, mergeArchiveStatus } from '../archive/archive-status.ts';
-import { fetchClusterStatus, fetchMemberStatus, type ClusterStatus, WrongNodeError } from '../../client/cluster-api.ts';
+import {
+  fetchClusterResponse,
+  fetchMemberStatus,
+  type ClusterStatus,
+  WrongNodeError,
+} from '../../client/cluster-api.ts';
 import { isBacklogReported } from '../../../replication/transport/transport.ts';
 import { defineCommand } from '../../command.ts';
-import { ApiRequestError } from '../../client/fetch-json.ts';
+import { ApiRequestError, reportSkippedCells } from '../../client/fetch-json.ts';
 import { wasSessionWithheld } from '../../client/credentials.ts';
 import { formatTable } from '../../output/table.ts';
 import { formatPacking } from './packing-status.ts';
@@ -38,7 +43,8 @@ export const clusterStatusCommand = defineCommand({
   settings: connectionSettings,
   epilogue: columnLegend,
   run: async ({ url }) => {
-    const status = await fetchClusterStatus(url);
+    const { status, headers } = await fetchClusterResponse(url);
+    reportSkippedCells(headers);
     const { reports, errors, hasWrongNode } = await collectMemberReports(status);
     const errorLines = errors.map((message) => `\n\n${message}`).join('');
     process.stdout.write(`${renderStatus(withLeaderProgress(status, reports), reports)}${errorLines}\n`);
