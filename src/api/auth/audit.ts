@@ -12,6 +12,7 @@ import type { Clock } from '../../platform/clock.ts';
 import { extractJaegerTraceId } from '../jaeger/trace-id.ts';
 import { getTraceLogFields } from '../self-traces/request-span.ts';
 import { isReadOnlyRequest, type Principal } from './authorizer.ts';
+import { ClientDenialError } from './client-denial.ts';
 import type { User } from './users.ts';
 import { switchingProtocolsStatus } from '../http/web-sockets.ts';
 
@@ -34,8 +35,8 @@ interface AuditedClient {
 }
 
 interface AuditRecord extends AuditedRequest, AuditedClient {
-  /** The HTTP status, or the equivalent one for a gRPC call. */
-  readonly status: number;
+  /** The HTTP status, or the equivalent one for a gRPC call. Null if the client disconnected first. */
+  readonly status: number | null;
 }
 
 export interface AuditLogOptions {
@@ -66,6 +67,7 @@ export class AuditLog {
       if (error instanceof QuorateError)
         this.logRejection({
           client: error.client,
+          ...(error instanceof ClientDenialError && error.issuer !== undefined && { issuer: error.issuer }),
           ...(error.tenants && { tenants: error.tenants }),
           ...describeAuditedRequest(),
           status: errorCodes[error.code].http,
@@ -90,18 +92,19 @@ export class AuditLog {
     const address = request.socket.remoteAddress;
     const log = (): void => {
       const isRead = isReadOnlyRequest(request);
-      this.#logger.info(
-        {
-          audit: isRead ? 'read' : 'change',
-          ...describeClient(request.principal),
-          ...describeRequest(request),
-          address,
-          ...request.outcome,
-          status: raw.headersSent || raw.statusCode === switchingProtocolsStatus ? raw.statusCode : null,
-          ...getTraceLogFields(request.span),
-        },
-        isRead ? 'read request' : 'change request',
-      );
+      for (const call of listCalls(request))
+        this.#logger.info(
+          {
+            audit: isRead ? 'read' : 'change',
+            ...describeClient(request.principal),
+            ...describeRequest(request, call),
+            address,
+            ...request.outcome,
+            status: raw.headersSent || raw.statusCode === switchingProtocolsStatus ? raw.statusCode : null,
+            ...getTraceLogFields(request.span),
+          },
+          isRead ? 'read request' : 'change request',
+        );
     };
     // A request is served even if its client disconnected during authorization.
     if (raw.closed) log();
@@ -129,8 +132,8 @@ export class AuditLog {
    * Logs a rejection. Duplicates within a minute are only counted, so that a flood of rejections cannot fill the disk.
    */
   logRejection(record: AuditRecord): void {
-    const { client, address, request, status } = record;
-    const key = JSON.stringify([client, address, request, status]);
+    const { client, issuer, address, request, status } = record;
+    const key = JSON.stringify([client, issuer, address, request, status]);
     const loggedRejection = this.#recentRejections.get(key);
     if (loggedRejection !== undefined) loggedRejection.more += 1;
     else if (this.#recentRejections.size === limits.auditRefusalsMax) this.#overflowCount += 1;
@@ -146,10 +149,18 @@ export class AuditLog {
   flush(): void {
     this.#cancelTimer();
     for (const { record, more: suppressedCount } of this.#recentRejections.values()) {
-      const { client, address, request, status } = record;
+      const { client, issuer, address, request, status } = record;
       if (suppressedCount > 0)
         this.#logger.info(
-          { audit: 'refused', client, address, request, status, more: suppressedCount },
+          {
+            audit: 'refused',
+            client,
+            ...(issuer !== undefined && { issuer }),
+            address,
+            request,
+            status,
+            more: suppressedCount,
+          },
           'repeated requests rejected',
         );
     }
@@ -183,7 +194,17 @@ const auditedParameters = [
 const auditedDeletionParameters = ['ticket', 'from', 'to'];
 const maxValueLength = 1_000;
 
-export function describeRequest({ method, routeOptions, params, query, body, socket }: FastifyRequest): AuditedRequest {
+/** The MCP library rejects a larger batch without running any of its calls. */
+const maxBatchCalls = 100;
+
+/** Returns the bodies that each get their own record: the calls of an MCP batch, or else the request's body. */
+function listCalls({ routeOptions, body }: FastifyRequest): readonly unknown[] {
+  const isBatch = routeOptions.url === '/mcp' && Array.isArray(body);
+  return isBatch && body.length > 0 && body.length <= maxBatchCalls ? body : [body];
+}
+
+export function describeRequest(request: FastifyRequest, body: unknown = request.body): AuditedRequest {
+  const { method, routeOptions, params, query, socket } = request;
   const isObjectBody = typeof body === 'object' && !(body instanceof Uint8Array);
   const bodyFields: { readonly params?: { readonly arguments?: object } } | null = isObjectBody ? body : null;
   // MCP clients send their parameters as the arguments of a tool call.

@@ -11,6 +11,7 @@ import type { Clock } from '../../platform/clock.ts';
 import type { ServerMetrics } from '../metrics/server-metrics.ts';
 import { TokenBucket } from './token-bucket.ts';
 import { getVerifiedNames } from './client-certificate.ts';
+import { ClientDenialError, findRequestedTenants } from './client-denial.ts';
 import type { ClientWarnings } from '../http/client-warnings.ts';
 import { type Authorizer, gatewayHeader, type Principal, type RequestMetadata, type Role } from './authorizer.ts';
 import {
@@ -121,9 +122,9 @@ export class FileAuthorizer implements Authorizer {
     if (role === 'open') return this.#clients.anonymous.principal;
     try {
       const client = this.#authenticate(request, role);
-      if (!(client instanceof Promise)) return this.#checkRole(client, role, request);
+      if (!(client instanceof Promise)) return this.#authorizeClient(client, role, request);
       return client
-        .then((resolvedClient) => this.#checkRole(resolvedClient, role, request))
+        .then((resolvedClient) => this.#authorizeClient(resolvedClient, role, request))
         .catch((error: unknown) => this.#reject(error, request, role));
     } catch (error) {
       return this.#reject(error, request, role);
@@ -140,6 +141,15 @@ export class FileAuthorizer implements Authorizer {
     throw error;
   }
 
+  #authorizeClient(client: AuthenticatedClient, role: GrantedRole, request: RequestMetadata): Principal {
+    try {
+      return this.#checkRole(client, role, request);
+    } catch (error) {
+      if (!(error instanceof QuorateError)) throw error;
+      throw new ClientDenialError(error, client.principal, this.hasTenants ? findRequestedTenants(request) : null);
+    }
+  }
+
   #checkRole(client: AuthenticatedClient, role: GrantedRole, request: RequestMetadata): Principal {
     const { identity, principal, grants, denialReason = null } = client;
     // A token never grants less than anonymous access does.
@@ -153,7 +163,6 @@ export class FileAuthorizer implements Authorizer {
     throw new QuorateError(
       'forbidden',
       `the ${role} role is required, but ${identity.name} has ${grantedRoles}: ${hint}`,
-      { client: identity.name },
     );
   }
 

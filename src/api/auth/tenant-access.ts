@@ -37,7 +37,6 @@ export function selectTenants(
       throw new QuorateError(
         'forbidden',
         `${principal.name} does not have the ${role} role in tenant "${tenant}": check the X-Scope-OrgID header, or add the tenant to the client's entry in the --auth file`,
-        { client: principal.name, tenants: [...(requestedTenants ?? [])] },
       );
   const tenants = requestedTenants ?? (hasAnyTenant ? defaultTenants : grantedTenants);
   const clusterGrants = grants.filter((grant) => grant.tenants?.has(anyTenant) ?? true);

@@ -324,6 +324,10 @@ class GrpcCall {
     const stream = this.#stream;
     const call = { ...describeClient(principal), address: this.#metadata.socket?.remoteAddress, request: this.#path };
     let asked: Record<string, string> = {};
+    const logRead = (status: number): void => {
+      const wasCanceled = !stream.headersSent && (stream.closed || stream.destroyed);
+      audit.logGrpcRead({ ...call, asked, status: wasCanceled ? null : status });
+    };
     // Disconnect a stalled client, which would otherwise hold its permit of the large-lookup semaphore indefinitely.
     stream.setTimeout(fixedLimits.answerStallMs, () => stream.close(constants.NGHTTP2_CANCEL));
     try {
@@ -341,11 +345,11 @@ class GrpcCall {
         // If the client has disconnected, the generator may be unfinished. Close it to release its large-lookup permit.
         void messages.return().catch(() => undefined);
       }
-      audit.logGrpcRead({ ...call, asked, status: 200 });
+      logRead(200);
     } catch (error) {
       const hasDisconnected = (error as NodeJS.ErrnoException).code === 'ERR_STREAM_PREMATURE_CLOSE';
       const code = error instanceof QuorateError ? error.code : 'internal';
-      audit.logGrpcRead({ ...call, asked, status: hasDisconnected ? 200 : errorCodes[code].http });
+      logRead(hasDisconnected ? 200 : errorCodes[code].http);
       if (!hasDisconnected) throw error;
     }
   }

@@ -2,6 +2,7 @@
 import { createHash } from 'node:crypto';
 import { EventEmitter, once } from 'node:events';
 import { existsSync, mkdtempSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { connect as connectHttp2 } from 'node:http2';
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -306,4 +307,51 @@ test.each<[string, Uint8Array, object]>([
   onTestFinished(() => grpc.close());
   const [line] = await captureLines(1, () => grpc.readStream(`/jaeger.${method}`, request, authHeaders('ada')));
   expect(line?.['asked']).toEqual(asked);
+});
+
+test.each([
+  { callCount: 2, status: 200 },
+  { callCount: 100, status: 200 },
+  { callCount: 101, status: 400 },
+  { callCount: 0, status: 400 },
+])('logs every call that runs in an MCP batch of $callCount', async ({ callCount, status }) => {
+  const traceIds = Array.from({ length: callCount }, (_, index) => String(index).padStart(32, 'a'));
+  const calls = traceIds.map((id) => ({
+    jsonrpc: '2.0',
+    id,
+    method: 'tools/call',
+    params: { name: 'get_trace', arguments: { traceId: id } },
+  }));
+  const headers = {
+    ...authHeaders('ada'),
+    'content-type': 'application/json',
+    accept: 'application/json, text/event-stream',
+  };
+  const expected = status === 200 ? traceIds.map((id) => ({ asked: { traceId: id }, status })) : [{ status }];
+  const lines = await captureLines(expected.length, () =>
+    send('/mcp', { method: 'POST', headers, body: JSON.stringify(calls) }),
+  );
+  expect(lines).toMatchObject(expected);
+});
+
+test('logs no status for a gRPC read that is canceled before its response', async () => {
+  const session = connectHttp2(`http://${node.grpcAddress}`);
+  onTestFinished(() => session.destroy());
+  await once(session, 'connect');
+  const lines = await captureLines(1, async () => {
+    const controller = new AbortController();
+    const stream = session.request(
+      {
+        ...authHeaders('ada'),
+        ':method': 'POST',
+        ':path': '/jaeger.api_v3.QueryService/GetServices',
+        'content-type': 'application/grpc',
+      },
+      { signal: controller.signal },
+    );
+    stream.on('error', () => undefined);
+    await new Promise((resolve) => session.ping(resolve));
+    controller.abort();
+  });
+  expect(lines).toMatchObject([{ audit: 'read', client: 'ada', status: null }]);
 });

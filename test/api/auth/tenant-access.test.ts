@@ -1,5 +1,6 @@
 /** The tenants and services that the authorizer grants to users with several rules, and to anonymous clients. */
 import { describe, expect, test } from 'vitest';
+import { AuditLog } from '../../../src/api/auth/audit.ts';
 import type { Principal } from '../../../src/api/auth/authorizer.ts';
 import { FileAuthorizer } from '../../../src/api/auth/file-authorizer.ts';
 import type { UserResolver } from '../../../src/api/auth/users.ts';
@@ -137,4 +138,32 @@ describe('anonymous roles apply only in the default tenant', () => {
   ])('"%s" with the %s role and the header "%s" gets: %s', async (groups, role, header, expected) => {
     expect(await describeAccess(['read', 'write'], groups, role, header)).toBe(expected);
   });
+});
+
+test.each<[string, GrantedRole, string, string[] | undefined]>([
+  ['prod-reader', 'admin', 'prod', ['prod']],
+  ['prod-reader', 'admin', '', undefined],
+  ['prod-reader', 'read', 'staging', ['staging']],
+  ['prod-reader', 'read', 'not a name', undefined],
+  ['prod-cart+staging-owner', 'read', 'prod|staging', ['prod', 'staging']],
+])('the audit log identifies %s, who is denied the %s role in "%s"', async (groups, role, header, tenants) => {
+  const lines: object[] = [];
+  const audit = new AuditLog({ clock: new ManualClock(), logger: { info: (fields) => void lines.push(fields) } });
+  const request = { address: '192.0.2.7', request: 'GET /' };
+  await expect(
+    audit.runAuthorization(
+      () => request,
+      () => authorize([], groups, role, header),
+    ),
+  ).rejects.toBeInstanceOf(Error);
+  expect(lines).toEqual([
+    {
+      ...request,
+      audit: 'refused',
+      client: 'ada',
+      issuer: 'https://issuer.example',
+      tenants,
+      status: expect.any(Number),
+    },
+  ]);
 });
