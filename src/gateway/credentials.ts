@@ -9,6 +9,7 @@
  */
 import type { IncomingHttpHeaders } from 'node:http';
 import { type Authorizer, gatewayHeader, type Principal } from '../api/auth/authorizer.ts';
+import { digestServices, strictServicesHeader } from '../api/auth/strict-services.ts';
 import { withStrictTenants } from '../api/auth/strict-tenants.ts';
 import type { UserResolver } from '../api/auth/users.ts';
 import { badRequest, QuorateError } from '../common/errors.ts';
@@ -51,7 +52,10 @@ export function createGatewayAuthorizer(
         // The gateway lists a client's tenants itself, however many there are.
         if (request.readsNoSpans === true && principal.grantedTenants !== undefined) return principal;
         const tenantHeaders = hasAuthFile ? createTenantHeaders(principal) : copyTenantHeaders(request.headers);
-        return { ...principal, authorization, tenantHeaders };
+        // Only reads rely on the nodes. The gateway itself enforces `writes`, and rejects admin routes that expose spans.
+        if (role !== 'read' || principal.services === null) return { ...principal, authorization, tenantHeaders };
+        const strictHeaders = { ...tenantHeaders, [strictServicesHeader]: digestServices(principal.services) };
+        return { ...principal, authorization, tenantHeaders: strictHeaders };
       };
       return result instanceof Promise ? result.then(withCredentials) : withCredentials(result);
     },
@@ -87,7 +91,7 @@ export function getUpstreamCredentials(
   gatewayToken: string | null,
 ): UpstreamHeaders {
   if (authorization !== undefined) return { ...tenantHeaders, authorization };
-  if (gatewayToken === null) return tenantHeaders;
+  if (gatewayToken === null && !(strictServicesHeader in tenantHeaders)) return tenantHeaders;
   if (services === null) return { ...tenantHeaders, authorization: `Bearer ${gatewayToken}` };
   throw new QuorateError(
     'forbidden',

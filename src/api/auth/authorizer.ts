@@ -26,7 +26,7 @@ export interface Principal extends ReadAccess, Omit<ExportSource, 'origin'> {
   readonly issuer?: string;
   /** The client's Authorization header. Only a gateway keeps it, to forward it to the nodes. */
   readonly authorization?: string | undefined;
-  /** The headers that select the request's tenants on the nodes. Only a gateway sets them. */
+  /** The headers that state the request's tenants and services to the nodes. Only a gateway sets them. */
   readonly tenantHeaders?: Readonly<Record<string, string>> | undefined;
 }
 

@@ -7,13 +7,17 @@
 import { QuorateError } from '../../common/errors.ts';
 import { defaultTenant, strictTenantsHeader } from '../../common/tenants.ts';
 import type { Authorizer, Principal, RequestMetadata } from './authorizer.ts';
+import { ClientDenialError, findRequestedTenants } from './client-denial.ts';
+import { checkStrictServices, strictServicesHeader } from './strict-services.ts';
 import { isSameSet, parseTenantHeader } from './tenant-access.ts';
 
-/** Wraps `authorizer` so that it rejects a strict request whose X-Scope-OrgID header it would ignore. */
+/** Wraps `authorizer` so that it rejects a strict request whose tenants or services it would not apply. */
 export const withStrictTenants = (authorizer: Authorizer): Authorizer => ({
   authorize: (request, role) => {
     const result = authorizer.authorize(request, role);
-    if (role === 'open' || request.headers[strictTenantsHeader] === undefined) return result;
+    const { headers } = request;
+    const isStrict = headers[strictTenantsHeader] !== undefined || headers[strictServicesHeader] !== undefined;
+    if (role === 'open' || !isStrict) return result;
     return result instanceof Promise
       ? result.then((principal) => checkSelection(principal, request))
       : checkSelection(result, request);
@@ -21,15 +25,28 @@ export const withStrictTenants = (authorizer: Authorizer): Authorizer => ({
 });
 
 function checkSelection(principal: Principal, request: RequestMetadata): Principal {
-  const { name, tenants } = principal;
+  try {
+    if (request.headers[strictTenantsHeader] !== undefined) checkTenants(principal, request);
+    checkStrictServices(principal, request);
+    return principal;
+  } catch (error) {
+    if (!(error instanceof QuorateError)) throw error;
+    throw new ClientDenialError(
+      error,
+      principal,
+      principal.tenants === undefined ? null : findRequestedTenants(request),
+    );
+  }
+}
+
+function checkTenants({ name, tenants }: Principal, request: RequestMetadata): void {
   const requestedTenants = parseTenantHeader(request);
-  if (requestedTenants === null || isSameSet(requestedTenants, tenants ?? new Set([defaultTenant]))) return principal;
+  if (requestedTenants === null || isSameSet(requestedTenants, tenants ?? new Set([defaultTenant]))) return;
   const tenant = [...requestedTenants].find((candidate) => candidate !== defaultTenant);
   throw new QuorateError(
     'forbidden',
     tenants === undefined
       ? `tenant "${tenant}" is not available, because the server has no tenants: add "tenants" to its --auth file, or start the nodes with --tenant-header`
       : `${name} does not have access to tenant "${tenant}": add "tenants" to the client's entry in the --auth file`,
-    { client: name },
   );
 }
