@@ -8,6 +8,7 @@
  */
 import { KiB } from '../../common/units.ts';
 import { AttributeNames } from '../attribute-names.ts';
+import { statusCode } from '../constants.ts';
 import { mayContainCardNumber, maskCardNumbers } from './card-numbers.ts';
 import {
   bodyKey,
@@ -21,7 +22,7 @@ import { isGenAiScope } from './genai-detection.ts';
 import { GenAiFilter, redactedName } from './genai-filter.ts';
 import { computeRedactionHash, type RedactionRules } from './redaction-rules.ts';
 import { keyValue, type MessageSchema, resourceSpans, scopeSpans, span as spanSchema } from '../schema.ts';
-import { eventAttributesTag, eventsTag, nameTag } from '../span-tags.ts';
+import { attributesTag, eventAttributesTag, eventsTag, nameTag, statusTag } from '../span-tags.ts';
 import { SpanFields } from '../span-fields.ts';
 import type { SpanTable } from '../span-table.ts';
 import { isPlainKeyValue } from '../structure-validator.ts';
@@ -60,6 +61,9 @@ const maxCachedValueBytes = 256;
 const noBytes = new Uint8Array(0);
 const dot = Buffer.from('.');
 const eventNameKey = Buffer.from('event.name');
+/** The Zipkin tags whose value is copied to the status message. */
+const statusSourceKeys = ['error', 'otel.status_description'].map((key) => Buffer.from(key));
+const statusMessageTag = makeTag(2, wireTypes.bytes);
 const bodyPrefix = Buffer.from(`${bodyKey}.`);
 /** Field numbers of KeyValue, ArrayValue and AnyValue. */
 const keyField = 1;
@@ -78,6 +82,8 @@ export class Redactor {
   readonly #genAiFilter: GenAiFilter | null;
   /** Attribute paths can be truncated to this size, because no rule matches on later bytes. */
   readonly #maxPathBytes: number;
+  /** The `statusSourceKeys` that match a rule. Usually empty, in which case no status is examined. */
+  readonly #redactedStatusKeys: readonly Buffer[];
   readonly #hashCache = new Map<string, Uint8Array>();
   readonly #fieldTables = new Map<MessageSchema, readonly (FieldInfo | undefined)[]>();
   readonly #fields = new SpanFields();
@@ -88,6 +94,7 @@ export class Redactor {
     const { remove, hash, hashKey, cards, prompts } = rules;
     this.#namesToRemove = new AttributeNames(remove);
     this.#namesToHash = new AttributeNames(hash);
+    this.#redactedStatusKeys = statusSourceKeys.filter((key) => this.#matchesRule(key, 0, key.length));
     this.#hashKey = hashKey;
     this.#shouldMaskCards = cards;
     this.#genAiFilter = prompts ? new GenAiFilter(rules, this.counts) : null;
@@ -138,7 +145,7 @@ export class Redactor {
       this.#isInRecord = isRecordScope(walked.scopes[spans.scope[row] as number] as Scope);
       const filteredSpan = this.#isInRecord
         ? this.#filterRecord(request.subarray(start, end))
-        : (genAiFilter?.filterSpan(request, start, end, isGenAiByScope[spans.scope[row] as number] === true) ?? null);
+        : this.#filterSpan(request, start, end, isGenAiByScope[spans.scope[row] as number] === true);
       const redactedSpan =
         filteredSpan === null
           ? this.#redactMessage(spanSchema, request, { start, end, path: noBytes })
@@ -148,6 +155,29 @@ export class Redactor {
     }
     if (changedSpans.size === 0) return { request, walked: { ...walked, scopes } };
     return this.#repack(request, { ...walked, scopes }, { changed: changedSpans, bytes: totalBytes });
+  }
+
+  /** Applies the rules that are specific to spans. Returns null if nothing changes. */
+  #filterSpan(bytes: Uint8Array, start: number, end: number, isGenAi: boolean): Uint8Array | null {
+    const span = this.#redactedStatusKeys.length === 0 ? null : this.#redactCopiedStatus(bytes, start, end);
+    if (span === null) return this.#genAiFilter?.filterSpan(bytes, start, end, isGenAi) ?? null;
+    return this.#genAiFilter?.filterSpan(span, 0, span.length, isGenAi) ?? span;
+  }
+
+  /** Removes or hashes a status message that is a copy of a redacted attribute. Returns null if there is no copy. */
+  #redactCopiedStatus(bytes: Uint8Array, start: number, end: number): Uint8Array | null {
+    this.#fields.read(bytes, start, end);
+    if (this.#fields.statusCode !== statusCode.error) return null;
+    const span = bytes.subarray(start, end);
+    const [status = noBytes] = readFieldValues(span, statusTag);
+    const [message = noBytes] = readFieldValues(status, statusMessageTag);
+    if (message.length === 0) return null;
+    const attributes = readFieldValues(span, attributesTag);
+    const keys = this.#redactedStatusKeys.filter((key) => hasTextAttribute(attributes, key, message));
+    if (keys.length === 0) return null;
+    const isRemoved = keys.some((key) => this.#namesToRemove.has(key, 0, key.length));
+    const replacement = isRemoved ? noBytes : this.#getHash(message);
+    return replaceField(span, statusTag, replaceField(status, statusMessageTag, replacement));
   }
 
   /** Applies the rules that are specific to log records. Returns null if nothing changes. */
@@ -324,6 +354,13 @@ export class Redactor {
 const findLastValue = (message: Uint8Array, field: number): Uint8Array =>
   readFieldValues(message, makeTag(field, wireTypes.bytes)).at(-1) ?? noBytes;
 
+const hasTextAttribute = (attributes: readonly Uint8Array[], key: Buffer, text: Uint8Array): boolean =>
+  attributes.some(
+    (attribute) =>
+      key.equals(findLastValue(attribute, keyField)) &&
+      Buffer.compare(findLastValue(findLastValue(attribute, valueField), valueFields.text), text) === 0,
+  );
+
 /**
  * A stored record can have a copy of the attribute `event.name` as the name of its event, which a rule for that
  * attribute must cover too. Returns null if there is no copy.
@@ -331,12 +368,7 @@ const findLastValue = (message: Uint8Array, field: number): Uint8Array =>
 function redactCopiedEventName(record: Uint8Array): Uint8Array | null {
   const event = readFieldValues(record, eventsTag).at(-1) ?? noBytes;
   const name = readFieldValues(event, storedRecordTags.eventName).at(-1) ?? noBytes;
-  const isCopy = readFieldValues(event, eventAttributesTag).some(
-    (attribute) =>
-      eventNameKey.equals(findLastValue(attribute, keyField)) &&
-      Buffer.compare(findLastValue(findLastValue(attribute, valueField), valueFields.text), name) === 0,
-  );
-  if (!isCopy) return null;
+  if (!hasTextAttribute(readFieldValues(event, eventAttributesTag), eventNameKey, name)) return null;
   const renamed = replaceField(record, eventsTag, replaceField(event, storedRecordTags.eventName, redactedName));
   // SDKs that send both the field and the attribute give them the same value.
   return replaceField(renamed, nameTag, redactedName);
