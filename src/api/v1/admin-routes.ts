@@ -195,7 +195,7 @@ export const adminRoutes = {
     requiresAllServices: scopeReasons.wholeTraces,
     query: { acceptLoss: createBooleanField('acceptLoss'), inPlace: createBooleanField('inPlace'), cell },
     skipsParameterCheck: true,
-    response: { description: 'What a take-over would change.', json: 'takeOverPreview' },
+    response: { description: 'What a take-over would change.', json: 'takeOverPreview', headers: skippedCellsHeader },
   },
   takeOverArchive: {
     ...adminWriteDefaults,

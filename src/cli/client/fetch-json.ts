@@ -40,6 +40,8 @@ export interface FetchOptions {
   /** The error message for 404, or a function that derives it from the response headers. */
   readonly notFoundMessage?: string | ((headers: Headers) => string);
   readonly accept?: string;
+  /** Calls `reportSkippedCells` for the response. */
+  readonly shouldReportSkippedCells?: boolean;
   /** Additional request headers. */
   readonly headers?: Readonly<Record<string, string>>;
   /** Sent with POST: bytes unchanged, and anything else as JSON. Without a body or a method, the request is a GET. */
@@ -81,6 +83,7 @@ export async function openResponse(url: string, path: string, options: FetchOpti
     throw createConnectionError(url, error, idleTimeoutMs);
   }
   if (path.includes('consistency=stale')) reportMissingCells(response.headers);
+  if (options.shouldReportSkippedCells === true) reportSkippedCells(response.headers);
   if (response.status === 200) return response;
   throw createApiRequestError(url, path, {
     response,

@@ -241,7 +241,8 @@ export function createFederatedDeletions({
         .flatMap(({ cell, value }) => value.deletions.map((deletion) => qualifyWithCell(cell.name, deletion)))
         .toSorted((a, b) => b.atMs - a.atMs);
       const allFailures = [...failures, ...admin.goneFailures];
-      if (allFailures.length > 0) throw createCellsError('the list of deletions is incomplete', allFailures);
+      if (allFailures.length > 0)
+        throw createCellsError('the list of deletions is incomplete', allFailures, { deletions });
       return deletions;
     },
   };

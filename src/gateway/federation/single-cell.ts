@@ -5,9 +5,11 @@ import type { CellRequest } from '../cell.ts';
 import type { CellPool } from '../cells.ts';
 import type { MemberResponse } from '../member.ts';
 
-/** The routes that backups and verification use. Their clients must not mistake one cell for the whole deployment. */
+/** The routes whose clients must not mistake one cell for the whole deployment. */
 const pathsReportingSkippedCells: ReadonlySet<string> = new Set(
-  [routes.getClusterStatus, routes.downloadLog, routes.downloadTombstones].map(({ path }) => path),
+  [routes.getClusterStatus, routes.downloadLog, routes.downloadTombstones, routes.previewArchiveTakeOver].map(
+    ({ path }) => path,
+  ),
 );
 
 /** Without `?cell=`, reads go to the first cell, and writes are rejected if there are several cells. */

@@ -16,9 +16,12 @@ afterAll(() => setup.stop());
 
 test('if a cell is gone, the list fails and names the cell', async () => {
   const { url } = await setup.startGateway({ a: 'write', b: 'gone' });
-  expect(await requestJson(url, 'GET', path)).toMatchObject(matchCellFailure(409, ['b']));
+  expect(await requestJson(url, 'GET', path)).toMatchObject(
+    matchCellFailure(409, ['b'], { deletions: [{ cell: 'a' }] }),
+  );
   expect(await runCli(['deletions', '--url', url])).toMatchObject({
     code: 1,
+    stdout: expect.stringContaining('DSR-1'),
     stderr: expect.stringContaining('cell b'),
   });
 });

@@ -56,6 +56,13 @@ test.each(['cluster status', 'archive', 'archive skip', 'archive stop'])(
   },
 );
 
+test('the preview of archive take-over names the skipped cell, and fails', async () => {
+  expect(await runCli(['archive', 'take-over', '--url', url])).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining('skipped cell b'),
+  });
+});
+
 test('archive accept does not bypass a gateway that has several cells', async () => {
   const [gateway, leader] = await Promise.all([FakeMember.start('n1'), FakeMember.start('n2')]);
   const status = { id: 'n1', clusterId: leader.clusterId, leader: 'n2', members: [{ id: 'n2', http: leader.url }] };

@@ -2,7 +2,7 @@
 import { z } from 'zod';
 import { type ErrorCode, errorCodes } from '../../../common/errors.ts';
 import { fileFault, holdList } from './archive.ts';
-import { deletionCoverage } from './deletions.ts';
+import { deletionCoverage, deletionList } from './deletions.ts';
 import { boolean, hexId, integer, object, string, strings } from './object.ts';
 
 const cause = {
@@ -29,6 +29,7 @@ const error = object({
     'On a gateway with several cells, those that failed.',
   ],
   holds: [holdList.shape.holds.optional(), 'The holds that were placed or found despite the error.'],
+  deletions: [deletionList.shape.deletions.optional(), 'The deletions of the cells that did not fail.'],
   deletedIn: [strings.optional(), 'For an interrupted deletion, the cells that have recorded it.'],
   checkpoint: [string.optional(), 'The checkpoint of the cells that did not fail.'],
 }).extend(deletionCoverage.shape);

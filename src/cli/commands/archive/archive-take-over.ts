@@ -25,7 +25,9 @@ export const archiveTakeOver = defineCommand({
   epilogue: `See ${getManualPagePath('recover')} for details.`,
   run: async ({ url, yes, 'accept-loss': acceptLoss, 'in-place': inPlace }) => {
     const fetchPreview = async (): Promise<TakeOverPreview> =>
-      (await fetchJson(url, `${takeOverPath}?acceptLoss=${acceptLoss}&inPlace=${inPlace}`).catch((error: unknown) => {
+      (await fetchJson(url, `${takeOverPath}?acceptLoss=${acceptLoss}&inPlace=${inPlace}`, {
+        shouldReportSkippedCells: !yes,
+      }).catch((error: unknown) => {
         if (!(error instanceof ApiRequestError && error.details.code === 'no-such-path')) throw error;
         throw new CommandError(
           `the node at ${url} does not support archive takeover: upgrade all nodes to Quorate 0.10.0 or later`,

@@ -4,7 +4,7 @@ import { deletionsSettings } from '../../../config/trace-command-flags.ts';
 import type { ArchivePurgeStatus, NodePurgeStatus, Deletion } from '../../../common/api-types.ts';
 import { exportDeletions } from '../data/backup-deletions.ts';
 import { defineCommand, CommandError } from '../../command.ts';
-import { fetchJson } from '../../client/fetch-json.ts';
+import { fetchJson, getPartialResult } from '../../client/fetch-json.ts';
 import { formatLocalTime, formatShortTime } from '../../output/local-time.ts';
 import { formatTable } from '../../output/table.ts';
 import { sanitizeForTerminal, formatJsonLine } from '../../output/terminal-text.ts';
@@ -40,9 +40,12 @@ export const deletionsCommand = defineCommand({
       );
     const path = `/api/v1/deletions${number === null ? '' : `/${number}`}`;
     const notFoundMessage = `deletion ${number} not found: run \`quorate deletions\` to list them`;
-    const response = (await fetchJson(url, path, { notFoundMessage })) as
-      | Deletion
-      | { readonly deletions: readonly Deletion[] };
+    const response = (await fetchJson(url, path, { notFoundMessage }).catch((error: unknown) => {
+      const { deletions = [] } = getPartialResult<{ readonly deletions: readonly Deletion[] }>(error);
+      if (number === null && deletions.length > 0)
+        process.stdout.write(json ? formatJsonLine({ deletions }) : `${formatDeletionList(deletions)}\n`);
+      throw error;
+    })) as Deletion | { readonly deletions: readonly Deletion[] };
     const text = 'deletions' in response ? formatDeletionList(response.deletions) : formatDeletion(response);
     process.stdout.write(json ? formatJsonLine(response) : `${text}\n`);
   },
