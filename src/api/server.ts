@@ -14,6 +14,7 @@ import { isProbe } from './admin/health-routes.ts';
 import type { ServerOptions } from './api-options.ts';
 import { sendError } from './http/error-responses.ts';
 import { describeClient, describeRequest } from './auth/audit.ts';
+import { strictServicesHeader } from './auth/strict-services.ts';
 import { ConnectionTracker } from './http/connection-tracker.ts';
 import { limitConnections } from './http/connections.ts';
 import { assertRouteHasRole } from './auth/authorizer.ts';
@@ -155,7 +156,8 @@ export async function createHttpServer(
   const fastifyListeners = server.server.listeners('request') as RequestListener[];
   server.server.removeAllListeners('request');
   server.server.on('request', (request, response) => {
-    if (request.headers[strictTenantsHeader] !== undefined) response.setHeader(strictTenantsHeader, '1');
+    if (request.headers[strictTenantsHeader] !== undefined)
+      response.setHeader(strictTenantsHeader, '1').setHeader(strictServicesHeader, '1');
     if (!tracker.admitRequest(request, response) || originPolicy.applyCors(request, response)) return;
     // During shutdown, Fastify handles all requests, because it asks clients to close their connections.
     if (!isClosing && tryFastPathExport(request, response, options)) return;

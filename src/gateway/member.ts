@@ -12,6 +12,7 @@ import { Pool } from 'undici';
 import { Backoff } from '../platform/backoff.ts';
 import { busyHeader } from '../api/http/error-responses.ts';
 import { gatewayHeader } from '../api/auth/authorizer.ts';
+import { createServicesMismatchError, strictServicesHeader } from '../api/auth/strict-services.ts';
 import { toError, QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
 import type { Logger } from '../common/logger.ts';
@@ -101,6 +102,8 @@ export class Member {
   #isDown = false;
   /** Whether the member supports `strictTenantsHeader`, as of the last successful probe. */
   #supportsTenants = false;
+  /** Whether the member supports `strictServicesHeader`, as of the last successful probe. */
+  #supportsStrictServices = false;
   /** Resolves when the latest probe has finished. */
   #lastProbe = Promise.resolve();
   readonly #probeBackoff = new Backoff(limits.memberOutMsMin, limits.memberOutMsMax);
@@ -140,6 +143,7 @@ export class Member {
   async send(request: MemberRequest, signal: AbortSignal | null): Promise<MemberResponse> {
     const { method, path, headers, body } = request;
     if (strictTenantsHeader in headers && !this.#supportsTenants) await this.#requireTenantSupport();
+    if (strictServicesHeader in headers && !this.#supportsStrictServices) await this.#requireAuthentication(signal);
     const release = isStreaming(request) ? this.#acquireStreamSlot() : () => undefined;
     const cancelTimer = this.#options.clock.after(limits.memberSilenceMs, () => this.probeSoon());
     this.inFlightCount += 1;
@@ -186,6 +190,18 @@ export class Member {
     );
   }
 
+  /**
+   * Rejects if the member runs without `--auth`, and would therefore ignore a client's services. An earlier release
+   * reveals this only by accepting an empty token.
+   */
+  async #requireAuthentication(signal: AbortSignal | null): Promise<void> {
+    const request = { method: 'GET', path: statusPath, headers: { authorization: 'Bearer' }, body: null };
+    const { status, body } = await this.send(request, signal);
+    body.resume();
+    if (status === 200) throw createServicesMismatchError();
+    if (status !== 401) throw new Error(`GET ${statusPath} returned status ${status}`);
+  }
+
   /** Returns a function that releases the slot. Throws `overloaded` if there are too many streams. */
   #acquireStreamSlot(): () => void {
     if (this.#streamCount >= limits.memberStreamsMax)
@@ -203,6 +219,7 @@ export class Member {
    */
   async openWebSocket({ path, headers }: MemberRequest): Promise<SocketResponse> {
     if (strictTenantsHeader in headers && !this.#supportsTenants) await this.#requireTenantSupport();
+    if (strictServicesHeader in headers && !this.#supportsStrictServices) await this.#requireAuthentication(null);
     const { promise, resolve, reject } = Promise.withResolvers<SocketResponse>();
     const release = this.#acquireStreamSlot();
     let statusAndHeaders = { status: 0, headers: {} };
@@ -286,6 +303,7 @@ export class Member {
       this.#isDown = false;
       this.#hasResponded = true;
       this.#supportsTenants = headers[strictTenantsHeader] !== undefined;
+      this.#supportsStrictServices = headers[strictServicesHeader] !== undefined;
       this.#probeBackoff.reset();
       this.status = isDenied ? null : (JSON.parse(text) as MemberStatus);
       onStatus(this);

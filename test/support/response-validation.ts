@@ -8,13 +8,14 @@ import type { FastifyInstance, FastifyReply } from 'fastify';
 import { z } from 'zod';
 import type { Route, SchemaName } from '../../src/api/v1/route.ts';
 import * as schemas from '../../src/api/v1/schemas/index.ts';
+import { strictServicesHeader } from '../../src/api/auth/strict-services.ts';
 import { strictTenantsHeader } from '../../src/common/tenants.ts';
 
 /** Validation blocks the event loop that the server also uses, so only this many bytes of a response are checked. */
 const maxCheckedBytes = 256 * 1_024;
 
 /** Any route can return these, so no route declares them. */
-const routeIndependentHeaders = ['quorate-ignored-parameters', strictTenantsHeader];
+const routeIndependentHeaders = ['quorate-ignored-parameters', strictTenantsHeader, strictServicesHeader];
 
 const violations = new Set<string>();
 
