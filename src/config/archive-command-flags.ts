@@ -21,7 +21,7 @@ export const takeOverSettings = defineSettings({
   'accept-loss': {
     placeholder: '',
     description:
-      'Takes over the archive even if quorate-archive.json and some or all archive files are missing, for example because the location is new and empty. The missing files are dropped from the archive.',
+      'Takes over the archive even if quorate-archive.json and some or all archive files are missing, for example because the location is new and empty. The missing files are dropped from the archive. This also allows purging traces that this cluster has deleted but that are under a legal hold in the previous cluster.',
     parse: createBooleanParser('accept-loss'),
     default: 'false',
   },

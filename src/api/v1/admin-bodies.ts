@@ -16,7 +16,7 @@ export const descriptions = {
     'The `configurationIndex` from the cluster status. If the membership has changed since, the request fails with 409.',
   force: 'Remove the member even if some spans exist only on its disk.',
   acceptLoss:
-    'Take over a location that has no ownership marker and lacks archived files. The missing files are dropped from the archive.',
+    'Take over a location that has no ownership marker and lacks archived files. The missing files are dropped from the archive. This also allows purging traces that this cluster has deleted but that are under a legal hold in the previous cluster.',
   inPlace:
     'Adopt the files of a previous cluster that ran Quorate 0.6.0 or older without copying them to new names. Use it only if that cluster can never run again.',
   ticket: `The reason for the request, such as a case number. At most ${limits.ticketCharactersMax} characters. It is stored permanently.`,

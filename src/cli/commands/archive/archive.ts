@@ -37,7 +37,7 @@ const archiveSkip = defineCommand({
 
 const archiveStop = defineCommand({
   command: 'stop',
-  describe: 'Stop archiving; existing files are kept, and spans not yet archived are lost when they expire',
+  describe: 'Stop archiving; existing files are kept, but unarchived spans are lost when they expire',
   settings: archiveChangeSettings,
   run: ({ url, yes: isConfirmed }) =>
     applyArchiveChange(url, isConfirmed, 'stop', {
