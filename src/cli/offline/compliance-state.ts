@@ -20,6 +20,8 @@ export interface ComplianceState {
   /** The tombstone records of all completed deletions. */
   readonly deletions: readonly TombstonePart[];
   readonly hasAllDeletions: boolean;
+  /** Whether the newest tombstone is beyond the end of the log, so that new entries cannot continue its chain. */
+  readonly isJournalAheadOfLog: boolean;
 }
 
 /** What a recovery appends to the log. */
@@ -30,8 +32,8 @@ export interface CarriedState {
 }
 
 /**
- * `endIndex` is the last index of the log. A base that came from the leader may refer to an `archive` entry after that
- * index.
+ * `endIndex` is the last index of the log. A base that came from the leader may refer to an `archive` or `erase` entry
+ * after that index.
  */
 export async function readComplianceState(
   log: KeyValueStore,
@@ -43,11 +45,19 @@ export async function readComplianceState(
     return journalCopy?.hash === hash ? journalCopy : readStoredEntry(log, entryKey(index));
   };
   const states = [await findNewestArchiveState(log, base), base.facts?.archive].filter((state) => state != null);
-  const { parts, missing: missingIndex } = await readStoredTombstones(log, base);
+  const logChain = await readStoredTombstones(log, base);
+  const baseHead = base.facts?.erased?.newest;
+  const isJournalAheadOfLog = (baseHead?.index ?? 0) > endIndex;
+  const { parts, missing: missingIndex } = isJournalAheadOfLog
+    ? await readStoredTombstones(log, base, baseHead)
+    : logChain;
+  // If the base's chain is broken, the log may still have the tombstones that precede the gap.
+  const olderParts = logChain.parts.filter(({ index }) => index < (missingIndex ?? 0));
   return {
     archive: await readInheritedArchive(states, { base: base.position.index, end: endIndex }, findEntry),
-    deletions: groupCompleteDeletions(parts).flat(),
+    deletions: [olderParts, parts].flatMap((chain) => groupCompleteDeletions(chain).flat()),
     hasAllDeletions: missingIndex === null,
+    isJournalAheadOfLog,
   };
 }
 
@@ -92,7 +102,8 @@ export function planCarryOver(sources: readonly Source[], chosenSource: Source):
 
   const lists = selectStates(hasAllDeletions).map(({ deletions }) => ({ clusterId: '', atMs: 0, parts: deletions }));
   const deletions = mergeDeletionLists(lists)?.parts ?? [];
-  const needsNewJournal = !chosenState.hasAllDeletions || deletions.length > chosenState.deletions.length;
+  const needsNewJournal =
+    !chosenState.hasAllDeletions || chosenState.isJournalAheadOfLog || deletions.length > chosenState.deletions.length;
   const archives = selectStates(hasAllHolds).flatMap(({ archive }) => archive ?? []);
   const [firstArchive] = archives;
   // If the archive began after the end of the chosen log, none of that log is known to be archived.

@@ -103,7 +103,12 @@ export async function recoverDirectory(
         });
       const entry = entryBuilder.append('configuration', encodeRecovery(source, generateRandomHex()));
       const configuration = createVoterConfiguration(readConfiguration(entry).voters);
-      const base = { ...oldBase, clusterId, configuration, facts: deriveNewClusterMetadata(oldBase, carried) };
+      const base = {
+        ...oldBase,
+        clusterId,
+        configuration,
+        facts: deriveNewClusterMetadata(oldBase, carried, log.last),
+      };
       await kvStore.batch(
         [
           { type: 'put', key: baseKey, value: encodeBaseRecord(base) },
@@ -132,13 +137,19 @@ export async function recoverDirectory(
 }
 
 /**
- * Drops the log metadata that the appended entries replace. The base of a backup may refer to an entry beyond the end
- * of the log, which would shadow the entries of the new cluster.
+ * Drops the log metadata that the appended entries replace. A base from a backup or from the leader may refer to an
+ * entry beyond the end of the log, which would shadow the entries of the new cluster. A local block at such a position
+ * must be replicated again (rule H10).
  */
-function deriveNewClusterMetadata({ facts }: BaseRecord, { deletions }: CarriedState): LogMetadata | undefined {
+function deriveNewClusterMetadata(
+  { facts }: BaseRecord,
+  { deletions }: CarriedState,
+  end: LogPosition,
+): LogMetadata | undefined {
   if (facts === undefined) return undefined;
-  const { archive: _, erased, ...otherMetadata } = facts;
-  return toStoredMetadata(deletions === null && erased !== undefined ? { ...otherMetadata, erased } : otherMetadata);
+  const { modeEpoch, erased } = facts;
+  const early = Object.fromEntries(Object.entries(facts.early).filter(([, { index }]) => index <= end.index));
+  return toStoredMetadata({ modeEpoch, early, ...(deletions === null && erased !== undefined && { erased }) });
 }
 
 /** Returns the format level that the carried entries require. */

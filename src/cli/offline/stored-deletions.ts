@@ -13,13 +13,14 @@ import { entryKey, journalEndKey, journalKey } from '../../store/log/log-keys.ts
 
 /**
  * Returns the `erase` entries in log order. If `missing` is not null, it is the index of the newest `erase` entry that
- * is absent, and no older ones are returned.
+ * is absent, and no older ones are returned. The list ends at `head`, by default the newest `erase` entry of the log.
  */
 export async function readStoredTombstones(
   log: KeyValueStore,
   base: BaseRecord,
+  head?: EntryRef,
 ): Promise<{ readonly parts: readonly TombstonePart[]; readonly missing: LogIndex | null }> {
-  const { links, stoppedAt } = await walkHashChain<TombstonePart>(await findNewestTombstone(log, base), {
+  const { links, stoppedAt } = await walkHashChain<TombstonePart>(head ?? (await findNewestTombstone(log, base)), {
     read: async ({ index, hash }) => {
       const entry = await readStoredEntry(log, journalKey(index, 'erase'));
       return entry?.hash === hash ? { ...decodeTombstoneRecord(entry.payload), index, hash } : null;
