@@ -116,7 +116,7 @@ export class BucketStore implements ObjectStore {
     return this.#removeVersions({
       prefix: '',
       matches,
-      mayHaveVersions: async () => recentKey !== null && (await this.#isVersioned(recentKey)),
+      mayHaveVersions: (status) => this.#isVersioned(recentKey ?? markerKey, status),
     });
   }
 
@@ -188,10 +188,13 @@ export class BucketStore implements ObjectStore {
     return matchingVersions;
   }
 
-  async #isVersioned(key: string): Promise<boolean> {
+  async #isVersioned(key: string, listingStatus: number): Promise<boolean> {
     const { headers } = await this.#send(key, { method: 'HEAD', allowedStatuses: [404] });
+    const versionId = headers.get('x-amz-version-id');
+    // A bucket with suspended versioning reports the ID "null", and keeps its earlier versions.
+    if (versionId === 'null') return listingStatus === 403;
     // Cloud Storage gives every object a generation, so its buckets may always be versioned.
-    return (headers.get('x-amz-version-id') ?? 'null') !== 'null' || headers.has('x-goog-generation');
+    return versionId !== null || headers.has('x-goog-generation');
   }
 
   async #upload(key: string, body: Blob, file: Omit<LocalFile, 'path'>): Promise<void> {

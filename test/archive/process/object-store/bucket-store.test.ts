@@ -133,3 +133,11 @@ test.for([403, 501])(
     await expect(store.removeVersions(isOld, 'new')).rejects.toThrow('allow s3:ListBucketVersions');
   },
 );
+
+test.for([
+  ['no archive file remains', null, '7'],
+  ['versioning is suspended', 'new', 'null'],
+] as const)('a forbidden version listing is an error if %s', async ([, recentKey, versionId]) => {
+  scriptedResponses = [{ status: 403 }, { status: 200, headers: { 'x-amz-version-id': versionId } }];
+  await expect(store.removeVersions(isOld, recentKey)).rejects.toThrow('allow s3:ListBucketVersions');
+});
