@@ -100,9 +100,11 @@ export class Cell {
     );
     // A member can have two addresses: the configured one, and the one that it advertises. Prefer the latter.
     const discoveredIds = new Set(
-      allMembers.filter((member) => !this.#isConfigured(member) && !member.isDown).map(({ status }) => status?.id),
+      allMembers
+        .filter((member) => !this.#isConfigured(member) && !member.isDown)
+        .flatMap(({ status }) => status?.id ?? []),
     );
-    return allMembers.filter((member) => !this.#isConfigured(member) || !discoveredIds.has(member.status?.id));
+    return allMembers.filter((member) => !this.#isConfigured(member) || !discoveredIds.has(member.status?.id ?? ''));
   }
 
   /** Number of requests that were retried on a second member. */
@@ -253,8 +255,8 @@ export class Cell {
     return this.#options.urls.includes(url);
   }
 
-  #isInCluster({ status }: Member): boolean {
-    return status?.clusterId != null && this.#clusterIds.has(status.clusterId);
+  #isInCluster({ lastClusterId }: Member): boolean {
+    return lastClusterId !== null && this.#clusterIds.has(lastClusterId);
   }
 
   /** While no configured URL reports an ID, keeps the previous IDs, unless the cluster was recovered on another member. */

@@ -91,6 +91,8 @@ export class Member {
   readonly url: string;
   /** The latest status. Null before the first probe, or if the gateway is not authorized to read it. */
   status: MemberStatus | null = null;
+  /** Unlike `status`, this is kept if the member starts to reject the gateway's token. */
+  lastClusterId: string | null = null;
   /** Number of requests whose response has not finished. */
   inFlightCount = 0;
   readonly #options: MemberOptions;
@@ -295,7 +297,7 @@ export class Member {
       const isDenied = statusCode === 401 || statusCode === 403;
       if (statusCode !== 200 && !isDenied) throw new Error(`GET ${statusPath} returned status ${statusCode}`);
       if (this.#isDown) logger.info({ member: this.url }, 'member is reachable again');
-      if (isDenied && !this.#hasResponded)
+      if (isDenied && (!this.#hasResponded || this.status !== null))
         logger.warn(
           { member: this.url },
           'member rejected the status request, so health checks and member discovery are limited: set --token-file to a token with the read role',
@@ -306,6 +308,7 @@ export class Member {
       this.#supportsStrictServices = headers[strictServicesHeader] !== undefined;
       this.#probeBackoff.reset();
       this.status = isDenied ? null : (JSON.parse(text) as MemberStatus);
+      if (this.status !== null) this.lastClusterId = this.status.clusterId;
       onStatus(this);
       return limits.memberProbeMs;
     } catch (error) {

@@ -118,3 +118,12 @@ test('rejects requests to two cells that are the same cluster, until one of them
   configure({ a: advertised });
   expect(await listOutcomes()).toEqual(['advertised']);
 });
+
+test("keeps using a verified member that starts to reject the gateway's token", async () => {
+  configure({ b: seed });
+  await waitForProbes();
+  advertised.onProbe = (_request, response) => void response.writeHead(401).end();
+  disconnectSeed();
+  await waitForProbes();
+  expect(await listOutcomes()).toEqual(['advertised']);
+});

@@ -252,6 +252,12 @@ export class CellFanOut {
     }
   }
 
+  /** Whether a cell has been added, removed or given new URLs since this fan-out was created. */
+  get haveCellsChanged(): boolean {
+    const cells = this.#options.cells();
+    return cells.length !== this.#cells.length || cells.some((cell) => !this.#cells.includes(cell));
+  }
+
   get permitOwner(): PermitOwner {
     return this.#client?.permitOwner;
   }
@@ -316,10 +322,11 @@ export function parseCellError(cell: string, status: number, body: string): Quor
   );
 }
 
+/** A 404 without an error code comes from a proxy, and does not mean that the cell lacks the data. */
 const toErrorCode = (status: number): ErrorCode =>
   Object.keys(errorCodes)
     .filter(isErrorCode)
-    .find((code) => errorCodes[code].http === status && errorCodes[code].http < 500) ?? 'unavailable';
+    .find((code) => errorCodes[code].http === status && status < 500 && status !== 404) ?? 'unavailable';
 
 function parseErrorFields(body: string): Readonly<Record<string, unknown>> {
   try {

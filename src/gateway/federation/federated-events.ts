@@ -113,8 +113,14 @@ export async function federatedEventRoutes(
     request: FastifyRequest,
     reply: FastifyReply,
     fanOut: CellFanOut,
-    subscription: Subscription,
+    clientSubscription: Subscription,
   ): Promise<FastifyReply | void> {
+    // If the cells change, the stream ends, so that the client reconnects to all current cells.
+    const cellsChanged = new AbortController();
+    const subscription = {
+      ...clientSubscription,
+      signal: AbortSignal.any([clientSubscription.signal, cellsChanged.signal]),
+    };
     const cursors = new Map(await resolveCursors(request, fanOut));
     // A cell rejects an invalid or expired cursor immediately. An unavailable cell is retried later.
     const streams = await Promise.all(
@@ -142,6 +148,7 @@ export async function federatedEventRoutes(
             for await (const { id, data } of readServerSentEvents(
               Readable.toWeb(body) as ReadableStream<Uint8Array<ArrayBuffer>>,
             )) {
+              if (fanOut.haveCellsChanged) break;
               cursor = id;
               yield { cell, id, data };
             }
@@ -149,6 +156,7 @@ export async function federatedEventRoutes(
           // The connection broke, so reconnect.
           if (!subscription.signal.aborted) throwIfPermanent(error);
         }
+        if (fanOut.haveCellsChanged) cellsChanged.abort();
         if (subscription.signal.aborted) return;
         await new Sleeper(options.clock).sleep(reconnectDelayMs);
       }
