@@ -240,6 +240,7 @@ export function createMcpServer(access: ReadAccess, options: McpOptions): McpSer
         ].join('\n');
       if (end.next !== null) return ['No traces found so far.', ...nextPageHint].join('\n');
       if (cursor !== null) return ['There are no more traces.', ...expiryNote].join('\n');
+      if (isTraceIdLookup(query.traces)) return ['No matching traces.', ...expiryNote].join('\n');
       const explanation = await explainEmptyResult(reads, query, clock.nowMs());
       return [`No matching traces in ${describeLookback(query)}.`, ...expiryNote, ...explanation].join('\n');
     },

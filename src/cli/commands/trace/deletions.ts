@@ -113,8 +113,7 @@ function groupByPurgeState(nodes: readonly NodePurgeStatus[]): [names: string, t
 }
 
 function formatArchivePurge({ files, left: remainingFileCount, sinceMs, failure }: ArchivePurgeStatus): string {
-  const failureNote =
-    failure === null ? '' : `. The last attempt failed and will be retried: ${sanitizeForTerminal(failure)}`;
+  const failureNote = failure === null ? '' : `. The purge is currently blocked: ${sanitizeForTerminal(failure)}`;
   if (remainingFileCount > 0) return `${pluralize(remainingFileCount, 'file')} left to rewrite${failureNote}`;
   return sinceMs === null
     ? `purge in progress${failureNote}`
