@@ -95,20 +95,19 @@ export class ChangeService {
     // The watcher was idle, so the cached changes may have ended long ago.
     if (this.#watcher.state === null) this.#getCache().clear();
     this.#watcher.wake();
-    const cachedResult = this.#getCachedResult(visibility);
-    const isDone = (): boolean => this.#isCurrent(cachedResult);
+    // The result is fetched again after every wait, because a deletion discards the cache.
+    const isDone = (): boolean => this.#isCurrent(this.#getCachedResult(visibility));
     const deadlineMs = clock.monotonicMs() + refreshTimeoutMs;
-    await waitUntil(clock, () => isDone() || this.#canRefresh, {
-      deadlineMs,
-      pollIntervalMs,
-    });
+    await waitUntil(clock, () => isDone() || this.#canRefresh, { deadlineMs, pollIntervalMs });
+    const cachedResult = this.#getCachedResult(visibility);
     const { state } = this.#watcher;
     if (state !== null && this.#canRefresh && !isDone())
       cachedResult.pendingRefresh ??= this.#refresh(cachedResult, state, visibility).finally(
         () => (cachedResult.pendingRefresh = null),
       );
     await waitUntil(clock, () => cachedResult.pendingRefresh === null, { deadlineMs, pollIntervalMs });
-    return isDone() ? cachedResult.response : { ...cachedResult.response, isReading: true };
+    const { response } = this.#getCachedResult(visibility);
+    return isDone() ? response : { ...response, isReading: true };
   }
 
   /**

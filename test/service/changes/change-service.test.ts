@@ -1,11 +1,12 @@
 /** Change detection from end to end. All nodes must report the same changes, with counts that agree with searches. */
-import { beforeAll, expect, test } from 'vitest';
+import { beforeAll, expect, test, vi } from 'vitest';
 import { noParent, type WatchedResource, type WatchedSpan } from '../../../src/service/changes/watched-span.ts';
 import type { ChangesResponse } from '../../../src/common/api-types.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
 import type { ServiceSet } from '../../../src/otlp/services.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
+import { SearchService } from '../../../src/service/searches.ts';
 import { toJsonExport } from './span-export.ts';
 import { type ClusterNode, StoreCluster } from '../store-cluster.ts';
 
@@ -121,4 +122,23 @@ test('hides the changes of other services from a restricted client', async () =>
   const { changes } = await readChanges(node, new Set(['desk']));
   expect(changes.map(({ service }) => service)).toEqual(['desk']);
   expect((await readChanges(node, new Set(['bureau']))).changes).toEqual([]);
+});
+
+test('does not report a change whose traces are deleted while it is being confirmed', async () => {
+  const [node] = cluster.nodes;
+  const { changes, deletions, searches } = node.runningStore;
+  await readChanges(node);
+  // The last step of a confirmation searches for the affected traces.
+  vi.spyOn(SearchService.prototype, 'readPage').mockImplementationOnce(async (request) => {
+    const page = await searches.readPage({ ...request, limit: 1_000 }, null);
+    const traceIds = Buffer.from(page.traces.map(({ traceId }) => traceId).join(''), 'hex');
+    await deletions.deleteTraces({ traceIds, spans: 0, ticket: null, by: null });
+    // This resolves once the watcher has reread the log.
+    await changes.read({ services: new Set(['bureau']) });
+    return page;
+  });
+  const response = await cluster.scheduler.complete(changes.read({ services: new Set(['shop']) }));
+  expect(deletions.completedDeletions).toHaveLength(1);
+  // A result without `isReading` would be published after the deletion, which hides only earlier change events.
+  expect(response).toMatchObject({ changes: [], isReading: true });
 });
