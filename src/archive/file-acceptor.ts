@@ -13,6 +13,7 @@ import { minFormatLevelForDeletion } from '../raft/format-level.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';
 import type { JournalEntry } from '../store/log/archive-journal.ts';
 import { toParquetKey } from './file-name.ts';
+import { listLiveFiles } from './live-files.ts';
 
 export interface AcceptFileRequest {
   readonly file: ArchivedFile;
@@ -102,10 +103,11 @@ export class FileAcceptor {
       throw new QuorateError('conflict', 'another archive file is being accepted: retry when that has finished');
   }
 
-  /** Returns the entry that removed the file from the archive, if any. */
+  /** Returns the entry that removed the file from the archive, or undefined while the file is live. */
   #findRemovalEntry({ name }: ArchivedFile): JournalEntry | undefined {
-    return this.#node.context.archiveJournal.entries.findLast(
-      (entry) => 'names' in entry && entry.names.includes(name),
-    );
+    const { entries } = this.#node.context.archiveJournal;
+    // A take-over can add a name again after it was removed.
+    if (listLiveFiles(entries).some((file) => file.name === name)) return undefined;
+    return entries.findLast((entry) => 'names' in entry && entry.names.includes(name));
   }
 }
