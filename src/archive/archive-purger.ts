@@ -27,7 +27,8 @@ import { getPurgeWatermark, listLiveFiles, type UnpurgedFile, listUnpurgedFiles 
 import { findAdoptedFiles } from './ownership.ts';
 import { selectTraceHolds } from '../store/log/hold-list.ts';
 import { defaultTenant } from '../common/tenants.ts';
-import { isHeldByOtherTenant, parseHeldTrace } from './file-name.ts';
+import { toHex } from '../store/record.ts';
+import { isHeldByOtherTenant, parseHeldTrace, parseHeldTraceId } from './file-name.ts';
 
 /**
  * A `clean` entry, which replaces the files in `names` with `files`. `to` is the index up to which the log is archived.
@@ -297,7 +298,10 @@ export class ArchivePurger {
     for (const { name } of files) this.#mayHaveDeletedTraces.set(name, affectedNames.has(name));
   }
 
-  /** A file that could not be indexed because of a fault is assumed to contain every trace. */
+  /**
+   * A file that could not be indexed because of a fault is assumed to contain the trace, unless its name shows that it is
+   * the copy of another, held trace.
+   */
   async #findFilesWithTrace(
     traceId: Uint8Array,
     files: readonly ArchivedFile[],
@@ -307,7 +311,9 @@ export class ArchivePurger {
       return ((await this.#options.reader?.locateTrace(traceId, files, liveFiles)) ?? []).map(({ file }) => file);
     } catch (error) {
       if (!(error instanceof UnindexedFilesError) || error.faults.length === 0) throw error;
-      return [...error.locations.map(({ file }) => file), ...error.unindexedFiles];
+      const hexId = toHex(traceId);
+      const possibleFiles = error.unindexedFiles.filter(({ name }) => (parseHeldTraceId(name) ?? hexId) === hexId);
+      return [...error.locations.map(({ file }) => file), ...possibleFiles];
     }
   }
 

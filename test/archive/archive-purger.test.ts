@@ -120,6 +120,23 @@ test.each([
   expect(purger.failure !== null).toBe(isBlocked);
 });
 
+test.each([
+  { traceId: '0'.repeat(32), isBlocked: true },
+  { traceId: '1'.repeat(32), isBlocked: false },
+])('an unindexed held copy of $traceId blocks only the deletion of that trace', async ({ traceId, isBlocked }) => {
+  const copy = { name: toHeldCopyName('keep=1d/file', traceId), cleanTo: 0 } as ArchivedFile;
+  const entries = [{ what: 'expire', index: 9, names: [], held: [copy] }] as unknown as JournalEntry[];
+  const worker = new RewritingWorker();
+  worker.corrupt.add(copy.name);
+  const reader = {
+    locateTrace: () => Promise.reject(new UnindexedFilesError(createCorruptionError([copy]), [], [copy])),
+  };
+  const { purger, runStep } = createPurger(entries, { worker, reader });
+
+  expect((await runStep())?.cleanTo).toBe(isBlocked ? undefined : deletionIndex);
+  expect(purger.failure !== null).toBe(isBlocked);
+});
+
 test('passes all live files to the trace index, even if only one is unpurged', async () => {
   const files = [deletionIndex, 0].map((cleanTo, n) => ({ name: `file-${n}`, first: n, cleanTo }));
   const entries = [{ what: 'files', index: 12, files }] as unknown as JournalEntry[];
