@@ -35,10 +35,7 @@ export class BoundedCache<Key, Value> {
     return value;
   }
 
-  /**
-   * Adds an entry, and evicts older ones to make room. Never evicts the new entry, even if it alone exceeds the
-   * capacity.
-   */
+  /** Evicts older entries to make room. Keeps the new entry even if it alone exceeds the capacity. */
   set(key: Key, value: Value, weight = 1): void {
     this.delete(key);
     this.#weight += weight;

@@ -1,6 +1,6 @@
 /**
- * Abstracts time. Nothing in raft/, store/ or api/ reads the system clock or sets a timer directly, so the simulator
- * can run the same code in virtual time (rule I1 in docs/protocol.md).
+ * Abstracts time. The modules that run in the simulator never read the system clock or set a timer directly, so the
+ * same code can run in virtual time (rule I1 in docs/protocol.md).
  */
 export interface Clock {
   /** Wall-clock time in ms since the Unix epoch. May jump in either direction. */

@@ -3,30 +3,17 @@
 const polynomial = 0x82f63b78;
 const sliceBytes = 8;
 
-/** `tables[k][byte]` is the contribution of `byte` to the checksum when k more bytes follow it. */
-const tables = Array.from({ length: sliceBytes }, () => new Int32Array(256));
-for (let byte = 0; byte < 256; byte += 1) {
-  let crc = byte;
-  for (let bit = 0; bit < 8; bit += 1) crc = crc & 1 ? (crc >>> 1) ^ polynomial : crc >>> 1;
-  (tables[0] as Int32Array)[byte] = crc;
-}
-for (let k = 1; k < sliceBytes; k += 1) {
-  for (let byte = 0; byte < 256; byte += 1) {
-    const previous = (tables[k - 1] as Int32Array)[byte] as number;
-    (tables[k] as Int32Array)[byte] = (previous >>> 8) ^ ((tables[0] as Int32Array)[previous & 255] as number);
-  }
-}
-const [t0, t1, t2, t3, t4, t5, t6, t7] = tables as [
-  Int32Array,
-  Int32Array,
-  Int32Array,
-  Int32Array,
-  Int32Array,
-  Int32Array,
-  Int32Array,
-  Int32Array,
-];
 const lookup = (table: Int32Array, byte: number): number => table[byte & 255] as number;
+
+/** Returns the table of each byte's contribution to the checksum when `followingBytes` more bytes follow it. */
+const createTable = (followingBytes: number): Int32Array =>
+  Int32Array.from({ length: 256 }, (_, byte) => {
+    let crc = byte;
+    for (let bit = 0; bit < 8 * (1 + followingBytes); bit += 1) crc = crc & 1 ? (crc >>> 1) ^ polynomial : crc >>> 1;
+    return crc;
+  });
+const [t0, t1, t2, t3] = [createTable(0), createTable(1), createTable(2), createTable(3)];
+const [t4, t5, t6, t7] = [createTable(4), createTable(5), createTable(6), createTable(7)];
 
 export function crc32c(bytes: Uint8Array): number {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);

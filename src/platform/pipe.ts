@@ -14,9 +14,7 @@ export interface Address {
   readonly port: number;
 }
 
-/**
- * Parses `HOST:PORT`, where the host is a name, an IPv4 address or a bracketed IPv6 address. Returns null if invalid.
- */
+/** Parses `HOST:PORT`, or returns null. The host is a name, an IPv4 address or a bracketed IPv6 address. */
 export function parseHostPort(text: string): Address | null {
   const match = /^(?:\[([0-9a-fA-F:.]+)\]|([A-Za-z0-9._-]+)):(\d{1,5})$/.exec(text);
   const host = match?.[1] ?? match?.[2];
@@ -39,9 +37,7 @@ export type TlsIdentity =
   | { readonly kind: 'refused'; readonly reason: string }
   /** The peer is unauthenticated, which `--peer-tls-mode prefer` allows. `reason` explains why TLS is not in use. */
   | { readonly kind: 'plain'; readonly reason: string }
-  /**
-   * The peer holds a certificate for `names`. With `isAnyNode`, the certificate is valid for any node (`--peer-san`).
-   */
+  /** The peer holds a certificate for `names`. If `isAnyNode` is set, it is valid for any node (`--peer-san`). */
   | { readonly kind: 'certificate'; readonly names: readonly string[]; readonly isAnyNode: boolean };
 
 export interface Pipe {

@@ -4,7 +4,7 @@ import type { DiskSpace } from './disk-space.ts';
 import type { Executor } from './executor.ts';
 import type { KeyValueStore } from './key-value.ts';
 import type { Random } from './random.ts';
-import type { SlotFile } from './slot-file.ts';
+import type { SlotFile, SlotLayout } from './slot-file.ts';
 
 /**
  * Everything that a node's replica and store need from the machine. `real/` implements it for production, and the
@@ -28,5 +28,5 @@ export interface Disk {
   /** Deletes a store and its contents. The store must not be open. */
   destroyKeyValue(name: string): Promise<void>;
   /** Opens a slot file. If it does not exist, creates it filled with zeros, and syncs it and its directory. */
-  openSlotFile(name: string, layout: { readonly slotBytes: number; readonly slotCount: number }): Promise<SlotFile>;
+  openSlotFile(name: string, layout: SlotLayout): Promise<SlotFile>;
 }

@@ -139,7 +139,7 @@ export class Semaphore {
 
   #release(holder: ReadonlySet<string>): void {
     this.#holders.splice(this.#holders.indexOf(holder), 1);
-    // A permit of several tenants can have kept each of them from a reserved permit.
+    // Several waiters may proceed: a permit shared by several tenants kept each of them from using a reserved permit.
     while (this.#holders.length < this.#permits + this.#reservedPermits) {
       const next = this.#selectQueue(holder);
       if (next === null || !this.#canAcquire(next[1].tenants)) return;
@@ -157,7 +157,10 @@ export class Semaphore {
     grant(queue.tenants);
   }
 
-  /** The released permit counts as half, so that tenants take turns even if there is only one permit. */
+  /**
+   * Returns the queue whose tenants hold the fewest permits. The permit that was just released still counts as half a
+   * permit, so that tenants take turns even if there is only one.
+   */
   #selectQueue(released: ReadonlySet<string>): [string, WaiterQueue] | null {
     let selected: [string, WaiterQueue] | null = null;
     let minLoad = Infinity;

@@ -1,12 +1,11 @@
 /** Decompresses Snappy blocks from LevelDB tables and from clients. Format: google/snappy, format_description.txt. */
 import { KiB } from '../common/units.ts';
+import { runSync } from './executor.ts';
 
 /** The number of output bytes between yields, which is about half a millisecond of work. */
 const yieldIntervalBytes = 128 * KiB;
 
-/**
- * Returns the block's declared uncompressed length and the offset of its data. Throws a RangeError if it has no length.
- */
+/** Returns the declared uncompressed length and the offset of the data. Throws a RangeError if there is no header. */
 export function parseSnappyHeader(block: Uint8Array): { readonly rawBytes: number; readonly dataOffset: number } {
   let rawBytes = 0;
   for (let index = 0; index < 5; index += 1) {
@@ -21,8 +20,7 @@ export function parseSnappyHeader(block: Uint8Array): { readonly rawBytes: numbe
 /** Throws a RangeError if the block is malformed or does not match its declared length. */
 export function snappyDecompress(block: Uint8Array): Uint8Array {
   const raw = new Uint8Array(parseSnappyHeader(block).rawBytes);
-  const job = snappyDecompressInto(block, raw);
-  while (job.next().done !== true);
+  runSync(snappyDecompressInto(block, raw));
   return raw;
 }
 

@@ -9,6 +9,7 @@ import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
 import { KiB } from '../../common/units.ts';
 import type { Clock } from '../clock.ts';
+import { Sleeper } from '../timers.ts';
 
 export interface AuditFileOptions {
   readonly node: string;
@@ -25,6 +26,7 @@ const closeTimeoutMs = 1_000;
 export class AuditFile implements Pick<Logger, 'info'> {
   readonly #path: string;
   readonly #options: AuditFileOptions;
+  readonly #sleeper: Sleeper;
   #buffer: Uint8Array[] = [];
   #bufferedBytes = 0;
   /** The number of records dropped after the last buffered one. */
@@ -33,8 +35,6 @@ export class AuditFile implements Pick<Logger, 'info'> {
   #lastError = '';
   /** The running flush loop, or null if the buffer is empty. */
   #flushing: Promise<void> | null = null;
-  /** Interrupts the delay before the next write. */
-  #wake: () => void = () => undefined;
   #isClosing = false;
   /** The total number of dropped records. */
   totalDroppedCount = 0;
@@ -42,6 +42,7 @@ export class AuditFile implements Pick<Logger, 'info'> {
   private constructor(path: string, options: AuditFileOptions) {
     this.#path = path;
     this.#options = options;
+    this.#sleeper = new Sleeper(options.clock);
   }
 
   /** Rejects with a message for the operator if the file is not writable. */
@@ -70,13 +71,13 @@ export class AuditFile implements Pick<Logger, 'info'> {
     }
     this.#enqueueRecord(fields);
     this.#flushing ??= this.#flush();
-    if (this.#bufferedBytes > maxBatchBytes && !this.isFailing) this.#wake();
+    if (this.#bufferedBytes > maxBatchBytes && !this.isFailing) this.#sleeper.wake();
   }
 
   /** Flushes the buffer, waiting at most `closeTimeoutMs`. */
   async close(): Promise<void> {
     this.#isClosing = true;
-    this.#wake();
+    this.#sleeper.wake();
     const { promise: timeout, resolve } = Promise.withResolvers<void>();
     const cancel = this.#options.clock.after(closeTimeoutMs, resolve);
     await Promise.race([timeout, this.#flushing]);
@@ -85,18 +86,11 @@ export class AuditFile implements Pick<Logger, 'info'> {
 
   async #flush(): Promise<void> {
     while (this.#buffer.length > 0) {
-      if (!this.#isClosing) await this.#sleep(this.isFailing ? retryMs : batchDelayMs);
+      if (!this.#isClosing) await this.#sleeper.sleep(this.isFailing ? retryMs : batchDelayMs);
       await this.#write();
       if (this.#isClosing && this.isFailing) break;
     }
     this.#flushing = null;
-  }
-
-  #sleep(durationMs: number): Promise<void> {
-    const { promise, resolve } = Promise.withResolvers<void>();
-    const cancel = this.#options.clock.after(durationMs, resolve);
-    this.#wake = resolve;
-    return promise.finally(cancel);
   }
 
   #enqueueRecord(fields: object): void {

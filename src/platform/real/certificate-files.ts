@@ -190,12 +190,9 @@ function validateForPeers(
 ): string | null {
   const [leafCertificate, topmostCertificate] = [chain[0], chain.at(-1)];
   if (leafCertificate === undefined || topmostCertificate === undefined) return 'tls.crt is empty';
-  if (
-    !authorities.some(
-      (authority) => topmostCertificate.checkIssued(authority) && topmostCertificate.verify(authority.publicKey),
-    )
-  )
-    return 'ca.crt does not contain the CA that signed tls.crt';
+  const isIssuer = (authority: X509Certificate): boolean =>
+    topmostCertificate.checkIssued(authority) && topmostCertificate.verify(authority.publicKey);
+  if (!authorities.some(isIssuer)) return 'ca.crt does not contain the CA that signed tls.crt';
   const names = listSubjectAltNames(leafCertificate);
   if (node !== null && !names.includes(node))
     return `tls.crt is valid for ${formatCertificateNames(names)}, not ${node}`;

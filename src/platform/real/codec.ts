@@ -74,20 +74,17 @@ interface StreamInternals {
   readonly _writeState: Uint32Array;
 }
 
+const getInternals = (stream: NodeJS.EventEmitter, onError: () => void): StreamInternals =>
+  stream.on('error', onError) as unknown as StreamInternals;
+
 /**
  * Compresses all frames with one zstd context and one output buffer. `zstdCompressSync` allocates both for every frame,
  * which costs 30% of its time and triggers full garbage collections. The output is identical.
  */
 class FrameCompressor {
-  readonly #stream = createZstdCompress({ params });
-  readonly #internals: StreamInternals;
+  readonly #internals = getInternals(createZstdCompress({ params }), () => (this.#failed = true));
   readonly #output = Buffer.allocUnsafeSlow(compressBound(maxSharedInputBytes));
   #failed = false;
-
-  private constructor() {
-    this.#internals = this.#stream as unknown as StreamInternals;
-    this.#stream.on('error', () => (this.#failed = true));
-  }
 
   /** Returns null if this version of Node.js has different internals. */
   static create(): FrameCompressor | null {
@@ -127,14 +124,8 @@ const stateUnset = 0xffff_ffff;
  * discarded after any unexpected result, because it may be in the middle of a frame.
  */
 class FrameDecompressor {
-  readonly #stream = createZstdDecompress();
-  readonly #internals: StreamInternals;
+  readonly #internals = getInternals(createZstdDecompress(), () => (this.#failed = true));
   #failed = false;
-
-  private constructor() {
-    this.#internals = this.#stream as unknown as StreamInternals;
-    this.#stream.on('error', () => (this.#failed = true));
-  }
 
   /** Returns null if this version of Node.js has different internals. */
   static create(): FrameDecompressor | null {

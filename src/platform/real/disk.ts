@@ -4,17 +4,14 @@ import { join } from 'node:path';
 import { MiB } from '../../common/units.ts';
 import type { KeyValueStore } from '../key-value.ts';
 import type { Disk } from '../platform.ts';
-import type { SlotFile } from '../slot-file.ts';
+import type { SlotFile, SlotLayout } from '../slot-file.ts';
 import { RealDiskSpace } from './disk-space.ts';
 import { openLevel } from './key-value.ts';
 import { realRandom } from './random.ts';
 import { openRealSlotFile, syncDirectory } from './slot-file.ts';
 import { ignoreNotFound, withDiskErrors } from './system-error.ts';
 
-/**
- * A store is renamed with this suffix before it is removed. Otherwise a partly removed store would open with data
- * missing.
- */
+/** A store is renamed with this suffix before its removal, so that a partly removed store is never opened. */
 export const trashSuffix = '.gone';
 
 /**
@@ -56,7 +53,7 @@ export class RealDisk implements Disk {
     });
   }
 
-  openSlotFile(name: string, layout: { readonly slotBytes: number; readonly slotCount: number }): Promise<SlotFile> {
+  openSlotFile(name: string, layout: SlotLayout): Promise<SlotFile> {
     return openRealSlotFile(join(this.#dataDir, name), layout);
   }
 }

@@ -18,9 +18,7 @@ export class DnsCache {
     this.#resolve = resolve;
   }
 
-  /**
-   * Returns a lookup function for `net.connect`. It falls back to the cached addresses on failure or after `timeoutMs`.
-   */
+  /** Returns a lookup for `net.connect` that falls back to the cached addresses on failure or after `timeoutMs`. */
   createLookup(timeoutMs: number): LookupFunction {
     return (name, { all }, callback) => {
       this.#getAddresses(name, timeoutMs).then(

@@ -15,7 +15,7 @@ import { ignoreNotFound, withDiskErrors } from './system-error.ts';
 
 export interface LevelFileProblem {
   readonly file: string;
-  /** A description such as `the block at byte 4096 fails its checksum`. */
+  /** A description such as `checksum mismatch in data block at byte 4096`. */
   readonly what: string;
 }
 
@@ -100,10 +100,8 @@ async function checkLog(handle: FileHandle, { read: onRead }: CheckProgress): Pr
   for (let chunkOffset = 0; chunkOffset < size; chunkOffset += readChunkBytes) {
     const bytes = await readAt(handle, chunkOffset, Math.min(readChunkBytes, size - chunkOffset));
     for (let blockOffset = 0; blockOffset < bytes.length; blockOffset += logBlockSizeBytes) {
-      const problem = checkLogBlock(
-        bytes.subarray(blockOffset, blockOffset + logBlockSizeBytes),
-        chunkOffset + blockOffset,
-      );
+      const block = bytes.subarray(blockOffset, blockOffset + logBlockSizeBytes);
+      const problem = checkLogBlock(block, chunkOffset + blockOffset);
       if (problem !== null) problems.push(problem);
     }
     onRead?.(bytes.length);
@@ -143,8 +141,9 @@ async function checkTable(handle: FileHandle, { read: onRead }: CheckProgress): 
   if (size < footerSizeBytes) return ['file is too short to contain a footer'];
   const footer = await readAt(handle, size - footerSizeBytes, footerSizeBytes);
   if (!footer.subarray(footerSizeBytes - tableMagic.length).equals(tableMagic)) return ['invalid footer'];
-  const [metaIndex, index] = parseHandles(footer);
-  if (metaIndex === undefined || index === undefined) return ['invalid footer'];
+  const metaIndex = parseHandle(footer, 0);
+  const index = metaIndex && parseHandle(footer, metaIndex.end);
+  if (metaIndex === null || index === null) return ['invalid footer'];
   const problems: string[] = [];
   /** Reads a block with its trailer. If it is corrupt, records the problem and returns null. */
   const readBlock = async ({ offset, size: bytes }: BlockHandle, label: string): Promise<Buffer | null> => {
@@ -189,23 +188,18 @@ function parseIndexBlock(block: Buffer): BlockHandle[] | null {
     const [, keyBytes = 0, valueBytes = 0] = lengths.values;
     const valueOffset = lengths.end + keyBytes;
     position = valueOffset + valueBytes;
-    const [handle] = parseHandles(block.subarray(valueOffset, position));
-    if (handle === undefined) return null;
+    const handle = parseHandle(block.subarray(0, position), valueOffset);
+    if (handle === null) return null;
     handles.push(handle);
   }
   return position === entriesEnd ? handles : null;
 }
 
-/** Parses the one or two block handles at the start of `bytes`. */
-function parseHandles(bytes: Buffer): BlockHandle[] {
-  const numbers = readVarints(bytes, 0, 4) ?? readVarints(bytes, 0, 2);
-  const [offset, size, secondOffset, secondSize] = numbers?.values ?? [];
-  if (offset === undefined || size === undefined) return [];
-  if (secondOffset === undefined || secondSize === undefined) return [{ offset, size }];
-  return [
-    { offset, size },
-    { offset: secondOffset, size: secondSize },
-  ];
+/** Returns the block handle at `position` and the position after it, or null if it is malformed. */
+function parseHandle(bytes: Buffer, position: number): (BlockHandle & { readonly end: number }) | null {
+  const varints = readVarints(bytes, position, 2);
+  const [offset = 0, size = 0] = varints?.values ?? [];
+  return varints && { offset, size, end: varints.end };
 }
 
 function readVarints(bytes: Buffer, startOffset: number, count: number): { values: number[]; end: number } | null {

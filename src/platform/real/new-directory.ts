@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { DiskError } from '../disk-error.ts';
 import { trashSuffix } from './disk.ts';
 import { syncDirectory } from './slot-file.ts';
-import { toDiskError } from './system-error.ts';
+import { withDiskErrors } from './system-error.ts';
 
 /** The file system creates this directory at its root, so it does not count as content. */
 export const lostAndFound = 'lost+found';
@@ -18,16 +18,14 @@ export async function withNewDirectory<Result>(
   work: (path: string) => Promise<Result>,
 ): Promise<Result> {
   const path = join(dataDir, `new${trashSuffix}`);
-  try {
+  await withDiskErrors(dataDir, async () => {
     await mkdir(dataDir, { recursive: true });
     const existing = (await readdir(dataDir)).find((name) => name !== lostAndFound && !name.endsWith(trashSuffix));
     if (existing !== undefined)
       throw new DiskError('io', `${dataDir} is not empty (it contains ${existing}): set --data to an empty directory`);
     await rm(path, { recursive: true, force: true });
     await mkdir(path);
-  } catch (error) {
-    throw error instanceof DiskError ? error : toDiskError(error, dataDir);
-  }
+  });
   try {
     const result = await work(path);
     for (const name of await readdir(path)) await rename(join(path, name), join(dataDir, name));

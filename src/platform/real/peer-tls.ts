@@ -39,9 +39,7 @@ export class PeerTls {
     this.canUsePlaintext = options.mode === 'prefer';
   }
 
-  /**
-   * Returns a handler for accepted sockets, which passes each one to `onSocket` once the peer's identity is determined.
-   */
+  /** Returns a handler that determines the peer's identity on each accepted socket, and then calls `onSocket`. */
   createAcceptor(onSocket: OnSocket): (socket: Socket) => void {
     const { certificateFiles } = this.#options;
     const handshakingSockets = new Set<Socket>();

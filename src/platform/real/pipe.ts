@@ -27,14 +27,10 @@ export class RealPipeNetwork implements PipeNetwork {
   readonly #getLocalAddresses: () => readonly string[];
   readonly #tls: PeerTls | null;
 
-  constructor({
-    dnsCache = new DnsCache(),
-    getLocalAddresses = listInterfaceAddresses,
-    tls = null,
-  }: RealPipeNetworkOptions = {}) {
-    this.#tls = tls;
-    this.#dnsCache = dnsCache;
-    this.#getLocalAddresses = getLocalAddresses;
+  constructor(options: RealPipeNetworkOptions = {}) {
+    this.#dnsCache = options.dnsCache ?? new DnsCache();
+    this.#getLocalAddresses = options.getLocalAddresses ?? listInterfaceAddresses;
+    this.#tls = options.tls ?? null;
   }
 
   async listen(address: Address, onPipe: (pipe: Pipe) => void): Promise<PipeListener> {
@@ -69,9 +65,7 @@ export class RealPipeNetwork implements PipeNetwork {
       let isResolved = isIpLiteral(host);
       socket.once('lookup', (error) => (isResolved = error === null));
       const timer = setTimeout(() => {
-        socket.destroy(
-          new Error(`connection to ${address.host}:${address.port} timed out after ${options.timeoutMs} ms`),
-        );
+        socket.destroy(new Error(`connection to ${host}:${port} timed out after ${options.timeoutMs} ms`));
       }, options.timeoutMs);
       socket.once('error', (error) => {
         clearTimeout(timer);
@@ -107,7 +101,12 @@ function listenOn(address: Address, onSocket: (socket: Socket) => void): Promise
       server.on('error', () => {});
       const boundAddress = server.address();
       const port = boundAddress !== null && typeof boundAddress === 'object' ? boundAddress.port : address.port;
-      resolve(createListener({ host: address.host, port }, () => server.close()));
+      // The port is released immediately. Accepted pipes stay open until their owner closes them.
+      const close = (): Promise<void> => {
+        server.close();
+        return new Promise((onClosed) => setImmediate(onClosed));
+      };
+      resolve({ address: { host: address.host, port }, close });
     });
   });
 }
@@ -132,17 +131,6 @@ const listInterfaceAddresses = (): string[] =>
   Object.values(networkInterfaces()).flatMap((addresses) =>
     (addresses ?? []).flatMap(({ address }) => (address.startsWith('fe80') ? [] : [address])),
   );
-
-function createListener(address: Address, stop: () => void): PipeListener {
-  return {
-    address,
-    // The port is released immediately. Accepted pipes stay open until their owner closes them.
-    close: () => {
-      stop();
-      return new Promise((resolve) => setImmediate(resolve));
-    },
-  };
-}
 
 class SocketPipe implements Pipe {
   onData: (bytes: Uint8Array) => void = () => {};

@@ -10,24 +10,18 @@ import { constants } from 'node:fs';
 import { open, rename, rm, type FileHandle } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type { DiskError } from '../disk-error.ts';
-import type { SlotFile } from '../slot-file.ts';
-import { toDiskError, ignoreNotFound } from './system-error.ts';
+import type { SlotFile, SlotLayout } from '../slot-file.ts';
+import { ignoreNotFound, toDiskError, withDiskErrors } from './system-error.ts';
 
 /** Opens an existing file for reading and synchronous writing. */
 const syncedFlags = constants.O_RDWR | constants.O_DSYNC;
 
-interface SlotLayout {
-  readonly slotBytes: number;
-  readonly slotCount: number;
-}
-
-export async function openRealSlotFile(path: string, layout: SlotLayout): Promise<SlotFile> {
-  try {
+export function openRealSlotFile(path: string, layout: SlotLayout): Promise<SlotFile> {
+  return withDiskErrors(path, async () => {
     const handle = await openOrCreate(path, layout);
     try {
       const { size } = await handle.stat();
-      // If the file was truncated, the missing slots read as never written, which the caller detects through its
-      // checksums.
+      // The missing slots of a truncated file read as never written, which the caller's checksums detect.
       if (size < layout.slotBytes * layout.slotCount) await handle.truncate(layout.slotBytes * layout.slotCount);
       await handle.sync();
       return new RealSlotFile(path, handle, layout);
@@ -35,9 +29,7 @@ export async function openRealSlotFile(path: string, layout: SlotLayout): Promis
       await handle.close();
       throw error;
     }
-  } catch (error) {
-    throw toDiskError(error, path);
-  }
+  });
 }
 
 async function openOrCreate(path: string, layout: SlotLayout): Promise<FileHandle> {
@@ -85,15 +77,13 @@ class RealSlotFile implements SlotFile {
 
   async read(): Promise<Uint8Array[]> {
     const bytes = new Uint8Array(this.slotBytes * this.slotCount);
-    try {
+    await withDiskErrors(this.#path, async () => {
       for (let offset = 0; offset < bytes.length;) {
         const { bytesRead } = await this.#handle.read(bytes, offset, bytes.length - offset, offset);
         if (bytesRead === 0) break;
         offset += bytesRead;
       }
-    } catch (error) {
-      throw toDiskError(error, this.#path);
-    }
+    });
     return Array.from({ length: this.slotCount }, (_, slot) =>
       bytes.slice(slot * this.slotBytes, (slot + 1) * this.slotBytes),
     );
@@ -111,12 +101,8 @@ class RealSlotFile implements SlotFile {
     this.#writing = true;
     try {
       for (let offset = 0; offset < bytes.length;) {
-        const { bytesWritten } = await this.#handle.write(
-          bytes,
-          offset,
-          bytes.length - offset,
-          firstSlot * this.slotBytes + offset,
-        );
+        const position = firstSlot * this.slotBytes + offset;
+        const { bytesWritten } = await this.#handle.write(bytes, offset, bytes.length - offset, position);
         offset += bytesWritten;
       }
     } catch (error) {

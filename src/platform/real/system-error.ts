@@ -1,5 +1,5 @@
 /** Converts Node.js and LevelDB errors into `DiskError`s with actionable messages. */
-import { DiskError } from '../disk-error.ts';
+import { DiskError, type DiskErrorCode } from '../disk-error.ts';
 
 /**
  * @param path the data directory or file that was being accessed, as the operator specified it
@@ -8,52 +8,47 @@ import { DiskError } from '../disk-error.ts';
 export function toDiskError(error: unknown, path: string, flag = '--data'): DiskError {
   if (error instanceof DiskError) return error;
   const { code, message } = findRootCause(error);
+  const create = (diskCode: DiskErrorCode, text: string): DiskError => new DiskError(diskCode, text, error);
   switch (code) {
     case 'LEVEL_LOCKED':
-      return new DiskError('locked', formatLockedMessage(path), error);
+      return create(
+        'locked',
+        `the data directory ${path} is in use by another process: stop that process, or choose another --data`,
+      );
     case 'EACCES':
     case 'EPERM':
     case 'EROFS':
-      return new DiskError(
+      return create(
         'permission',
         `no permission to write to ${path}: grant this user write access, or choose another ${flag}`,
-        error,
       );
     case 'ENOTDIR':
-      return new DiskError(
+      return create(
         'not-a-directory',
         `${path} or one of its parents is not a directory: move the file that is in the way, or choose another ${flag}`,
-        error,
       );
     case 'EEXIST':
     case 'EISDIR':
-      return new DiskError(
+      return create(
         'not-a-directory',
         `${path} is not a directory: move the file that is in the way, or choose another ${flag}`,
-        error,
       );
     case 'ENOSPC':
     case 'EDQUOT':
-      return new DiskError('full', `no space left on the disk that holds ${path}: free up space and try again`, error);
+      return create('full', `no space left on the disk that holds ${path}: free up space and try again`);
     case 'EMFILE':
     case 'ENFILE':
-      return new DiskError(
+      return create(
         'resources',
         `too many open files while accessing ${path}: raise the limit with \`ulimit -n 65536\` and try again`,
-        error,
       );
     case 'LEVEL_CORRUPTION':
-      return new DiskError(
+      return create(
         'damaged',
         `${path} is corrupt (${message}): run \`quorate verify\` on it, or start this node with ${flag} set to an empty directory`,
-        error,
       );
     default:
-      return new DiskError(
-        'io',
-        `I/O error on ${path} (${message}): check the disk and try again, or use an empty ${flag}`,
-        error,
-      );
+      return create('io', `I/O error on ${path} (${message}): check the disk and try again, or use an empty ${flag}`);
   }
 }
 
@@ -69,10 +64,6 @@ export async function withDiskErrors<Result>(path: string, call: () => Promise<R
 /** A `catch` handler that swallows ENOENT and rethrows any other error. */
 export function ignoreNotFound(error: unknown): undefined {
   if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
-}
-
-function formatLockedMessage(path: string): string {
-  return `the data directory ${path} is in use by another process: stop that process, or choose another --data`;
 }
 
 /** Returns the innermost error code and message. LevelDB reports the errno only in the message. */
