@@ -1,22 +1,22 @@
 /**
- * A cluster ID contains an epoch: the number of times that the cluster has been recovered. `quorate recover` continues
- * a cluster that lost its quorum under a new ID, so that the votes of the old cluster's members no longer count. The ID
- * also records the lineage: `ID` at bootstrap, `ID.1.UNIQUE` after the first recovery, and `ID.2.UNIQUE` after the
- * second. Independent recoveries of the same cluster differ in UNIQUE.
+ * A cluster ID contains the recovery epoch: the number of times that the cluster has been recovered or restored.
+ * `quorate recover` gives a new ID to a cluster that has lost its quorum, so that the votes of its former members no
+ * longer count. The ID also records the lineage: `ID` at bootstrap, `ID.1.UNIQUE` after the first recovery, and
+ * `ID.2.UNIQUE` after the second. Independent recoveries of the same cluster differ in UNIQUE.
  */
 
 /** Returns the ID of the cluster that results from recovering `previousId`. `uniqueSuffix` must be random. */
 export function deriveRecoveredClusterId(previousId: string, uniqueSuffix: string): string {
-  return `${parseRootId(previousId)}.${parseEpoch(previousId) + 1}.${uniqueSuffix}`;
+  return `${parseRootId(previousId)}.${parseRecoveryEpoch(previousId) + 1}.${uniqueSuffix}`;
 }
 
-function parseEpoch(clusterId: string): number {
+function parseRecoveryEpoch(clusterId: string): number {
   return Number(clusterId.split('.')[1] ?? 0);
 }
 
 const parseRootId = (clusterId: string): string => clusterId.split('.')[0] ?? clusterId;
 
-export const isRecovered = (clusterId: string): boolean => parseEpoch(clusterId) > 0;
+export const isRecovered = (clusterId: string): boolean => parseRecoveryEpoch(clusterId) > 0;
 
 /** Returns whether both clusters descend from the same bootstrap, through any number of recoveries and restores. */
 export const isSameLineage = (a: string, b: string): boolean => parseRootId(a) === parseRootId(b);
@@ -33,9 +33,7 @@ export interface ClusterMismatch {
   readonly sentence: string;
 }
 
-/**
- * Returns why the two nodes must not communicate, or null if they are in the same cluster or either has no cluster yet.
- */
+/** Returns why the two nodes must not communicate, or null if they share a cluster or either has none yet. */
 export function findClusterMismatch(local: Member, peer: Member): ClusterMismatch | null {
   if (local.clusterId === null || peer.clusterId === null || local.clusterId === peer.clusterId) return null;
   if (!isSameLineage(local.clusterId, peer.clusterId))
@@ -43,7 +41,7 @@ export function findClusterMismatch(local: Member, peer: Member): ClusterMismatc
       code: 'other-cluster',
       sentence: `cluster ID mismatch: ${peer.node} belongs to cluster ${peer.clusterId}, but ${local.node} belongs to ${local.clusterId}. Check --cluster and --data on both nodes`,
     };
-  const [localEpoch, peerEpoch] = [parseEpoch(local.clusterId), parseEpoch(peer.clusterId)];
+  const [localEpoch, peerEpoch] = [parseRecoveryEpoch(local.clusterId), parseRecoveryEpoch(peer.clusterId)];
   if (localEpoch === peerEpoch)
     return {
       code: 'other-cluster',

@@ -114,9 +114,7 @@ export function promoteLearners(current: Configuration, caughtUpLearners: readon
   };
 }
 
-/**
- * Returns the configuration that ends a joint configuration. Replicas that are only in `outgoing` leave the cluster.
- */
+/** Returns the configuration that follows a joint one. Replicas that are only in `outgoing` leave the cluster. */
 export const leaveJoint = (joint: Configuration): Configuration => pruneAddresses({ ...joint, outgoing: [] });
 
 /** Removes the addresses of nodes that are no longer members. */

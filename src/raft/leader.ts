@@ -6,31 +6,19 @@ import { hasMember, getVoterSets, isJoint, leaveJoint, promoteLearners, listRepl
 import { invariant } from './invariant.ts';
 import type { RaftLog } from './log.ts';
 import type { AppendReply, HeartbeatReply, OutgoingMessage } from './message.ts';
-import type { TransferResult } from './options.ts';
-import { Progress, type InflightLimits } from './progress.ts';
+import type { RaftOptions, TransferResult } from './options.ts';
+import { Progress } from './progress.ts';
 import { getQuorumSize, getJointQuorumValue } from './quorum.ts';
-import { type PendingRead, ReadQueue } from './read-queue.ts';
+import { ReadQueue, type ReadRequest } from './read-queue.ts';
 import { asIndex, type BootId, type Configuration, type LogIndex, type ReplicaId, type Term } from './types.ts';
 
-export interface LeaderContext {
-  readonly self: ReplicaId;
-  readonly boot: BootId;
+export interface LeaderContext extends Omit<RaftOptions, 'log' | 'termAndVote' | 'lostTail' | 'lastEntryTimeMs'> {
   readonly term: Term;
   readonly log: RaftLog;
-  readonly inflightLimits: InflightLimits;
-  readonly maxAppendEntries: number;
-  readonly maxAppendBytes: number;
-  /** The leader accepts no proposals while this many bytes are waiting for its own disk. */
-  readonly maxUnsyncedBytes: number;
   /** The maximum number of heartbeats that the leader sends to a replica after removing it. */
   readonly maxDepartingHeartbeats: number;
-  /** A leadership transfer is aborted after this number of ticks. */
-  readonly minElectionTicks: number;
   readonly send: (message: OutgoingMessage) => void;
-  readonly respondToRead: (
-    read: { readonly requestId: string; readonly from: ReplicaId },
-    index: LogIndex | null,
-  ) => void;
+  readonly respondToRead: (read: ReadRequest, index: LogIndex | null) => void;
 }
 
 export class Leader {
@@ -42,7 +30,7 @@ export class Leader {
    * learn of its removal. The heartbeats end early once the commit index of the removal has been sent to the replica.
    */
   readonly #departingReplicas = new Map<ReplicaId, number>();
-  /** The leadership transfer in progress. */
+  /** The leadership transfer in progress, which is aborted after the minimum election timeout. */
   #transfer: { readonly target: ReplicaId; ticksLeft: number } | null = null;
   #nextSession = 1;
   /**
@@ -123,10 +111,7 @@ export class Leader {
     return { from: this.#context.self, to, term: this.#context.term, boot: this.#context.boot };
   }
 
-  /**
-   * Sends each follower its missing entries, within the in-flight limits. Does not wait for the leader's own disk (rule
-   * C7).
-   */
+  /** Sends the followers their missing entries, without waiting for the leader's own disk (rule C7). */
   replicate(): void {
     for (const peer of this.#progress.keys()) this.#replicateTo(peer);
   }
@@ -313,12 +298,12 @@ export class Leader {
   /** Starts a leadership transfer: brings `target` up to date, and then sends it TimeoutNow (thesis 3.10). */
   transfer(target: ReplicaId): TransferResult {
     const { self, log, minElectionTicks } = this.#context;
-    if (target === self) return 'leads-already';
+    if (target === self) return 'already-leader';
     if (!log.configuration.configuration.voters.includes(target)) return 'not-a-voter';
-    if (this.#transfer !== null) return 'under-way';
+    if (this.#transfer !== null) return 'transfer-in-progress';
     this.#transfer = { target, ticksLeft: minElectionTicks };
     this.#maybeSendTimeoutNow();
-    return 'begun';
+    return 'started';
   }
 
   /**
@@ -341,10 +326,7 @@ export class Leader {
     else this.#maybeSendTimeoutNow();
   }
 
-  /**
-   * Sends TimeoutNow once the target holds the whole log durably. Repeated on every tick, because the message may be
-   * lost.
-   */
+  /** Sends TimeoutNow once the target holds the whole log durably. Every tick repeats it, in case it was lost. */
   #maybeSendTimeoutNow(): void {
     if (this.#transfer === null) return;
     const { target } = this.#transfer;
@@ -370,10 +352,7 @@ export class Leader {
     if (isFirstCommitInTerm) this.#readQueue.onFirstCommit(quorumIndex);
   }
 
-  /**
-   * Queues a ReadIndex request. It is confirmed once a majority has echoed a heartbeat round that is sent after this
-   * call.
-   */
+  /** Queues a ReadIndex request until a majority has echoed a heartbeat round that is sent after this call. */
   enqueueRead(requestId: string, from: ReplicaId): void {
     const { log, term } = this.#context;
     const hasCommittedInTerm = log.termAt(log.commit) === term;
@@ -386,8 +365,7 @@ export class Leader {
     const round = getJointQuorumValue(this.#voterSets, (voter) =>
       voter === self ? this.#readQueue.round : (this.#progress.get(voter)?.echoedRound ?? 0),
     );
-    const confirmed: readonly PendingRead[] = this.#readQueue.confirm(round);
-    for (const read of confirmed) this.#context.respondToRead(read, read.index);
+    for (const read of this.#readQueue.confirm(round)) this.#context.respondToRead(read, read.index);
   }
 
   /** CheckQuorum (thesis 6.2): returns whether a majority has replied since the last call. */

@@ -29,6 +29,17 @@ const maxRecentEntries = 8_192;
 /** The size assumed for an entry whose actual size is unknown, for example after a restart. */
 const unknownEntryBytes = 64 * 1024;
 
+/** The state of a log at startup, as verified on disk. Every entry up to `last` is durable. */
+export interface StoredLog {
+  readonly base: LogBase;
+  readonly last: LogPosition;
+  readonly runs: readonly TermRun[];
+  readonly commit: LogIndex;
+  /** The configurations that may be in effect: a committed one, followed by all later ones in the log. */
+  readonly configurations: readonly IndexedConfiguration[];
+  readonly formatLevel: StoredFormatLevel;
+}
+
 export class RaftLog {
   #base: LogBase;
   #last: LogPosition;
@@ -49,17 +60,7 @@ export class RaftLog {
    */
   #truncations: { readonly sequence: number; readonly from: LogIndex }[] = [];
 
-  /** Restores the log from its stored state. Every entry up to `last` is durable. */
-  constructor(stored: {
-    base: LogBase;
-    last: LogPosition;
-    runs: readonly TermRun[];
-    commit: LogIndex;
-    configurations: readonly IndexedConfiguration[];
-    formatLevel: StoredFormatLevel;
-    /** Decodes the payload of a configuration entry. */
-    decodeConfiguration: (payload: Uint8Array) => Configuration;
-  }) {
+  constructor(stored: StoredLog & { readonly decodeConfiguration: (payload: Uint8Array) => Configuration }) {
     invariant(stored.configurations.length > 0, 'the stored log must have a configuration at its base');
     this.#configurations = [...stored.configurations];
     this.#decodeConfiguration = stored.decodeConfiguration;
@@ -128,9 +129,7 @@ export class RaftLog {
     return remainingBytes <= 0;
   }
 
-  /**
-   * Returns whether a log that ends at `candidate` is at least as up to date as one that ends at `tail` (thesis 3.6.1).
-   */
+  /** Whether a log that ends at `candidate` is at least as up to date as one that ends at `tail` (thesis 3.6.1). */
   static isUpToDate(candidate: { term: Term; index: LogIndex }, tail: { term: Term; index: LogIndex }): boolean {
     return candidate.term > tail.term || (candidate.term === tail.term && candidate.index >= tail.index);
   }
@@ -223,10 +222,7 @@ export class RaftLog {
     this.#last = { index: entry.index, term: entry.term, hash: entry.hash };
     this.formatLevels.append(entry);
     if (entry.kind === 'configuration' && entry.index > this.configuration.index)
-      this.#configurations.push({
-        index: entry.index,
-        configuration: this.#decodeConfiguration(entry.payload),
-      });
+      this.#configurations.push({ index: entry.index, configuration: this.#decodeConfiguration(entry.payload) });
   }
 
   /**
@@ -296,10 +292,6 @@ export class RaftLog {
     const writes = this.#writes;
     this.#writes = [];
     return writes;
-  }
-
-  get hasWrites(): boolean {
-    return this.#writes.length > 0;
   }
 
   /** Records that, as of write `sequence`, the log is on disk up to `index` and the hard state records that tail. */

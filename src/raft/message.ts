@@ -64,7 +64,6 @@ export interface Append extends Envelope {
 export type AppendRange = Omit<Append, 'entries'> & { readonly lastIndex: LogIndex };
 /** The part of an append that is known before its payloads are read. */
 export interface AppendOutline {
-  readonly type: 'append';
   readonly entries: readonly Pick<Entry, 'kind' | 'timeMs'>[];
 }
 
@@ -100,7 +99,7 @@ export interface Heartbeat extends Envelope {
   readonly round: number;
   /** The minimum of the receiver's match index and the leader's commit index. */
   readonly commit: LogIndex;
-  /** Set if the message only carries the commit index and needs no reply. Quorate 0.2 replies anyway. */
+  /** Set if the message only announces the commit index and needs no reply. Quorate 0.2 replies anyway. */
   readonly isNotice?: true;
 }
 export interface HeartbeatReply extends Envelope {

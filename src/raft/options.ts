@@ -1,37 +1,25 @@
 /** The options, inputs and outputs of `Raft`. */
-import type { StoredFormatLevel } from './format-level.ts';
+import type { StoredLog } from './log.ts';
 import type { OutgoingMessage } from './message.ts';
 import type { InflightLimits } from './progress.ts';
 import type {
   TermAndVote,
   BootId,
   Configuration,
-  IndexedConfiguration,
   Entry,
   EntryHash,
   EntryKind,
-  LogBase,
   LogIndex,
   LogPosition,
   ReplicaId,
   LogWrite,
-  TermRun,
 } from './types.ts';
 
 export interface RaftOptions {
   readonly self: ReplicaId;
   readonly boot: BootId;
   readonly termAndVote: TermAndVote;
-  /** The state of the log, as verified on disk. */
-  readonly log: {
-    readonly base: LogBase;
-    readonly last: LogPosition;
-    readonly runs: readonly TermRun[];
-    readonly commit: LogIndex;
-    /** The configurations that may be in effect: a committed one, followed by all later ones in the log. */
-    readonly configurations: readonly IndexedConfiguration[];
-    readonly formatLevel: StoredFormatLevel;
-  };
+  readonly log: StoredLog;
   /** The maximum number of members. A learner that replaces a voter does not count. */
   readonly maxMembers: number;
   /**
@@ -49,9 +37,7 @@ export interface RaftOptions {
   readonly maxUncommittedBytes: number;
   /** The leader rejects proposals while this many payload bytes are not on its own disk, even if they are committed. */
   readonly maxUnsyncedBytes: number;
-  /**
-   * The wall clock. The leader timestamps each new entry with it, but never earlier than the previous entry (rule E3).
-   */
+  /** The wall clock with which the leader timestamps new entries. Timestamps never decrease (rule E3). */
   readonly nowMs: () => number;
   readonly lastEntryTimeMs: number;
   /** Returns a uniformly distributed integer in [0, bound). */
@@ -81,29 +67,19 @@ export interface Proposal {
   readonly senders?: readonly ReplicaId[];
 }
 
-/**
- * The result of raising the format level. `busy` means that a membership change, another raise or a leadership transfer
- * is in progress.
- */
-export type RaiseResult = 'appended' | 'not-leader' | 'busy';
-
-/** `busy` means that the backlog is full, or a leadership transfer is in progress. The caller should retry shortly. */
+/** `busy` means that the backlog is full, or that a conflicting operation is in progress. Retry shortly. */
 export type ProposeResult = 'appended' | 'not-leader' | 'busy';
 
 /**
  * The result of a configuration change.
- * - `moved`: the change was based on a configuration that is no longer in effect.
+ * - `stale`: the change was based on a configuration that is no longer in effect.
  * - `busy`: another change is in progress, or the leader has not yet committed an entry in its term.
  * - `refused`: the change is invalid.
  */
 export type ChangeResult =
   | { readonly outcome: 'appended'; readonly index: LogIndex }
-  | { readonly outcome: 'not-leader' | 'moved' | 'busy' }
+  | { readonly outcome: 'not-leader' | 'stale' | 'busy' }
   | { readonly outcome: 'refused'; readonly reason: string };
 
-/**
- * `begun` means that the transfer has started: the target takes over within the minimum election timeout, or else this
- * replica remains the leader. `leads-already` means that the target is the leader, and `under-way` that another
- * transfer is in progress.
- */
-export type TransferResult = 'begun' | 'not-leader' | 'leads-already' | 'not-a-voter' | 'under-way';
+/** After `started`, the target takes over within the minimum election timeout, or this replica remains the leader. */
+export type TransferResult = 'started' | 'not-leader' | 'already-leader' | 'not-a-voter' | 'transfer-in-progress';

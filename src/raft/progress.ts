@@ -35,10 +35,7 @@ export class Progress {
   #probeSent = false;
   #inflight: { readonly last: LogIndex; readonly bytes: number }[] = [];
   #inflightBytes = 0;
-  /**
-   * The number of heartbeat replies since the last acknowledgement. After two, the appends in flight may have been
-   * lost.
-   */
+  /** Heartbeat replies since the last acknowledgement. After two, the appends in flight may have been lost. */
   #heartbeatsSinceAck = 0;
 
   constructor(next: LogIndex, session: number, inflightLimits: InflightLimits) {
@@ -71,36 +68,30 @@ export class Progress {
     this.next = asIndex(last + 1);
   }
 
-  /**
-   * Records that the follower's log matches up to `match`, and returns whether the match index advanced. A delayed
-   * acknowledgement never lowers it.
-   */
-  onAppendAccepted(match: LogIndex): boolean {
+  /** Records that the follower's log matches up to `match`. A delayed acknowledgement never lowers the match index. */
+  onAppendAccepted(match: LogIndex): void {
     this.#heartbeatsSinceAck = 0;
     while (this.#inflight[0] !== undefined && this.#inflight[0].last <= match) {
       this.#inflightBytes -= this.#inflight.shift()?.bytes ?? 0;
     }
     if (this.state === 'probe') this.#becomeReplicate(match);
-    if (match <= this.match) return false;
+    if (match <= this.match) return;
     this.match = match;
     this.next = asIndex(Math.max(this.next, match + 1));
-    return true;
   }
 
   /**
-   * Records that the follower's log does not match at `rejectedIndex`, but may match at `hintIndex`. Returns false if
-   * the rejection is stale: it refers to an index that has since matched, or to an earlier probe.
+   * Records that the follower's log does not match at `rejectedIndex`, but may match at `hintIndex`. Ignores a stale
+   * rejection, which refers to an index that has since matched, or to an earlier probe.
    */
-  onAppendRejected(rejectedIndex: LogIndex, hintIndex: LogIndex): boolean {
+  onAppendRejected(rejectedIndex: LogIndex, hintIndex: LogIndex): void {
     if (this.state === 'replicate') {
-      if (rejectedIndex <= this.match) return false;
-      this.becomeProbe();
-      return true;
+      if (rejectedIndex > this.match) this.becomeProbe();
+      return;
     }
-    if (rejectedIndex !== this.next - 1) return false;
+    if (rejectedIndex !== this.next - 1) return;
     this.next = asIndex(Math.max(Math.min(rejectedIndex, hintIndex + 1), this.match + 1));
     this.#probeSent = false;
-    return true;
   }
 
   /** Returns true if the appends in flight may have been lost, in which case the leader should probe. */

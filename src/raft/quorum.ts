@@ -32,10 +32,7 @@ export function countVotes<Voter>(voters: readonly Voter[], votes: ReadonlyMap<V
   return voters.length - rejectedCount < getQuorumSize(voters.length) ? 'lost' : 'pending';
 }
 
-/**
- * Counts votes in a joint configuration. The election is won if it is won in every voter set, and lost if it is lost in
- * any.
- */
+/** An election is won if it is won in every voter set, and lost if it is lost in any. */
 export function countJointVotes<Voter>(
   voterSets: readonly (readonly Voter[])[],
   votes: ReadonlyMap<Voter, boolean>,

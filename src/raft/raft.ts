@@ -36,16 +36,9 @@ import type {
   Vote,
   VoteReply,
 } from './message.ts';
-import type {
-  ChangeResult,
-  Proposal,
-  ProposeResult,
-  RaftOptions,
-  RaiseResult,
-  Ready,
-  TransferResult,
-} from './options.ts';
+import type { ChangeResult, Proposal, ProposeResult, RaftOptions, Ready, TransferResult } from './options.ts';
 import { countJointVotes } from './quorum.ts';
+import type { ReadRequest } from './read-queue.ts';
 import {
   asIndex,
   asTerm,
@@ -66,10 +59,7 @@ type Role =
 
 /** The maximum number of consecutive stalls that increase the backoff. */
 const maxStalls = 4;
-/**
- * After a split vote, the candidate with the most up-to-date log waits this many ticks for late votes, and then
- * retries.
- */
+/** After a split vote, the candidate with the most up-to-date log waits this long for late votes before it retries. */
 const splitVoteTicks = 2;
 
 export class Raft {
@@ -99,9 +89,7 @@ export class Raft {
   /** The last durable index that was acknowledged to the leader, and that leader's latest replication session. */
   #acknowledgedIndex = asIndex(0);
   #session = 0;
-  /**
-   * The highest read index received from the current term's leader. It is committed, but may be above `#matchIndex`.
-   */
+  /** The highest read index from the current term's leader. It is committed, but may be above `#matchIndex`. */
   #readIndex = asIndex(0);
   #lastEntryTimeMs: number;
   #messages: OutgoingMessage[] = [];
@@ -230,10 +218,7 @@ export class Raft {
     this.#becomeFollower(this.#term, null);
   }
 
-  /**
-   * Starts a pre-vote if this replica is eligible to lead. Does nothing on a leader, which would otherwise depose
-   * itself.
-   */
+  /** Starts a pre-vote if this replica is eligible to lead. Does nothing on a leader, which would depose itself. */
   campaign(): void {
     if (this.#role.name === 'leader') return;
     this.#resetElectionTimer();
@@ -281,7 +266,7 @@ export class Raft {
   /**
    * Starts a membership change if this replica is the leader and no other change is in progress. The change completes
    * automatically, even under a new leader (rule G4). `expectedIndex` is the index of the configuration on which the
-   * change is based. If two changes are concurrent, one therefore fails with `moved`.
+   * change is based. If two changes are concurrent, one therefore fails with `stale`.
    */
   changeConfiguration(change: ConfigurationChange, expectedIndex: LogIndex): ChangeResult {
     if (this.#role.name !== 'leader') return { outcome: 'not-leader' };
@@ -293,7 +278,7 @@ export class Raft {
     // No member may join while the format level is being raised, because its supported levels were not checked for the
     // raise.
     if (!isCommitted || !isStable || this.#log.formatLevels.hasPendingRaise) return { outcome: 'busy' };
-    if (expectedIndex !== index) return { outcome: 'moved' };
+    if (expectedIndex !== index) return { outcome: 'stale' };
     const next = applyConfigurationChange(configuration, change, this.#options.maxMembers);
     if (typeof next === 'string') return { outcome: 'refused', reason: next };
     this.#appendConfiguration(this.#role.leaderState, next);
@@ -304,7 +289,7 @@ export class Raft {
    * Raises the format level if this replica is the leader and no other change is in progress. The caller must ensure
    * that every member of the current configuration has announced support for the new level (rule B4).
    */
-  raiseFormatLevel(level: number): RaiseResult {
+  raiseFormatLevel(level: number): ProposeResult {
     if (this.#role.name !== 'leader') return 'not-leader';
     const { index, configuration } = this.configuration;
     const isStable = index <= this.#log.commit && !isJoint(configuration) && this.transferTarget === null;
@@ -377,21 +362,10 @@ export class Raft {
 
   /** Requests a read index. A later `ready()` returns the result. */
   readIndex(requestId: string): void {
-    switch (this.#role.name) {
-      case 'leader':
-        this.#role.leaderState.enqueueRead(requestId, this.#options.self);
-        return;
-      case 'follower':
-        if (this.#role.leader !== null) {
-          this.#send({ ...this.#createEnvelope(this.#role.leader), type: 'read-index', requestId });
-          return;
-        }
-        this.#readResults.push({ requestId, index: null });
-        return;
-      case 'pre-candidate':
-      case 'candidate':
-        this.#readResults.push({ requestId, index: null });
-    }
+    const { leader } = this;
+    if (this.#role.name === 'leader') this.#role.leaderState.enqueueRead(requestId, this.#options.self);
+    else if (leader === null) this.#readResults.push({ requestId, index: null });
+    else this.#send({ ...this.#createEnvelope(leader), type: 'read-index', requestId });
   }
 
   /** Reports that, as of write `sequence`, the log is on disk up to `index` and the hard state records that tail. */
@@ -482,7 +456,7 @@ export class Raft {
 
   /**
    * Returns the position with which a candidate's log is compared: the last entry or the lost tail, whichever is more
-   * up to date (rule A2). The log can pass the lost tail during recovery, which ends only when the new entries are synced.
+   * up to date (rule A2). The log can pass the lost tail during recovery, which ends only once the log is synced.
    */
   #getTailForVoting(): LogPosition {
     const { last } = this.#log;
@@ -588,20 +562,12 @@ export class Raft {
   }
 
   #becomeLeader(): void {
-    const { self, boot, inflightLimits, maxAppendEntries, maxAppendBytes, maxUnsyncedBytes } = this.#options;
-    const { minElectionTicks, maxElectionTicks } = this.#options;
     this.#electionElapsed = 0;
     const leaderState = new Leader({
-      self,
-      boot,
+      ...this.#options,
       term: this.#term,
       log: this.#log,
-      inflightLimits,
-      maxAppendEntries,
-      maxAppendBytes,
-      maxUnsyncedBytes,
-      maxDepartingHeartbeats: 4 * maxElectionTicks,
-      minElectionTicks,
+      maxDepartingHeartbeats: 4 * this.#options.maxElectionTicks,
       send: (message) => this.#send(message),
       respondToRead: (read, index) => this.#respondToRead(read, index),
     });
@@ -620,7 +586,7 @@ export class Raft {
     leaderState?.failPendingReads();
   }
 
-  #respondToRead(read: { readonly requestId: string; readonly from: ReplicaId }, index: LogIndex | null): void {
+  #respondToRead(read: ReadRequest, index: LogIndex | null): void {
     if (read.from === this.#options.self) this.#readResults.push({ requestId: read.requestId, index });
     else this.#send({ ...this.#createEnvelope(read.from), type: 'read-index-reply', requestId: read.requestId, index });
   }
@@ -667,10 +633,7 @@ export class Raft {
     this.#acknowledge(true);
   }
 
-  /**
-   * Accepts a snapshot even if its configuration omits this replica, because a new member needs the state from before
-   * it joined.
-   */
+  /** Accepts a snapshot even if its configuration omits this replica, because it may predate a new member. */
   #onSnapshot(message: Snapshot): void {
     this.#recordLeaderContact(message);
     const { base } = message;

@@ -8,10 +8,13 @@
  */
 import type { LogIndex, ReplicaId } from './types.ts';
 
-export interface PendingRead {
+export interface ReadRequest {
   readonly requestId: string;
   /** The replica that requested the read: the leader itself or a follower. */
   readonly from: ReplicaId;
+}
+
+interface PendingRead extends ReadRequest {
   readonly index: LogIndex;
   readonly round: number;
 }
@@ -29,12 +32,9 @@ export class ReadQueue {
    * Reads that arrived before the first commit of the term. They have no index yet, because the commit index of a new
    * leader may be stale.
    */
-  #awaitingFirstCommit: { readonly requestId: string; readonly from: ReplicaId }[] = [];
+  #awaitingFirstCommit: ReadRequest[] = [];
 
-  /**
-   * Returns false if the queue is full. `index` is the current commit index, or null if nothing has been committed in
-   * this term.
-   */
+  /** Returns false if the queue is full. `index` is the commit index, or null before the first commit of the term. */
   add(requestId: string, from: ReplicaId, index: LogIndex | null): boolean {
     if (this.#pending.length + this.#awaitingFirstCommit.length >= maxPendingReads) return false;
     if (index === null) this.#awaitingFirstCommit.push({ requestId, from });
@@ -58,10 +58,8 @@ export class ReadQueue {
    * Starts the next round if reads are waiting for it. Does so even while a round is in flight, because its messages
    * may have been lost.
    */
-  startRound(): boolean {
-    if (!this.#hasReadsForNextRound) return false;
-    this.round += 1;
-    return true;
+  startRound(): void {
+    if (this.#hasReadsForNextRound) this.round += 1;
   }
 
   get #hasReadsForNextRound(): boolean {
@@ -78,7 +76,7 @@ export class ReadQueue {
   }
 
   /** Removes and returns all pending reads. Called when the leader steps down. */
-  removeAll(): readonly { readonly requestId: string; readonly from: ReplicaId }[] {
+  removeAll(): readonly ReadRequest[] {
     const abandoned = [...this.#pending, ...this.#awaitingFirstCommit];
     this.#pending = [];
     this.#awaitingFirstCommit = [];

@@ -107,9 +107,7 @@ export interface LogPosition {
 /** The position of a log that has no entries. Its index and term, both 0, also serve as "none". */
 export const emptyLog: LogPosition = { index: asIndex(0), term: asTerm(0), hash: zeroHash };
 
-/**
- * The persistent state that must be on disk before a replica sends any message that depends on it (thesis figure 3.1).
- */
+/** The state that must be on disk before a replica sends any message that depends on it (thesis figure 3.1). */
 export interface TermAndVote {
   readonly term: Term;
   /** The candidate for which this replica voted in `term`, or null. */
@@ -126,9 +124,7 @@ export interface Learner {
 /** The members of the cluster (rule G4). */
 export interface Configuration {
   readonly voters: readonly ReplicaId[];
-  /**
-   * The previous voters during a membership change. A majority of them is also required (joint consensus, thesis 4.3).
-   */
+  /** During joint consensus, the previous voters, of which a majority is also required (thesis 4.3). */
   readonly outgoing: readonly ReplicaId[];
   readonly learners: readonly Learner[];
   /** The peer address (`host:port`) of each member that joined after bootstrap. */
@@ -194,7 +190,8 @@ export interface LogMetadata {
   /** The mode epoch, which every mode switch increments: even in CP mode, odd in AP mode. */
   readonly modeEpoch: number;
   /**
-   * For each origin (a node's disk), the latest local block that has been replicated, and its index in the Raft log.
+   * Tracks the blocks that AP mode acknowledged early, before they were replicated. For each origin (a node's disk),
+   * holds the latest such block that has reached the Raft log, and its index there.
    */
   readonly early: Readonly<Record<string, LocalPosition & { readonly index: LogIndex }>>;
   /** Absent if the cluster has never had an archive. */

@@ -74,7 +74,7 @@ interface DigestScan {
   readonly result: Promise<StoreDigest>;
 }
 
-/** These only detect a hung scan, such as on a failing disk. A healthy scan takes a few milliseconds per index window. */
+/** The timeout only detects a hung scan, as on a failing disk. A healthy one takes a few ms per index window. */
 const minDigestTimeoutMs = 300_000;
 const digestTimeoutPerWindowMs = 1_000;
 
@@ -128,10 +128,7 @@ export class ClusterAdmin {
     };
   }
 
-  /**
-   * Latency histograms since startup for log syncs, their queueing, and commits. Null until the cluster is
-   * bootstrapped.
-   */
+  /** The latencies of log syncs, their queueing, and commits since startup. Null until the cluster is bootstrapped. */
   get latencyHistograms(): Readonly<Record<'syncs' | 'queues' | 'commits', LatencyHistogram>> | null {
     const { replica } = this.#node.group ?? {};
     if (replica === undefined) return null;

@@ -57,9 +57,7 @@ export async function openDataDirectory(options: DataDirectoryOptions): Promise<
     );
   }
   const configurations = [log.configuration, hardState.state?.configuration?.configuration ?? null];
-  const replicas = configurations.flatMap((configuration) =>
-    configuration === null ? [] : listReplicas(configuration),
-  );
+  const replicas = configurations.filter((configuration) => configuration !== null).flatMap(listReplicas);
   const owner = replicas.find((replica) => replica.endsWith(`#${hardState.state?.incarnation}`));
   if (owner !== undefined && toNodeId(owner) !== node) {
     throw new Error(`the data directory belongs to ${toNodeId(owner)}, not ${node}: check --id and --data`);
@@ -71,6 +69,7 @@ export async function openDataDirectory(options: DataDirectoryOptions): Promise<
         'hard-state file is missing or unreadable; this node cannot vote until the leader re-adds it automatically',
       );
     }
+    // On disk, `promised` is the durable tail, and `own` is the end of the local log.
     await hardState.write({
       clusterId: null,
       incarnation: Buffer.from(random.bytes(16)).toString('hex'),

@@ -40,23 +40,13 @@ export async function copyLog(
       'not-ready',
       `this node has not committed entry ${baseIndex} yet (commit index is ${commit}): retry later or try another node`,
     );
-  const readRange = (firstIndex: LogIndex, lastIndex: LogIndex): Promise<Entry[]> =>
-    filteredLog.readRange(
-      firstIndex,
-      lastIndex,
-      limits.appendBytesMax,
-      platform.clock.monotonicMs() + limits.readDeadlineMs,
-    );
-  const readEntry = async (index: LogIndex): Promise<Entry> => {
-    const [entry] = await readRange(index, index);
-    if (entry === undefined) throw new NotInLogError(`entry ${index} is no longer in the log`);
-    return entry;
-  };
+  const readRange = (first: LogIndex, last: LogIndex): Promise<Entry[]> =>
+    filteredLog.readRange(first, last, limits.appendBytesMax, platform.clock.monotonicMs() + limits.readDeadlineMs);
   const { clusterId } = base;
   const segmentBase =
     baseIndex === base.position.index
       ? base
-      : await buildBase(baseIndex, { read: readEntry, base, configuration, formatLevel }).catch((error: unknown) => {
+      : await buildBase(baseIndex, { readRange, base, configuration, formatLevel }).catch((error: unknown) => {
           if (!(error instanceof NotInLogError)) throw error;
           throw new QuorateError(
             'expired',

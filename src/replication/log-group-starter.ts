@@ -12,7 +12,6 @@ import { CorruptEntryError } from '../store/storage-errors.ts';
 import type { HardState } from '../store/log/hard-state.ts';
 import type { BootstrapRecord, Hello } from './transport/transport.ts';
 import { LogGroup, type LogGroupOptions, type NodeContext } from './log-group.ts';
-import type { Logger } from '../common/logger.ts';
 import type { BlockLog } from '../store/log/block-log.ts';
 
 export interface LogGroupStarterOptions {
@@ -85,7 +84,7 @@ export class LogGroupStarter {
       this.#bootstrapper = this.#createBootstrapper();
       return null;
     }
-    const termRuns = await this.#findTermRuns();
+    const termRuns = await this.#findTermRunsOrTruncate();
     if (termRuns instanceof CorruptEntryError) return termRuns;
     await this.#startGroup(termRuns);
     return null;
@@ -139,18 +138,14 @@ export class LogGroupStarter {
     const { log } = this.#context;
     if (log.base === null) {
       const { clusterId, voters, formatLevel, modeEpoch } = record;
+      const configuration = createVoterConfiguration(voters);
       const metadataField = modeEpoch === 0 ? {} : { facts: { modeEpoch, early: {} } };
-      await log.bootstrap({
-        clusterId,
-        configuration: createVoterConfiguration(voters),
-        formatLevel,
-        ...metadataField,
-      });
+      await log.bootstrap({ clusterId, configuration, formatLevel, ...metadataField });
     }
     await this.#writeBootstrappedState(record);
     if (this.#stopped) return;
     // A log that has lost its base record may also be corrupt elsewhere.
-    const termRuns = await this.#findTermRuns();
+    const termRuns = await this.#findTermRunsOrTruncate();
     this.#bootstrapper = null;
     await (termRuns instanceof CorruptEntryError ? this.#repairAndStart(termRuns) : this.#startGroup(termRuns));
   }
@@ -159,10 +154,8 @@ export class LogGroupStarter {
    * Writes the hard state of a node that has the bootstrap record. It includes the format level, so that a binary that
    * cannot read that level fails to start.
    */
-  #writeBootstrappedState({
-    clusterId,
-    formatLevel,
-  }: Pick<BootstrapRecord, 'clusterId' | 'formatLevel'>): Promise<void> {
+  #writeBootstrappedState(record: Pick<BootstrapRecord, 'clusterId' | 'formatLevel'>): Promise<void> {
+    const { clusterId, formatLevel } = record;
     const state = this.#hardState;
     return this.#context.hardState.write({
       ...state,
@@ -172,9 +165,25 @@ export class LogGroupStarter {
     });
   }
 
-  #findTermRuns(): Promise<readonly TermRun[] | CorruptEntryError> {
+  /**
+   * Like `findTermRuns`, but returns the error for a corrupt entry only if another node is certain to have that entry:
+   * it is committed, and the log still contains its durable tail. Any other entry may have been replaced on all other
+   * nodes, so none could serve it. In that case, the log is truncated before the entry, and the node recovers the rest
+   * from its peers (rule A2).
+   */
+  async #findTermRunsOrTruncate(): Promise<readonly TermRun[] | CorruptEntryError> {
     const { log, logger } = this.#context;
-    return findTermRunsOrTruncate(log, this.#hardState, logger);
+    const { promised: durableTail, commit } = this.#hardState;
+    for (;;) {
+      const termRuns = await findTermRuns(log);
+      if (!(termRuns instanceof CorruptEntryError)) return termRuns;
+      if (termRuns.index <= commit && (await log.contains(durableTail))) return termRuns;
+      logger.warn(
+        { end: termRuns.index - 1, reason: termRuns.message },
+        'truncating corrupt log; the dropped entries will be fetched from other nodes',
+      );
+      await log.deleteFrom(termRuns.index);
+    }
   }
 
   /**
@@ -232,37 +241,12 @@ export class LogGroupStarter {
   }
 }
 
-/**
- * Returns the log's term runs, which Raft needs to start, or the error for a corrupt entry that hides a term boundary.
- */
+/** Returns the term runs that Raft needs to start, or the error for a corrupt entry that hides a term boundary. */
 async function findTermRuns(log: BlockLog): Promise<readonly TermRun[] | CorruptEntryError> {
   try {
     return await log.readTermRuns();
   } catch (error) {
     if (error instanceof CorruptEntryError) return error;
     throw error;
-  }
-}
-
-/**
- * Like `findTermRuns`, but returns the error for a corrupt entry only if another node is certain to have that entry: it
- * is committed, and the log still contains its durable tail. Any other entry may have been replaced on all other nodes,
- * so none could serve it. In that case, the log is truncated before the entry, and the node recovers the rest from its
- * peers (rule A2).
- */
-async function findTermRunsOrTruncate(
-  log: BlockLog,
-  { promised: durableTail, commit }: Pick<HardState, 'promised' | 'commit'>,
-  logger: Logger,
-): Promise<readonly TermRun[] | CorruptEntryError> {
-  for (;;) {
-    const termRuns = await findTermRuns(log);
-    if (!(termRuns instanceof CorruptEntryError)) return termRuns;
-    if (termRuns.index <= commit && (await log.contains(durableTail))) return termRuns;
-    logger.warn(
-      { end: termRuns.index - 1, reason: termRuns.message },
-      'truncating corrupt log; the dropped entries will be fetched from other nodes',
-    );
-    await log.deleteFrom(termRuns.index);
   }
 }

@@ -101,6 +101,12 @@ export interface LogGroupOptions {
   readonly broadcastReport: () => void;
 }
 
+/** The components that `LogGroup.start` creates, because they are needed to start the replica. */
+type ReplicaComponents = Pick<
+  LogGroup,
+  'replica' | 'index' | 'expiry' | 'localWrites' | 'metadata' | 'tombstoneTracker' | 'unpurgedBlocks' | 'history'
+> & { readonly consumers: readonly LogConsumer[] };
+
 const pollIntervalMs = 5;
 
 export class LogGroup {
@@ -122,36 +128,18 @@ export class LogGroup {
   readonly modeSwitch: ModeSwitch;
   readonly stopCoordinator: StopCoordinator;
   readonly history: ClusterHistory;
-  readonly #context: NodeContext;
   readonly requestRouter: LeaderRequestRouter;
+  readonly #context: NodeContext;
   readonly #consumers: readonly LogConsumer[];
   readonly #appendReceiver: AppendReceiver;
   /** The commit index in the hard state when this group started. */
   readonly #initialCommit: LogIndex;
   #isShuttingDown = false;
 
-  private constructor(
-    context: NodeContext,
-    { exportQueue, broadcastReport }: LogGroupOptions,
-    components: Pick<
-      LogGroup,
-      | 'replica'
-      | 'index'
-      | 'expiry'
-      | 'localWrites'
-      | 'metadata'
-      | 'tombstoneTracker'
-      | 'unpurgedBlocks'
-      | 'unpurgedLocalBlocks'
-      | 'history'
-    > & {
-      readonly consumers: readonly LogConsumer[];
-    },
-  ) {
+  private constructor(context: NodeContext, options: LogGroupOptions, components: ReplicaComponents) {
     const { platform, limits, self, diskMonitor, log, link } = context;
-    const { replica, index, expiry, localWrites, metadata, tombstoneTracker, history, consumers } = components;
-    this.unpurgedBlocks = components.unpurgedBlocks;
-    this.unpurgedLocalBlocks = components.unpurgedLocalBlocks;
+    const { exportQueue, broadcastReport } = options;
+    const { replica, index, expiry, localWrites, metadata, tombstoneTracker, unpurgedBlocks, history } = components;
     this.#context = context;
     this.replica = replica;
     this.index = index;
@@ -159,30 +147,32 @@ export class LogGroup {
     this.localWrites = localWrites;
     this.metadata = metadata;
     this.tombstoneTracker = tombstoneTracker;
+    this.unpurgedBlocks = unpurgedBlocks;
     this.history = history;
-    this.#consumers = consumers;
+    this.#consumers = components.consumers;
     this.#initialCommit = context.hardState.state?.commit ?? emptyLog.index;
-    const sharedDeps = { ...context, ...platform, replica };
-    const requestRouter = new LeaderRequestRouter(sharedDeps);
-    this.requestRouter = requestRouter;
-    this.membership = new MembershipManager({ ...sharedDeps, localWrites, requestRouter });
-    this.modeSwitch = new ModeSwitch({ ...sharedDeps, metadata, requestRouter });
-    this.leadership = new LeadershipManager({ ...sharedDeps, requestRouter });
-    const { leadership } = this;
-    this.stopCoordinator = new StopCoordinator({
-      ...sharedDeps,
-      leadership,
-      requestRouter,
-      isReady: () => this.notReadyReason === null,
-      broadcastReport,
+    this.unpurgedLocalBlocks = new UnpurgedBlockTracker({
+      platform,
+      tombstones: this.tombstones,
+      readPurgedIndex: async () => emptyLog.index,
+      getFirstIndexedEntry: () => asIndex(1 + (localWrites.readSource?.replicatedThrough ?? 0)),
+      lookup: async (trace) => localWrites.readSource?.localLog.lookup(trace, unlimited) ?? [],
     });
+    this.requestRouter = new LeaderRequestRouter({ ...context, ...platform, replica });
+    const sharedDeps = { ...context, ...platform, replica, requestRouter: this.requestRouter };
+    this.membership = new MembershipManager({ ...sharedDeps, localWrites });
+    this.modeSwitch = new ModeSwitch({ ...sharedDeps, metadata });
+    this.leadership = new LeadershipManager(sharedDeps);
+    const { leadership } = this;
+    const isReady = (): boolean => this.notReadyReason === null;
+    this.stopCoordinator = new StopCoordinator({ ...sharedDeps, leadership, isReady, broadcastReport });
     this.leaderHealth = new LeaderHealthMonitor({ ...sharedDeps, leadership, expiry });
     const isBusy = (): boolean => exportQueue.isOverloaded || log.stagedBytes > limits.scrubYieldBytes;
     this.packer = new Packer({
       ...context,
       index,
       isBusy,
-      isUnpurged: (block) => this.unpurgedBlocks.has(block),
+      isUnpurged: (block) => unpurgedBlocks.has(block),
       isLearner: () => !isVoter(replica.configuration.configuration, self),
       // A node that is catching up reaches the entry that raised the level only after all older entries.
       getClusterFormatLevel: () =>
@@ -203,7 +193,7 @@ export class LogGroup {
       tombstones: this.tombstones,
       localLog: localWrites,
       packer: this.packer,
-      unpurgedBlocks: this.unpurgedBlocks,
+      unpurgedBlocks,
     });
     this.#appendReceiver = new AppendReceiver({
       ...context,
@@ -215,6 +205,7 @@ export class LogGroup {
     context.addresses.start(replica);
     expiry.start(replica, this.packer);
     localWrites.start(replica);
+    // `peerMessage` in transport/transport.ts documents the kinds of message.
     link.register({
       raft: ({ message }, from) => {
         if (message.from !== from.replica || message.to !== self) return;
@@ -240,6 +231,7 @@ export class LogGroup {
 
   static async start(context: NodeContext, options: LogGroupOptions): Promise<LogGroup> {
     const { platform, logger, limits, retention, log, hardState, logReader, diskMonitor } = context;
+    // Restore the log metadata from the base (`facts`), the hard state and the newest tombstone (`erased`).
     const metadata = new LogMetadataTracker();
     metadata.merge(log.base?.facts);
     metadata.merge({ modeEpoch: hardState.state?.modeEpoch ?? 0, early: {} });
@@ -255,38 +247,22 @@ export class LogGroup {
       metadata,
       ...computeWindowBounds(retention, limits.retentionWindowBytesMin),
     });
-    const localWrites = new LocalWriteService({
-      ...context,
-      metadata,
-      isLowOnSpace: () => diskMonitor.level !== 'ample',
-    });
+    const isLowOnSpace = (): boolean => diskMonitor.level !== 'ample';
+    const localWrites = new LocalWriteService({ ...context, metadata, isLowOnSpace });
     await localWrites.open();
     const history = new ClusterHistory({ ...context, clock: platform.clock });
-    // This consumer runs first, so that no other consumer sees deleted traces.
     const tombstoneTracker = new TombstoneTracker({ ...context, metadata });
     await tombstoneTracker.load();
-    const sharedDeps = { platform, tombstones: tombstoneTracker.tombstones };
     const unpurgedBlocks = new UnpurgedBlockTracker({
-      ...sharedDeps,
+      platform,
+      tombstones: tombstoneTracker.tombstones,
       readPurgedIndex: async () => getPurgedIndex(await log.compactor.readPurgeRecord()),
       getFirstIndexedEntry: () => index.first,
       lookup: (trace) => index.lookup(trace),
       index,
     });
-    const unpurgedLocalBlocks = new UnpurgedBlockTracker({
-      ...sharedDeps,
-      readPurgedIndex: async () => emptyLog.index,
-      getFirstIndexedEntry: () => asIndex(1 + (localWrites.readSource?.replicatedThrough ?? 0)),
-      lookup: async (trace) => localWrites.readSource?.localLog.lookup(trace, unlimited) ?? [],
-    });
-    const consumers: readonly LogConsumer[] = [
-      tombstoneTracker,
-      index,
-      unpurgedBlocks,
-      localWrites,
-      history,
-      ...options.consumers,
-    ];
+    // The tombstone tracker comes first, so that no other consumer sees deleted traces.
+    const consumers = [tombstoneTracker, index, unpurgedBlocks, localWrites, history, ...options.consumers];
     const expiry = new ExpiryCoordinator({ ...context, clock: platform.clock, index, metadata });
     // The replica calls `onMembershipChange` once before `group` is set, so `LogGroupStarter` calls it again.
     let group: LogGroup | null = null;
@@ -310,16 +286,8 @@ export class LogGroup {
       canAcceptBlocks: () => group?.leaderHealth.canAcceptBlocks ?? false,
     });
     for (const { index: hole, reason } of log.recoveryResult.holes) logReader.reportCorruption(hole, reason);
-    const components = {
-      index,
-      localWrites,
-      tombstoneTracker,
-      unpurgedBlocks,
-      unpurgedLocalBlocks,
-      history,
-      consumers,
-    };
-    group = new LogGroup(context, options, { replica, expiry, metadata, ...components });
+    const components = { replica, index, expiry, localWrites, metadata, tombstoneTracker, unpurgedBlocks, history };
+    group = new LogGroup(context, options, { ...components, consumers });
     return group;
   }
 
@@ -467,9 +435,7 @@ export class LogGroup {
     void this.tombstoneTracker.load();
   }
 
-  /**
-   * Fetches the archive journal entries that were trimmed before this node joined, while other nodes still have them.
-   */
+  /** Fetches the `archive` entries that were trimmed before this node joined, while other nodes still have them. */
   #fetchArchiveJournal(): void {
     const { archiveJournal, log } = this.#context;
     const archive = getArchiveState(this.metadata.current, log.clusterId);
@@ -478,7 +444,7 @@ export class LogGroup {
       void archiveJournal.loadThrough(archive).catch(() => undefined);
   }
 
-  /** The current observations for `history`. */
+  /** The current state of the members, connections, disks, clock and mode. `history` records how it changes. */
   get #observations(): Observation[] {
     const { self, addresses, peers, diskMonitor } = this.#context;
     const { configuration } = this.replica.configuration;
@@ -539,6 +505,6 @@ export class LogGroup {
     await this.purger.idle();
     await this.packer.idle();
     await this.expiry.idle();
-    for (const consumer of this.#consumers) await consumer.close();
+    for (const consumer of this.#consumers) await consumer.close?.();
   }
 }

@@ -205,8 +205,8 @@ export class RaftNode {
   async #purgeFetchedEntry(entry: Entry): Promise<Entry | null> {
     if (this.group?.tombstoneTracker.isRebuilding === true) return null;
     const { log, filteredLog } = this.context;
-    // The node needs this entry to start, before it has loaded any tombstones. The index may no longer list the deleted
-    // traces, so record the block for the purger.
+    // An entry that the node needs in order to start arrives before any tombstones are loaded, so it cannot be purged
+    // now. Record its block for the purger, which might not find it: the index may no longer list the deleted traces.
     if (this.group === null && entry.kind === 'block') {
       const record = await log.compactor.readPurgeRecord();
       if (record !== null)
@@ -275,8 +275,7 @@ export class RaftNode {
 
   #onRejected(node: NodeId, rejection: PeerRejection): void {
     const reason = this.context.peers.recordRejection(node, rejection);
-    // A joining node may have connected to a member before the cluster was bootstrapped, so a rejection must not stop
-    // it.
+    // A rejection must not stop a joining node, which may have connected before the cluster was bootstrapped.
     if (this.group === null && this.#options.members.size === 0) return;
     if (reason !== null && this.group?.replica.status.leader == null) this.#fatal(new Error(reason));
   }
@@ -329,6 +328,7 @@ export class RaftNode {
     return (this.#lastReport ??= this.#buildReport());
   }
 
+  /** The keys are part of the wire format. `peerMessage` in transport/transport.ts documents them. */
   #buildReport(): PeerReport {
     const { platform } = this.#options;
     const { hardState, diskMonitor, bootId } = this.context;

@@ -1,6 +1,7 @@
 /**
- * Maintains the set of deleted traces on this node. It consumes the log, and loads tombstones that have been trimmed
- * from the journal or from other nodes. The node is not ready until it has all of them.
+ * Maintains the set of deleted traces on this node, from the log's tombstones (`erase` entries). Tombstones never
+ * expire: trimmed ones are loaded from the tombstone journal, or fetched from other nodes. The node is not ready until
+ * it has all of them.
  */
 import { toError } from '../common/errors.ts';
 import type { Logger } from '../common/logger.ts';
@@ -50,10 +51,7 @@ export class TombstoneTracker implements LogConsumer {
       this.#table.apply({ ...record, index });
   }
 
-  /**
-   * Fetches any tombstones that are missing from the journal, and adds them. Called repeatedly until it succeeds. Never
-   * rejects.
-   */
+  /** Adds the missing tombstones, fetching them if necessary. Called repeatedly until it succeeds. Never rejects. */
   load(): Promise<void> {
     if (this.#missingState === null) return Promise.resolve();
     this.#loading ??= this.#load()
@@ -77,10 +75,6 @@ export class TombstoneTracker implements LogConsumer {
       const entries = await this.#options.tombstoneJournal.loadThrough(state);
       for (const entry of entries) if (entry.index > this.#table.appliedIndex) this.#table.apply(entry);
     }
-  }
-
-  trimTo(): void {
-    // Tombstones never expire.
   }
 
   installBase(): void {

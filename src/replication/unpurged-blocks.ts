@@ -17,7 +17,7 @@ import type { TraceIndexer } from '../store/index/trace-indexer.ts';
 export interface UnpurgedBlockTrackerOptions {
   readonly tombstones: TombstoneSet;
   readonly platform: Pick<Platform, 'codec' | 'executor'>;
-  /** Returns the last deletion that this node had purged before it started. */
+  /** Returns the index of the last deletion that this node had purged before it started. */
   readonly readPurgedIndex: () => Promise<LogIndex>;
   /** Returns the first entry that the index covers. */
   readonly getFirstIndexedEntry: () => LogIndex;
@@ -36,6 +36,7 @@ export class UnpurgedBlockTracker implements LogConsumer {
   readonly name = 'list of blocks with deleted traces';
   readonly applied = null;
   readonly #options: UnpurgedBlockTrackerOptions;
+  /** A trim or a new base removes nothing from this set, because the index may still list expired blocks. */
   readonly #blocks = new Set<LogIndex>();
   /** A sorted superset of `#blocks`, or null after an addition. Every aggregation needs the list, and it can be long. */
   #sortedCache: readonly LogIndex[] | null = null;
@@ -152,13 +153,6 @@ export class UnpurgedBlockTracker implements LogConsumer {
     const { tombstones, platform } = this.#options;
     if (kind === 'block' && !tombstones.isEmpty && mayContainTraces(payload, tombstones, platform.codec))
       this.#add(index);
-  }
-
-  trimTo(): void {
-    // Keep the expired blocks, because the index may still list some of them.
-  }
-  installBase(): void {
-    // Keep the blocks below the base, because the index may still list some of them.
   }
 
   stop(): void {

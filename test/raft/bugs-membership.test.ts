@@ -84,7 +84,7 @@ describe('membership', () => {
     const remove = { kind: 'remove', replica: asReplicaId('3') } as const;
     expect(replica.changeConfiguration(remove, expectedIndex)).toEqual({ outcome: 'busy' });
     acknowledge(replica, term, ['2', '3']);
-    expect(replica.changeConfiguration(remove, expectedIndex)).toEqual({ outcome: 'moved' });
+    expect(replica.changeConfiguration(remove, expectedIndex)).toEqual({ outcome: 'stale' });
     expect(getMembers(replica)).toBe('1 2 3 +4');
   });
 

@@ -322,7 +322,7 @@ export class Harness {
   #transfer(replica: TestReplica, target: ReplicaId): void {
     this.#runAndPrint(replica, () => {
       const result = replica.transfer(target);
-      if (result !== 'begun') this.#lines.push(`${replica.id}: ${result}`);
+      if (result !== 'started') this.#lines.push(`${replica.id}: ${result}`);
     });
   }
 

@@ -10,7 +10,7 @@ import { decodeFormatLevel, supportedFormatLevels, type StoredFormatLevel } from
 import type { Message } from '../../src/raft/message.ts';
 import type { InflightLimits } from '../../src/raft/progress.ts';
 import { RaftLog } from '../../src/raft/log.ts';
-import type { ChangeResult, Proposal, ProposeResult, RaiseResult, TransferResult } from '../../src/raft/options.ts';
+import type { ChangeResult, Proposal, ProposeResult, TransferResult } from '../../src/raft/options.ts';
 import { Raft } from '../../src/raft/raft.ts';
 import {
   asBootId,
@@ -256,7 +256,7 @@ export class TestReplica {
     this.#drain();
     return result;
   }
-  raiseFormatLevel(level: number): RaiseResult {
+  raiseFormatLevel(level: number): ProposeResult {
     const result = this.raft.raiseFormatLevel(level);
     this.#drain();
     return result;

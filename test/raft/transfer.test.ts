@@ -39,7 +39,7 @@ const tick = (replica: TestReplica, times: number): void => Array.from({ length:
 describe('the leader', () => {
   test('immediately sends TimeoutNow with its last index to a target that is up to date', () => {
     const { replica } = createEstablishedLeader();
-    expect(replica.transfer(replica2)).toBe('begun');
+    expect(replica.transfer(replica2)).toBe('started');
     expect(takeSentOfType(replica, 'timeout-now')).toMatchObject([{ to: '2', term: 1, lastIndex: 1 }]);
     expect(replica.raft.transferTarget).toBe('2');
   });
@@ -100,11 +100,11 @@ describe('the leader', () => {
 
   test('rejects an invalid transfer with the reason, and keeps its state', () => {
     const { replica } = createEstablishedLeader();
-    expect(replica.transfer(asReplicaId('1'))).toBe('leads-already');
+    expect(replica.transfer(asReplicaId('1'))).toBe('already-leader');
     expect(replica.transfer(asReplicaId('9'))).toBe('not-a-voter');
     expect(replica.raft.transferTarget).toBeNull();
     replica.transfer(replica2);
-    expect(replica.transfer(replica3)).toBe('under-way');
+    expect(replica.transfer(replica3)).toBe('transfer-in-progress');
     expect(replica.raft.transferTarget).toBe('2');
     expect(createFollower().transfer(replica3)).toBe('not-leader');
   });

@@ -41,10 +41,7 @@ interface Waiter {
 }
 
 const maxInFlightBytes = 8 * 1024 * 1024;
-/**
- * New blocks are batched for this long, so that they share one Raft log write and leave the disk free for
- * acknowledgements.
- */
+/** New blocks wait this long to share one Raft log write, which leaves the disk free for local writes. */
 const batchDelayMs = 50;
 
 export class LocalLogReplicator {
@@ -69,7 +66,7 @@ export class LocalLogReplicator {
   /** Callers that are waiting for a block to be replicated, oldest first. */
   #waiters: Waiter[] = [];
   /** Totals of the unreplicated blocks that have been counted so far. */
-  #backlog: BlockTotals = { blocks: 0, spans: 0, bytes: 0 };
+  readonly #backlog = { blocks: 0, spans: 0, bytes: 0 };
   /** The blocks that the local log held at startup have been counted up to this index. */
   #countedThrough: LogIndex;
   readonly #endAtStartup: LogIndex;
@@ -112,14 +109,9 @@ export class LocalLogReplicator {
 
   /** The spans that only this node has. After a restart with a large backlog, counting them takes some time. */
   get unreplicated(): UnreplicatedSpans {
-    const isEmpty = this.#replicatedThrough >= this.#options.localLog.end.index;
     const { blocks, spans, bytes } = this.#backlog;
-    return {
-      blocks: isEmpty ? 0 : Math.max(1, blocks),
-      spans,
-      bytes,
-      ageMs: isEmpty ? 0 : Math.ceil(this.#oldestAgeMs),
-    };
+    if (this.#replicatedThrough >= this.#options.localLog.end.index) return { blocks: 0, spans, bytes, ageMs: 0 };
+    return { blocks: Math.max(1, blocks), spans, bytes, ageMs: Math.ceil(this.#oldestAgeMs) };
   }
 
   /**
@@ -163,9 +155,7 @@ export class LocalLogReplicator {
   /** Resolves with true once all blocks up to `blockIndex` are replicated, or with false if one of them is lost. */
   waitUntilReplicated(blockIndex: LogIndex): Promise<boolean> {
     if (blockIndex <= this.#replicatedThrough) return Promise.resolve(true);
-    return new Promise((resolve) => {
-      this.#waiters.push({ blockIndex, resolve });
-    });
+    return new Promise((resolve) => void this.#waiters.push({ blockIndex, resolve }));
   }
 
   /** Called when this node has applied more of the Raft log. */
@@ -210,12 +200,9 @@ export class LocalLogReplicator {
   }
 
   #adjustBacklog({ blocks, spans, bytes }: BlockTotals, sign: 1 | -1): void {
-    const backlog = this.#backlog;
-    this.#backlog = {
-      blocks: backlog.blocks + sign * blocks,
-      spans: backlog.spans + sign * spans,
-      bytes: backlog.bytes + sign * bytes,
-    };
+    this.#backlog.blocks += sign * blocks;
+    this.#backlog.spans += sign * spans;
+    this.#backlog.bytes += sign * bytes;
   }
 
   #wake(): void {

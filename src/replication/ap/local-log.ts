@@ -59,10 +59,7 @@ export interface BlockTotals {
   readonly bytes: number;
 }
 
-/**
- * Used in place of a cluster ID and incarnation, because the local log belongs to its directory rather than to a
- * cluster.
- */
+/** Stands in for the cluster ID and incarnation, because the local log belongs to its directory, not to a cluster. */
 const placeholderId = 'own';
 /** If the tail is corrupt, the maximum number of entries to scan for the newest intact one. */
 const maxScannedEntries = 1_024;
@@ -113,10 +110,11 @@ export class LocalLog {
         { blocks: missingBlockCount, end: log.last.index },
         'local log is missing its newest blocks; their spans, acknowledged in ap mode, are lost unless already replicated. Check the disk',
       );
+    const readRange: BlockLog['readRange'] = (...args) => readRangeSkippingCorrupt(log, ...args);
     const index = await TraceIndexer.open({
       platform,
       log,
-      entries: { readRange: (first, last, maxBytes) => readRangeSkippingCorrupt(log, first, last, maxBytes) },
+      entries: { readRange },
       logger,
       store: localStoreNames.index,
       incarnation: placeholderId,
@@ -125,13 +123,8 @@ export class LocalLog {
       flushEntries: maxUnflushedEntries,
     });
     while (index.applied < log.last.index) {
-      for (const entry of await readRangeSkippingCorrupt(
-        log,
-        asIndex(index.applied + 1),
-        log.last.index,
-        replayBatchBytes,
-      ))
-        index.apply(entry);
+      const entries = await readRange(asIndex(index.applied + 1), log.last.index, replayBatchBytes);
+      for (const entry of entries) index.apply(entry);
       await index.maybeFlush();
       await platform.executor.nextTurn();
     }
@@ -283,15 +276,11 @@ export class LocalLog {
     return this.#index.isRebuilding;
   }
 
-  /**
-   * Deletes the entries up to `blockIndex` in the background. The Raft log on this disk must contain their blocks (rule
-   * H5).
-   */
+  /** Deletes the entries up to `blockIndex` in the background. This node's Raft log must hold them (rule H5). */
   async trimTo(blockIndex: LogIndex): Promise<void> {
     if (blockIndex <= this.base || this.#stopped) return;
     const expectedEntry = await this.#log.getExpectedHash(blockIndex).catch(() => null);
-    // The expected hash is unknown if the following entry is corrupt. Skip this trim; a later one will cover these
-    // entries.
+    // The hash is unknown if the following entry is corrupt. A later trim will then cover these entries.
     if (expectedEntry === null || blockIndex <= this.base || this.#stopped) return;
     const base = {
       position: { index: blockIndex, term: emptyLog.term, hash: expectedEntry.hash },
@@ -333,10 +322,7 @@ function rethrowWithRecoveryHint(error: unknown): never {
   );
 }
 
-/**
- * Opens a local log's entries, for a node or an offline tool. The result's `base` is null if the log does not exist
- * yet.
- */
+/** Opens a local log's entries, for a node or an offline tool. The result's `base` is null if the log is new. */
 export async function openLocalBlockLog(kvStore: KeyValueStore): Promise<BlockLog> {
   const tail = await findNewestIntactEntry(kvStore);
   return BlockLog.open({ kvStore, durableTail: tail && { tail, commit: tail.index } });
@@ -373,19 +359,9 @@ async function readRangeSkippingCorrupt(
     return await log.readRange(first, last, maxBytes);
   } catch (error) {
     if (!(error instanceof CorruptEntryError)) throw error;
-    const hash = await log.getExpectedHash(first).then(
-      (expectedEntry) => expectedEntry.hash,
-      () => zeroHash,
-    );
-    const payload = new Uint8Array();
-    const header = {
-      term: emptyLog.term,
-      kind: 'noop',
-      timeMs: 0,
-      previousHash: zeroHash,
-      payloadHash: zeroHash,
-    } as const;
-    return [{ ...header, index: first, payload, hash }];
+    const { hash } = await log.getExpectedHash(first).catch(() => emptyLog);
+    const hashes = { hash, previousHash: zeroHash, payloadHash: zeroHash };
+    return [{ index: first, term: emptyLog.term, kind: 'noop', timeMs: 0, payload: new Uint8Array(), ...hashes }];
   }
 }
 

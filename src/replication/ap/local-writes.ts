@@ -33,9 +33,7 @@ export interface LocalWriteServiceOptions {
   readonly fatal: (error: Error) => void;
 }
 
-/**
- * The local blocks up to `localIndex` may be deleted once the durable hard state reaches this commit index (rule H5).
- */
+/** The local blocks up to `localIndex` may be deleted once the durable hard state reaches `commit` (rule H5). */
 interface PendingTrim {
   readonly localIndex: LogIndex;
   readonly commit: LogIndex;
@@ -69,11 +67,10 @@ export class LocalWriteService implements LogConsumer {
 
   /** Opens the local log if the cluster has ever been in AP mode. */
   async open(): Promise<void> {
-    const { metadata, hardState, platform } = this.#options;
-    if (metadata.current.modeEpoch === 0 || this.#stopped) return;
+    const { hardState } = this.#options;
+    if (this.modeEpoch === 0 || this.#stopped) return;
     this.#opening ??= LocalLog.open({
       ...this.#options,
-      platform,
       origin: this.#origin,
       startCounter: hardState.initialCounter,
       recordedEnd: hardState.state?.own ?? null,
@@ -227,16 +224,11 @@ export class LocalWriteService implements LogConsumer {
   /** Resolves once `readSource` reports exactly which blocks are also in the Raft log, or at `deadlineMs`. */
   async waitUntilProgressKnown(deadlineMs: number): Promise<void> {
     const { clock } = this.#options.platform;
-    await waitUntil(clock, () => this.#replicator?.isProgressKnown !== false || this.#stopped, {
-      deadlineMs,
-      pollIntervalMs,
-    });
+    const isDone = (): boolean => this.#replicator?.isProgressKnown !== false || this.#stopped;
+    await waitUntil(clock, isDone, { deadlineMs, pollIntervalMs });
   }
 
-  /**
-   * The local log for reads, or null if there is none. The blocks up to `replicatedThrough` are also in the Raft log's
-   * index.
-   */
+  /** Null if there is no local log. The blocks up to `replicatedThrough` are also in the Raft log's index. */
   get readSource(): {
     readonly localLog: LocalLog;
     readonly replicatedThrough: LogIndex;
@@ -282,10 +274,6 @@ export class LocalWriteService implements LogConsumer {
     else if (entry.kind === 'block' && readLocalBlockId(entry.payload) !== null) replicator.onApplied();
   }
 
-  trimTo(): void {
-    // Retention does not affect the local log, which is trimmed only after its blocks are replicated (rule H10).
-  }
-
   installBase(): void {
     this.#openInBackground();
     this.#replicator?.onApplied();
@@ -302,29 +290,26 @@ export class LocalWriteService implements LogConsumer {
     if (isPaused && replica.status.leader === null) this.pauseLocalAcks();
     this.#trimLocalLog(localLog, replicator, replica);
     // An idle Raft log does not write the hard state, but a pending trim has to wait for such a write.
-    const { own: recordedEnd = null } = this.#options.hardState.requestedState ?? {};
+    const recordedEnd = this.#options.hardState.requestedState?.own;
     if (this.#pendingTrim !== null || localLog.end.index > (recordedEnd?.index ?? 0)) replica.saveHardState();
   }
 
   /**
    * Deletes local blocks once this node could serve them from its own copy of the Raft log, even after restarting
    * without its peers. Being applied is not enough, because the entry may be durable only on other nodes (rule H5).
+   * Retention never trims the local log (rule H10).
    */
   #trimLocalLog(localLog: LocalLog, replicator: LocalLogReplicator, replica: Replica): void {
-    const { hardState, log } = this.#options;
+    const { hardState, log, platform } = this.#options;
     const durableCommit = Math.max(hardState.state?.commit ?? 0, log.durableBase);
     if (this.#pendingTrim !== null && this.#pendingTrim.commit <= durableCommit) {
-      const { localIndex: blockIndex } = this.#pendingTrim;
+      const { localIndex } = this.#pendingTrim;
       this.#pendingTrim = null;
-      this.#trimming = this.#trimming.then(() => localLog.trimTo(blockIndex));
+      this.#trimming = this.#trimming.then(() => localLog.trimTo(localIndex));
     }
-    const nowMs = this.#options.platform.clock.monotonicMs();
-    if (
-      this.#pendingTrim !== null ||
-      replicator.replicatedThrough <= localLog.base ||
-      nowMs - this.#lastTrimMs < trimIntervalMs
-    )
-      return;
+    if (this.#pendingTrim !== null || replicator.replicatedThrough <= localLog.base) return;
+    const nowMs = platform.clock.monotonicMs();
+    if (nowMs - this.#lastTrimMs < trimIntervalMs) return;
     this.#lastTrimMs = nowMs;
     this.#pendingTrim = { localIndex: replicator.replicatedThrough, commit: replica.status.applied };
   }

@@ -3,12 +3,12 @@
  * of the last trimmed entry (rule E1 in docs/protocol.md). Only the format level may be newer.
  */
 import type { IndexedConfiguration, Entry, LogBase, LogIndex } from '../../raft/types.ts';
+import { NotInLogError } from '../../store/log/block-log.ts';
 import { decodeConfiguration } from '../../store/log/configuration-record.ts';
 import { getPosition } from '../../store/log/entry.ts';
 
 export interface BuildBaseOptions {
-  /** Reads an entry above the current base. */
-  readonly read: (index: LogIndex) => Promise<Entry>;
+  readonly readRange: (first: LogIndex, last: LogIndex) => Promise<readonly Entry[]>;
   /** The current base. */
   readonly base: LogBase;
   /** The newest configuration in the log, whether or not it is committed. */
@@ -21,7 +21,7 @@ export interface BuildBaseOptions {
  * `NotInLogError` if that entry has been trimmed in the meantime.
  */
 export async function buildBase(index: LogIndex, options: BuildBaseOptions): Promise<LogBase> {
-  const entry = await options.read(index);
+  const entry = await readEntry(index, options);
   const effectiveConfiguration = await findConfiguration(index, options);
   return {
     position: getPosition(entry),
@@ -33,16 +33,21 @@ export async function buildBase(index: LogIndex, options: BuildBaseOptions): Pro
 }
 
 /** Finds the configuration in effect at `index`, by following each configuration entry's link to its predecessor. */
-async function findConfiguration(
-  index: LogIndex,
-  { read, base, configuration }: BuildBaseOptions,
-): Promise<IndexedConfiguration> {
+async function findConfiguration(index: LogIndex, options: BuildBaseOptions): Promise<IndexedConfiguration> {
+  const { base, configuration } = options;
   const baseConfiguration: IndexedConfiguration = { index: base.configurationIndex, configuration: base.configuration };
   for (let current = configuration; ;) {
     if (current.index <= base.position.index) return baseConfiguration;
     if (current.index <= index) return current;
-    const { previous } = decodeConfiguration((await read(current.index)).payload);
+    const { previous } = decodeConfiguration((await readEntry(current.index, options)).payload);
     if (previous <= base.position.index) return baseConfiguration;
-    current = { index: previous, configuration: decodeConfiguration((await read(previous)).payload).configuration };
+    const { payload } = await readEntry(previous, options);
+    current = { index: previous, configuration: decodeConfiguration(payload).configuration };
   }
+}
+
+async function readEntry(index: LogIndex, { readRange }: BuildBaseOptions): Promise<Entry> {
+  const [entry] = await readRange(index, index);
+  if (entry === undefined) throw new NotInLogError(`entry ${index} is no longer in the log`);
+  return entry;
 }

@@ -23,6 +23,7 @@ import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
 import type { ClockReading } from '../../platform/clock.ts';
 import { listVoters, getVoterSets } from '../../raft/configuration.ts';
+import { getQuorumSize } from '../../raft/quorum.ts';
 import type { Configuration, ReplicaId } from '../../raft/types.ts';
 
 export interface ClockGuardOptions {
@@ -52,9 +53,7 @@ export interface MedianBounds {
   readonly upperMs: number;
 }
 
-/**
- * Bounds the median of `voterCount` clocks, given that the unreported ones may have any value. Null if it is unbounded.
- */
+/** Bounds the median of `voterCount` clocks, of which the unreported ones may have any value. Null if unbounded. */
 export function computeMedianBounds(reportedClocksMs: readonly number[], voterCount: number): MedianBounds | null {
   const clocks = reportedClocksMs.toSorted((a, b) => a - b);
   const unreportedCount = voterCount - reportedClocksMs.length;
@@ -65,12 +64,9 @@ export function computeMedianBounds(reportedClocksMs: readonly number[], voterCo
   return lowerMs === undefined || upperMs === undefined ? null : { lowerMs, upperMs };
 }
 
-/**
- * Whether a majority of `voterCount` clocks can be within `spreadMs` of each other. Unreported clocks may have any
- * value.
- */
+/** Whether a majority of the clocks can be within `spreadMs` of each other. Unreported ones may have any value. */
 function canMajorityAgree(reportedClocksMs: readonly number[], voterCount: number, spreadMs: number): boolean {
-  const neededCount = Math.floor(voterCount / 2) + 1 - (voterCount - reportedClocksMs.length);
+  const neededCount = getQuorumSize(voterCount) - (voterCount - reportedClocksMs.length);
   const countClocksNear = (fromMs: number): number =>
     reportedClocksMs.filter((ms) => ms >= fromMs && ms <= fromMs + spreadMs).length;
   return neededCount <= 1 || reportedClocksMs.some((fromMs) => countClocksNear(fromMs) >= neededCount);
@@ -114,9 +110,7 @@ export class ClockGuard {
     return this.#alarm;
   }
 
-  /**
-   * Whether a majority of the voters have reported their clocks. Until then, this node cannot validate its own clock.
-   */
+  /** Until a majority of the voters have reported their clocks, this node cannot validate its own. */
   hasQuorumOfReadings(now: ClockReading): boolean {
     return this.#computeBounds(now) !== null;
   }

@@ -9,7 +9,7 @@ import { type FreeSpaceThreshold, limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { DiskSpace, SpaceLevel, DiskUsage } from '../../platform/disk-space.ts';
-import type { AppendOutline, Message } from '../../raft/message.ts';
+import type { AppendOutline } from '../../raft/message.ts';
 import { getBallastBytes, getLowWatermark, getMinStartupBytes, computeSpaceLevel } from './disk-watermarks.ts';
 
 export interface DiskSpaceMonitorOptions {
@@ -50,10 +50,7 @@ export class DiskSpaceMonitor {
     this.#schedulePoll();
   }
 
-  /**
-   * Resolves once there is enough space to open the data directory. Rejects if `signal` is aborted, or with a
-   * `DiskError`.
-   */
+  /** Waits for enough space to open the data directory. Rejects with a `DiskError`, or if `signal` is aborted. */
   static async start(options: DiskSpaceMonitorOptions): Promise<DiskSpaceMonitor> {
     return new DiskSpaceMonitor(options, await waitForStartupSpace(options));
   }
@@ -76,11 +73,9 @@ export class DiskSpaceMonitor {
     );
   }
 
-  /** Whether a message carries blocks that this node has no space for. The leader resends a dropped message. */
-  shouldDrop(message: Message | AppendOutline): boolean {
-    return (
-      this.#level === 'reserve' && message.type === 'append' && message.entries.some(({ kind }) => kind === 'block')
-    );
+  /** Whether an append carries blocks that this node has no space for. The leader resends a dropped append. */
+  shouldDrop({ entries }: AppendOutline): boolean {
+    return this.#level === 'reserve' && entries.some(({ kind }) => kind === 'block');
   }
 
   get #lowWatermark(): number {
@@ -150,9 +145,7 @@ export class DiskSpaceMonitor {
   }
 }
 
-/**
- * Deletes the ballast if necessary, and waits until there is enough space. Resolves with the disk usage at that point.
- */
+/** Deletes the ballast if necessary, and resolves with the disk usage once there is enough space. */
 async function waitForStartupSpace({ diskSpace, clock, logger, signal }: DiskSpaceMonitorOptions): Promise<DiskUsage> {
   let lastLoggedMs = -Infinity;
   for (;;) {

@@ -35,10 +35,7 @@ export const getLowWatermark = (
   Math.max(Math.min((totalBytes * percent) / 100, bytes), getCappedFraction(totalBytes, 8, limits.spaceLowBytesMin));
 
 const getReserveWatermark = getMinStartupBytes;
-/**
- * Hysteresis: once space is below a watermark, it must exceed the watermark by this factor to count as sufficient
- * again.
- */
+/** Hysteresis: once space is below a watermark, it must exceed the watermark by this factor to recover. */
 const recoveryFactor = 1.2;
 
 /** Returns the free space minus what the ballast has yet to occupy. */

@@ -103,8 +103,8 @@ export class ExpiryCoordinator {
   /** A leader with an archive trims nothing until it has recorded the start of archiving (rule J3). */
   get #trimLimit(): LogIndex {
     const { hasArchive, metadata, log } = this.#options;
-    if (hasArchive && getArchiveState(metadata.current, log.clusterId)?.holdsBack !== true) return emptyLog.index;
-    return getTrimLimit(metadata.current, log.clusterId);
+    const isArchivingRecorded = getArchiveState(metadata.current, log.clusterId)?.holdsBack === true;
+    return hasArchive && !isArchivingRecorded ? emptyLog.index : getTrimLimit(metadata.current, log.clusterId);
   }
 
   get #now(): ClockReading {

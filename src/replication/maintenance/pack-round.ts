@@ -58,6 +58,7 @@ export async function packRange(
   let isCorrupt = false;
   let roundBytes = 0;
   for (let first = range.first; first <= range.last && roundBytes < limits.packRoundBytes && blockedIndex === null;) {
+    // A run either matches the next received pack exactly, or ends before that pack starts.
     const next = receivedPacks.findNext(first);
     // Wait for the rest of a received pack to become eligible.
     if (next?.first === first && next.last > range.last && receivedPacks.isReceiving) break;
@@ -88,10 +89,8 @@ interface Run extends Omit<PackRoundResult, 'installed'> {
 }
 
 /** Reads entries from disk until they fill a pack. Each is verified, and must chain to the previous one. */
-async function readRun(
-  { first, last }: EntryRange,
-  { codec, limits, logReader, isUnpurged }: PackRoundDeps,
-): Promise<Run> {
+async function readRun({ first, last }: EntryRange, deps: PackRoundDeps): Promise<Run> {
+  const { codec, limits, logReader, isUnpurged } = deps;
   const entries: Entry[] = [];
   let rawBytes = 0;
   for (let index = first; index <= last; index = asIndex(index + 1)) {
@@ -126,10 +125,8 @@ function adoptCandidate(entries: readonly Entry[], record: Uint8Array): PackCand
   return { info, record, verify };
 }
 
-async function buildCandidate(
-  entries: readonly Entry[],
-  { codec, limits, runner }: PackRoundDeps,
-): Promise<PackCandidate> {
+async function buildCandidate(entries: readonly Entry[], deps: PackRoundDeps): Promise<PackCandidate> {
+  const { codec, limits, runner } = deps;
   const entryBytes = sumEntryBytes(entries);
   const baseInfo = createPackInfo(entries, { bytes: 0, entryBytes });
   const rejectAsWriterError = (error: unknown): never => {

@@ -113,14 +113,9 @@ export class Packer {
 
   get status(): PackingStatus {
     const { packs, packAfterMs } = this.#options;
+    const { totals } = packs.catalog;
     const error = this.#lastError?.message ?? null;
-    return {
-      state: this.#state,
-      afterMs: packAfterMs,
-      ...packs.catalog.totals,
-      pendingBytes: this.#pendingBytes,
-      error,
-    };
+    return { state: this.#state, afterMs: packAfterMs, ...totals, pendingBytes: this.#pendingBytes, error };
   }
 
   /** Whether entries are due to be packed, and nothing is known to prevent it. */
@@ -176,6 +171,7 @@ export class Packer {
     if (this.#isStopped || nowMs - this.#polledAtMs < this.#backoff.delayMs) return;
     this.#polledAtMs = nowMs;
     if (this.#running === null) void this.#start();
+    // Keep `#pendingBytes` current during a long round.
     else this.#plan();
   }
 
@@ -194,9 +190,7 @@ export class Packer {
   #start(): Promise<void> {
     this.#running = this.#run()
       .catch((error: unknown) => this.#recordFailure(toError(error)))
-      .finally(() => {
-        this.#running = null;
-      });
+      .finally(() => (this.#running = null));
     return this.#running;
   }
 

@@ -41,7 +41,7 @@ export interface RetentionEnforcerOptions {
   /** The last entry of the log when this node started. */
   readonly initialLastIndex: LogIndex;
   readonly hasPackingBacklog: () => boolean;
-  /** Rejects with `NotInLogError` for entries that have been trimmed. May wait for corrupt entries to be repaired. */
+  /** Rejects with `NotInLogError` for entries that have been trimmed, and with `CorruptionError` for corrupt ones. */
   readonly log: { readRange(first: LogIndex, last: LogIndex, maxBytes: number): Promise<Entry[]> };
   readonly replica: Pick<Replica, 'base' | 'configuration'> & {
     readonly controlProposer: Pick<Replica['controlProposer'], 'proposeTrim'>;
@@ -51,10 +51,7 @@ export interface RetentionEnforcerOptions {
   readonly getExpiryTimeMs: () => number | null;
   /** Returns the last entry that may expire. Later entries have not been archived yet. */
   readonly getTrimLimit: () => LogIndex;
-  /**
-   * The length of the lookback: how far before its first entry the next archive file reads spans. See
-   * archive-lookback.ts.
-   */
+  /** How far before its first entry the next archive file reads spans. See archive-lookback.ts. */
   readonly archiveLookbackMs: number;
 }
 
@@ -120,19 +117,14 @@ export class RetentionEnforcer {
     if (archivedThrough === noTrimLimit || endIndex <= this.#baseIndex) return endIndex;
     if (this.#lookbackConfirmedAtIndex !== archivedThrough) {
       const read = (first: LogIndex, last: LogIndex): Promise<Entry[]> => log.readRange(first, last, lookbackReadBytes);
-      const hasLookback = await hasBlockWithin(
-        asIndex(archivedThrough + 1),
-        replica.status.applied,
-        archiveLookbackMs,
-        read,
-      );
+      const firstUnarchived = asIndex(archivedThrough + 1);
+      const hasLookback = await hasBlockWithin(firstUnarchived, replica.status.applied, archiveLookbackMs, read);
       if (hasLookback === false) return endIndex;
       if (hasLookback === true) this.#lookbackConfirmedAtIndex = archivedThrough;
     }
     const newestMs = windows.findLast(({ last }) => last <= archivedThrough)?.timeMs ?? 0;
-    return (
-      windows.findLast(({ last, timeMs }) => last <= endIndex && timeMs <= newestMs - archiveLookbackMs)?.last ?? 0
-    );
+    const lookbackStartMs = newestMs - archiveLookbackMs;
+    return windows.findLast(({ last, timeMs }) => last <= endIndex && timeMs <= lookbackStartMs)?.last ?? 0;
   }
 
   /** Returns the end of the newest window that is too old, or 0 if there is none. */
@@ -173,10 +165,7 @@ export class RetentionEnforcer {
     return initialBytes > limitBytes && newerBytes <= limitBytes && hasPackingBacklog();
   }
 
-  /**
-   * Whether a trim up to `endIndex` would remove a block. A long range is assumed to contain one, so only short ranges
-   * are read.
-   */
+  /** Whether a trim up to `endIndex` would remove a block. A long range is assumed to contain one, and is not read. */
   async #wouldRemoveBlock(endIndex: LogIndex): Promise<boolean> {
     const first = asIndex(this.#baseIndex + 1);
     if (endIndex - first >= maxInspectedEntries) return true;
@@ -190,14 +179,10 @@ export class RetentionEnforcer {
 
   async #proposeTrim(endIndex: LogIndex): Promise<LogIndex | null> {
     const { clock, log, replica } = this.#options;
-    const read = async (index: LogIndex): Promise<Entry> => {
-      const [entry] = await log.readRange(index, index, 0);
-      if (entry === undefined) throw new NotInLogError(`entry ${index} is no longer in the log`);
-      return entry;
-    };
+    const readRange = (first: LogIndex, last: LogIndex): Promise<Entry[]> => log.readRange(first, last, 0);
     if (!(await this.#wouldRemoveBlock(endIndex))) return null;
     const { base, configuration, status } = replica;
-    const newBase = await buildBase(endIndex, { read, base, configuration, formatLevel: status.formatLevel });
+    const newBase = await buildBase(endIndex, { readRange, base, configuration, formatLevel: status.formatLevel });
     if (!this.#isLeader || endIndex <= this.#baseIndex || replica.controlProposer.proposeTrim(newBase) !== 'appended')
       return null;
     this.#proposedAtMs = clock.monotonicMs();

@@ -7,7 +7,7 @@
  * while writes are queued. A pass over a large log takes days, and its position is not stored. Each pass therefore
  * starts at a random position and wraps around, so that restarts do not confine the scrub to the oldest entries.
  *
- * A pack's checksum covers all of its entries, so only some of them are rebuilt.
+ * A pack's checksum covers all of its entries, so the scrub rebuilds only a sample of them.
  */
 import { toError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
@@ -55,9 +55,7 @@ export class Scrubber {
   readonly #options: ScrubberOptions;
   readonly #sleeper: Sleeper;
   readonly #summarizer = new Summarizer();
-  #entryCount = 0;
-  #bytes = 0;
-  #findingCount = 0;
+  readonly #totals = { entries: 0, bytes: 0, findings: 0 };
   #lastPassMs: number | null = null;
   #stopped = false;
   #running: Promise<void> = Promise.resolve();
@@ -74,12 +72,7 @@ export class Scrubber {
   }
 
   get status(): ScrubStatus {
-    return {
-      entries: this.#entryCount,
-      bytes: this.#bytes,
-      findings: this.#findingCount,
-      lastPassMs: this.#lastPassMs,
-    };
+    return { ...this.#totals, lastPassMs: this.#lastPassMs };
   }
 
   async #run(): Promise<void> {
@@ -115,11 +108,8 @@ export class Scrubber {
       await this.#sleeper.sleep(limits.scrubTickMs);
       if (isBusy()) continue;
       // If a large entry exceeds the tick's budget, the following ticks read less.
-      for (
-        budgetBytes = Math.min(0, budgetBytes) + bytesPerTick;
-        budgetBytes > 0 && nextIndex <= lastIndex && !this.#stopped;
-        nextIndex += 1
-      ) {
+      budgetBytes = Math.min(0, budgetBytes) + bytesPerTick;
+      for (; budgetBytes > 0 && nextIndex <= lastIndex && !this.#stopped; nextIndex += 1) {
         nextIndex = Math.max(nextIndex, (log.base?.position.index ?? 0) + 1);
         budgetBytes -= await this.#checkEntry(asIndex(nextIndex));
         await platform.executor.nextTurn();
@@ -135,16 +125,16 @@ export class Scrubber {
       if (packedBytes !== null) return packedBytes + entryCostBytes;
       const entry = await logReader.readStoredEntry(index);
       if (entry === null || this.#stopped) return 0;
-      this.#entryCount += 1;
-      this.#bytes += entry.payload.length;
-      if (!(await this.#verifyBlock(entry))) this.#findingCount += 1;
+      this.#totals.entries += 1;
+      this.#totals.bytes += entry.payload.length;
+      if (!(await this.#verifyBlock(entry))) this.#totals.findings += 1;
       return entry.payload.length + entryCostBytes;
     } catch (error) {
       // The entry was trimmed in the meantime, and may already be deleted (rule D3).
       const isTrimmed = index <= (log.base?.position.index ?? 0);
       if (error instanceof NotInLogError || isTrimmed || this.#stopped) return entryCostBytes;
       if (!(error instanceof CorruptionError || error instanceof DiskError)) throw error;
-      this.#findingCount += 1;
+      this.#totals.findings += 1;
       logger.warn({ index, error: error.message }, 'log scrub found a corrupt entry; repairing it from another node');
       return entryCostBytes;
     }
@@ -162,10 +152,10 @@ export class Scrubber {
     if (pack === null) return null;
     const block = PackedBlock.open(pack, index);
     const bytes = Math.round(info.entryBytes / (info.last - info.first + 1));
-    this.#entryCount += 1;
-    this.#bytes += bytes;
+    this.#totals.entries += 1;
+    this.#totals.bytes += bytes;
     if (block !== null && !(await this.#options.index.verifyBlock(index, block.listFingerprints())))
-      this.#findingCount += 1;
+      this.#totals.findings += 1;
     return bytes;
   }
 
@@ -175,7 +165,7 @@ export class Scrubber {
     const reader = new BlockReader(entry.payload, platform.codec);
     const shouldCheckSummary = entry.index % summaryCheckInterval === 0;
     if (shouldCheckSummary && !(await platform.executor.run(reader.verifySummary(this.#summarizer)))) {
-      this.#findingCount += 1;
+      this.#totals.findings += 1;
       logger.error(
         { index: entry.index },
         'block summary does not match its spans, so searches may miss some of them; please report this bug unless a version before 1.0 wrote the block',

@@ -10,6 +10,7 @@
  * - A deleted trace can reappear, resent by a client or by a node that has not purged it, so the purger keeps checking.
  * - A block is listed in the on-disk purge record before it is rewritten, and stays listed until its old version is
  *   compacted away, so a purge that a crash interrupts is completed after the restart.
+ * - The record's `cleanTo` is the purge watermark: the files hold no trace that was deleted up to that entry.
  */
 import { Backoff } from '../../platform/backoff.ts';
 import { toError } from '../../common/errors.ts';
@@ -29,6 +30,7 @@ import { withPurgedPayload } from '../../store/log/entry.ts';
 import type { LogReader } from '../../store/log/log-reader.ts';
 import { hasIndexInRange } from '../../store/log/sorted-indexes.ts';
 import type { PackedLogStore } from '../../store/packs/packed-log-store.ts';
+import { type PurgeStatus, unknownPurgeStatus } from '../transport/transport.ts';
 import type { Packer } from './packer.ts';
 
 export interface TracePurgerOptions {
@@ -66,15 +68,6 @@ export interface TracePurgerOptions {
   };
 }
 
-export interface PurgeState {
-  /**
-   * This node's files contain no data from the traces deleted up to this entry. 0 if that has not been verified yet.
-   */
-  readonly cleanTo: LogIndex;
-  /** The wall-clock time at which the purge up to `cleanTo` finished, or null if `cleanTo` is 0. */
-  readonly sinceMs: number | null;
-}
-
 /**
  * Data that may contain deleted traces, and that will be removed entirely rather than rewritten. `tombstoneIndex` is
  * the index of the latest `erase` entry when this data was identified.
@@ -90,14 +83,13 @@ interface PendingRemoval {
   localLogEndIndex: LogIndex | null;
 }
 
-const unpurgedState: PurgeState = { cleanTo: emptyLog.index, sinceMs: null };
 const emptyPurgeRecord: PurgeRecord = { cleanTo: emptyLog.index, sinceMs: 0, blocks: [] };
 
 export class TracePurger {
   readonly #options: TracePurgerOptions;
   readonly #sleeper: Sleeper;
   #record: PurgeRecord | null = null;
-  #state = unpurgedState;
+  #state = unknownPurgeStatus;
   #pendingRemoval: PendingRemoval | null = null;
   #running: Promise<void> | null = null;
   #polledAtMs = -Infinity;
@@ -111,9 +103,9 @@ export class TracePurger {
     this.#sleeper = new Sleeper(options.platform.clock);
   }
 
-  get state(): PurgeState {
+  get state(): PurgeStatus {
     const { log, unpurgedBlocks } = this.#options;
-    return unpurgedBlocks.isEmpty && !log.compactor.hasReplacedEntries ? this.#state : unpurgedState;
+    return unpurgedBlocks.isEmpty && !log.compactor.hasReplacedEntries ? this.#state : unknownPurgeStatus;
   }
 
   /** Called several times per second. */
@@ -129,8 +121,8 @@ export class TracePurger {
         this.#backoff.reset();
       })
       .catch((error: unknown) => {
-        // Transient failures are expected: an entry can expire or be repaired, the index can be rebuilt, or the disk
-        // can be full.
+        // Transient failures are expected: an entry can expire or be corrupt, and the disk can be full. The index can
+        // also be in the middle of a rebuild.
         this.#backoff.nextDelayMs();
         const { message } = toError(error);
         if (this.#stopped || message === this.#lastLoggedError) return;
@@ -140,17 +132,14 @@ export class TracePurger {
           'failed to purge deleted traces from disk; they remain hidden and the purge will be retried',
         );
       })
-      .finally(() => {
-        this.#running = null;
-      });
+      .finally(() => (this.#running = null));
   }
 
   async #run(): Promise<void> {
     const { tombstones, index, log, localLog, unpurgedBlocks, platform, packs, packer } = this.#options;
     let record = (this.#record ??= (await log.compactor.readPurgeRecord()) ?? emptyPurgeRecord);
     const { newestIndex: tombstoneIndex } = tombstones;
-    // After a restart, the tombstones can be ahead of the index. Until the index catches up, it may miss affected
-    // blocks.
+    // After a restart, the index can lag behind the tombstones, and may then miss affected blocks.
     const isIndexComplete = index.applied >= tombstoneIndex;
     if (this.#pendingRemoval?.tombstoneIndex !== tombstoneIndex)
       this.#pendingRemoval = { tombstoneIndex, baseIndex: null, localLogEndIndex: null };
@@ -172,7 +161,7 @@ export class TracePurger {
       if (blocks.length === 0) break;
       const batch = new Set(blocks);
       const deferred = recorded.filter((block) => !batch.has(block));
-      this.#state = unpurgedState;
+      this.#state = unknownPurgeStatus;
       pendingRemoval.baseIndex = null;
       record = await this.#saveRecord({ ...record, blocks: [...failedBlocks.keys(), ...blocks, ...deferred] });
       const hasPackedBlock = blocks.some((block) => packs.catalog.find(block) !== null);
@@ -213,7 +202,7 @@ export class TracePurger {
 
   /** Returns the first blocks, up to `purgeBatchBlocksMax` of them in up to `purgeBatchPacksMax` packs. */
   #selectBatch(blocks: readonly LogIndex[]): readonly LogIndex[] {
-    // Packing pauses in the reserve, so a batch that reaches it would stay unpacked.
+    // Packing pauses below the disk's reserve watermark, so a batch that fills the disk that far would stay unpacked.
     const maxPackCount = this.#options.diskMonitor.level === 'low' ? 1 : limits.purgeBatchPacksMax;
     const packs = new Set<object>();
     return blocks.slice(0, limits.purgeBatchBlocksMax).filter((block) => {
@@ -248,9 +237,7 @@ export class TracePurger {
     }
   }
 
-  /**
-   * Returns the blocks that have not expired. The others will be deleted soon, and remain unchanged on disk until then.
-   */
+  /** Omits expired blocks, which are not rewritten because they will be deleted soon. */
   #filterUnexpired(blocks: readonly LogIndex[]): readonly LogIndex[] {
     const { index: baseIndex } = this.#options.log.base?.position ?? emptyLog;
     return blocks.filter((block) => block > baseIndex);

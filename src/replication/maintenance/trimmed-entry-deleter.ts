@@ -15,7 +15,6 @@ export interface TrimmedEntryDeleterOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly compactor: Pick<LogCompactor, 'deleteTrimmedEntries'>;
-  /** Whether disk space is low. */
   readonly isLowOnSpace: () => boolean;
   /** Stops the node after a failed write (rule A5). */
   readonly fatal: (error: Error) => void;

@@ -1,12 +1,7 @@
-/**
- * Tracks recent acknowledgement latencies. Nodes exchange histograms, because those can be merged and percentiles
- * cannot.
- */
+/** Tracks recent acknowledgement latencies. Nodes exchange histograms, which unlike percentiles can be merged. */
 import type { Clock } from '../../platform/clock.ts';
 
-/**
- * One node's latency histogram. `overMs` is the length of the window that it covers. See `toBucket` for the buckets.
- */
+/** One node's latency histogram, which covers the last `overMs`. See `toBucket` for the buckets. */
 export interface AckHistogram {
   readonly overMs: number;
   readonly counts: readonly number[];
@@ -55,9 +50,7 @@ export class AckLatencyTracker {
       this.#counts = new Uint32Array(bucketCount);
       this.#sinceMs = nowMs;
     }
-    const counts: number[] = [];
-    for (let bucket = 0; bucket < bucketCount; bucket += 1)
-      counts.push((this.#counts[bucket] ?? 0) + (this.#previousCounts[bucket] ?? 0));
+    const counts = Array.from(this.#counts, (count, bucket) => count + (this.#previousCounts[bucket] ?? 0));
     return { overMs: Math.round(nowMs - this.#previousSinceMs), counts };
   }
 }

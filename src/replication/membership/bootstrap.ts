@@ -111,20 +111,17 @@ export class Bootstrapper {
       this.#setNotReadyReason('waiting for the node at the --join address: start it, or check the address');
       return;
     }
-    if (!otherMembers.every((member) => this.#connectedPeers.has(member))) return;
+    const peers = otherMembers.flatMap((member) => this.#connectedPeers.get(member) ?? []);
+    if (peers.length < otherMembers.length) return;
     const mode = this.#options.mode ?? 'cp';
-    const mismatchedNode = otherMembers.find((member) => (this.#connectedPeers.get(member)?.mode ?? 'cp') !== mode);
+    const mismatchedNode = peers.find((peer) => (peer.mode ?? 'cp') !== mode)?.node;
     if (mismatchedNode !== undefined) {
       this.#setNotReadyReason(
         `this node has --mode ${mode}, but ${mismatchedNode} has --mode ${mode === 'ap' ? 'cp' : 'ap'}: start all initial members with the same --mode`,
       );
       return;
     }
-    const formats = [
-      this.#options.formats,
-      ...otherMembers.flatMap((member) => this.#connectedPeers.get(member)?.formats ?? []),
-    ];
-    const formatLevel = Math.min(...formats.map(({ newest }) => newest));
+    const formatLevel = Math.min(this.#options.formats.newest, ...peers.map(({ formats }) => formats.newest));
     if (mode === 'ap' && formatLevel < minFormatLevelForApMode) {
       this.#setNotReadyReason(
         'ap mode requires Quorate 0.3 or newer on all initial members: upgrade them or use --mode cp',
@@ -133,13 +130,9 @@ export class Bootstrapper {
     }
     if (members.toSorted()[0] !== node) return;
     this.#isJoining = true;
-    const voters = [
-      self,
-      ...otherMembers.flatMap((member) => this.#connectedPeers.get(member)?.replica ?? []),
-    ].toSorted();
     const record: BootstrapRecord = {
       clusterId: Buffer.from(random.bytes(16)).toString('hex'),
-      voters,
+      voters: [self, ...peers.map(({ replica }) => replica)].toSorted(),
       formatLevel,
       modeEpoch: mode === 'ap' ? 1 : 0,
     };

@@ -3,8 +3,7 @@
  * second and member events. It exists only for status pages, is kept in memory, and is bounded in size.
  */
 import type { Clock } from '../../platform/clock.ts';
-import type { Entry, LogIndex, NodeId, ReplicaId, Term } from '../../raft/types.ts';
-import { toNodeId } from '../../raft/types.ts';
+import { type Entry, type NodeId, type ReplicaId, type Term, toNodeId } from '../../raft/types.ts';
 import type { LogConsumer } from '../replica/log-consumer.ts';
 import { readRecordCount, readSpanCount } from '../../store/blocks/block-format.ts';
 import type { TransferReason } from '../transport/transport.ts';
@@ -22,10 +21,7 @@ export interface LeaderRecord {
   readonly atMs: number;
   readonly term: Term;
   readonly leader: NodeId;
-  /**
-   * The previous leader, or null if this node had just started. It equals `leader` if only this node lost contact with
-   * it.
-   */
+  /** The previous leader, or null if this node had just started. Equals `leader` if this node merely lost contact. */
   readonly before: NodeId | null;
   /** The time since the last sign of progress, or null if this node had just started. */
   readonly gapMs: number | null;
@@ -161,8 +157,7 @@ export class ClusterHistory implements LogConsumer {
       if (from === to) continue;
       // Only members appear and disappear. Any other missing observation has simply not been reported yet.
       if (subject !== 'member' && (from === null || to === null)) continue;
-      // Ignore connection churn at startup: connecting takes a moment, and two nodes that dial each other
-      // simultaneously drop one connection.
+      // Ignore connection churn at startup: connecting takes a moment, and a new cluster reconnects after bootstrap.
       if (to === 'up' && this.#clock.monotonicMs() - this.#startMonotonicMs < startupGraceMs)
         this.#changes = this.#changes.filter((change) => change.about !== subject || change.node !== node);
       else this.#changes.push({ atMs, about: subject, node, from, to });
@@ -184,10 +179,7 @@ export class ClusterHistory implements LogConsumer {
     return this.#isProgressing && last?.leader === toNodeId(this.#self) ? last.atMs : null;
   }
 
-  /**
-   * Returns how long commits have been stalled because no working leader is known or reachable, or null if they are
-   * not.
-   */
+  /** Returns how long commits have been stalled for lack of a reachable, working leader, or null if they are not. */
   getStalledMs(canReach: (leader: ReplicaId) => boolean): number | null {
     const leader = this.#knownLeader?.leader ?? null;
     if (this.#isProgressing && leader !== null && canReach(leader)) return null;
@@ -208,18 +200,6 @@ export class ClusterHistory implements LogConsumer {
       return { ...record, why: transfer?.why ?? null };
     });
     return { sinceMs: Math.round(this.#startWallMs), toMs, stepMs, spans, leaders, changes: this.#changes };
-  }
-
-  trimTo(_base: LogIndex): void {
-    // Expired entries remain part of the history.
-  }
-
-  installBase(): void {
-    // The history does not depend on the base.
-  }
-
-  async close(): Promise<void> {
-    // Nothing is stored on disk.
   }
 }
 

@@ -23,9 +23,7 @@ export interface HealthTransfer {
   readonly reason: 'slow disk' | 'low space';
 }
 
-/**
- * A disk is clearly slower if its writes take at least `minSlowdownFactor` times as long and `minSlowdownMs` longer.
- */
+/** A disk is clearly slower than another if its write latency is higher by both this factor and this margin. */
 const minSlowdownFactor = 4;
 const minSlowdownMs = 20;
 

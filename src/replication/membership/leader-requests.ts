@@ -2,7 +2,7 @@
  * Routes requests that only the leader can execute: membership and mode changes, stop permits and leadership transfers.
  * An operator can send them to any node. A follower forwards the request and waits for the leader's response.
  */
-import { QuorateError } from '../../common/errors.ts';
+import { type ErrorCode, QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { Sleeper, waitUntil } from '../../platform/timers.ts';
@@ -10,13 +10,7 @@ import type { Random } from '../../platform/random.ts';
 import { toNodeId, type ReplicaId } from '../../raft/types.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { PeerLink } from '../transport/peer-link.ts';
-import type {
-  ArchiveChangeResult,
-  Channel,
-  MemberChangeResult,
-  ModeChangeResult,
-  PeerMessage,
-} from '../transport/transport.ts';
+import type { Channel, MemberChangeResult, ModeChangeResult, PeerMessage } from '../transport/transport.ts';
 
 export interface LeaderRequestRouterOptions {
   readonly self: ReplicaId;
@@ -41,6 +35,10 @@ export interface LeaderRequest<Reply> {
   readonly timeoutResult: Reply;
 }
 
+/** Creates the result with which the leader rejects a change. */
+export const createRefusal = (code: ErrorCode, message: string) =>
+  ({ outcome: 'refused', code, sentence: message }) as const;
+
 const pollIntervalMs = 20;
 /** Shorter than the requester's timeout, so that the requester receives the rejection. */
 const barrierTimeoutMs = limits.writeDeadlineMs / 2;
@@ -62,14 +60,8 @@ export class LeaderRequestRouter {
     });
   }
 
-  async send<Reply>({
-    executeLocally,
-    createMessage,
-    id,
-    channel,
-    noLeaderResult,
-    timeoutResult,
-  }: LeaderRequest<Reply>): Promise<Reply> {
+  async send<Reply>(request: LeaderRequest<Reply>): Promise<Reply> {
+    const { executeLocally, createMessage, id, channel, noLeaderResult, timeoutResult } = request;
     const { clock, link, random, replica, self } = this.#options;
     const { leader } = replica.status;
     if (leader === self) return executeLocally();
@@ -90,7 +82,7 @@ export class LeaderRequestRouter {
    * responds with `waits`. Rejects with the leader's error, or with `unavailable` and `timeoutMessage`, in which case
    * the change may still take effect.
    */
-  async requestChange<Result extends MemberChangeResult | ModeChangeResult | ArchiveChangeResult>(
+  async requestChange<Result extends MemberChangeResult | ModeChangeResult>(
     request: LeaderRequest<Result>,
     isApplied: (started: Extract<Result, { readonly outcome: 'begun' }>) => boolean,
     timeoutMessage: string,

@@ -13,7 +13,7 @@ import { asIndex, type NodeId, toNodeId, type ReplicaId, type Term } from '../..
 import type { ElectedLeader } from '../replica/leader-changes.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { PeerLink } from '../transport/peer-link.ts';
-import { transferErrorCodes, type TransferReason, type PeerMessage } from '../transport/transport.ts';
+import { transferErrorCodes, type TransferReason } from '../transport/transport.ts';
 import type { LeaderRequestRouter } from './leader-requests.ts';
 import type { LeadershipTransfer, PeerRegistry, PeerReport } from './peers.ts';
 import type { DiskHealth, TransferCandidate } from './health-transfer.ts';
@@ -41,11 +41,11 @@ export class LeadershipManager {
   readonly #lastRequestIds = new Map<NodeId, string>();
   #requestCount = 0;
   #lastLocalTransfer: LeadershipTransfer | null = null;
-  #lastHealthTransfer: LeadershipTransfer | null = null;
+  #lastLocalHealthTransferMs: number | null = null;
 
   constructor(options: LeadershipManagerOptions) {
     this.#options = options;
-    options.link.register({ 'hand-over': (request, sender) => void this.#onTransferRequest(sender.node, request) });
+    options.link.register({ 'hand-over': ({ id, to }, sender) => void this.#onTransferRequest(sender.node, id, to) });
   }
 
   get #voters(): readonly ReplicaId[] {
@@ -63,11 +63,9 @@ export class LeadershipManager {
 
   /** The most recent known transfer, whether made by this node or reported by a peer. */
   get lastTransfer(): LeadershipTransfer | null {
-    const reportedTransfer = this.#options.peers.findLastTransfer(() => true);
+    const reported = this.#options.peers.findLastTransfer(() => true);
     const local = this.#lastLocalTransfer;
-    return local !== null && (reportedTransfer === null || local.term > reportedTransfer.term)
-      ? local
-      : reportedTransfer;
+    return local !== null && (reported === null || local.term > reported.term) ? local : reported;
   }
 
   /** The most recent transfer by this node since it started. */
@@ -77,11 +75,9 @@ export class LeadershipManager {
 
   /** The monotonic time of the last known transfer caused by a disk problem, or null if there is none. */
   get lastHealthTransferMs(): number | null {
-    const reportedTransfer = this.#options.peers.findLastTransfer(isHealthTransfer);
-    const transferTimesMs = [this.#lastHealthTransfer, reportedTransfer].flatMap((transfer) =>
-      transfer === null ? [] : [transfer.atMs],
-    );
-    return transferTimesMs.length === 0 ? null : Math.max(...transferTimesMs);
+    const reportedMs = this.#options.peers.findLastTransfer(isHealthTransfer)?.atMs ?? null;
+    const timesMs = [this.#lastLocalHealthTransferMs, reportedMs].filter((timeMs) => timeMs !== null);
+    return timesMs.length === 0 ? null : Math.max(...timesMs);
   }
 
   /**
@@ -120,14 +116,9 @@ export class LeadershipManager {
     const electedLeader = await replica.leaderChanges.transfer(target);
     if (electedLeader.leader === target) {
       logger.info({ ...electedLeader, why: reason }, 'transferred leadership');
-      this.#lastLocalTransfer = {
-        from: toNodeId(self),
-        to: toNodeId(target),
-        why: reason,
-        term,
-        atMs: clock.monotonicMs(),
-      };
-      if (isHealthTransfer(this.#lastLocalTransfer)) this.#lastHealthTransfer = this.#lastLocalTransfer;
+      const atMs = clock.monotonicMs();
+      this.#lastLocalTransfer = { from: toNodeId(self), to: toNodeId(target), why: reason, term, atMs };
+      if (isHealthTransfer(this.#lastLocalTransfer)) this.#lastLocalHealthTransferMs = atMs;
     }
     return electedLeader;
   }
@@ -189,14 +180,8 @@ export class LeadershipManager {
     return nextLeader;
   }
 
-  /**
-   * Handles a transfer request that a peer has forwarded. Responds only on failure, because the peer observes success
-   * directly.
-   */
-  async #onTransferRequest(
-    peer: NodeId,
-    { id, to: targetNode }: PeerMessage & { readonly kind: 'hand-over' },
-  ): Promise<void> {
+  /** Handles a forwarded request. Responds only on failure, because the peer observes the new leader directly. */
+  async #onTransferRequest(peer: NodeId, id: string, targetNode: NodeId | null): Promise<void> {
     if (this.#lastRequestIds.get(peer) === id) return;
     this.#lastRequestIds.set(peer, id);
     try {

@@ -19,14 +19,9 @@ export interface AddressBookOptions {
   readonly hardState: Pick<HardStateFile, 'state'>;
 }
 
-/**
- * The cached addresses of all known nodes. The last three fields are recomputed whenever one of the first four changes.
- */
 interface AddressCache {
+  /** The log's addresses when the cache was built. Changes to the other sources clear the cache. */
   readonly fromLog: Readonly<Record<NodeId, string>>;
-  readonly advertised: Readonly<Record<NodeId, string>>;
-  readonly reported: Readonly<Record<NodeId, string>>;
-  readonly seenNodes: ReadonlySet<NodeId>;
   readonly candidatesByNode: ReadonlyMap<NodeId, readonly string[]>;
   readonly preferredByNode: ReadonlyMap<NodeId, string>;
   readonly helloAddresses: Readonly<Record<NodeId, string>>;
@@ -45,7 +40,7 @@ export class AddressBook {
    * Nodes of this cluster that have connected to this node. They may be members that this node's log does not list yet,
    * so their addresses are kept in order to respond to them.
    */
-  #seenNodes: ReadonlySet<NodeId> = new Set();
+  readonly #seenNodes = new Set<NodeId>();
   #cache: AddressCache | null = null;
 
   constructor(options: AddressBookOptions) {
@@ -57,9 +52,7 @@ export class AddressBook {
     this.#replica = replica;
   }
 
-  /**
-   * The current configuration or, before the replica is running, the newest one on disk that is known to be committed.
-   */
+  /** The current configuration or, until the replica is running, the newest committed one on disk. */
   get #configuration(): Configuration | null {
     if (this.#replica !== null) return this.#replica.configuration.configuration;
     const { log, hardState } = this.#options;
@@ -72,36 +65,19 @@ export class AddressBook {
 
   get #addresses(): AddressCache {
     const fromLog = this.#configuration?.addresses ?? noAddresses;
-    const advertised = this.#advertised;
-    const reported = this.#reported;
-    const seenNodes = this.#seenNodes;
-    const cache = this.#cache;
-    if (
-      cache?.fromLog === fromLog &&
-      cache.advertised === advertised &&
-      cache.reported === reported &&
-      cache.seenNodes === seenNodes
-    )
-      return cache;
+    if (this.#cache?.fromLog === fromLog) return this.#cache;
     const { node, address, members: configured } = this.#options;
     // The bootstrap record contains no addresses. Until the log has some, rely on what other nodes report.
-    const members = Object.keys(Object.keys(fromLog).length > 0 ? fromLog : reported) as NodeId[];
+    const members = Object.keys(Object.keys(fromLog).length > 0 ? fromLog : this.#reported) as NodeId[];
     const candidatesByNode = new Map<NodeId, readonly string[]>();
-    for (const id of new Set([...members, ...seenNodes, ...configured.keys()])) {
-      const candidates = [advertised[id], configured.get(id), fromLog[id], reported[id]];
+    for (const id of new Set([...members, ...this.#seenNodes, ...configured.keys()])) {
+      const candidates = [this.#advertised[id], configured.get(id), fromLog[id], this.#reported[id]];
       candidatesByNode.set(id, [...new Set(candidates.filter((candidate) => candidate !== undefined))]);
     }
     candidatesByNode.set(node, [address]);
     const preferredByNode = new Map([...candidatesByNode].map(([id, [first = '']]) => [id, first]));
-    return (this.#cache = {
-      fromLog,
-      advertised,
-      reported,
-      seenNodes,
-      candidatesByNode,
-      preferredByNode,
-      helloAddresses: Object.fromEntries(preferredByNode),
-    });
+    this.#cache = { fromLog, candidatesByNode, preferredByNode, helloAddresses: Object.fromEntries(preferredByNode) };
+    return this.#cache;
   }
 
   /** All known addresses of this node and of every node to connect to, in order of preference. */
@@ -144,21 +120,18 @@ export class AddressBook {
   recordAdvertisedAddress({ node, peer }: Hello): boolean {
     if (this.#advertised[node] === peer) return false;
     this.#advertised = { ...this.#advertised, [node]: peer };
+    this.#cache = null;
     return true;
   }
 
-  /**
-   * Learns the cluster's members from a hello, which is the only source for a node that is joining or has lost its
-   * disk.
-   */
+  /** Learns the members from a hello, which is the only source for a node that is joining or has lost its disk. */
   recordHello(hello: Hello): void {
     this.recordAdvertisedAddress(hello);
     const { node, clusterId, founded, members } = hello;
     if (clusterId === null) return;
-    const reported = this.#reported;
-    const isNew = Object.entries(members).some(([member, address]) => reported[member as NodeId] !== address);
-    if (isNew) this.#reported = { ...reported, ...members };
-    if (founded && !this.#seenNodes.has(node)) this.#seenNodes = new Set([...this.#seenNodes, node]);
+    this.#reported = { ...this.#reported, ...members };
+    if (founded) this.#seenNodes.add(node);
+    this.#cache = null;
   }
 
   /** Called after a membership change. Removes the nodes that are neither members nor connected. */
@@ -169,9 +142,8 @@ export class AddressBook {
       ...listReplicas(configuration).map(toNodeId),
       ...connected.map(({ node }) => node),
     ]);
-    const retained = [...this.#seenNodes].filter((node) => presentNodes.has(node));
-    if (retained.length < this.#seenNodes.size) this.#seenNodes = new Set(retained);
-    const advertised = Object.entries(this.#advertised).filter(([node]) => presentNodes.has(node));
-    if (advertised.length < Object.keys(this.#advertised).length) this.#advertised = Object.fromEntries(advertised);
+    for (const node of this.#seenNodes) if (!presentNodes.has(node)) this.#seenNodes.delete(node);
+    this.#advertised = Object.fromEntries(Object.entries(this.#advertised).filter(([node]) => presentNodes.has(node)));
+    this.#cache = null;
   }
 }

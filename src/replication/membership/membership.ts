@@ -28,7 +28,7 @@ import {
   noUnreplicatedSpans,
   type UnreplicatedSpans,
 } from '../transport/transport.ts';
-import type { LeaderRequestRouter } from './leader-requests.ts';
+import { createRefusal, type LeaderRequestRouter } from './leader-requests.ts';
 import type { AddressBook } from './member-addresses.ts';
 import type { PeerRegistry } from './peers.ts';
 
@@ -53,6 +53,9 @@ export interface MembershipManagerOptions {
   readonly link: Pick<PeerLink, 'send' | 'register'>;
   readonly requestRouter: LeaderRequestRouter;
 }
+
+/** A change that adds or removes a replica. */
+type ReplicaChange = Exclude<ConfigurationChange, { readonly kind: 'move' }>;
 
 /**
  * How long a member must stay connected at a new address before that address is written to the log. Otherwise a member
@@ -92,8 +95,7 @@ export class MembershipManager {
     const { logger, replica, peers, localWrites } = this.#options;
     if (replica.status.role !== 'leader') return;
     const { index, configuration } = replica.configuration;
-    // A bootstrapped node can also be an applicant, because a leader change may have rolled back the entry that added
-    // it.
+    // A bootstrapped node can also be an applicant, if a leader change has rolled back the entry that added it.
     for (const { node, replica: returnedReplica } of this.applicants) {
       const voter = configuration.voters.find((member) => toNodeId(member) === node);
       // A learner can also lose its disk. Its new incarnation then replaces the same voter.
@@ -103,26 +105,22 @@ export class MembershipManager {
       // Re-adding the node would evict the learner that an operator chose to replace it.
       const replacement = configuration.learners.find((member) => member !== learner && member.replaces === voter);
       if (replacement !== undefined && peers.get(toNodeId(replacement.replica))?.connected === true) continue;
-      const result = replica.changeConfiguration(
-        this.#createAddChange(returnedReplica, voter ?? learner?.replaces ?? null),
-        index,
+      const change = this.#createAddChange(returnedReplica, voter ?? learner?.replaces ?? null);
+      if (replica.changeConfiguration(change, index).outcome !== 'appended') continue;
+      logger.info(
+        { node, lost: lostReplica, returned: returnedReplica },
+        're-adding a member that restarted with an empty data directory',
       );
-      if (result.outcome === 'appended') {
-        logger.info(
-          { node, lost: lostReplica, returned: returnedReplica },
-          're-adding a member that restarted with an empty data directory',
+      if (localWrites.modeEpoch > 0 && peers.getDrainedEpoch(lostReplica) < localWrites.modeEpoch)
+        logger.warn(
+          { node },
+          "the member's old data directory may have unreplicated spans from ap mode: if it is no longer in use, run `quorate export` on it",
         );
-        if (localWrites.modeEpoch > 0 && peers.getDrainedEpoch(lostReplica) < localWrites.modeEpoch)
-          logger.warn(
-            { node },
-            "the member's old data directory may have unreplicated spans from ap mode: if it is no longer in use, run `quorate export` on it",
-          );
-        return;
-      }
+      return;
     }
   }
 
-  #createAddChange(replica: ReplicaId, replaces: ReplicaId | null): ConfigurationChange {
+  #createAddChange(replica: ReplicaId, replaces: ReplicaId | null): ReplicaChange {
     return { kind: 'add', replica, replaces, addresses: this.#options.addresses.addressesToPersist };
   }
 
@@ -138,11 +136,8 @@ export class MembershipManager {
     );
     const movedMembers = addresses.findMovedNodes(stablePeers);
     if (movedMembers.length === 0) return;
-    const change = {
-      kind: 'move',
-      addresses: { ...addresses.addressesToPersist, ...Object.fromEntries(movedMembers) },
-    } as const;
-    if (replica.changeConfiguration(change, index).outcome !== 'appended') return;
+    const newAddresses = { ...addresses.addressesToPersist, ...Object.fromEntries(movedMembers) };
+    if (replica.changeConfiguration({ kind: 'move', addresses: newAddresses }, index).outcome !== 'appended') return;
     for (const [node, peer] of movedMembers) logger.info({ member: node, peer }, 'updating member address');
   }
 
@@ -219,11 +214,7 @@ export class MembershipManager {
     const configurationChange = this.#resolveChange(change, configuration);
     if (typeof configurationChange === 'string') return rejectAsConflict(configurationChange);
     const departingReplica =
-      configurationChange.kind === 'remove'
-        ? configurationChange.replica
-        : configurationChange.kind === 'add'
-          ? configurationChange.replaces
-          : null;
+      configurationChange.kind === 'remove' ? configurationChange.replica : configurationChange.replaces;
     const drainResult =
       departingReplica === null || change.force === true ? null : this.#checkDrained(departingReplica);
     if (drainResult !== null) return drainResult;
@@ -269,7 +260,7 @@ export class MembershipManager {
     return { outcome: 'waits', sentence: message };
   }
 
-  /** Starts or renews another node's pause of local acknowledgements. */
+  /** Sends a `settle` message, which starts or renews another node's pause of local acknowledgements. */
   #requestPause(node: NodeId): void {
     const { link, clock } = this.#options;
     link.send(node, { kind: 'settle' });
@@ -287,7 +278,7 @@ export class MembershipManager {
   }
 
   /** Resolves the node IDs in a change to replica IDs. Returns an error message if the change is impossible. */
-  #resolveChange({ kind, node, replaces }: MemberChange, configuration: Configuration): ConfigurationChange | string {
+  #resolveChange({ kind, node, replaces }: MemberChange, configuration: Configuration): ReplicaChange | string {
     if (kind === 'remove') {
       const departingReplica = listReplicas(configuration).find((replica) => toNodeId(replica) === node);
       return departingReplica === undefined
@@ -321,17 +312,14 @@ function isApplied({ kind, node, replaces }: MemberChange, configuration: Config
   );
 }
 
-const noLeaderResult: MemberChangeResult = {
-  outcome: 'refused',
-  code: 'unavailable',
-  sentence: 'no leader is reachable, so nothing was changed: retry or try another node',
-};
-const timeoutResult: MemberChangeResult = {
-  outcome: 'refused',
-  code: 'unavailable',
-  sentence:
-    'timed out waiting for the leader, so the change may or may not have started: check `quorate cluster status`',
-};
+const noLeaderResult = createRefusal(
+  'unavailable',
+  'no leader is reachable, so nothing was changed: retry or try another node',
+);
+const timeoutResult = createRefusal(
+  'unavailable',
+  'timed out waiting for the leader, so the change may or may not have started: check `quorate cluster status`',
+);
 
 function toMemberChangeResult(result: ChangeResult, currentIndex: LogIndex): MemberChangeResult {
   switch (result.outcome) {
@@ -343,7 +331,7 @@ function toMemberChangeResult(result: ChangeResult, currentIndex: LogIndex): Mem
       return rejectAsConflict(
         'another membership change is in progress: retry when `quorate cluster status` shows that it has completed',
       );
-    case 'moved':
+    case 'stale':
       return rejectAsConflict(
         `the membership was changed concurrently (at log index ${currentIndex}): check \`quorate cluster status\`, then retry`,
       );
@@ -354,8 +342,4 @@ function toMemberChangeResult(result: ChangeResult, currentIndex: LogIndex): Mem
   }
 }
 
-const rejectAsConflict = (message: string): MemberChangeResult => ({
-  outcome: 'refused',
-  code: 'conflict',
-  sentence: message,
-});
+const rejectAsConflict = (message: string): MemberChangeResult => createRefusal('conflict', message);

@@ -11,7 +11,7 @@ import type { HardStateFile } from '../../store/log/hard-state.ts';
 import { type LogMetadataTracker, isApMode } from '../../store/log/log-metadata.ts';
 import type { PeerLink } from '../transport/peer-link.ts';
 import type { ModeChange, ModeChangeResult } from '../transport/transport.ts';
-import type { LeaderRequestRouter } from './leader-requests.ts';
+import { createRefusal, type LeaderRequestRouter } from './leader-requests.ts';
 
 export interface ModeSwitchOptions {
   readonly logger: Logger;
@@ -22,11 +22,7 @@ export interface ModeSwitchOptions {
   readonly requestRouter: LeaderRequestRouter;
 }
 
-const rejectAsUnavailable = (message: string): ModeChangeResult => ({
-  outcome: 'refused',
-  code: 'unavailable',
-  sentence: message,
-});
+const rejectAsUnavailable = (message: string): ModeChangeResult => createRefusal('unavailable', message);
 const noLeaderResult = rejectAsUnavailable(
   'no leader is reachable, so the mode was not changed: retry or try another node',
 );
@@ -82,22 +78,19 @@ export class ModeSwitch {
     const { modeEpoch: epoch } = metadata.current;
     const currentMode: Mode = isApMode(metadata.current) ? 'ap' : 'cp';
     if (expectedEpoch !== null && expectedEpoch !== epoch)
-      return {
-        outcome: 'refused',
-        code: 'conflict',
-        sentence: `the mode was changed concurrently (now ${currentMode}, epoch ${epoch}): check \`quorate cluster status\`, then retry`,
-      };
+      return createRefusal(
+        'conflict',
+        `the mode was changed concurrently (now ${currentMode}, epoch ${epoch}): check \`quorate cluster status\`, then retry`,
+      );
     if (mode === currentMode) {
       if (hasPassedBarrier) return { outcome: 'begun', epoch };
       return (await requestRouter.awaitBarrier()) ? this.#startChange(change, true) : unconfirmedResult;
     }
     if (replica.status.formatLevel < minFormatLevelForApMode)
-      return {
-        outcome: 'refused',
-        code: 'conflict',
-        sentence:
-          'ap mode requires Quorate 0.3 or newer on every member: check their versions with `quorate cluster status` and upgrade them first',
-      };
+      return createRefusal(
+        'conflict',
+        'ap mode requires Quorate 0.3 or newer on every member: check their versions with `quorate cluster status` and upgrade them first',
+      );
     const result = replica.controlProposer.proposeMode(epoch + 1);
     if (result !== 'appended') return rejectAsUnavailable('the leader is busy, so the mode was not changed: retry');
     logger.info({ mode, epoch: epoch + 1 }, 'switching cluster mode');

@@ -1,6 +1,4 @@
-/**
- * Explains from this node's perspective why there is no leader, for readiness and status (rule A2 in docs/protocol.md).
- */
+/** Explains why this node sees no leader, for readiness and status (rule A2 in docs/protocol.md). */
 import type { ReplicaStatus } from '../replica/replica.ts';
 import type { NodeId } from '../../raft/types.ts';
 

@@ -32,10 +32,7 @@ export interface Peer {
   reportArrivalMs: number;
   /** A lower bound for when `report` was created, on this node's monotonic clock. -Infinity if there is none. */
   reportCreatedAfterMs: number;
-  /**
-   * The number of committed entries that the peer lacked at its last report, or null if it does not report its log
-   * position.
-   */
+  /** The number of committed entries that the peer lacked at its last report, or null if that is unknown. */
   behind: number | null;
   /** The monotonic time at which the peer last had all committed entries, or null if it has not since it connected. */
   upToDateMs: number | null;
@@ -62,9 +59,7 @@ export interface PeerRegistryOptions {
   readonly maxClockDelayMs: number;
 }
 
-/**
- * Rejections that can clear without a restart, for example if the peer is busy or does not trust a new certificate yet.
- */
+/** Rejections that can clear without a restart, for example once the peer trusts a new certificate. */
 const transientCodes: ReadonlySet<PeerRejection['code']> = new Set(['busy', 'misdirected', 'same-name', 'certificate']);
 const maxTransfers = 16;
 /** How long a rejection remains valid. A peer that still rejects this node repeats it well within this time. */
@@ -135,7 +130,7 @@ export class PeerRegistry {
 
   /**
    * Rejects a node that is not in the member list, unless it already belongs to the cluster or there is room for
-   * another applicant.
+   * another applicant: a node that is waiting to be added.
    */
   #checkUnknownNode(hello: Hello, clusterId: string | null): PeerRejection | null {
     const members = this.#options.addresses.preferredByNode;
@@ -148,8 +143,7 @@ export class PeerRegistry {
         code: 'stranger',
         sentence: `${hello.node} is not listed in --cluster on ${this.#options.node}: start all nodes with the same --cluster`,
       };
-    const applicants = [...this.#peers.values()].filter((peer) => peer.connected && !members.has(peer.hello.node));
-    const otherApplicants = applicants.filter((peer) => peer.hello.node !== hello.node);
+    const otherApplicants = this.connected.filter(({ node }) => !members.has(node) && node !== hello.node);
     if (otherApplicants.length < maxApplicants) return null;
     return {
       code: 'busy',
@@ -197,6 +191,7 @@ export class PeerRegistry {
       this.#drainedEpochs.set(hello.replica, report.modeEpoch);
   }
 
+  /** Returns the value for `Peer.reportCreatedAfterMs`. */
   #findCreationBound({ timestamp, echo }: PeerReport, previousArrivalMs: number): number {
     // Older releases do not echo timestamps. This estimate holds if reports arrive within one report interval.
     if (timestamp === undefined) return previousArrivalMs;
@@ -221,10 +216,7 @@ export class PeerRegistry {
     this.#clockReadings.set(node, { replica, wallMs: clockMs, monotonicMs: arrivalMs });
   }
 
-  /**
-   * Returns the last wall-clock time accepted from a replica, with the report's arrival time on this node's monotonic
-   * clock.
-   */
+  /** Returns a replica's last accepted wall-clock time, and when it arrived on this node's monotonic clock. */
   getClockReading(replica: ReplicaId): ClockReading | null {
     const reading = this.#clockReadings.get(toNodeId(replica));
     return reading?.replica === replica ? reading : null;

@@ -43,9 +43,7 @@ export interface MemberStatus {
   readonly askedMode: Mode | null;
   /** The member's unreplicated spans as of its last report, or null if unknown. */
   readonly uncopied: UnreplicatedSpans | null;
-  /**
-   * The range of entries on the member's disk as of its last report. This and the following fields are null if unknown.
-   */
+  /** The range of entries on the member's disk at its last report. This and the next fields are null if unknown. */
   readonly firstIndex: LogIndex | null;
   readonly lastIndex: LogIndex | null;
   /**
@@ -112,14 +110,8 @@ export interface MemberStatusInputs {
   readonly replica: Pick<Replica, 'status' | 'followers'> | null;
 }
 
-export function buildMemberStatuses({
-  self,
-  nowMs,
-  members,
-  peers,
-  configuration,
-  replica,
-}: MemberStatusInputs): MemberStatus[] {
+export function buildMemberStatuses(inputs: MemberStatusInputs): MemberStatus[] {
+  const { self, nowMs, members, peers, configuration, replica } = inputs;
   const replicas = configuration === null ? [] : listReplicas(configuration);
   const leader = replica?.status.leader;
   // Only the leader tracks follower progress.
@@ -128,7 +120,8 @@ export function buildMemberStatuses({
     const peer = id === self.hello.node ? self : peers.get(id);
     const member =
       peer?.hello.replica ?? replicas.find((candidate) => toNodeId(candidate) === id) ?? toReplicaId(id, '');
-    const connected = peer?.connected === true;
+    const { connected = false, report = null, behind = null, upToDateMs = null } = peer ?? {};
+    const { vitals: stats = null } = report ?? {};
     const learner = configuration?.learners.find((other) => other.replica === member);
     return {
       id,
@@ -143,41 +136,22 @@ export function buildMemberStatuses({
       replaces: learner?.replaces == null ? null : toNodeId(learner.replaces),
       matchIndex: followers?.get(member)?.match ?? null,
       lagMs: followers?.get(member)?.lagMs ?? null,
-      appliedIndex: peer?.report?.applied ?? null,
-      ready: connected ? (peer.report?.ready ?? null) : false,
-      recovering: peer?.report?.recovering ?? null,
-      modeEpoch: peer?.report?.modeEpoch ?? null,
+      appliedIndex: report?.applied ?? null,
+      ready: connected ? (report?.ready ?? null) : false,
+      recovering: report?.recovering ?? null,
+      modeEpoch: report?.modeEpoch ?? null,
       askedMode: peer?.hello.mode ?? null,
-      uncopied: peer?.report?.uncopied ?? null,
-      ...toMemberStats(peer, nowMs),
+      uncopied: report?.uncopied ?? null,
+      firstIndex: stats?.first ?? null,
+      lastIndex: stats?.last ?? null,
+      behind,
+      behindMs: behind === 0 ? 0 : upToDateMs === null ? null : Math.round(nowMs - upToDateMs),
+      disk: report && stats && { freeBytes: stats.freeBytes, totalBytes: stats.totalBytes, level: report.space },
+      syncP50Ms: report?.writeMicros == null ? null : report.writeMicros / 1_000,
+      acks: stats === null || !connected ? null : summarizeAcks([stats.acks]),
     };
   });
 }
-
-type MemberStats = Pick<
-  MemberStatus,
-  'firstIndex' | 'lastIndex' | 'behind' | 'behindMs' | 'disk' | 'syncP50Ms' | 'acks'
->;
-
-function toMemberStats(peer: PeerState | undefined, nowMs: number): MemberStats {
-  const { report = null, behind = null, upToDateMs = null, connected = false } = peer ?? {};
-  const stats = report?.vitals ?? null;
-  const level = report?.space;
-  return {
-    firstIndex: stats?.first ?? null,
-    lastIndex: stats?.last ?? null,
-    behind,
-    behindMs: behind === 0 ? 0 : upToDateMs === null ? null : Math.round(nowMs - upToDateMs),
-    disk: stats === null || level === undefined ? null : { ...pickDiskSizes(stats), level },
-    syncP50Ms: report?.writeMicros == null ? null : report.writeMicros / 1_000,
-    acks: stats === null || !connected ? null : summarizeAcks([stats.acks]),
-  };
-}
-
-const pickDiskSizes = ({ freeBytes, totalBytes }: NodeStats): Pick<NodeStats, 'freeBytes' | 'totalBytes'> => ({
-  freeBytes,
-  totalBytes,
-});
 
 /** Merges the recent acknowledgements of all connected nodes. Returns null if there were none. */
 export function summarizeClusterAcks(

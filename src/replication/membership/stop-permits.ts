@@ -49,7 +49,7 @@ interface Requester {
 }
 
 const deny = (reason: string): StopResponse => ({ term: null, reason });
-/** Responses that a node generates locally, without contacting the leader. */
+/** Responses that a node generates without contacting the leader. Any term other than null grants the request. */
 const allMayStopResponse: StopResponse = { term: asTerm(0), reason: 'an operator has allowed all nodes to stop' };
 const notAVoterResponse: StopResponse = { term: asTerm(0), reason: 'it is not needed for quorum' };
 const noLeaderResponse = deny('the cluster has no leader');
@@ -153,11 +153,11 @@ export class StopCoordinator {
   get #permitHolders(): ReplicaId[] {
     const { self, peers } = this.#options;
     const last = this.#lastPermit;
-    const isLastActive = last !== null && this.#nowMs < last.expiresMs && !this.#hasReturned(last);
+    const isLastActive = last !== null && this.#nowMs < last.expiresMs && !this.#hasRestarted(last);
     return [...(isLastActive ? [last.replica] : []), ...(this.hasPermit ? [self] : []), ...peers.stopPermitHolders];
   }
 
-  #hasReturned({ replica, boot }: Requester): boolean {
+  #hasRestarted({ replica, boot }: Requester): boolean {
     const peer = this.#options.peers.get(toNodeId(replica));
     return peer?.connected === true && peer.hello.boot !== boot && peer.report?.ready === true;
   }

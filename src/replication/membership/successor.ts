@@ -11,9 +11,7 @@ export interface SuccessorCandidate {
   readonly match: LogIndex;
 }
 
-/**
- * Chooses among the connected voters that have all committed entries, preferring ready ones and then the longest log.
- */
+/** Chooses a connected voter that has all committed entries, preferring ready voters and then the longest log. */
 export function chooseSuccessor(candidates: readonly SuccessorCandidate[], commit: LogIndex): ReplicaId | null {
   const eligible = candidates.flatMap(({ voter, connected, report, match }) =>
     connected && report !== null && !report.recovering && match >= commit

@@ -90,7 +90,8 @@ export class AppendReceiver {
   async #unpack({ kind: _kind, payload, ...fields }: PackedAppend): Promise<Append | null> {
     const { platform, replica, packs, shouldDrop, onPackVerified } = this.#options;
     const emptyAppend: Append = { ...fields, type: 'append', entries: [] };
-    // An empty append gets the same response, without the cost of a rebuild. The leader repeats its probes frequently.
+    // The leader repeats its probes frequently. If this log does not match at the pack's start, or already has its end,
+    // an empty append gets the same response without the cost of a rebuild.
     if (replica.termAt(fields.previousIndex) !== fields.previousTerm) return emptyAppend;
     const pack = new Pack(payload, platform.codec);
     const first = asIndex(fields.previousIndex + 1);
@@ -99,7 +100,7 @@ export class AppendReceiver {
     if (lastTerm === undefined || first < pack.first) return pack.throwCorrupt(`entry ${first} is not in the pack`);
     if (replica.termAt(pack.last) === lastTerm)
       return { ...emptyAppend, previousIndex: pack.last, previousTerm: lastTerm };
-    if (shouldDrop({ type: 'append', entries: headers })) return null;
+    if (shouldDrop({ entries: headers })) return null;
     const entries = await packs.packStore.rebuild(pack, first, pack.last);
     // The hash chain needs no check here: a pack derives each hash from the previous one, and the log checks that the
     // first entry chains to its predecessor.

@@ -30,10 +30,7 @@ export interface AppendSenderOptions {
   readonly packSender?: PackSender;
 }
 
-/**
- * The last entry that was sent, `blocked` if the transport rejected the message, or null if the range needs no further
- * messages.
- */
+/** The last entry that was sent, `blocked` if the transport rejected the message, or null if the range is done. */
 type SendResult = LogPosition | 'blocked' | null;
 
 /** Whether `range` precedes `next` in the same replication session, without overlapping it. */
@@ -104,8 +101,7 @@ export class AppendSender {
     try {
       return await this.#sendNextMessage(range);
     } catch (error) {
-      // An entry that is being repaired is not logged as an error. The core requests it again after the next
-      // heartbeats.
+      // An entry that is being repaired is not an error. The core requests it again after the next heartbeats.
       if (!(error instanceof CorruptEntryError) || this.#options.logReader.getRepairError(error.index) === null) {
         this.#options.logger.error(
           { peer: range.to, from: range.previousIndex + 1, error: String(error) },

@@ -18,6 +18,8 @@ export interface ApplierDeps extends Pick<
   ReplicaOptions,
   'consumers' | 'logReader' | 'executor' | 'metadata' | 'hardState' | 'log' | 'logger'
 > {
+  /** The last entry that all consumers had applied at startup. */
+  readonly applied: LogIndex;
   readonly core: Raft;
   readonly proposals: ProposalTracker;
   readonly readQueue: ReadIndexQueue;
@@ -36,10 +38,10 @@ export class Applier {
   #lastTombstoneIndex = emptyLog.index;
   #applying: Promise<void> | null = null;
 
-  constructor(deps: ApplierDeps, applied: LogIndex) {
+  constructor(deps: ApplierDeps) {
     this.#deps = deps;
     this.#core = deps.core;
-    this.#applied = applied;
+    this.#applied = deps.applied;
   }
 
   get applied(): LogIndex {
@@ -73,7 +75,7 @@ export class Applier {
     }
   }
 
-  /** Skips to the base, because the entries that this replica was missing have expired on the leader. */
+  /** Skips to the base and adopts its log metadata (`facts`), because the missing entries have expired. */
   #applyBase(base: LogBase): void {
     const { index, term } = base.position;
     this.#deps.logger.warn(
@@ -82,7 +84,7 @@ export class Applier {
     );
     this.#deps.metadata.merge(base.facts);
     this.#deps.metadata.resumeAfter(index);
-    for (const consumer of this.#deps.consumers) consumer.installBase(base.position);
+    for (const consumer of this.#deps.consumers) consumer.installBase?.(base.position);
     this.#applied = index;
     this.#appliedTerm = term;
     this.#persistMode();

@@ -1,6 +1,6 @@
 /**
- * Proposes the entries that the leader originates itself: trims, archive records, tombstones, mode changes, change
- * events and no-ops.
+ * Proposes the entries that the leader originates itself: trims, archive records, tombstones (`erase` entries), mode
+ * changes, change events (`notice` entries) and no-ops.
  *
  * These entries are validated against applied state. Except for a no-op, a proposal therefore returns `busy` until the
  * leader has applied an entry of its own term. At most one trim, `archive` or `erase` entry is unapplied at a time,
@@ -35,10 +35,13 @@ export interface ControlProposerDeps extends Pick<ReplicaOptions, 'metadata' | '
 
 type ControlKind = Exclude<EntryKind, 'block' | 'configuration' | 'format-level'>;
 
+/** The kinds of entry of which at most one is unapplied at a time. */
+const exclusiveKinds: ReadonlySet<ControlKind> = new Set(['trim', 'archive', 'erase']);
+
 export class ControlProposer {
   readonly #deps: ControlProposerDeps;
   readonly #core: Raft;
-  /** The last exclusive entry (trim, `archive` or `erase`) that this replica appended as leader. */
+  /** The last entry of one of the `exclusiveKinds` that this replica appended as leader. */
   #lastExclusiveEntry: LogPosition = emptyLog;
 
   constructor(deps: ControlProposerDeps) {
@@ -59,9 +62,7 @@ export class ControlProposer {
     if (this.#deps.applier.appliedTerm !== this.#core.term) return 'busy';
     if (index > getTrimLimit(metadata.current, this.#deps.log.clusterId) || this.#hasPendingExclusiveEntry)
       return 'busy';
-    const result = this.#propose('trim', encodeTrim({ ...base, facts: toStoredMetadata(metadata.current) }));
-    if (result === 'appended') this.#lastExclusiveEntry = this.#core.last;
-    return result;
+    return this.#propose('trim', encodeTrim({ ...base, facts: toStoredMetadata(metadata.current) }));
   }
 
   /**
@@ -72,23 +73,16 @@ export class ControlProposer {
     const { metadata, log } = this.#deps;
     const newest = getArchiveState(metadata.current, log.clusterId)?.newest.index ?? 0;
     if (previousIndex !== newest || this.#hasPendingExclusiveEntry) return 'busy';
-    const result = this.#proposeWhenReady('archive', encodeArchiveRecord(record));
-    if (result === 'appended') this.#lastExclusiveEntry = this.#core.last;
-    return result;
+    return this.#proposeWhenReady('archive', encodeArchiveRecord(record));
   }
 
-  /**
-   * Proposes an `erase` entry. Returns `busy` unless the predecessor that it names is known to be the newest `erase`
-   * entry.
-   */
+  /** Proposes an `erase` entry. Returns `busy` unless its predecessor is known to be the newest `erase` entry. */
   proposeTombstone(payload: Uint8Array): ProposeResult {
     const newest = this.#deps.metadata.current.erased?.newest.hash ?? zeroHash;
     const record = decodeTombstoneRecord(payload);
     if (record.previous.hash !== newest || this.#hasPendingExclusiveEntry) return 'busy';
     if (getDeletionFormatLevel(record) > this.#core.formatLevel) return 'busy';
-    const result = this.#proposeWhenReady('erase', payload);
-    if (result === 'appended') this.#lastExclusiveEntry = this.#core.last;
-    return result;
+    return this.#proposeWhenReady('erase', payload);
   }
 
   /**
@@ -96,9 +90,8 @@ export class ControlProposer {
    * previous one. For example, a new archive starts at the log's base, and from then on limits trimming.
    */
   get #hasPendingExclusiveEntry(): boolean {
-    return (
-      this.#lastExclusiveEntry.term === this.#core.term && this.#lastExclusiveEntry.index > this.#deps.applier.applied
-    );
+    const { term, index } = this.#lastExclusiveEntry;
+    return term === this.#core.term && index > this.#deps.applier.applied;
   }
 
   /** Appends an empty entry to advance the log's latest timestamp. */
@@ -134,6 +127,7 @@ export class ControlProposer {
 
   #propose(kind: ControlKind, payload: Uint8Array): ProposeResult {
     const result = this.#core.propose([{ kind, payload, payloadHash: hashPayload(payload) }]);
+    if (result === 'appended' && exclusiveKinds.has(kind)) this.#lastExclusiveEntry = this.#core.last;
     this.#deps.wake();
     return result;
   }

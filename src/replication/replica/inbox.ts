@@ -4,8 +4,8 @@
  *
  * - A block enters the log at most once, and only in the term for which it was sent (rule C1 in docs/protocol.md). It
  *   may arrive twice, because its sender retransmits it if it appears lost.
- * - A node's local blocks enter the log in the order of its local log (rule H2). A block that overtakes its predecessor
- *   on the network waits here.
+ * - Local blocks, which a node in AP mode has already acknowledged from its local log, arrive in `early` messages. They
+ *   enter the log in their original order (rule H2), so a block that overtakes its predecessor waits here.
  */
 import { BoundedCache } from '../../platform/bounded-cache.ts';
 import { limits } from '../../common/limits.ts';
@@ -48,9 +48,7 @@ export interface InboxOptions {
   readonly onBatchReady: () => void;
 }
 
-/**
- * The number of block IDs kept per term for deduplication. Senders give up after a deadline, so older IDs do not recur.
- */
+/** The number of block IDs kept for deduplication. Senders give up after a deadline, so older IDs do not recur. */
 const maxTrackedIds = 65_536;
 
 export class Inbox {
@@ -64,7 +62,7 @@ export class Inbox {
   #outOfOrderBlocks: ReceivedBlock[] = [];
   /** The last batch that this leader appended, or null once it is committed. */
   #uncommittedBatch: { readonly end: LogIndex; readonly blockCount: number } | null = null;
-  /** Estimates when the senders of the last batch will send again. */
+  /** Estimates when the senders of the last batch will send their next blocks. */
   readonly #delayEstimator: BatchDelayEstimator;
   /** The term to which `#appendedBlockIds` and `#newestLocalPositions` apply. */
   #term: Term | null = null;
@@ -95,7 +93,7 @@ export class Inbox {
     return link.send(leaderNode, { kind: 'early', term, after, payload }, 'bulk');
   }
 
-  /** Accepts a block if this replica is the leader of its term. Otherwise drops it, and the sender retries. */
+  /** Drops the block unless this replica is the leader of its term. The sender then retries (rules C2, H2). */
   receive(block: ReceivedBlock): void {
     const { core } = this.#options;
     if (core.role !== 'leader' || core.term !== block.term) return;
@@ -107,9 +105,7 @@ export class Inbox {
     this.scheduleAppend();
   }
 
-  /**
-   * Schedules the batch to be appended, now or after a delay. Called whenever the reason for waiting may have ended.
-   */
+  /** Appends the batch now or after a delay. Called whenever the reason for waiting may have ended. */
   scheduleAppend(): void {
     if (this.#batch.length === 0) return;
     const waitMs = this.#waitMs;
@@ -132,9 +128,7 @@ export class Inbox {
     return this.#shouldGrowBatch ? this.#delayEstimator.waitMs : 0;
   }
 
-  /**
-   * Whether the batch should wait for more blocks: always while it is small, and otherwise if more are expected soon.
-   */
+  /** Whether the batch is small enough to wait for more blocks. The limit is higher if more are expected soon. */
   get #shouldGrowBatch(): boolean {
     const maxBytes = this.#delayEstimator.timeoutMs > 0 ? limits.sharedBytesTarget : limits.smallBytes;
     return this.#batchBytes < maxBytes;
@@ -154,9 +148,7 @@ export class Inbox {
     this.scheduleAppend();
   }
 
-  /**
-   * Appends the batch, and returns whether the core accepted it. `appliedTerm` is the term of the last applied entry.
-   */
+  /** Returns whether the core accepted the batch. `appliedTerm` is the term of the last applied entry. */
   append(appliedTerm: Term | null): boolean {
     this.cancelDelay();
     const { core, canAcceptBlocks } = this.#options;
@@ -208,10 +200,8 @@ export class Inbox {
   #tryAdmitLocal(block: ReceivedBlock, after: LocalPosition | null): boolean {
     const position = readLocalBlockId(block.payload);
     if (position === null) return false;
-    const newestPositions = [
-      this.#newestLocalPositions.get(position.origin),
-      this.#options.metadata.current.early[position.origin],
-    ];
+    const { early: appliedPositions } = this.#options.metadata.current;
+    const newestPositions = [this.#newestLocalPositions.get(position.origin), appliedPositions[position.origin]];
     const isInLog = (candidate: LocalPosition): boolean =>
       newestPositions.some((newestPosition) => newestPosition !== undefined && isAtOrBefore(candidate, newestPosition));
     if (isInLog(position)) return false;

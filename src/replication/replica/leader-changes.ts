@@ -15,9 +15,7 @@ export interface ElectedLeader {
 }
 
 export interface PendingLeaderChange {
-  /**
-   * Resolves with the leader of a later term. Rejects if the same replica is reelected, on timeout, or through `fail`.
-   */
+  /** Resolves with the leader of a later term. Rejects if the same replica is reelected, on timeout, or on `fail`. */
   readonly nextLeader: Promise<ElectedLeader>;
   readonly fail: (error: QuorateError) => void;
 }
@@ -58,14 +56,10 @@ export class LeaderChangeTracker {
     };
     const waiter: Waiter = { previous, target, settle };
     this.#waiters.add(waiter);
-    const cancelDeadline = this.#options.clock.after(timeoutMs, () =>
-      settle(
-        new QuorateError(
-          'unavailable',
-          `no new leader was elected within ${timeoutMs} ms: check \`quorate cluster status\` for missing nodes`,
-        ),
-      ),
-    );
+    const cancelDeadline = this.#options.clock.after(timeoutMs, () => {
+      const message = `no new leader was elected within ${timeoutMs} ms: check \`quorate cluster status\` for missing nodes`;
+      settle(new QuorateError('unavailable', message));
+    });
     return { nextLeader: promise, fail: settle };
   }
 
@@ -73,12 +67,8 @@ export class LeaderChangeTracker {
   onLeaderElected(term: Term, leader: ReplicaId): void {
     for (const { previous, settle } of [...this.#waiters]) {
       if (term <= previous.term) continue;
-      const isReelected = leader === previous.leader;
-      settle(
-        isReelected
-          ? new QuorateError('unavailable', `${toNodeId(leader)} was re-elected in term ${term}: retry`)
-          : { leader, term },
-      );
+      if (leader !== previous.leader) settle({ leader, term });
+      else settle(new QuorateError('unavailable', `${toNodeId(leader)} was re-elected in term ${term}: retry`));
     }
   }
 
@@ -89,7 +79,7 @@ export class LeaderChangeTracker {
   transfer(target: ReplicaId): Promise<ElectedLeader> {
     const { core, self } = this.#options;
     const result = this.#closed ? 'not-leader' : core.transfer(target);
-    if (result !== 'begun') return Promise.reject(createTransferError(result, target));
+    if (result !== 'started') return Promise.reject(createTransferError(result, target));
     this.#options.wake();
     return this.waitForChange({ leader: self, term: core.term }, target).nextLeader;
   }
@@ -112,14 +102,14 @@ export class LeaderChangeTracker {
   }
 }
 
-const transferErrors: Readonly<Record<Exclude<TransferResult, 'begun'>, readonly [ErrorCode, string]>> = {
+const transferErrors: Readonly<Record<Exclude<TransferResult, 'started'>, readonly [ErrorCode, string]>> = {
   'not-leader': ['unavailable', 'this node is no longer the leader, so retry the request'],
-  'leads-already': ['conflict', 'it is already the leader'],
+  'already-leader': ['conflict', 'it is already the leader'],
   'not-a-voter': ['conflict', 'it is not a voter'],
-  'under-way': ['conflict', 'another transfer is in progress, so retry in a second'],
+  'transfer-in-progress': ['conflict', 'another transfer is in progress, so retry in a second'],
 };
 
-function createTransferError(result: Exclude<TransferResult, 'begun'>, target: ReplicaId): QuorateError {
+function createTransferError(result: Exclude<TransferResult, 'started'>, target: ReplicaId): QuorateError {
   const [code, reason] = transferErrors[result];
   return new QuorateError(code, `cannot transfer leadership to ${toNodeId(target)}: ${reason}`);
 }

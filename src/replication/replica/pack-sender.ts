@@ -72,7 +72,7 @@ export class PackSender {
     return this.#options.packs.readIntactPack(info);
   }
 
-  /** The pack must hold the entry after `range.previousIndex`. Returns false if the transport rejects it. */
+  /** Returns false if the transport rejects the message. The pack must hold the entry after `range.previousIndex`. */
   send(range: AppendRange, info: PackInfo, payload: Uint8Array): boolean {
     const { type: _type, lastIndex: _lastIndex, ...fields } = range;
     const isSent = this.#options.link.send(toNodeId(range.to), { kind: 'packed-append', ...fields, payload }, 'bulk');

@@ -93,7 +93,7 @@ export class ProposalTracker {
     const retryBeforeMs = this.#options.clock.monotonicMs() - limits.forwardRetryMs;
     for (const pending of this.#pending.values()) {
       if (pending.term !== null && pending.term === this.#leaderTerm && pending.sentAtMs <= retryBeforeMs)
-        this.#transmit(pending);
+        this.#transmit(pending, pending.term);
     }
   }
 
@@ -107,13 +107,12 @@ export class ProposalTracker {
     // The log already has entries of a later term, so this leader is stale. Wait for the next one.
     if (this.#leaderTerm < this.#highestAppliedTerm) return;
     pending.term = this.#leaderTerm;
-    this.#transmit(pending);
+    this.#transmit(pending, pending.term);
   }
 
-  #transmit(pending: PendingProposal): void {
-    if (pending.term === null) return;
+  #transmit(pending: PendingProposal, term: Term): void {
     pending.sentAtMs = this.#options.clock.monotonicMs();
-    this.#options.inbox.send(pending.term, pending.payload);
+    this.#options.inbox.send(term, pending.payload);
   }
 
   #resolve(id: string, outcome: ProposalOutcome): void {

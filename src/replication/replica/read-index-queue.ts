@@ -104,10 +104,7 @@ export class ReadIndexQueue {
     while (this.#inFlightRequests[0]?.readers.size === 0) this.#inFlightRequests.shift();
   }
 
-  /**
-   * Handles a ReadIndex response. A null index means that no leader could confirm it, so the retry timer repeats the
-   * request.
-   */
+  /** A null index means that no leader could confirm the read, so the retry timer repeats the request. */
   onResponse(requestId: string, index: LogIndex | null): void {
     const position = this.#inFlightRequests.findIndex((request) => request.requestId === requestId);
     if (position < 0 || index === null) return;

@@ -11,12 +11,12 @@
  *
  *   applied <= commit <= last
  */
-import { QuorateError } from '../../common/errors.ts';
+import { QuorateError, toError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { ConfigurationChange } from '../../raft/configuration.ts';
 import { RaftLog } from '../../raft/log.ts';
 import type { Message, OutgoingMessage } from '../../raft/message.ts';
-import type { ChangeResult, RaiseResult, Ready } from '../../raft/options.ts';
+import type { ChangeResult, ProposeResult, Ready } from '../../raft/options.ts';
 import type { Raft } from '../../raft/raft.ts';
 import {
   asIndex,
@@ -52,8 +52,7 @@ export class Replica {
    */
   #processReady(): void {
     const ready = this.#core.ready();
-    // Start persisting: the term and vote to the hard state, and the entries to the log, followed by the new durable
-    // tail.
+    // Start writing the term and vote to the hard state, and the entries to the log. The new durable tail follows them.
     this.#persist(ready);
     // Messages of a new term wait until the hard state records that term. New entries are sent immediately. The core
     // emits their acknowledgements in a later iteration, once the durable tail covers them.
@@ -123,16 +122,14 @@ export class Replica {
     const applied = getMinApplied(options.consumers);
     this.#readQueue = new ReadIndexQueue({ ...options, core, wake: this.#wake }, applied);
     const deps = { ...options, core, isStopped: () => this.#stopped, wake: this.#wake };
-    this.#applier = new Applier(
-      {
-        ...deps,
-        proposals: this.proposals,
-        readQueue: this.#readQueue,
-        saveHardState: () => this.saveHardState(),
-        fatal: this.#fatal,
-      },
+    this.#applier = new Applier({
+      ...deps,
       applied,
-    );
+      proposals: this.proposals,
+      readQueue: this.#readQueue,
+      saveHardState: () => this.saveHardState(),
+      fatal: this.#fatal,
+    });
     this.controlProposer = new ControlProposer({ ...deps, applier: this.#applier });
   }
 
@@ -182,9 +179,8 @@ export class Replica {
   }
 
   /**
-   * Whether this replica has applied everything that was committed before it learned of the current leader. This
-   * requires a read through the leader, because the local disk does not show what was committed while the node was
-   * down.
+   * Whether this replica has applied everything that was committed before it learned of the current leader. Only the
+   * leader can confirm this, because the local disk does not show what was committed while the node was down.
    */
   get isCaughtUp(): boolean {
     return this.#isCaughtUp;
@@ -236,7 +232,7 @@ export class Replica {
   }
 
   /** Raises the format level on the leader. See `Raft.raiseFormatLevel`. */
-  raiseFormatLevel(level: number): RaiseResult {
+  raiseFormatLevel(level: number): ProposeResult {
     if (this.#stopped) return 'not-leader';
     const result = this.#core.raiseFormatLevel(level);
     this.#wake();
@@ -270,10 +266,7 @@ export class Replica {
     });
   }
 
-  /**
-   * Accepts a block if this replica is the leader of its term. Otherwise drops it, and the sender retries (rules C2,
-   * H2).
-   */
+  /** See `Inbox.receive`. */
   receiveBlock(block: ReceivedBlock): void {
     if (!this.#stopped) this.#inbox.receive(block);
   }
@@ -298,9 +291,7 @@ export class Replica {
     return sinceMs !== null && this.#options.clock.monotonicMs() - sinceMs >= limits.leaderlessMs;
   }
 
-  /**
-   * Proposes a block. Resolves once it is committed, or with `unknown` at the write deadline or if there is no leader.
-   */
+  /** Resolves once the block is committed, or with `unknown` at the write deadline or if there is no leader. */
   propose(blockId: string, payload: Uint8Array): Promise<ProposalOutcome> {
     if (this.#stopped || this.isLeaderless) return Promise.resolve('unknown');
     return this.proposals.submit(blockId, payload);
@@ -444,6 +435,7 @@ export class Replica {
     const recordedConfiguration = hardState.requestedState?.configuration ?? null;
     const isNewer =
       committedConfiguration.index <= commit && committedConfiguration.index > (recordedConfiguration?.index ?? 0);
+    // On disk, `promised` is the durable tail, and `own` is the end of the local log.
     return hardState.write({
       ...state,
       term: this.#core.term,
@@ -490,7 +482,7 @@ export class Replica {
     if (durableBase === this.#lastNotifiedBase) return;
     this.#lastNotifiedBase = durableBase;
     this.#options.logger.info({ base: durableBase }, 'removed expired log entries');
-    for (const consumer of this.#options.consumers) consumer.trimTo(durableBase);
+    for (const consumer of this.#options.consumers) consumer.trimTo?.(durableBase);
   }
 
   #notifyConfigurationChange(): void {
@@ -528,9 +520,7 @@ export class Replica {
     void this.#catchUp(this.#knownLeader);
   }
 
-  /**
-   * Catches up through a linearizable read, which gets the commit index from the leader and waits until it is applied.
-   */
+  /** Sets `#isCaughtUp` after a linearizable read, which waits until the leader's commit index is applied here. */
   async #catchUp(knownLeader: KnownLeader): Promise<void> {
     while (!this.#stopped && this.#knownLeader === knownLeader && !this.#isCaughtUp) {
       const succeeded = await this.linearize().then(
@@ -553,7 +543,7 @@ export class Replica {
   readonly #fatal = (error: unknown): void => {
     if (this.#stopped) return;
     this.stop();
-    this.#options.fatal(error instanceof Error ? error : new Error(String(error)));
+    this.#options.fatal(toError(error));
   };
 }
 

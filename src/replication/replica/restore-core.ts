@@ -6,8 +6,7 @@
 import { limits } from '../../common/limits.ts';
 import { decodeFormatLevel, type StoredFormatLevel } from '../../raft/format-level.ts';
 import { Raft } from '../../raft/raft.ts';
-import { asIndex, type IndexedConfiguration, type LogIndex } from '../../raft/types.ts';
-import type { BaseRecord } from '../../store/log/base-record.ts';
+import { asIndex, type IndexedConfiguration, type LogBase, type LogIndex } from '../../raft/types.ts';
 import { decodeConfiguration, encodeConfiguration } from '../../store/log/configuration-record.ts';
 import { computeEntryHash, hashPayload } from '../../store/log/entry.ts';
 import type { HardState } from '../../store/log/hard-state.ts';
@@ -20,7 +19,8 @@ export async function restoreCore(options: ReplicaOptions, applied: LogIndex): P
   const { base } = log;
   const { state } = hardState;
   if (base === null || state === null) throw new Error('cannot start a replica before the cluster is bootstrapped');
-  const hasTail = await log.contains(state.promised);
+  const { promised: durableTail } = state;
+  const hasTail = await log.contains(durableTail);
   // A log that has lost its tail may end in stale entries that were replaced by committed ones, so the hard state's
   // commit index does not apply to it. Applied entries are safe, because they were compared by hash.
   const core = new Raft({
@@ -35,7 +35,7 @@ export async function restoreCore(options: ReplicaOptions, applied: LogIndex): P
       formatLevel: restoreFormatLevel(base, state, log.recoveryResult),
       commit: hasTail ? asIndex(Math.max(applied, Math.min(state.commit, log.last.index))) : applied,
     },
-    lostTail: hasTail ? null : state.promised,
+    lostTail: hasTail ? null : durableTail,
     minElectionTicks: limits.electionTicksMin,
     maxElectionTicks: limits.electionTicksMax,
     inflightLimits: { maxMessages: limits.inflightMessagesMax, maxBytes: limits.inflightBytesMax },
@@ -47,7 +47,7 @@ export async function restoreCore(options: ReplicaOptions, applied: LogIndex): P
     nowMs: () => options.computeEntryTimeMs(log.lastTimeMs),
     lastEntryTimeMs: log.lastTimeMs,
     randomBelow: (bound) => random.below(bound),
-    hashHeader: (header) => computeEntryHash(header),
+    hashHeader: computeEntryHash,
     hashPayload,
     encodeConfiguration,
     decodeConfiguration: (payload) => decodeConfiguration(payload).configuration,
@@ -61,20 +61,13 @@ export async function restoreCore(options: ReplicaOptions, applied: LogIndex): P
   return core;
 }
 
-/**
- * Returns the configurations that may be in effect: the newest one known to be committed, and all later ones in the
- * log.
- */
-function restoreConfigurations(
-  base: BaseRecord,
-  state: HardState,
-  openedLog: LogRecoveryResult,
-): IndexedConfiguration[] {
+/** Returns the newest configuration that is known to be committed, followed by all later ones in the log. */
+function restoreConfigurations(base: LogBase, state: HardState, recovery: LogRecoveryResult): IndexedConfiguration[] {
   const { configuration, configurationIndex } = base;
   const recorded = state.configuration;
   const committed =
     recorded !== null && recorded.index > configurationIndex ? recorded : { index: configurationIndex, configuration };
-  const configurationsInLog = openedLog.configurations.map((entry) => ({
+  const configurationsInLog = recovery.configurations.map((entry) => ({
     index: entry.index,
     configuration: decodeConfiguration(entry.payload).configuration,
   }));
@@ -83,14 +76,10 @@ function restoreConfigurations(
 }
 
 /** Returns the format level that is known to be committed, and the entries that may have raised it since. */
-function restoreFormatLevel(
-  base: BaseRecord,
-  state: HardState,
-  { formatLevelEntries }: LogRecoveryResult,
-): StoredFormatLevel {
+function restoreFormatLevel(base: LogBase, state: HardState, recovery: LogRecoveryResult): StoredFormatLevel {
   return {
     level: Math.max(base.formatLevel, state.formatLevel),
     written: Math.max(base.formatLevel, state.formatLevelWritten),
-    raises: formatLevelEntries.map(({ index, payload }) => ({ index, level: decodeFormatLevel(payload) })),
+    raises: recovery.formatLevelEntries.map(({ index, payload }) => ({ index, level: decodeFormatLevel(payload) })),
   };
 }

@@ -9,10 +9,7 @@ import { type LogIndex, type NodeId, toNodeId, type ReplicaId } from '../../raft
 export interface WriteTimeline {
   readonly index: LogIndex;
   readonly committedMicros: number;
-  /**
-   * When the leader learned that the write was durable on each node. Nodes that missed the sampling interval are
-   * absent.
-   */
+  /** When the leader learned that the write was durable on each node. Omits nodes that took longer than a second. */
   readonly onDiskMicros: Readonly<Record<NodeId, number>>;
 }
 
@@ -69,12 +66,8 @@ export class WriteSampler {
   /** The most recent sample whose interval has ended, or null if there is none. */
   get last(): WriteTimeline | null {
     const current = this.#current;
-    if (
-      current === null ||
-      current.committedMicros === null ||
-      this.#clock.monotonicMs() - current.appendedAtMs < intervalMs
-    )
-      return this.#last;
+    if (current?.committedMicros == null) return this.#last;
+    if (this.#clock.monotonicMs() - current.appendedAtMs < intervalMs) return this.#last;
     const onDiskMicros = Object.fromEntries(
       [...current.durableMicrosByReplica].map(([replica, micros]) => [toNodeId(replica), micros]),
     );

@@ -128,10 +128,10 @@ export class FrameReader {
   }
 
   #emitFrame(): void {
-    const { header, body } = { header: this.#header ?? new Uint8Array(0), body: this.#body };
+    const frame = { header: this.#header ?? new Uint8Array(0), body: this.#body };
     this.#header = null;
     this.#body = new Uint8Array(0);
-    this.#onFrame({ header, body });
+    this.#onFrame(frame);
   }
 }
 

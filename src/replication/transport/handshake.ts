@@ -17,10 +17,7 @@ import { getManualPagePath } from '../../common/program-files.ts';
 
 export type Signal = Read<typeof signalSchema>;
 const signalSchema = variants('signal', {
-  /**
-   * `to` is the node that the dialer expects at this address. It is null for the `--join` address, where any member may
-   * respond.
-   */
+  /** `to` is the node that the dialer expects. It is null for the `--join` address, where any member may respond. */
   hello: { to: nullable(nodeId), channel: oneOf(['control', 'bulk']), hello: readValidHello },
   welcome: { hello: readValidHello },
   refuse: { code: readRejectionCode, sentence: longString },

@@ -11,32 +11,29 @@ import {
 } from '../../raft/format-level.ts';
 import type { PeerMessage } from './transport.ts';
 
-const level2Kinds: ReadonlySet<PeerMessage['kind']> = new Set([
-  'early',
-  'change-mode',
-  'mode-changed',
-  'ask-to-stop',
-  'stop-answered',
-  'all-may-stop',
-  'settle',
-]);
-
-const level4Kinds: ReadonlySet<PeerMessage['kind']> = new Set([
-  'change-archive',
-  'archive-changed',
-  'write-archive',
-  'archive-written',
-]);
-
-const level5Kinds: ReadonlySet<PeerMessage['kind']> = new Set(['erase-traces', 'traces-erased']);
+/** The level that introduced each kind of message. Every release can read the kinds that are not listed. */
+const levelsByKind: Partial<Record<PeerMessage['kind'], number>> = {
+  early: 2,
+  'change-mode': 2,
+  'mode-changed': 2,
+  'ask-to-stop': 2,
+  'stop-answered': 2,
+  'all-may-stop': 2,
+  settle: 2,
+  'change-archive': 4,
+  'archive-changed': 4,
+  'write-archive': 4,
+  'archive-written': 4,
+  'erase-traces': 5,
+  'traces-erased': 5,
+  'packed-append': minFormatLevelForPackTransfer,
+  'pack-rejected': minFormatLevelForPackTransfer,
+};
 
 export function getMessageFormatLevel(message: PeerMessage): number {
-  if (message.kind === 'packed-append' || message.kind === 'pack-rejected') return minFormatLevelForPackTransfer;
   if (message.kind === 'change-archive' && message.change.what === 'take-over') return minFormatLevelForTakeOver;
-  if (level5Kinds.has(message.kind)) return 5;
-  if (level4Kinds.has(message.kind)) return 4;
-  if (level2Kinds.has(message.kind)) return 2;
   if (message.kind === 'fetched') return getRequiredFormatLevel(message.entry);
-  const entries = message.kind === 'raft' && message.message.type === 'append' ? message.message.entries : [];
+  if (message.kind !== 'raft') return levelsByKind[message.kind] ?? supportedFormatLevels.oldest;
+  const entries = message.message.type === 'append' ? message.message.entries : [];
   return entries.reduce((level, entry) => Math.max(level, getRequiredFormatLevel(entry)), supportedFormatLevels.oldest);
 }

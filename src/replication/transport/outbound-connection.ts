@@ -4,6 +4,7 @@
  * successful handshake resets. This node sends messages on the connection, and the peer sends only signals.
  */
 import { Backoff } from '../../platform/backoff.ts';
+import { toError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { type Address, formatAddress, type Pipe, type PipeNetwork, type TlsIdentity } from '../../platform/pipe.ts';
@@ -87,7 +88,7 @@ export class OutboundConnection {
       },
       (error: unknown) => {
         this.#isDialing = false;
-        this.#onAttemptFailed(error instanceof Error ? error.message : String(error));
+        this.#onAttemptFailed(toError(error).message);
       },
     );
   }
@@ -162,12 +163,8 @@ export class OutboundConnection {
     this.#connection = connection;
     this.#identity = pipe.identity;
     const rejection = checkTlsAuthentication(pipe.identity);
-    if (rejection !== null) {
-      this.#recordRejection(rejection, false);
-      connection.reject(rejection);
-      return;
-    }
-    connection.sendSignal({ signal: 'hello', to: peer, channel, hello: getHello() });
+    if (rejection !== null) this.#rejectPeer(connection, rejection);
+    else connection.sendSignal({ signal: 'hello', to: peer, channel, hello: getHello() });
   }
 
   #onSignal(connection: Connection, signal: Signal): void {
@@ -176,11 +173,7 @@ export class OutboundConnection {
         if (this.#peerHello !== null) throw new FrameError('duplicate welcome signal');
         const rejection =
           checkCertificateName(this.#identity, signal.hello.node) ?? this.#options.checkHello(signal.hello);
-        if (rejection !== null) {
-          this.#recordRejection(rejection, false);
-          connection.reject(rejection);
-          return;
-        }
+        if (rejection !== null) return this.#rejectPeer(connection, rejection);
         this.#backoff.reset();
         this.#rejection = null;
         this.#peerHello = signal.hello;
@@ -199,6 +192,11 @@ export class OutboundConnection {
       default:
         signal satisfies never;
     }
+  }
+
+  #rejectPeer(connection: Connection, rejection: PeerRejection): void {
+    this.#recordRejection(rejection, false);
+    connection.reject(rejection);
   }
 
   #recordRejection(rejection: PeerRejection, isFromPeer: boolean): void {

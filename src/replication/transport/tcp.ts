@@ -55,6 +55,8 @@ const helloChangedReason = 'reconnecting to announce a change';
 const unknownPeersSubject = 'strangers';
 
 type RunningState = { readonly hello: () => Hello; readonly handlers: TransportHandlers };
+/** The admitted peer of an inbound connection. `name` identifies the connection, and is also used in log messages. */
+type InboundPeer = { readonly hello: Hello; readonly name: string };
 
 export class TcpTransport implements Transport {
   readonly #options: TcpTransportOptions;
@@ -70,9 +72,7 @@ export class TcpTransport implements Transport {
   #runningState: RunningState | null = null;
   #listener: PipeListener | null = null;
   #cancelReconnect: (() => void) | null = null;
-  /**
-   * The last message logged for each subject: each outbound peer, each inbound peer, and all unknown peers together.
-   */
+  /** The last message logged for each subject: an outbound peer, an inbound peer, or all unknown peers together. */
   readonly #lastLoggedBySubject = new Map<string, string>();
 
   constructor(options: TcpTransportOptions) {
@@ -217,14 +217,12 @@ export class TcpTransport implements Transport {
     // flood from locking out real nodes.
     const [oldest] = this.#unidentifiedConnections;
     if (this.#unidentifiedConnections.size >= limits.strangersMax) oldest?.close('too many pending handshakes');
-    let peer: { readonly hello: Hello; readonly name: string } | null = null;
+    let peer: InboundPeer | null = null;
     const connection = new Connection(pipe, this.#options.clock, {
       onSignal: (signal) => {
         if (peer === null && signal.signal === 'refuse' && pipe.identity?.kind === 'certificate') {
-          this.#log(
-            unknownPeersSubject,
-            `rejected by ${formatCertificateNames(pipe.identity.names)}: ${signal.sentence}`,
-          );
+          const names = formatCertificateNames(pipe.identity.names);
+          this.#log(unknownPeersSubject, `rejected by ${names}: ${signal.sentence}`);
           connection.close(signal.sentence);
         } else if (peer === null) peer = this.#handleHello(connection, signal, pipe.identity);
         else if (signal.signal === 'refuse') this.#onRejectedBy(peer.hello.node, connection, signal);
@@ -246,11 +244,9 @@ export class TcpTransport implements Transport {
           this.#inboundConnections.delete(peer.name);
           this.#onUnlistedClosed(peer.hello.node, peer.name);
         }
-        if (isProtocolError)
-          this.#log(
-            peer?.name ?? unknownPeersSubject,
-            `closed ${peer?.name ?? 'connection from an unknown peer'}: ${reason}`,
-          );
+        if (!isProtocolError) return;
+        if (peer === null) this.#log(unknownPeersSubject, `closed connection from an unknown peer: ${reason}`);
+        else this.#log(peer.name, `closed ${peer.name}: ${reason}`);
       },
     });
     this.#unidentifiedConnections.add(connection);
@@ -261,11 +257,7 @@ export class TcpTransport implements Transport {
   }
 
   /** Handles the hello on a new connection. Returns the peer if it is admitted, or null. */
-  #handleHello(
-    connection: Connection,
-    signal: Signal,
-    identity: TlsIdentity | undefined,
-  ): { readonly hello: Hello; readonly name: string } | null {
+  #handleHello(connection: Connection, signal: Signal, identity: TlsIdentity | undefined): InboundPeer | null {
     if (signal.signal !== 'hello') throw new FrameError(`expected a hello signal, got ${signal.signal}`);
     const { hello, channel, to } = signal;
     const { self } = this.#options;

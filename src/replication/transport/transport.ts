@@ -52,10 +52,7 @@ export const hello = shape({
   boot: bootId,
   /** Null while the data directory is empty. */
   clusterId: nullable(shortString),
-  /**
-   * Whether the node has the bootstrap record. If false while `clusterId` is set, the node is a member that lost its
-   * log.
-   */
+  /** Whether the node has the bootstrap record. If false while `clusterId` is set, the node has lost its log. */
   founded: boolean,
   /**
    * The number of hard state writes before this process started. The process's own writes are excluded, because they
@@ -104,17 +101,18 @@ const memberChange = shape({
 
 const rejectionFields = { code: oneOf(Object.keys(errorCodes) as ErrorCode[]), sentence: longString };
 
-export type MemberChangeResult = Read<typeof memberChangeResult>;
-const memberChangeResult = variants('outcome', {
+/** The leader's response to a membership change or an archive operation. */
+export type MemberChangeResult = Read<typeof changeResult>;
+export type ArchiveChangeResult = Read<typeof changeResult>;
+const changeResult = variants('outcome', {
+  /** The leader has proposed the entry at `index`. */
   begun: { index: logIndex },
-  /** The departing node is still replicating spans that no other node has. Retry shortly. */
+  /** Retry shortly: a departing node still has unreplicated spans, or another archive operation is pending. */
   waits: { sentence: longString },
   refused: rejectionFields,
 });
 
-/**
- * A mode change requested by an operator. `expected` is the epoch that the operator last saw, or null to accept any.
- */
+/** An operator's mode change. `expected` is the mode epoch that the operator last saw, or null to accept any. */
 export type ModeChange = Read<typeof modeChange>;
 const modeChange = shape({ mode: oneOf(modes), expected: nullable(wholeNumber) });
 
@@ -139,17 +137,6 @@ const archiveChange = variants('what', {
   release: { traceId: shortString, tenant: optional(shortString), ticket: nullable(longString) },
   /** See the `take-over` record in src/store/log/archive-record.ts. */
   'take-over': { from: nullable(shortString), inPlace: boolean, by: longString },
-});
-
-/**
- * `begun` carries the index of the proposed entry. `waits` means that another change is still pending, so retry
- * shortly.
- */
-export type ArchiveChangeResult = Read<typeof archiveChangeResult>;
-const archiveChangeResult = variants('outcome', {
-  begun: { index: logIndex },
-  waits: { sentence: longString },
-  refused: rejectionFields,
 });
 
 /**
@@ -191,7 +178,7 @@ const maxAckBuckets = 256;
  * How far a node has purged deleted traces. Its files contain no trace that was deleted up to entry `cleanTo`.
  * `sinceMs` is the wall-clock time at which that purge finished, or null if unknown.
  */
-type PurgeStatus = Read<typeof purgeStatus>;
+export type PurgeStatus = Read<typeof purgeStatus>;
 const purgeStatus = shape({ cleanTo: logIndex, sinceMs: nullable(wholeNumber) });
 export const unknownPurgeStatus: PurgeStatus = { cleanTo: emptyLog.index, sinceMs: null };
 
@@ -207,10 +194,7 @@ const nodeStats = shape({
   leadsSinceMs: nullable(wholeNumber),
   /** A histogram of recent acknowledgement latencies. See src/replication/membership/ack-times.ts. */
   acks: shape({ overMs: wholeNumber, counts: list(wholeNumber, maxAckBuckets) }),
-  /**
-   * On the leader, the timeline of a sampled write: the time until it was committed, and until it was durable on each
-   * node.
-   */
+  /** On the leader, how long a sampled write took to be committed, and to become durable on each node. */
   write: nullable(
     shape({ index: logIndex, committedMicros: wholeNumber, onDiskMicros: dictionary(nodeId, wholeNumber) }),
   ),
@@ -239,10 +223,7 @@ const appendResult: Reader<AppendReply['result']> = (value) =>
 
 const envelope = { from: replicaId, to: replicaId, term, boot: bootId };
 
-/**
- * Schemas for the Raft core's messages. The `satisfies` clause makes the compiler require one for every message and
- * field.
- */
+/** The Raft core's messages. The `satisfies` clause requires a schema for every message and field. */
 const raftMessage: Reader<Message> = variants(
   'type',
   {
@@ -250,13 +231,7 @@ const raftMessage: Reader<Message> = variants(
     'pre-vote-reply': { granted: boolean, campaignTerm: term },
     vote: { lastTerm: term, lastIndex: logIndex, transfer: boolean },
     'vote-reply': { granted: boolean },
-    append: {
-      session: wholeNumber,
-      previousIndex: logIndex,
-      previousTerm: term,
-      entries,
-      commit: logIndex,
-    },
+    append: { session: wholeNumber, previousIndex: logIndex, previousTerm: term, entries, commit: logIndex },
     snapshot: { session: wholeNumber, base },
     'append-reply': { session: wholeNumber, result: appendResult },
     heartbeat: { session: wholeNumber, round: wholeNumber, commit: logIndex, isNotice: optional(literal(true)) },
@@ -290,8 +265,8 @@ export const peerMessage = variants('kind', {
   /** A block that is forwarded to the leader of `term` (rule C1). */
   forward: { term, payload },
   /**
-   * A local block that is forwarded to the leader. `after` is its predecessor, or null if that is known to be in the
-   * log (rule H2).
+   * A block that was acknowledged early, from a local log in AP mode, and is now forwarded to the leader. `after` is
+   * its predecessor, or null if that is known to be in the Raft log (rule H2).
    */
   early: {
     term,
@@ -320,7 +295,7 @@ export const peerMessage = variants('kind', {
   trimmed: { base },
   /** A follower forwards an operator's membership change to the leader (rule G4). */
   'change-members': { requestId: shortString, change: memberChange },
-  'members-changed': { requestId: shortString, result: memberChangeResult },
+  'members-changed': { requestId: shortString, result: changeResult },
   /** A follower forwards an operator's mode change to the leader (rule H9). */
   'change-mode': { requestId: shortString, change: modeChange },
   'mode-changed': { requestId: shortString, result: modeChangeResult },
@@ -336,7 +311,7 @@ export const peerMessage = variants('kind', {
    * what it finds in the archive.
    */
   'archive-written': { first: logIndex, last: logIndex, payload },
-  'archive-changed': { requestId: shortString, result: archiveChangeResult },
+  'archive-changed': { requestId: shortString, result: changeResult },
   /** A follower forwards one `erase` entry of a deletion to the leader. `payload` is the payload of that entry. */
   'erase-traces': { requestId: shortString, payload },
   'traces-erased': { requestId: shortString, result: tombstoneResult },
@@ -351,10 +326,7 @@ export const peerMessage = variants('kind', {
   'hand-over': { id: shortString, to: nullable(nodeId) },
   /** The leadership transfer failed. Success needs no response, because every node observes the new leader. */
   'not-handed-over': { id: shortString, code: oneOf(transferErrorCodes), reason: longString },
-  /**
-   * A node's status, broadcast a few times per second. Older releases omit the fields that are optional or have a
-   * default.
-   */
+  /** A node's status, broadcast a few times per second. Older releases omit the optional and defaulted fields. */
   report: {
     applied: logIndex,
     ready: boolean,

@@ -21,7 +21,7 @@ let outcomes: string[];
 beforeEach(() => {
   scheduler = new SimScheduler();
   outcomes = [];
-  core = { role: 'leader', term: asTerm(3), transferTarget: null, transfer: () => 'begun' };
+  core = { role: 'leader', term: asTerm(3), transferTarget: null, transfer: () => 'started' };
   const clock = new SimClock(new SimProcess(scheduler));
   changes = new LeaderChangeTracker({ self: replica1, core, clock, wake: () => undefined });
 });
