@@ -56,6 +56,10 @@ export class TestGateway {
     return `127.0.0.1:${this.#gateway.grpc.port}`;
   }
 
+  reloadFiles(): Promise<void> {
+    return this.#gateway.reloadFiles();
+  }
+
   async stop(): Promise<void> {
     await this.#gateway.stop();
     this.#leakDetector.check();
