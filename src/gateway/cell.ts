@@ -50,6 +50,13 @@ const retryableStatuses: ReadonlySet<number> = new Set([502, 503, 504]);
 const shouldTryAnotherMember = ({ status, headers }: MemberResponse): boolean =>
   retryableStatuses.has(status) && headers[busyHeader] === undefined;
 
+/** Adds members to `Quorate-Unsettled`, which lists the nodes whose unreplicated spans may be missing. */
+function reportSkipped(response: MemberResponse, memberIds: readonly string[]): MemberResponse {
+  if (memberIds.length === 0) return response;
+  const ids = [response.headers['quorate-unsettled'] ?? [], memberIds].flat();
+  return { ...response, headers: { ...response.headers, 'quorate-unsettled': ids.join(', ') } };
+}
+
 const collectClusterIds = (members: readonly Member[]): ReadonlySet<string> =>
   new Set(members.flatMap(({ status }) => status?.clusterId ?? []));
 
@@ -180,19 +187,32 @@ export class Cell {
    * The targets that a trace lookup must query to provide read-your-writes. In CP mode, the only target is the cell
    * itself. In AP mode, a span is initially stored only on the member that received it, so every ready member is
    * queried. If a member fails, another one is queried in its place, since most of its spans have been replicated.
+   *
+   * AP mode must stay available, so a lookup does not wait for the other members. Its responses name them instead.
    */
   get lookupTargets(): readonly Pick<Cell, 'name' | 'request'>[] {
-    const readyMembers = this.members.filter(({ hasResponded, isReady }) => hasResponded && isReady);
-    if (!readyMembers.some(({ status }) => status?.mode === 'ap')) return [this];
-    return readyMembers.map((member) => ({
-      name: `${this.name}/${member.status?.id}`,
-      request: async (request) => {
-        const response = await this.#trySend(member, request);
-        if (response !== null && !shouldTryAnotherMember(response)) return response;
-        response?.body.resume();
-        return this.request(request);
-      },
-    }));
+    const { members } = this;
+    const readyMembers = members.filter(({ hasResponded, isReady }) => hasResponded && isReady);
+    const statuses = (readyMembers.length > 0 ? readyMembers : members).flatMap(({ status }) => status ?? []);
+    if (!statuses.some(({ mode }) => mode === 'ap')) return [this];
+    const skippedIds = [...new Set(statuses.flatMap((status) => status.members.map(({ id }) => id)))].filter(
+      (id) => !readyMembers.some(({ status }) => status?.id === id),
+    );
+    if (readyMembers.length === 1 && skippedIds.length === 0) return [this];
+    if (readyMembers.length === 0)
+      return [{ name: this.name, request: async (request) => reportSkipped(await this.request(request), skippedIds) }];
+    return readyMembers.map((member) => {
+      const id = member.status?.id ?? member.url;
+      return {
+        name: `${this.name}/${id}`,
+        request: async (request) => {
+          const response = await this.#trySend(member, request);
+          if (response !== null && !shouldTryAnotherMember(response)) return reportSkipped(response, skippedIds);
+          response?.body.resume();
+          return reportSkipped(await this.request(request), [...skippedIds, id]);
+        },
+      };
+    });
   }
 
   /** Opens a WebSocket to a member; see `Member.openWebSocket`. Rejects with `unavailable` if no member responds. */

@@ -210,8 +210,9 @@ export class CellFanOut {
       body: null,
       ...(signal === undefined ? {} : { signal }),
     });
+    // "Not found" is a result too, and is only as fresh as the read that produced it.
+    if (status === 200 || status === 404) this.#recordFreshness(headers);
     if (status !== 200) throw parseCellError(cellName, status, await text(body));
-    this.#recordFreshness(headers);
     return { headers, body };
   }
 

@@ -6,11 +6,11 @@ import type { FastifyInstance } from 'fastify';
 import { federatedRoutes, type FederatedRoutesOptions } from './federated-routes.ts';
 
 /**
- * The name of a Fastify route constraint that is satisfied while a lookup has several targets. A constrained route then
- * takes precedence over the proxy route with the same path.
+ * The name of a Fastify route constraint that is satisfied unless the cluster itself is the only target of a lookup. A
+ * constrained route then takes precedence over the proxy route with the same path.
  */
-const constraintName = 'holders';
-const multipleTargets = 'several';
+const constraintName = 'lookupTargets';
+const perMember = 'per-member';
 
 export async function federatedLookupRoutes(server: FastifyInstance, options: FederatedRoutesOptions): Promise<void> {
   server.addConstraintStrategy({
@@ -22,11 +22,11 @@ export async function federatedLookupRoutes(server: FastifyInstance, options: Fe
         set: (value, handler) => void handlers.set(value, handler),
       };
     },
-    deriveConstraint: () => (options.getLookupTargets().length > 1 ? multipleTargets : undefined),
+    deriveConstraint: () => (options.getLookupTargets()[0] === options.cells()[0] ? undefined : perMember),
   });
   server.addHook('onRoute', (route) => {
     // All routes other than trace lookups are proxied in both modes.
-    route.constraints = { [constraintName]: /\/:traceId(?:\/logs)?$/.test(route.url) ? multipleTargets : 'never' };
+    route.constraints = { [constraintName]: /\/:traceId(?:\/logs)?$/.test(route.url) ? perMember : 'never' };
   });
   await server.register(federatedRoutes, options);
 }

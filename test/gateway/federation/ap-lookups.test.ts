@@ -1,0 +1,84 @@
+/** In AP mode, a lookup that cannot query every member names the others in `Quorate-Unsettled`. */
+import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
+import { limits } from '../../../src/common/limits.ts';
+import type { Cell } from '../../../src/gateway/cell.ts';
+import { createFederationOptions, FederatedReads } from '../../../src/gateway/federation/federated-reads.ts';
+import { realCodec as codec } from '../../../src/platform/real/codec.ts';
+import { openRealExecutor } from '../../../src/platform/real/executor.ts';
+import { ManualClock } from '../../support/manual-clock.ts';
+import { eventually } from '../../support/quorate-client.ts';
+import { createCell, FakeMember, respondUnavailable } from '../fake-members.ts';
+import { TestGateway } from '../test-gateway.ts';
+
+const traceId = 'ab'.repeat(16);
+let members: [FakeMember, FakeMember, FakeMember];
+let clock: ManualClock;
+
+beforeEach(async () => {
+  clock = new ManualClock();
+  members = await Promise.all([FakeMember.start('n1'), FakeMember.start('n2'), FakeMember.start('n3')]);
+  const memberList = members.map(({ id, url }) => ({ id, http: url }));
+  for (const member of members) {
+    Object.assign(member, { clusterId: 'c1', mode: 'ap', members: memberList });
+    member.onRequest = (_request, response) =>
+      void response
+        .writeHead(404, { 'quorate-mode': 'ap', 'quorate-consistency': 'stale' })
+        .end(JSON.stringify({ error: { code: 'not-found', message: 'no such trace' } }));
+  }
+});
+afterEach(() => Promise.all(members.map((member) => member.stop())));
+
+async function openCell(respondingCount = members.length): Promise<Cell> {
+  const cell = createCell([members[0].url], clock);
+  onTestFinished(() => cell.close());
+  await eventually(
+    'the first probes',
+    async () => cell.members.filter(({ status }) => status).length === respondingCount,
+  );
+  return cell;
+}
+
+function lookUp(cell: Cell): ReturnType<FederatedReads['read']> {
+  const targets = { cells: () => [cell], getLookupTargets: () => cell.lookupTargets };
+  const options = createFederationOptions({ clock, codec, executor: openRealExecutor(), ...targets });
+  return new FederatedReads(options, null).read(Buffer.from(traceId, 'hex'), null);
+}
+
+test('a trace that no member has is reported as a stale read of all members', async () => {
+  expect(await lookUp(await openCell())).toMatchObject({
+    trace: null,
+    mode: 'ap',
+    consistency: 'stale',
+    undrainedMembers: [],
+  });
+  expect(members.map(({ requestCount }) => requestCount)).toEqual([1, 1, 1]);
+});
+
+test.each([[['n3']], [['n2', 'n3']], [['n1', 'n2', 'n3']]])('names %j after a late health probe', async (ids) => {
+  const cell = await openCell();
+  const lateMembers = members.filter(({ id }) => ids.includes(id));
+  for (const member of lateMembers) member.onProbe = () => undefined;
+  const lateClients = cell.members.filter(({ status }) => ids.includes(status?.id ?? ''));
+  for (const client of lateClients) client.probe();
+  await eventually('the probes', async () => lateMembers.every(({ probeCount }) => probeCount === 2));
+  clock.advance(limits.memberAnswerMs);
+  await eventually('the timeouts', async () => lateClients.every(({ isDown }) => isDown));
+  expect((await lookUp(cell)).undrainedMembers).toEqual(ids);
+});
+
+test.each<[string, number, Partial<FakeMember>]>([
+  ['has not responded to its first probe', 2, { onProbe: () => undefined }],
+  ['is not ready', 3, { ready: false }],
+  ['fails the lookup', 3, { onRequest: respondUnavailable }],
+])('names a member that %s', async (_, respondingCount, behavior) => {
+  Object.assign(members[2], behavior);
+  expect((await lookUp(await openCell(respondingCount))).undrainedMembers).toEqual(['n3']);
+});
+
+test('a gateway that reaches only one member sends the header with its 404', async () => {
+  for (const member of members.slice(1)) member.onProbe = respondUnavailable;
+  const gateway = await TestGateway.start({ members: members.map(({ url }) => url) });
+  onTestFinished(() => gateway.stop());
+  const { status, headers } = await fetch(`${gateway.url}/api/v1/traces/${traceId}`);
+  expect([status, headers.get('quorate-unsettled')]).toEqual([404, 'n2, n3']);
+});
