@@ -17,6 +17,7 @@ import type { Random } from '../platform/random.ts';
 import { findClusterMismatch } from '../raft/cluster-epoch.ts';
 import { Member, type MemberResponse, type MemberOptions, type MemberRequest, type SocketResponse } from './member.ts';
 import { RetryBudget } from './retry-budget.ts';
+import { createArchiveUnreadableError } from './upstream-errors.ts';
 
 export interface CellRequest extends MemberRequest {
   /**
@@ -29,6 +30,8 @@ export interface CellRequest extends MemberRequest {
    * single member are consistent with each other.
    */
   readonly shouldPreferLeader?: boolean;
+  /** Rejects with `unavailable` rather than using a member that cannot read the cluster's archive. */
+  readonly requiresArchive?: boolean;
   /** Aborts the request, for example when its client disconnects. */
   readonly signal?: AbortSignal;
 }
@@ -174,6 +177,7 @@ export class Cell {
   async #trySend(member: Member, request: CellRequest): Promise<MemberResponse | null> {
     const { signal = null } = request;
     this.#requireDistinctCluster();
+    if (request.requiresArchive === true && member.lacksArchive) throw createArchiveUnreadableError();
     try {
       return await member.send(request, signal);
     } catch (error) {
@@ -244,9 +248,12 @@ export class Cell {
     const eligibleMembers = untriedMembers.filter((member) =>
       kind === 'export' ? member.canAcceptSpans : member.isReady,
     );
+    // Only a member that can read the archive finds the traces that have expired from the log.
+    const preferredMembers = kind === 'read' ? eligibleMembers.filter((member) => !member.lacksArchive) : [];
     // A member that was ineligible at its last probe is still more likely to succeed than one that is down.
     const reachableMembers = untriedMembers.filter(({ isDown }) => !isDown);
-    const candidates = [eligibleMembers, reachableMembers].find(({ length }) => length > 0) ?? untriedMembers;
+    const candidates =
+      [preferredMembers, eligibleMembers, reachableMembers].find(({ length }) => length > 0) ?? untriedMembers;
     const pickRandom = (): Member | undefined => candidates[this.#options.random.below(Math.max(1, candidates.length))];
     const [a, b] = [pickRandom(), pickRandom()];
     if (a === undefined || b === undefined) return null;

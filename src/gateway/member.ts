@@ -40,7 +40,7 @@ export interface MemberOptions {
 }
 
 /** The fields of a member's `GET /api/v1/cluster` response that the gateway uses. */
-interface MemberStatus {
+export interface MemberStatus {
   readonly id: string;
   /** Null until the node has joined a cluster. */
   readonly clusterId: string | null;
@@ -51,6 +51,7 @@ interface MemberStatus {
   readonly members: readonly { readonly id: string; readonly http: string | null }[];
   /** Absent before 0.5.0. Null without an archive, and while the node has not joined its cluster. */
   readonly archive?: {
+    /** Whether the cluster is archiving: retention then waits until spans are archived. */
     readonly holdsBack: boolean;
     /** Null if this node runs without --archive. */
     readonly settings: { readonly keep: readonly { readonly service: string }[] } | null;
@@ -131,6 +132,11 @@ export class Member {
   /** Whether the member serves lookups, as of the last probe. */
   get isReady(): boolean {
     return !this.#isDown && this.status?.ready !== false;
+  }
+
+  /** Whether the cluster writes an archive that this member cannot read, because it runs without `--archive`. */
+  get lacksArchive(): boolean {
+    return this.status?.archive?.holdsBack === true && this.status.archive.settings === null;
   }
 
   /** A member with a full disk accepts no spans, but still serves lookups. */

@@ -23,13 +23,14 @@ export class FakeMember {
   ready = true;
   role = 'follower';
   mode = 'cp';
+  archive: { readonly holdsBack: boolean; readonly settings: object | null } | null = null;
   /** The member list that this member reports. */
   members: readonly { readonly id: string; readonly http: string }[] = [];
   /** Handles every request except health probes. */
   onRequest: RequestHandler = respondOk;
   onProbe: RequestHandler = (_request, response) => {
-    const { id, clusterId, mode, ready, role, members } = this;
-    response.end(JSON.stringify({ id, clusterId, mode, ready, role, disk: null, members }));
+    const { id, clusterId, mode, ready, role, members, archive } = this;
+    response.end(JSON.stringify({ id, clusterId, mode, ready, role, disk: null, members, archive }));
   };
   /** The number of requests received, excluding health probes. */
   requestCount = 0;

@@ -15,18 +15,14 @@ import type { Clock } from '../../platform/clock.ts';
 import type { PermitOwner, Semaphore } from '../../platform/semaphore.ts';
 import { asIndex, asNodeId, type Mode, type NodeId } from '../../raft/types.ts';
 import type { Consistency, Freshness } from '../../service/consistency.ts';
+import type { CellRequest } from '../cell.ts';
+import type { UpstreamHeaders } from '../credentials.ts';
+import type { MemberResponse } from '../member.ts';
 
 /** The part of `Cell` that federated reads need. */
 export interface ReadTarget {
   readonly name: string;
-  readonly request: (request: {
-    readonly kind: 'read';
-    readonly method: string;
-    readonly path: string;
-    readonly headers: Readonly<Record<string, string>>;
-    readonly body: null;
-    readonly signal?: AbortSignal;
-  }) => Promise<{ readonly status: number; readonly headers: IncomingHttpHeaders; readonly body: Readable }>;
+  readonly request: (request: CellRequest & { readonly headers: UpstreamHeaders }) => Promise<MemberResponse>;
 }
 
 /** The client on whose behalf requests are sent. */
@@ -71,7 +67,7 @@ export interface CellResponse {
 /** Null values are omitted from the query string. */
 export type CellParameters = Readonly<Record<string, string | number | bigint | readonly string[] | null>>;
 
-interface OpenOptions {
+interface OpenOptions extends Pick<CellRequest, 'requiresArchive'> {
   readonly accept?: string;
   readonly headers?: Readonly<Record<string, string>>;
   readonly signal?: AbortSignal | undefined;
@@ -198,11 +194,12 @@ export class CellFanOut {
     cellName: string,
     path: string,
     parameters: CellParameters,
-    { accept = 'application/json', headers: extraHeaders, signal = this.#client?.signal }: OpenOptions = {},
+    { accept = 'application/json', headers: extraHeaders, signal = this.#client?.signal, ...options }: OpenOptions = {},
   ): Promise<{ readonly headers: IncomingHttpHeaders; readonly body: Readable }> {
     const cell = this.#cells.find((target) => target.name === cellName);
     if (cell === undefined) throw new QuorateError('unavailable', `cell ${cellName} is no longer configured`);
     const { status, headers, body } = await cell.request({
+      ...options,
       kind: 'read',
       method: 'GET',
       path: `${path}?${toSearchParams({ ...parameters, consistency: this.#consistency }).toString()}`,

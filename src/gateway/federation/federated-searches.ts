@@ -51,8 +51,11 @@ import {
   type SearchPageRequest,
 } from '../../service/searches.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
+import type { MemberStatus } from '../member.ts';
+import { createArchiveUnreadableError } from '../upstream-errors.ts';
 import {
   CellFanOut,
+  createCellUnavailableError,
   type FanOutOptions,
   type CellResponse,
   type CellParameters,
@@ -135,10 +138,12 @@ export class FederatedSearchService implements NodeSearches {
     const responses = await CellFanOut.run(this.#options, null, (fanOut) =>
       Promise.all(
         fanOut.cellNames.map((cell) =>
-          fanOut.fetchFromCell(cell, '/api/v1/traces/archived', parameters).catch((error: unknown) => {
-            if (!isArchiveUnsupported(error)) throw error;
-            return null;
-          }),
+          fanOut
+            .fetchFromCell(cell, '/api/v1/traces/archived', parameters, { requiresArchive: true })
+            .catch((error: unknown) => {
+              if (!isArchiveUnsupported(error)) throw error;
+              return null;
+            }),
         ),
       ),
     );
@@ -380,9 +385,14 @@ async function fetchPage(
   const fetchWith = (extraParameters: CellParameters): Promise<CellResponse | null> =>
     fanOut.fetchFromCell(cell, '/api/v1/traces', { ...parameters, ...extraParameters });
   if (archivedTraceIds === null) return fetchWith({});
-  return fetchWith({ archive: 'true' }).catch((error: unknown) => {
+  return fetchWith({ archive: 'true' }).catch(async (error: unknown) => {
     if (!isArchiveUnsupported(error)) throw error;
-    return fetchWith({});
+    // The error shows only that one node has no archive. Health probes may be outdated or unauthorized, so ask the cell.
+    const response = await fanOut.fetchFromCell(cell, '/api/v1/cluster', {});
+    if (response === null) return null;
+    const { archive } = JSON.parse(response.body.toString()) as MemberStatus;
+    if (archive?.holdsBack !== true) return fetchWith({});
+    throw archive.settings === null ? createCellUnavailableError(cell, createArchiveUnreadableError()) : error;
   });
 }
 

@@ -30,8 +30,8 @@ interface PageOptions {
   readonly snapshotIndexes?: ReadonlyMap<string, LogIndex>;
   /** Whether the slices also contain stored log records. */
   readonly includesRecords: boolean;
-  /** Whether the cells read only their logs. Versions before 1.0 read their archives regardless. */
-  readonly skipsArchive?: boolean;
+  /** Defaults to `optional`. If `skipped`, the cells read only their logs, except in versions before 1.0. */
+  readonly archives?: 'required' | 'optional' | 'skipped';
   /** See `ArchiveLookupRequest`. Versions before 1.0 ignore it. */
   readonly requiresAllFiles?: boolean;
 }
@@ -41,13 +41,14 @@ export async function readTracePage(
   fanOut: CellFanOut,
   traceId: Uint8Array,
   cursors: PageCursors | null,
-  { snapshotIndexes, includesRecords, skipsArchive = false, requiresAllFiles = false }: PageOptions,
+  { snapshotIndexes, includesRecords, archives, requiresAllFiles = false }: PageOptions,
 ): Promise<TracePage> {
   const request = {
     accept: 'application/x-protobuf',
+    requiresArchive: archives === 'required',
     headers: {
       ...(includesRecords && { [storedRecordsHeader]: '1' }),
-      ...(skipsArchive && { [skipArchiveHeader]: '1' }),
+      ...(archives === 'skipped' && { [skipArchiveHeader]: '1' }),
       ...(requiresAllFiles && { [requireAllFilesHeader]: '1' }),
     },
   };
@@ -106,10 +107,6 @@ export function addCellToFaults(target: string, faults: readonly FileFault[]): r
   }));
 }
 
-interface ArchiveOptions extends Pick<PageOptions, 'requiresAllFiles'> {
-  readonly archives?: 'required' | 'optional' | 'skipped';
-}
-
 /**
  * Reads all pages of a trace, including its stored log records. With `archives: 'required'`, an archive outage rejects
  * with `unavailable`, whereas individual faulty files are reported in `skippedFiles`.
@@ -118,10 +115,10 @@ export async function readAllPages(
   fanOut: CellFanOut,
   traceId: Uint8Array,
   snapshotIndexes: ReadonlyMap<string, LogIndex>,
-  { archives = 'optional', requiresAllFiles = false }: ArchiveOptions = {},
+  archiveOptions: Pick<PageOptions, 'archives' | 'requiresAllFiles'> = {},
 ): Promise<{ readonly slices: readonly Uint8Array[]; readonly skippedFiles: readonly FileFault[] }> {
-  const isArchiveRequired = archives === 'required';
-  const options = { snapshotIndexes, includesRecords: true, skipsArchive: archives === 'skipped', requiresAllFiles };
+  const isArchiveRequired = archiveOptions.archives === 'required';
+  const options = { ...archiveOptions, snapshotIndexes, includesRecords: true };
   const slices: Uint8Array[] = [];
   const skippedFiles: FileFault[] = [];
   try {
