@@ -315,7 +315,8 @@ export class Member {
       this.#probeBackoff.reset();
       this.status = isDenied ? null : (JSON.parse(text) as MemberStatus);
       if (this.status !== null) this.lastClusterId = this.status.clusterId;
-      onStatus(this);
+      // A closed cell must not discover members, because nothing would close them.
+      if (!this.#isClosed) onStatus(this);
       return limits.memberProbeMs;
     } catch (error) {
       // Fail the pending requests now, so that they are retried on another member. If this is the only member, it may

@@ -304,3 +304,11 @@ test('releases the failed response of a lookup in ap mode that another member se
   }
   await eventually('every response to be released', async () => cell.inFlightCount === 0);
 });
+
+test('a cell that is closed during a probe ignores the response, and so discovers no members', async () => {
+  const closedCell = createCell([members[0].url], clock);
+  const [seed] = closedCell.members;
+  await closedCell.close();
+  await eventually('the probe', async () => seed?.hasResponded === true);
+  expect(closedCell.clusterIds.size).toBe(0);
+});
