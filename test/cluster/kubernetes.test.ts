@@ -97,6 +97,22 @@ describe('the pods', () => {
   });
 });
 
+test.each([
+  ['monitoring', 'quorate'],
+  ['monitoring', 'quorate-gateway'],
+  ['tls', 'quorate'],
+  ['tls', 'quorate-gateway'],
+])('the %s component has a PodMonitor for the pods of %s', (component, name) => {
+  const monitors = files
+    .filter((file) => file.startsWith(`${component}/`))
+    .flatMap((file) => parseManifests(readFileSync(join(manifestDirectory, file), 'utf8')))
+    .filter(({ kind, metadata }) => kind === 'PodMonitor' && metadata.name === name);
+  const endpoint = { port: 'http', ...(component === 'tls' && { tlsConfig: { serverName: name } }) };
+  expect(monitors).toMatchObject([
+    { spec: { selector: { matchLabels: { 'app.kubernetes.io/name': name } }, podMetricsEndpoints: [endpoint] } },
+  ]);
+});
+
 /** Kustomize components require kubectl 1.21 or later. If kubectl is missing, there is no output. */
 const { stdout } = spawnSync('kubectl', ['version', '--client', '--output=json'], { encoding: 'utf8' });
 const minor = Number(/"minor": "(\d+)/.exec(stdout)?.[1] ?? 0);

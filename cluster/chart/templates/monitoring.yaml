@@ -1,22 +1,28 @@
 {{- if .Values.monitoring }}
 {{- $name := include "quorate.name" . }}
-{{- $labels := include "quorate.labels" . -}}
+{{- $labels := include "quorate.labels" . }}
+{{- $jobs := dict $name $labels }}
+{{- if .Values.gateways }}
+{{- $jobs = set $jobs (printf "%s-gateway" $name) (include "quorate.gateway.labels" .) }}
+{{- end }}
+{{- range $job, $podLabels := $jobs }}
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
-  name: {{ $name }}
-  labels: {{ $labels }}
+  name: {{ $job }}
+  labels: {{ $podLabels }}
 spec:
   jobLabel: app.kubernetes.io/name
-  selector: { matchLabels: {{ $labels }} }
+  selector: { matchLabels: {{ $podLabels }} }
   podMetricsEndpoints:
     - port: http
       interval: 15s
-      {{- if .Values.tls }}
+      {{- if $.Values.tls }}
       scheme: https
-      tlsConfig: { serverName: {{ $name }}, ca: { secret: { name: {{ $name }}-ca, key: ca.crt } } }
+      tlsConfig: { serverName: {{ $job }}, ca: { secret: { name: {{ $name }}-ca, key: ca.crt } } }
       {{- end }}
 ---
+{{- end }}
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:

@@ -11,3 +11,5 @@ patches:
     target: { kind: Deployment, name: quorate-gateway }
   - path: pod-monitor.yaml
     target: { kind: PodMonitor, name: quorate }
+  - path: gateway-pod-monitor.yaml
+    target: { kind: PodMonitor, name: quorate-gateway }
