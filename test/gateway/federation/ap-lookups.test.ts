@@ -28,7 +28,7 @@ beforeEach(async () => {
 });
 afterEach(() => Promise.all(members.map((member) => member.stop())));
 
-async function openCell(respondingCount = members.length): Promise<Cell> {
+async function openCell(respondingCount: number = members.length): Promise<Cell> {
   const cell = createCell([members[0].url], clock);
   onTestFinished(() => cell.close());
   await eventually(

@@ -124,7 +124,8 @@ describe.each(['events', 'tail'])('/api/v1/%s', (route) => {
     await replaceOthers([]);
     const id = createTraceId();
     await setup.cells.a.storeTrace(id);
-    const cursor = (await Array.fromAsync(stream)).at(-1)?.id;
+    let cursor = '';
+    for await (const event of stream) cursor = event.id;
     let firstMessage: string | null = null;
     for await (const { data } of await openStream({ 'last-event-id': cursor })) {
       firstMessage = data;
