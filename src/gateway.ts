@@ -21,6 +21,7 @@ import { CellPool } from './gateway/cells.ts';
 import { getUpstreamCredentials, createGatewayAuthorizer } from './gateway/credentials.ts';
 import { closeUnauthorizedStreams } from './gateway/stream-authorization.ts';
 import { ExportSender } from './gateway/export-sender.ts';
+import { createStrictClient } from './gateway/federation/fan-out.ts';
 import { createAdminOverrides } from './gateway/federation/federated-admin.ts';
 import { createFederatedDeletions } from './gateway/federation/federated-deletions.ts';
 import { federatedLookupRoutes } from './gateway/federation/federated-lookups.ts';
@@ -47,11 +48,11 @@ export interface RunningGateway {
   readonly grpc: Address;
   /** Immediately reloads the watched files, such as certificates. */
   readonly reloadFiles: () => Promise<void>;
-  /** Waits up to `stopPatienceMs` for requests in flight, then closes everything. */
+  /** Waits up to `limits.stopPatienceMs` for requests in flight, then closes everything. */
   stop(): Promise<void>;
 }
 
-/** Rejects with a message for the operator. */
+/** If startup fails, rejects with an error whose message is meant for the operator. */
 export async function startGateway(config: GatewayConfig, logger: Logger): Promise<RunningGateway> {
   const { nodeCredentials, limits } = config;
   const metrics = new ServerMetrics();
@@ -78,7 +79,7 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
   }
   const token = auth.authorizer === null ? null : nodeCredentials.token;
   const router = config.cells === null ? null : new TraceRouter({ clock, executor, metrics, limits, cells });
-  const exportSender = new ExportSender({
+  const sender = new ExportSender({
     clock,
     token,
     cells,
@@ -96,7 +97,7 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
           cells,
           router,
           policy: config.logs,
-          sender: exportSender,
+          sender,
           forward: config.signalForwarding.logs === null ? null : signalProxy.forwardLogs,
         });
   const readDeps = createFederationOptions({
@@ -108,8 +109,9 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
   });
   const audit = new AuditLog({ clock, logger });
   const store = {
-    getAdmissionError: () => exportSender.admissionError,
-    write: withWritableSpans(exportSender.write.bind(exportSender), { executor, metrics, limits }),
+    // The gateway never rejects exports up front, because some member may accept them.
+    getAdmissionError: () => null,
+    write: withWritableSpans(sender.write.bind(sender), { executor, metrics, limits }),
     writeLogs: logSender?.write ?? null,
   };
   const ingestPipeline = new IngestPipeline({ store, json, limits, metrics, tenants: auth.tenants, warnings });
@@ -136,7 +138,7 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
     closeUnauthorizedStreams(server, options);
     await server.register(signalProxy.routes);
     await server.register(zipkinIngestRoutes, { ...options, executor, prefix: '/zipkin' });
-    const hasMultipleCells = config.cells !== null;
+    const hasCellsFile = config.cells !== null;
     const federationOptions: FederatedRoutesOptions = {
       ...readDeps,
       json,
@@ -144,7 +146,7 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
       metrics,
       getCredentials: ({ principal }) => getUpstreamCredentials(principal, token),
     };
-    if (hasMultipleCells) {
+    if (hasCellsFile) {
       await server.register(federatedRoutes, federationOptions);
       const deletionBackend = createFederatedDeletions({ cells, clock, executor, token, reads: readDeps });
       await server.register(deletionRoutes, { ...options, deletionBackend });
@@ -152,9 +154,9 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
     await server.register(proxyRoutes, {
       ...options,
       token,
-      shouldProxy: (route) => !hasMultipleCells || isClusterRoute(route),
+      shouldProxy: (route) => !hasCellsFile || isClusterRoute(route),
       forward: (request) => forwardToCell(cells, request),
-      ...(hasMultipleCells && { overrides: createAdminOverrides(cells, token, clock) }),
+      ...(hasCellsFile && { overrides: createAdminOverrides(cells, token, clock) }),
       getWebSocketCell: () => cells.all[0] as Cell,
     });
     await server.register(localRoutes, { ...options, cells });
@@ -174,15 +176,7 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
         'timed out waiting for a member to acknowledge the export: retry later',
       ),
       getScopedReadApi: ({ services }, { principal, signal }) => {
-        const headers = getUpstreamCredentials(principal, token);
-        const client = {
-          headers,
-          permitOwner: principal.tenants,
-          isPartialAllowed: false,
-          missingCells: new Set<string>(),
-          hasSentHeaders: false,
-          signal,
-        };
+        const client = createStrictClient(principal, getUpstreamCredentials(principal, token), signal);
         return new FederatedReads({ ...readDeps, client }, services);
       },
     },

@@ -60,15 +60,24 @@ function reportSkipped(response: MemberResponse, memberIds: readonly string[]): 
   return { ...response, headers: { ...response.headers, 'quorate-unsettled': ids.join(', ') } };
 }
 
+/** The power of two choices: returns the less busy of two random candidates, or null if there are none. */
+export function pickLessBusy<Candidate extends { readonly inFlightCount: number }>(
+  candidates: readonly Candidate[],
+  random: CellOptions['random'],
+): Candidate | null {
+  const pickRandom = (): Candidate | undefined => candidates[random.below(Math.max(1, candidates.length))];
+  const [a, b] = [pickRandom(), pickRandom()];
+  if (a === undefined || b === undefined) return null;
+  return b.inFlightCount < a.inFlightCount ? b : a;
+}
+
 const collectClusterIds = (members: readonly Member[]): ReadonlySet<string> =>
   new Set(members.flatMap(({ status }) => status?.clusterId ?? []));
 
 export class Cell {
   readonly name: string;
   state: CellState;
-  /**
-   * The cell's relative weight when spans are routed by trace ID. A cell receives traces in proportion to its weight.
-   */
+  /** When spans are routed by trace ID, a cell receives traces in proportion to its weight. */
   weight: number;
   /** The name of another cell that is the same cluster. While it is set, all requests are rejected. */
   duplicateName: string | null = null;
@@ -151,7 +160,7 @@ export class Cell {
     const leader =
       shouldPreferLeader && this.members.find(({ isReady, status }) => isReady && status?.role === 'leader');
     const firstMember = leader || this.#pickMember(kind, null);
-    if (firstMember === null) throw this.#createUnavailableError();
+    if (firstMember === null) throw createNoResponseError();
     const response = await this.#trySend(firstMember, request);
     if (response !== null && !shouldTryAnotherMember(response)) return response;
     // A member that took this long to return 503 was waiting for a quorum. The next one would wait as long, and the
@@ -169,7 +178,7 @@ export class Cell {
       }
     }
     signal?.throwIfAborted();
-    if (response === null) throw this.#createUnavailableError();
+    if (response === null) throw createNoResponseError();
     return response;
   }
 
@@ -232,17 +241,14 @@ export class Cell {
       if (response !== null) return response;
       triedMember = member;
     }
-    throw this.#createUnavailableError();
+    throw createNoResponseError();
   }
 
   async close(): Promise<void> {
     await Promise.all([...this.#members.values()].map((member) => member.close()));
   }
 
-  /**
-   * Picks the less busy of two random members. If no member is eligible, any may be picked, because it may have
-   * recovered.
-   */
+  /** If no member is eligible, any may be picked, because it may have recovered since its last probe. */
   #pickMember(kind: CellRequest['kind'], triedMember: Member | null): Member | null {
     const untriedMembers = this.members.filter((member) => member !== triedMember);
     const eligibleMembers = untriedMembers.filter((member) =>
@@ -254,10 +260,7 @@ export class Cell {
     const reachableMembers = untriedMembers.filter(({ isDown }) => !isDown);
     const candidates =
       [preferredMembers, eligibleMembers, reachableMembers].find(({ length }) => length > 0) ?? untriedMembers;
-    const pickRandom = (): Member | undefined => candidates[this.#options.random.below(Math.max(1, candidates.length))];
-    const [a, b] = [pickRandom(), pickRandom()];
-    if (a === undefined || b === undefined) return null;
-    return b.inFlightCount < a.inFlightCount ? b : a;
+    return pickLessBusy(candidates, this.#options.random);
   }
 
   #addMember(url: string): void {
@@ -286,7 +289,10 @@ export class Cell {
     return lastClusterId !== null && this.#clusterIds.has(lastClusterId);
   }
 
-  /** While no configured URL reports an ID, keeps the previous IDs, unless the cluster was recovered on another member. */
+  /**
+   * Takes the cluster IDs from the configured URLs. While none of them reports an ID, the previous IDs remain, unless
+   * `updatedMember` now belongs to a cluster that was recovered from this one.
+   */
   #updateClusterIds(updatedMember: Member): void {
     const seeds = [...this.#members.values()].filter((member) => this.#isConfigured(member) && !member.isDown);
     let clusterIds = collectClusterIds(seeds);
@@ -297,7 +303,10 @@ export class Cell {
     this.#options.onClusterChange?.();
   }
 
-  /** Whether a former member reports a later epoch. At any other address, that could be a restored copy of the cluster. */
+  /**
+   * Whether a member of this cell reports a later recovery epoch. Only addresses that belonged to the cell count,
+   * because any other could lead to a copy that was restored from a backup.
+   */
   #hasRecoveredCluster(member: Member): boolean {
     const reported = { node: member.url, clusterId: member.status?.clusterId ?? null };
     const isSuperseded = (clusterId: string): boolean =>
@@ -305,7 +314,7 @@ export class Cell {
     return this.#verifiedMembers.has(member) && [...this.#clusterIds].every(isSuperseded);
   }
 
-  /** The error is retryable, so that exporters keep their spans. */
+  /** Throws if another cell is the same cluster. The error is retryable, so that exporters keep their spans. */
   #requireDistinctCluster(): void {
     if (this.duplicateName === null) return;
     throw new QuorateError(
@@ -338,11 +347,10 @@ export class Cell {
     });
     if (reportedFlags.length > 0) this.#mayHaveServiceRetention = reportedFlags.includes(true);
   }
-
-  #createUnavailableError(): QuorateError {
-    return new QuorateError(
-      'unavailable',
-      'no cluster member responded to the gateway in time: check that the nodes are running and that --members or --cells has the correct URLs',
-    );
-  }
 }
+
+const createNoResponseError = (): QuorateError =>
+  new QuorateError(
+    'unavailable',
+    'no cluster member responded to the gateway in time: check that the nodes are running and that --members or --cells has the correct URLs',
+  );

@@ -11,7 +11,7 @@ import { failoverHeader } from '../api/auth/authorizer.ts';
 import type { CellConfig } from '../config/cells-file.ts';
 import { limits } from '../common/limits.ts';
 import { Sleeper } from '../platform/timers.ts';
-import { Cell, type CellOptions, type CellRequest } from './cell.ts';
+import { Cell, type CellOptions, type CellRequest, pickLessBusy } from './cell.ts';
 import type { MemberResponse } from './member.ts';
 
 /** Statuses which indicate that another cell might succeed. */
@@ -25,7 +25,7 @@ interface Attempt {
 
 export class CellPool {
   readonly #options: Omit<CellOptions, keyof CellConfig>;
-  #cells: ReadonlyMap<string, Cell> = new Map();
+  #cells: readonly Cell[] = [];
   #writableCells: readonly Cell[] = [];
   #goneCellNames: readonly string[] = [];
 
@@ -38,22 +38,21 @@ export class CellPool {
   reconfigure(configs: readonly CellConfig[]): void {
     const previousCells = this.#cells;
     const activeConfigs = configs.filter(({ state }) => state !== 'gone');
-    const cells = activeConfigs.map((config): [string, Cell] => {
-      const existingCell = previousCells.get(config.name);
+    this.#cells = activeConfigs.map((config) => {
+      const existingCell = previousCells.find(({ name }) => name === config.name);
       if (existingCell === undefined || String(existingCell.urls) !== String(config.urls))
-        return [config.name, new Cell({ ...this.#options, ...config, onClusterChange: () => this.#markDuplicates() })];
+        return new Cell({ ...this.#options, ...config, onClusterChange: () => this.#markDuplicates() });
       existingCell.state = config.state;
       existingCell.weight = config.weight ?? 1;
-      return [config.name, existingCell];
+      return existingCell;
     });
-    this.#cells = new Map(cells);
     this.#writableCells = this.all.filter(({ state }) => state === 'write');
     this.#goneCellNames = configs.filter(({ state }) => state === 'gone').map(({ name }) => name);
-    for (const cell of previousCells.values()) if (!this.all.includes(cell)) void cell.close();
+    for (const cell of previousCells) if (!this.all.includes(cell)) void cell.close();
     this.#markDuplicates();
   }
 
-  /** If two cells are the same cluster, the intended cluster of one is missing. It is unknown which, so both must fail. */
+  /** If two cells lead to the same cluster, one has the wrong URLs. The gateway cannot tell which, so both fail. */
   #markDuplicates(): void {
     const cells = this.all;
     for (const cell of cells) {
@@ -68,9 +67,9 @@ export class CellPool {
     }
   }
 
-  /** The cells that serve lookups. */
+  /** All cells except those in the state `gone`. */
   get all(): readonly Cell[] {
-    return [...this.#cells.values()];
+    return this.#cells;
   }
 
   /** The cells in the state `write`. */
@@ -86,8 +85,7 @@ export class CellPool {
   /** Sends an export. Resolves and rejects as `Cell.request` does. */
   async request(request: CellRequest): Promise<MemberResponse> {
     const firstCell = this.#pickCell(null);
-    const otherCells = this.all.filter((cell) => cell !== firstCell && cell.state === 'write');
-    if (otherCells.length === 0) return firstCell.request(request);
+    if (this.writable.length === 1) return firstCell.request(request);
     const primary = tryRequest(firstCell, request);
     const earlyResult = await Promise.race([primary, new Sleeper(this.#options.clock).sleep(limits.cellPatienceMs)]);
     if (earlyResult !== undefined && isFinal(earlyResult)) return unwrapAttempt(earlyResult);
@@ -115,17 +113,11 @@ export class CellPool {
     await Promise.all(this.all.map((cell) => cell.close()));
   }
 
-  /**
-   * Picks the less busy of two random cells that accept spans. If none does, any writable cell may be picked, because
-   * it may have recovered.
-   */
+  /** If no cell accepts spans, any writable cell may be picked, because it may have recovered. */
   #pickCell(triedCell: Cell | null): Cell {
-    const untriedCells = this.all.filter((cell) => cell !== triedCell && cell.state === 'write');
+    const untriedCells = this.writable.filter((cell) => cell !== triedCell);
     const eligibleCells = untriedCells.filter((cell) => cell.canAcceptSpans);
-    const candidates = eligibleCells.length > 0 ? eligibleCells : untriedCells;
-    const pickRandom = (): Cell => candidates[this.#options.random.below(candidates.length)] as Cell;
-    const [a, b] = [pickRandom(), pickRandom()];
-    return b.inFlightCount < a.inFlightCount ? b : a;
+    return pickLessBusy(eligibleCells.length > 0 ? eligibleCells : untriedCells, this.#options.random) as Cell;
   }
 }
 

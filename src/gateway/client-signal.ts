@@ -3,10 +3,13 @@ import type { FastifyReply } from 'fastify';
 import { onCancel } from '../api/http/streaming.ts';
 import { QuorateError } from '../common/errors.ts';
 
-/** Aborted when the client's connection closes, with an error that is not treated as a gateway failure. */
+/** A `QuorateError`, so that the aborted request is not logged as an internal error. */
+const createDisconnectError = (): QuorateError => new QuorateError('unavailable', 'the client disconnected');
+
+/** Aborted when the client's connection closes. */
 export function createDisconnectSignal({ raw }: FastifyReply): AbortSignal {
   const controller = new AbortController();
-  raw.once('close', () => controller.abort(new QuorateError('unavailable', 'the client disconnected')));
+  raw.once('close', () => controller.abort(createDisconnectError()));
   return controller.signal;
 }
 
@@ -16,6 +19,6 @@ export function createDisconnectSignal({ raw }: FastifyReply): AbortSignal {
  */
 export function createCancelSignal(reply: FastifyReply): AbortSignal {
   const controller = new AbortController();
-  onCancel(reply, () => controller.abort(new QuorateError('unavailable', 'the client disconnected')));
+  onCancel(reply, () => controller.abort(createDisconnectError()));
   return controller.signal;
 }

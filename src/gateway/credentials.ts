@@ -1,7 +1,7 @@
 /**
  * Determines the credentials and tenants that a gateway sends to the nodes. It forwards the client's token, so that the
- * nodes can check it too and apply that client's limits. The nodes cannot see a client certificate, so if the gateway has
- * authorized such a client, it uses its own token on the client's behalf.
+ * nodes can check it too and apply that client's limits. The nodes cannot see a client certificate, so if the gateway
+ * has authorized such a client, it uses its own token on the client's behalf.
  *
  * The nodes may grant a forwarded request more tenants than the gateway does, through the gateway's token or
  * `--tenant-header`. A gateway that authorizes clients therefore names the tenants itself, and never passes on the
@@ -38,9 +38,8 @@ export function createGatewayAuthorizer(
   const authorizer = hasAuthFile ? withStrictTenants(baseAuthorizer) : baseAuthorizer;
   return {
     authorize: (request, role) => {
-      const { [gatewayHeader]: gatewayHeaderValue } = request.headers;
       // A gateway that is listed among its own members would forward requests to itself forever.
-      if (gatewayHeaderValue !== undefined)
+      if (request.headers[gatewayHeader] !== undefined)
         throw badRequest(
           'a gateway cannot be a member of another gateway, or of itself: --members must list node URLs',
         );
@@ -49,10 +48,11 @@ export function createGatewayAuthorizer(
         // A principal without an issuer did not sign in, or its session has ended.
         const session = principal.issuer === undefined ? null : userResolver?.readSession(request.headers);
         const { authorization = session == null ? undefined : `Bearer ${session}` } = request.headers;
-        // The gateway lists a client's tenants itself, however many there are.
+        // The gateway serves the list of tenants itself, so the size limit of the tenant header must not apply.
         if (request.readsNoSpans === true && principal.grantedTenants !== undefined) return principal;
         const tenantHeaders = hasAuthFile ? createTenantHeaders(principal) : copyTenantHeaders(request.headers);
-        // Only reads rely on the nodes. The gateway itself enforces `writes`, and rejects admin routes that expose spans.
+        // Only reads need the nodes to enforce the client's services. The gateway itself enforces `writes`, and rejects
+        // admin routes that expose spans.
         if (role !== 'read' || principal.services === null) return { ...principal, authorization, tenantHeaders };
         const strictHeaders = { ...tenantHeaders, [strictServicesHeader]: digestServices(principal.services) };
         return { ...principal, authorization, tenantHeaders: strictHeaders };

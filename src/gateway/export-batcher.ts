@@ -107,9 +107,8 @@ function canBatch(request: Uint8Array): boolean {
       (sum, { resourceBytes, scopeBytes }) => sum + resourceBytes.length + scopeBytes.length,
       0,
     );
-    // A node tolerates a highly repetitive export on its own, but not several in one request.
-    const isRepetitive = sharedBytes > limits.sharedRatioMax * request.length;
-    return spanCount > 0 && rejected.count === 0 && !isRepetitive;
+    // A node exempts small requests from `sharedRatioMax`, but a batch of such exports may be too large to be exempt.
+    return spanCount > 0 && rejected.count === 0 && sharedBytes <= limits.sharedRatioMax * request.length;
   } catch (error) {
     if (error instanceof WireError) return false;
     throw error;

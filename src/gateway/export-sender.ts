@@ -28,17 +28,15 @@ export interface ExportSenderOptions {
   /** The gateway's token, or null if it has none. Clients have already been authorized by the gateway. */
   readonly token: string | null;
   readonly cells: Destination;
-  /** Absent if there is only one cell, which detects resent exports itself. */
+  /** Absent with `--members`, because a single cluster detects resent exports itself. */
   readonly resendDetector?: ResendDetector;
-  /** Absent if there is only one cell. */
+  /** Absent with `--members`. */
   readonly router?: Pick<TraceRouter, 'isRequired' | 'write'>;
 }
 
 export class ExportSender {
-  /** The gateway never rejects exports up front, because some member may accept them. */
-  readonly admissionError = null;
   readonly #options: ExportSenderOptions;
-  /** Keyed by destination, and then by the headers that determine tenant and writer, and whether the export is resent. */
+  /** Keyed by destination, and then by the client's credentials, its tenant, and whether the export is a resend. */
   readonly #batchers = new WeakMap<Destination, Map<string, ExportBatcher>>();
 
   constructor(options: ExportSenderOptions) {
@@ -67,7 +65,7 @@ export class ExportSender {
     }
   }
 
-  /** Sends an ExportLogsServiceRequest. It is not batched, because nodes reject some records of most such exports. */
+  /** Sends an ExportLogsServiceRequest. Logs are not batched, because nodes usually accept only part of an export. */
   sendLogs(destination: Destination, logs: Uint8Array, client: ExportingClient): Promise<Acknowledgement> {
     return this.#send(destination, { signal: 'logs', request: logs }, client, false);
   }
@@ -142,7 +140,7 @@ export class ExportSender {
   }
 }
 
-/** Differs between tenants. If only the nodes know the tenant, it follows from the header and the client's token. */
+/** Identifies the client's tenant. If only the nodes resolve tenants, the header and the token stand in for it. */
 const getTenantKey = ({ tenant, tenantHeaders, authorization }: ExportingClient): string =>
   tenant ?? JSON.stringify([tenantHeaders?.[tenantHeader], authorization]);
 

@@ -31,7 +31,7 @@ export interface LogSenderOptions {
   /** The destination of exports that are not routed by trace ID. */
   readonly cells: Destination;
   readonly sender: Pick<ExportSender, 'sendLogs'>;
-  /** Null if there is only one cell. */
+  /** Null with `--members`. */
   readonly router: Pick<TraceRouter, 'isRequired' | 'route'> | null;
   /** Sends the whole export to `--logs-to`. Null if there is no log backend. */
   readonly forward: ((logs: Uint8Array) => Promise<Omit<Acknowledgement, 'mode'>>) | null;

@@ -199,8 +199,8 @@ export class Member {
   }
 
   /**
-   * Rejects if the member runs without `--auth`, and would therefore ignore a client's services. An earlier release
-   * reveals this only by accepting an empty token.
+   * Rejects if the member runs without `--auth`, and would therefore ignore a client's service restrictions. Releases
+   * without `strictServicesHeader` do not report this, so the gateway checks whether the member accepts an empty token.
    */
   async #requireAuthentication(signal: AbortSignal | null): Promise<void> {
     const request = { method: 'GET', path: statusPath, headers: { authorization: 'Bearer' }, body: null };
@@ -221,10 +221,7 @@ export class Member {
     return () => (this.#streamCount -= 1);
   }
 
-  /**
-   * Opens a WebSocket. Resolves with `socket: null` if the member declines the upgrade, for example because the query
-   * is invalid.
-   */
+  /** Resolves with `socket: null` if the member declines the upgrade, for example because the query is invalid. */
   async openWebSocket({ path, headers }: MemberRequest): Promise<SocketResponse> {
     if (strictTenantsHeader in headers && !this.#supportsTenants) await this.#requireTenantSupport();
     if (strictServicesHeader in headers && !this.#supportsStrictServices) await this.#requireAuthentication(null);

@@ -43,7 +43,7 @@ const strippedHeaders: ReadonlySet<string> = new Set([
   strictTenantsHeader,
 ]);
 
-/** Whether a route concerns one cluster, rather than the spans of all. */
+/** Whether a route concerns a cluster's own state, such as its members or holds, rather than reading spans. */
 export const isClusterRoute = (route: Route | undefined): boolean =>
   route?.gateway === 'forward' || route?.gateway === 'fan-out';
 

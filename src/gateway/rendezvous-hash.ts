@@ -1,8 +1,9 @@
 /**
- * Assigns traces to cells by weighted rendezvous hashing. Adding or removing a cell reassigns only the traces that it gains or loses.
+ * Assigns traces to cells by weighted rendezvous hashing. Adding or removing a cell reassigns only the traces that it
+ * gains or loses.
  *
- * The result depends only on the trace ID and on the names and weights of the cells. Gateways of different versions must agree on it,
- * so the hash function must never change.
+ * The result depends only on the trace ID and on the names and weights of the cells. Gateways of different versions
+ * must agree on it, so the hash function must never change.
  */
 import { crc32 } from '../platform/digest.ts';
 import { type Fingerprint, mix32 } from '../store/blocks/fingerprint.ts';

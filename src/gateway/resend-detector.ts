@@ -17,7 +17,7 @@ export class ResendDetector {
     this.#clock = clock;
   }
 
-  /** Records the export, and reports whether it was seen before with this `tenantKey`. `untrack` undoes the recording. */
+  /** Records the export, and reports whether this tenant has sent it before. `untrack` undoes the recording. */
   record(request: Uint8Array, tenantKey: string): { readonly isResend: boolean; readonly untrack: () => void } {
     const nowMs = this.#clock.monotonicMs();
     if (nowMs - this.#rotatedAtMs > limits.repeatedExportMs || this.#currentDigests.size >= limits.recentExportsMax) {

@@ -1,7 +1,7 @@
 /**
- * Proxies OTLP metrics and logs to `--metrics-to` and `--logs-to`, because applications send all signals to one endpoint
- * by default. Bodies are streamed through without buffering. Logs that are also stored go through the ingest pipeline
- * instead, which calls `forwardLogs`.
+ * Proxies OTLP metrics and logs to `--metrics-to` and `--logs-to`, because applications send all signals to one
+ * endpoint by default. Bodies are streamed through without buffering. Logs that are also stored go through the ingest
+ * pipeline instead, which calls `forwardLogs`.
  */
 import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
@@ -31,11 +31,9 @@ export interface SignalTargets {
   readonly headers?: { readonly metrics: HeaderMap; readonly logs: HeaderMap };
 }
 type HeaderMap = Readonly<Record<string, string>>;
+type ProxiedSignal = 'metrics' | 'logs';
 
-/**
- * The headers that are forwarded, in either direction. Client tokens are excluded, because they are meant only for
- * Quorate.
- */
+/** The headers that are forwarded in either direction. Client tokens are not, because they are meant for Quorate. */
 const forwardedHeaderNames = ['content-type', 'content-encoding', 'content-length', 'user-agent', 'retry-after'];
 
 export class SignalProxy {
@@ -43,19 +41,16 @@ export class SignalProxy {
     headersTimeout: limits.requestTimeoutMs,
     connect: { timeout: limits.connectTimeoutMs },
   });
-  readonly #urls: ReadonlyMap<string, string>;
+  readonly #targets: SignalTargets;
   /** The signals whose routes this proxy serves. */
-  readonly #proxiedSignals: readonly string[];
-  readonly #extraHeaders: ReadonlyMap<string, HeaderMap>;
+  readonly #proxiedSignals: readonly ProxiedSignal[];
   /** Number of requests whose response has not finished. */
   #inFlightCount = 0;
 
-  constructor({ metrics, logs, headers }: SignalTargets, { storesLogs = false } = {}) {
-    this.#extraHeaders = new Map(Object.entries(headers ?? {}));
-    this.#urls = new Map(
-      Object.entries({ metrics, logs }).flatMap(([name, url]) => (url === null ? [] : [[name, url]])),
-    );
-    this.#proxiedSignals = [...this.#urls.keys()].filter((signal) => signal !== 'logs' || !storesLogs);
+  constructor(targets: SignalTargets, { storesLogs = false } = {}) {
+    const signals: readonly ProxiedSignal[] = storesLogs ? ['metrics'] : ['metrics', 'logs'];
+    this.#targets = targets;
+    this.#proxiedSignals = signals.filter((signal) => targets[signal] !== null);
   }
 
   /** Registers `POST /v1/metrics` and `POST /v1/logs`. */
@@ -133,12 +128,8 @@ export class SignalProxy {
     }
   };
 
-  async #send(
-    signal: string,
-    headers: Readonly<Record<string, string>>,
-    body: Readable | Uint8Array,
-  ): Promise<MemberResponse> {
-    const baseUrl = this.#urls.get(signal) ?? '';
+  async #send(signal: ProxiedSignal, headers: HeaderMap, body: Readable | Uint8Array): Promise<MemberResponse> {
+    const baseUrl = this.#targets[signal] ?? '';
     const { origin, pathname } = new URL(baseUrl);
     if (this.#inFlightCount >= limits.otherSignalsMax)
       throw new QuorateError('overloaded', `${baseUrl} cannot keep up with incoming ${signal}: retry later`);
@@ -149,7 +140,7 @@ export class SignalProxy {
         origin,
         path,
         method: 'POST',
-        headers: { ...headers, ...this.#extraHeaders.get(signal) },
+        headers: { ...headers, ...this.#targets.headers?.[signal] },
         body,
       });
       response.body.once('close', () => (this.#inFlightCount -= 1));

@@ -1,4 +1,4 @@
-/** Splits an export into smaller ones. Spans, scopes and resources keep their bytes and order, so no part is larger than the export. */
+/** Splits an export. Spans, scopes and resources keep their bytes and order, so no part is larger than the whole. */
 import { type ClientLimits, limits } from '../common/limits.ts';
 import { noSpanLimits, type SpanLimits } from '../otlp/span-limits.ts';
 import type { Scope, WalkedExport } from '../otlp/walk.ts';

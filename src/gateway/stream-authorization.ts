@@ -14,7 +14,7 @@ export function closeUnauthorizedStreams(
   { clock, authorizer }: Pick<ServerOptions, 'clock' | 'authorizer'>,
 ): void {
   server.addHook('onRequest', async (request, { raw }) => {
-    // Only the streaming routes disable tracing.
+    // Streaming routes are recognized by `isTraced: false`, which no other route sets.
     if (request.routeOptions.config.isTraced !== false) return;
     let isClosed = false;
     let cancel = (): void => undefined;

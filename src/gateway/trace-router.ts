@@ -173,7 +173,7 @@ function* assignRows(
   return groups;
 }
 
-/** Merges the acknowledgments of the parts of an export, and rejects if any part failed. */
+/** Merges the acknowledgements of the parts of an export, and rejects if any part failed. */
 async function mergeAcknowledgements(parts: readonly Promise<Acknowledgement>[]): Promise<Acknowledgement> {
   await awaitAllParts(parts);
   const acknowledgements = await Promise.all(parts);

@@ -1,4 +1,4 @@
-/** Converts the error response of an upstream OTLP endpoint into the error that the gateway's client receives. */
+/** Converts the failures of nodes and other OTLP endpoints into the errors that the gateway's client receives. */
 import { busyHeader } from '../api/http/error-responses.ts';
 import { type ErrorCode, errorCodes, QuorateError } from '../common/errors.ts';
 import { decodeRpcStatus } from '../otlp/responses.ts';
@@ -22,6 +22,10 @@ export const isTransientStatus = (status: number): boolean => transientStatuses.
 
 export const isRetryable = (error: unknown): error is QuorateError =>
   error instanceof QuorateError && errorCodes[error.code].retryable;
+
+/** Whether a retry would fail in the same way. A transport error is neither permanent nor a `QuorateError`. */
+export const isPermanent = (error: unknown): boolean =>
+  error instanceof QuorateError && !errorCodes[error.code].retryable;
 
 /**
  * Waits for all requests that an export has caused, and rejects if any failed. A retryable error takes precedence,

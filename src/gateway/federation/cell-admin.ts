@@ -6,6 +6,7 @@ import type { Readable } from 'node:stream';
 import { json, text } from 'node:stream/consumers';
 import { type ErrorCode, errorCodes, toError, QuorateError } from '../../common/errors.ts';
 import type { Cell } from '../cell.ts';
+import type { UpstreamHeaders } from '../credentials.ts';
 import { parseCellError } from './fan-out.ts';
 
 export interface CellDirectory {
@@ -41,15 +42,13 @@ export interface CellOutcomes<Value> {
   readonly failures: readonly CellFailure[];
 }
 
-type Credentials = Readonly<Record<string, string>>;
-
 export class AdminCellClient {
   readonly name: string;
   readonly isWritable: boolean;
   readonly #cell: CellDirectory['all'][number];
-  readonly #credentials: Credentials;
+  readonly #credentials: UpstreamHeaders;
 
-  constructor(cell: CellDirectory['all'][number], credentials: Credentials) {
+  constructor(cell: CellDirectory['all'][number], credentials: UpstreamHeaders) {
     this.name = cell.name;
     this.isWritable = cell.state === 'write';
     this.#cell = cell;
@@ -91,7 +90,7 @@ export class CellAdmin {
   /** One failure for each cell in the state `gone`. */
   readonly goneFailures: readonly CellFailure[];
 
-  constructor({ all, goneCellNames }: CellDirectory, credentials: Credentials) {
+  constructor({ all, goneCellNames }: CellDirectory, credentials: UpstreamHeaders) {
     this.cells = all.map((cell) => new AdminCellClient(cell, credentials));
     this.goneFailures = goneCellNames.map((cell) => ({ cell, error: new QuorateError('conflict', goneMessage) }));
   }

@@ -76,7 +76,8 @@ export class DeletionPlan {
       ),
     );
     return [...Map.groupBy(heldTraces, ({ cell }) => cell)].map(([cell, group]) => {
-      const holds = this.#selectHolds(new Set(group.map(({ traceId }) => traceId)));
+      const traceIds = new Set(group.map(({ traceId }) => traceId));
+      const holds = this.#holds.filter(({ traceId }) => traceIds.has(traceId));
       const message = `An earlier deletion cannot be completed: ${formatHolds(holds)}. It will be completed by the first deletion after the hold is released.`;
       return { ...createGap('cell', [cell], message), cell };
     });
@@ -147,10 +148,6 @@ export class DeletionPlan {
     }
     return batches.map((batch) => ({ ...batch, traceIds: parseTraceIds(batch.traceIds) }));
   }
-
-  #selectHolds(traceIds: ReadonlySet<string>): readonly FederatedHold[] {
-    return this.#holds.filter(({ traceId }) => traceIds.has(traceId));
-  }
 }
 
 /** Returns the deletions of the tenant that the cell selects for this client. */
@@ -160,12 +157,12 @@ async function fetchDeletions(cell: AdminCellClient): Promise<DeletionList> {
       .requestStream({ path: `/api/v1/deletions/${name}?consistency=linearizable`, accept: 'application/octet-stream' })
       .then(buffer);
   const list = await download('tombstones').catch((error: unknown) => {
-    // Releases before 0.10.0 take the name for a deletion number. All their deletions belong to the default tenant.
+    // Releases before 0.10.0 have only the `traces` route. All their deletions belong to the default tenant.
     if (error instanceof QuorateError && error.code === 'not-found') return download('traces');
     throw error;
   });
   const deletions = decodeDeletions(list, 'the list of deletions');
-  // The fallback request may have reached a node that has already been upgraded.
+  // The fallback request may have reached an upgraded node, whose list can include other tenants.
   return {
     ...deletions,
     parts: deletions.parts.filter(({ tenant = defaultTenant }) => tenant === getListTenant(deletions)),
@@ -194,8 +191,6 @@ function formatHolds(holds: readonly FederatedHold[]): string {
   const descriptions = holds
     .slice(0, maxListedHolds)
     .map(({ traceId, ticket, cells }) => `${traceId} is held for ${JSON.stringify(ticket)} in ${formatCells(cells)}`);
-  return [
-    ...descriptions,
-    ...(holds.length > descriptions.length ? [`and ${holds.length - descriptions.length} more`] : []),
-  ].join('; ');
+  if (holds.length > maxListedHolds) descriptions.push(`and ${holds.length - maxListedHolds} more`);
+  return descriptions.join('; ');
 }

@@ -8,16 +8,19 @@ import { createHash } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Readable } from 'node:stream';
 import { buffer, text } from 'node:stream/consumers';
+import type { Principal } from '../../api/auth/authorizer.ts';
 import { listSkippedFiles } from '../../common/archive-faults.ts';
 import { type ErrorCode, errorCodes, toError, isErrorCode, QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { PermitOwner, Semaphore } from '../../platform/semaphore.ts';
+import type { TimeRangeNs } from '../../query/time-range.ts';
 import { asIndex, asNodeId, type Mode, type NodeId } from '../../raft/types.ts';
 import type { Consistency, Freshness } from '../../service/consistency.ts';
 import type { CellRequest } from '../cell.ts';
 import type { UpstreamHeaders } from '../credentials.ts';
 import type { MemberResponse } from '../member.ts';
+import { isPermanent } from '../upstream-errors.ts';
 
 /** The part of `Cell` that federated reads need. */
 export interface ReadTarget {
@@ -28,7 +31,7 @@ export interface ReadTarget {
 /** The client on whose behalf requests are sent. */
 export interface ClientContext {
   /** The client's credentials and tenants, which each cell checks. */
-  readonly headers: Readonly<Record<string, string>>;
+  readonly headers: UpstreamHeaders;
   /** Identifies the tenants that are charged for this request's semaphore permits. */
   readonly permitOwner?: PermitOwner;
   /** Whether the response may omit unavailable cells. */
@@ -40,6 +43,20 @@ export interface ClientContext {
   /** Aborts all requests, for example when the client disconnects. */
   readonly signal: AbortSignal;
 }
+
+/** Returns the context of a client that accepts no partial results. */
+export const createStrictClient = (
+  { tenants }: Principal,
+  headers: UpstreamHeaders,
+  signal: AbortSignal,
+): ClientContext => ({
+  headers,
+  permitOwner: tenants,
+  isPartialAllowed: false,
+  missingCells: new Set(),
+  hasSentHeaders: false,
+  signal,
+});
 
 /** Error bodies that are not JSON are truncated to this length. */
 const maxErrorLength = 500;
@@ -146,44 +163,21 @@ export class CellFanOut {
     };
   }
 
-  /** Fetches from all cells, except those for which `getParameters` returns null. Rejects as `fetchFromCell` does. */
-  async fetchAll(
-    path: string,
-    getParameters: (cell: string) => CellParameters | null,
-    accept = 'application/json',
-  ): Promise<CellResponse[]> {
-    const responses = await Promise.all(
-      this.cellNames.map(async (cell) => {
-        const parameters = getParameters(cell);
-        return parameters === null ? null : this.fetchFromCell(cell, path, parameters, { accept });
-      }),
-    );
-    return responses.filter((response) => response !== null);
+  /** Fetches from all cells. Rejects as `fetchFromCell` does. */
+  async fetchAll(path: string, parameters: CellParameters, options: OpenOptions = {}): Promise<CellResponse[]> {
+    const requests = this.cellNames.map((cell) => this.fetchFromCell(cell, path, parameters, options));
+    return (await Promise.all(requests)).filter((response) => response !== null);
   }
 
-  /** Fetches from all cells, and parses each response as JSON. */
-  async fetchJson<Body>(path: string, parameters: CellParameters): Promise<Body[]> {
-    const responses = await this.fetchAll(path, () => parameters);
-    return responses.map(({ body }) => JSON.parse(body.toString()) as Body);
-  }
-
-  /** Like `fetchJson`, but retries without `optionalParameters` on nodes of older versions that reject them. */
-  async fetchJsonWithFallback<Body>(
-    path: string,
-    parameters: CellParameters,
-    optionalParameters: CellParameters,
-  ): Promise<Body[]> {
-    const responses = await Promise.all(
-      this.cellNames.map(async (cell) => {
-        try {
-          return await this.fetchFromCell(cell, path, { ...parameters, ...optionalParameters });
-        } catch (error) {
-          if (!(error instanceof QuorateError) || error.code !== 'bad-request') throw error;
-          return this.fetchFromCell(cell, path, parameters);
-        }
+  /** Fetches JSON from all cells. If a node of an older version rejects `newParameters`, retries without them. */
+  async fetchJson<Body>(path: string, parameters: CellParameters, newParameters: CellParameters = {}): Promise<Body[]> {
+    const requests = this.cellNames.map((cell) =>
+      this.fetchFromCell(cell, path, { ...parameters, ...newParameters }).catch((error: unknown) => {
+        if (!isBadRequest(error) || Object.keys(newParameters).length === 0) throw error;
+        return this.fetchFromCell(cell, path, parameters);
       }),
     );
-    return responses.filter((response) => response !== null).map(({ body }) => JSON.parse(body.toString()) as Body);
+    return (await Promise.all(requests)).filter((response) => response !== null).map(parseJsonBody<Body>);
   }
 
   /**
@@ -221,7 +215,7 @@ export class CellFanOut {
     cellName: string,
     path: string,
     parameters: CellParameters,
-    options: Omit<OpenOptions, 'signal'> = {},
+    options: OpenOptions = {},
   ): Promise<CellResponse | null> {
     const client = this.#client;
     if (client?.missingCells.has(cellName) === true) return null;
@@ -235,7 +229,7 @@ export class CellFanOut {
       client?.signal.throwIfAborted();
       const error = toError(thrown);
       if (error instanceof QuorateError && error.code === 'not-found') return null;
-      if (error instanceof QuorateError && !errorCodes[error.code].retryable) throw error;
+      if (isPermanent(error)) throw error;
       // The cell is up, and its error names the faulty files.
       if (listSkippedFiles(error).length > 0) throw error;
       // A concurrent request to the same cell may have failed first.
@@ -272,7 +266,7 @@ export class CellFanOut {
     }
   }
 
-  /** Call this once the responses are no longer referenced. */
+  /** Releases the permit for large responses. Call it once the responses are no longer referenced. */
   release(): void {
     this.#isReleaseRequested = true;
     this.#releasePermitIfIdle();
@@ -300,6 +294,10 @@ export class CellFanOut {
   }
 }
 
+export const parseJsonBody = <Body>({ body }: CellResponse): Body => JSON.parse(body.toString()) as Body;
+
+export const isBadRequest = (error: unknown): boolean => error instanceof QuorateError && error.code === 'bad-request';
+
 function toSearchParams(parameters: CellParameters): URLSearchParams {
   const pairs = Object.entries(parameters).flatMap(([name, value]) =>
     [value ?? []].flat().map((item): [string, string] => [name, String(item)]),
@@ -311,13 +309,8 @@ function toSearchParams(parameters: CellParameters): URLSearchParams {
 export function parseCellError(cell: string, status: number, body: string): QuorateError {
   const { code, message = body.slice(0, maxErrorLength), ...details } = parseErrorFields(body);
   const errorCode = typeof code === 'string' && isErrorCode(code) ? code : toErrorCode(status);
-  return new QuorateError(
-    errorCode,
-    typeof message === 'string' && message !== '' ? message : `${cell} returned an error without a message`,
-    {
-      details,
-    },
-  );
+  const hasMessage = typeof message === 'string' && message !== '';
+  return new QuorateError(errorCode, hasMessage ? message : `${cell} returned an error without a message`, { details });
 }
 
 /** A 404 without an error code comes from a proxy, and does not mean that the cell lacks the data. */
@@ -343,3 +336,8 @@ export const createCellUnavailableError = (cell: string, { message }: Error): Qu
 
 /** Formats a time for a query parameter. Pads it to 17 digits, because nodes infer the unit from the length. */
 export const formatNsParameter = (ns: bigint): string => String(ns).padStart(17, '0');
+
+export const formatRangeParameters = ({ fromNs, toNs }: TimeRangeNs): { from: string; to: string } => ({
+  from: formatNsParameter(fromNs),
+  to: formatNsParameter(toNs),
+});

@@ -1,4 +1,4 @@
-/** The routes under /api/v1/cluster that concern traces rather than one cluster. Without `?cell=NAME`, they cover all cells. */
+/** The routes for holds, checkpoints and proofs. Without `?cell=NAME`, they cover all cells. */
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { createDisconnectSignal } from '../client-signal.ts';
 import { getUpstreamCredentials } from '../credentials.ts';

@@ -17,7 +17,7 @@ import type { QueryService } from '../../service/trace-store.ts';
 import { CellFanOut } from './fan-out.ts';
 import { FederatedReads, type FederationOptions } from './federated-reads.ts';
 
-/** A change, with the time range that its cell analyzed. */
+/** A change, with the time range that its cell analyzed. The API calls that range `looked`. */
 interface CellReport {
   readonly change: DetectedChange;
   readonly analyzedRange: NonNullable<ChangesResponse['looked']>;
@@ -40,15 +40,15 @@ export const createFederatedChanges = (options: FederationOptions): QueryService
         ? [reports.map(({ change }) => change)]
         : await confirmInTurn(deduplicateReports(reports), context);
     const changes = removeRepeatedChanges(results.flatMap((result) => result ?? [])).toSorted(compareOngoingFirst);
-    const scannedRanges = responses.flatMap((response) => response.looked ?? []);
+    const analyzedRanges = responses.flatMap((response) => response.looked ?? []);
     return {
       changes,
       looked:
-        scannedRanges.length === 0
+        analyzedRanges.length === 0
           ? null
           : {
-              fromMs: Math.max(...scannedRanges.map(({ fromMs }) => fromMs)),
-              toMs: Math.min(...scannedRanges.map(({ toMs }) => toMs)),
+              fromMs: Math.max(...analyzedRanges.map(({ fromMs }) => fromMs)),
+              toMs: Math.min(...analyzedRanges.map(({ toMs }) => toMs)),
             },
       isReading: responses.some(({ isReading }) => isReading),
       share: Math.min(1, ...responses.map(({ share }) => share)),
@@ -80,6 +80,7 @@ async function confirmAcrossCells(
   { change, analyzedRange }: CellReport,
   context: CountContext,
 ): Promise<DetectedChange[] | null> {
+  // `q` and `qOf` are the queries for the numerator and the denominator of the change's ratio.
   const { kind, q, qOf, time, affects } = change;
   const suspect = {
     ...change,

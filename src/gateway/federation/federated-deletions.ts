@@ -18,7 +18,7 @@ import { findFileGaps } from '../../api/deletion/location-gaps.ts';
 import { latestNs } from '../../api/query/time-range.ts';
 import type { Principal } from '../../api/auth/authorizer.ts';
 import { deduplicateFaults } from '../../common/archive-faults.ts';
-import { badRequest, errorCodes, QuorateError } from '../../common/errors.ts';
+import { badRequest, QuorateError } from '../../common/errors.ts';
 import type {
   ArchivePurgeStatus,
   DeletionPreviewChunk,
@@ -38,8 +38,10 @@ import { formatQuery } from '../../query/language/format-query.ts';
 import type { SpanCondition, TraceCondition } from '../../query/language/query.ts';
 import { includePlaceholders, toRecordCondition } from '../../query/language/record-condition.ts';
 import { splitByTraceIds } from '../../query/language/trace-id-conditions.ts';
+import { sumCounts } from '../../query/counts.ts';
 import { toRecordTimeRange } from '../../query/time-range.ts';
 import { getUpstreamCredentials } from '../credentials.ts';
+import { isPermanent } from '../upstream-errors.ts';
 import {
   type AdminCellClient,
   CellAdmin,
@@ -49,7 +51,7 @@ import {
   toCellFailure,
 } from './cell-admin.ts';
 import { type CellDeletionRequest, DeletionPlan } from './deletion-plan.ts';
-import type { FanOutOptions } from './fan-out.ts';
+import { createStrictClient, type FanOutOptions, formatRangeParameters } from './fan-out.ts';
 import { toExpressibleCondition } from './federated-searches.ts';
 import { evaluateJoinedTraces, type JoinedResult, selectPlaceholders } from './split-records.ts';
 
@@ -63,9 +65,9 @@ export interface FederatedDeletionOptions {
 }
 
 const path = '/api/v1/deletions';
-/** Gaps that mean that a cell has records that it cannot read now. */
+/** The gaps in which a cell's search could not read some data. `uncopied-spans` refers to unreplicated spans. */
 const unreadDataReasons = new Set<DeletionGapReason>(['uncopied-spans', 'stale-read', 'archive-unreadable']);
-/** Gaps that mean that a cell has adapted the condition to its redaction rules, which the gateway does not know. */
+/** The gaps that show that a cell adapted the condition to its redaction rules, which the gateway does not know. */
 const redactionReasons = new Set<DeletionGapReason>([
   'hash-key',
   'hashed-attribute',
@@ -73,16 +75,9 @@ const redactionReasons = new Set<DeletionGapReason>([
   'masked-value',
   'pattern-limit',
 ]);
-/** Nodes recognize nanoseconds by a length of at least 17 digits. */
-const formatNs = (ns: bigint): string => String(ns).padStart(17, '0');
 
-export function createFederatedDeletions({
-  cells,
-  clock,
-  executor,
-  token,
-  reads,
-}: FederatedDeletionOptions): DeletionBackend {
+export function createFederatedDeletions(options: FederatedDeletionOptions): DeletionBackend {
+  const { cells, clock, executor, token, reads } = options;
   const createAdmin = (client: Principal): CellAdmin => new CellAdmin(cells, getUpstreamCredentials(client, token));
 
   /**
@@ -97,10 +92,10 @@ export function createFederatedDeletions({
   ): Promise<ReadonlyMap<string, JoinedResult>> {
     const admin = createAdmin(client);
     const records = selectRelevantRecords(traces);
-    const isDecidedByCells = time.fromNs === 0n && time.toNs >= latestNs && hasOnlyAlternativeTests(traces);
+    const isDecidedByCells = time.fromNs === 0n && time.toNs >= latestNs && selectsByIdOrAttribute(traces);
     if (records === null || isDecidedByCells || admin.cells.length < 2) return new Map();
     const where = formatQuery({ traces: { kind: 'some', spans: selectPlaceholders(records) }, lastMs: null });
-    const body = { where, from: formatNs(toRecordTimeRange(time).fromNs), to: formatNs(latestNs) };
+    const body = { where, ...formatRangeParameters({ fromNs: toRecordTimeRange(time).fromNs, toNs: latestNs }) };
     const traceIds = new Set<string>();
     const gaps: DeletionGap[] = [];
     for await (const { cell, line } of searchCells(admin, body, signal)) {
@@ -126,15 +121,7 @@ export function createFederatedDeletions({
         'nothing was deleted, because the condition depends on log records that are in a different cell than their spans: use credentials that also have the read role for all services',
       );
     if (client.services !== null) throw createPermissionError();
-    const headers = getUpstreamCredentials(client, token);
-    const context = {
-      headers,
-      permitOwner: client.tenants,
-      isPartialAllowed: false,
-      missingCells: new Set<string>(),
-      hasSentHeaders: false,
-      signal,
-    };
+    const context = createStrictClient(client, getUpstreamCredentials(client, token), signal);
     return evaluateJoinedTraces(
       [...traceIds],
       { traces: includePlaceholders(traces), time },
@@ -154,14 +141,14 @@ export function createFederatedDeletions({
       const admin = createAdmin(client);
       const plan = await DeletionPlan.load(admin, client, executor);
       const unreplicatedNodes = new Set<string>();
-      // What the search for records skipped may hide a match that no cell can find alone.
+      // Gaps in the search for log records are reported too, because they may hide a match that no cell finds alone.
       const recordSearchGaps: DeletionGap[] = [];
       const joinedResults = await evaluateSplitTraces(criteria, client, signal, (cell, summary) => {
         for (const id of summary.uncopied) unreplicatedNodes.add(`${cell}/${id}`);
         recordSearchGaps.push(...readCellGaps(cell, summary).filter(({ mayRemainReadable }) => mayRemainReadable));
       });
       const conditionText = formatQuery({ traces: query.traces, lastMs: null });
-      const body = { where: conditionText, from: formatNs(time.fromNs), to: formatNs(time.toNs) };
+      const body = { where: conditionText, ...formatRangeParameters(time) };
       const foundIds = new Set<string>();
       const isById = /^trace:[\da-f]{32}$/.test(conditionText);
       const gaps = [...listGoneGaps(admin), ...(isById ? [] : plan.findGapsCausedByHolds())];
@@ -209,7 +196,7 @@ export function createFederatedDeletions({
       const plan = await DeletionPlan.load(admin, client, executor);
       const request = plan.resolveRequest(clientRequest);
       const results: DeletionResult[] = [];
-      // One cell at a time: if one reports a hold that was placed after the check, the remaining cells keep their spans.
+      // Delete in one cell at a time, so that a hold that was placed after the check protects the remaining cells.
       for (const cell of admin.cells) {
         try {
           for (const catchUpRequest of plan.listCatchUpRequests(cell.name, request))
@@ -258,9 +245,9 @@ function selectRelevantRecords(traces: TraceCondition): SpanCondition | null {
 }
 
 /** Whether the condition only selects traces by ID, or by an attribute of any one span or record. */
-function hasOnlyAlternativeTests(condition: TraceCondition | SpanCondition): boolean {
-  if (condition.kind === 'some') return hasOnlyAlternativeTests(condition.spans);
-  if (condition.kind === 'or') return condition.operands.every(hasOnlyAlternativeTests);
+function selectsByIdOrAttribute(condition: TraceCondition | SpanCondition): boolean {
+  if (condition.kind === 'some') return selectsByIdOrAttribute(condition.spans);
+  if (condition.kind === 'or') return condition.operands.every(selectsByIdOrAttribute);
   return condition.kind === 'attribute' || condition.kind === 'trace-id';
 }
 
@@ -313,8 +300,7 @@ async function deleteInCell(
     try {
       return await cell.requestJson<DeletionResult>({ method: 'POST', path: `${path}?${query}`, body: traceIds });
     } catch (error) {
-      const isPermanent = error instanceof QuorateError && !errorCodes[error.code].retryable;
-      if (isPermanent || clock.monotonicMs() >= deadlineMs) throw error;
+      if (isPermanent(error) || clock.monotonicMs() >= deadlineMs) throw error;
       await new Sleeper(clock).sleep(limits.memberProbeMsMin);
     }
   }
@@ -362,8 +348,8 @@ function mergePurgeProgress(deletions: readonly Deletion[]): ArchivePurgeStatus 
   const completionTimesMs = purgeStatuses.map(({ sinceMs }) => sinceMs);
   const failures = purgeStatuses.flatMap(({ cell, failure }) => (failure === null ? [] : [`cell ${cell}: ${failure}`]));
   return {
-    files: purgeStatuses.reduce((sum, { files }) => sum + files, 0),
-    left: purgeStatuses.reduce((sum, { left: remainingFiles }) => sum + remainingFiles, 0),
+    files: sumCounts(purgeStatuses.map(({ files }) => files)),
+    left: sumCounts(purgeStatuses.map(({ left }) => left)),
     sinceMs: completionTimesMs.every((time) => time !== null) ? Math.max(...completionTimesMs) : null,
     failure: failures.length === 0 ? null : failures.join('; '),
   };

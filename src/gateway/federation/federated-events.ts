@@ -19,7 +19,7 @@ import {
 import { toTraceOverview } from '../../api/query/search-routes.ts';
 import { createRouter } from '../../api/v1/route.ts';
 import { routes } from '../../api/v1/routes.ts';
-import { badRequest, errorCodes, toError, QuorateError } from '../../common/errors.ts';
+import { badRequest, toError, QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { readServerSentEvents } from '../../common/server-sent-events.ts';
 import { Sleeper } from '../../platform/timers.ts';
@@ -29,8 +29,10 @@ import { formatQuery } from '../../query/language/format-query.ts';
 import type { TraceCondition } from '../../query/language/query.ts';
 import { extractFromMessages } from '../../query/scan/trace-spans.ts';
 import { ensureRanked } from '../../query/search/ranking.ts';
+import { allTime } from '../../query/time-range.ts';
 import { Visibility } from '../../query/visibility.ts';
 import { createDisconnectSignal } from '../client-signal.ts';
+import { isPermanent } from '../upstream-errors.ts';
 import { CellFanOut, type CellParameters, createCellUnavailableError } from './fan-out.ts';
 import { mergeStreams } from './merge-streams.ts';
 import type { FederationOptions } from './federated-reads.ts';
@@ -39,8 +41,6 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
-
-const allTime = { fromNs: 0n, toNs: (1n << 64n) - 1n };
 
 interface CellEvent {
   readonly cell: string;
@@ -97,7 +97,7 @@ export async function federatedEventRoutes(
   serve(routes.tailTraces, async ({ query, request }, reply) => {
     const { traces } = query.q;
     const fanOut = new CellFanOut(options, null);
-    // The spans that make a trace match can arrive in different cells.
+    // The spans that satisfy a trace-level condition can arrive in different cells, so such a tail follows all spans.
     const spanCondition = hasOnlySpanConditions(traces)
       ? getPrimarySpanCondition(traces)
       : getPrimarySpanCondition({ kind: 'and', operands: [] });
@@ -130,18 +130,14 @@ export async function federatedEventRoutes(
     if (unavailableError !== undefined && streams.every((stream) => stream instanceof QuorateError))
       throw unavailableError;
     const sources = streams.map((stream, i) =>
-      followCell(fanOut.cellNames[i] as string, stream instanceof QuorateError ? null : stream, cursors),
+      followCell(fanOut.cellNames[i] as string, stream instanceof QuorateError ? null : stream),
     );
     const updates = toUpdates(mergeStreams(sources), cursors, subscription.transform);
     if (isUpgrade(request.raw)) return sendOverWebSocket(reply, () => throttleHeartbeats(updates, options.clock));
     return sendEventStream(reply, formatServerSentEvents(formatCursors(cursors), updates));
 
-    async function* followCell(
-      cell: string,
-      stream: Readable | null,
-      startCursors: EventCursors,
-    ): AsyncGenerator<CellEvent, void, void> {
-      let cursor = startCursors.get(cell) ?? '0';
+    async function* followCell(cell: string, stream: Readable | null): AsyncGenerator<CellEvent, void, void> {
+      let cursor = cursors.get(cell) ?? '0';
       for (let body = stream; ; body = await openStream(cell, fanOut, cursor, subscription).catch(throwIfPermanent)) {
         try {
           if (body !== null)
@@ -167,7 +163,7 @@ export async function federatedEventRoutes(
 async function resolveCursors(request: FastifyRequest, fanOut: CellFanOut): Promise<EventCursors> {
   const cursors = parseCursors(getEventCursor(request), fanOut.cellNames);
   if (cursors !== null) return cursors;
-  const responses = await fanOut.fetchAll('/api/v1/events', () => ({}));
+  const responses = await fanOut.fetchAll('/api/v1/events', {});
   return new Map(responses.map(({ cell, headers }) => [cell, parseNextCursor(headers)]));
 }
 
@@ -175,27 +171,13 @@ async function resolveCursors(request: FastifyRequest, fanOut: CellFanOut): Prom
 const parseNextCursor = (headers: IncomingHttpHeaders): string =>
   /[?&]after=([\w-]+)/.exec(String(headers['link']))?.[1] ?? '0';
 
-const openStream = async (
-  cell: string,
-  fanOut: CellFanOut,
-  cursor: string,
-  subscription: Subscription,
-): Promise<Readable> => {
-  const { path, parameters, signal } = subscription;
-  return (
-    await fanOut.openCellStream(
-      cell,
-      path,
-      { ...parameters, after: cursor },
-      { accept: eventStreamContentType, signal },
-    )
-  ).body;
-};
+async function openStream(cell: string, fanOut: CellFanOut, after: string, request: Subscription): Promise<Readable> {
+  const { path, parameters, signal } = request;
+  const options = { accept: eventStreamContentType, signal };
+  return (await fanOut.openCellStream(cell, path, { ...parameters, after }, options)).body;
+}
 
-/**
- * Returns the cell's stream, or an error if the cell is temporarily unavailable. Rejects if the cell rejects the
- * request.
- */
+/** Returns the cell's stream, or an error if the cell is temporarily unavailable. Rejects on a permanent error. */
 async function tryOpenStream(
   cell: string,
   fanOut: CellFanOut,
@@ -206,18 +188,13 @@ async function tryOpenStream(
     return await openStream(cell, fanOut, cursors.get(cell) ?? '0', subscription);
   } catch (error) {
     subscription.signal.throwIfAborted();
-    try {
-      throwIfPermanent(error);
-    } catch (rejection) {
-      throw translateExpiredError(rejection, cell, cursors);
-    }
+    if (isPermanent(error)) throw translateExpiredError(error, cell, cursors);
     return createCellUnavailableError(cell, toError(error));
   }
 }
 
-/** Rethrows an error that a retry would not fix. */
 function throwIfPermanent(error: unknown): null {
-  if (error instanceof QuorateError && !errorCodes[error.code].retryable) throw error;
+  if (isPermanent(error)) throw error;
   return null;
 }
 
@@ -295,6 +272,7 @@ async function* throttleHeartbeats(
 
 interface TailMessage {
   readonly traces: readonly { readonly traceId: string }[];
+  /** The estimated number of matching traces that the cell omitted. */
   readonly skipped: number;
   readonly truncated?: true;
 }
@@ -307,7 +285,7 @@ function createTailTransform(
 ): Subscription['transform'] {
   const matcher = new TraceMatcher(ensureRanked(condition), allTime);
   return async (json) => {
-    const { traces, skipped: skippedCount, truncated } = JSON.parse(json) as TailMessage;
+    const { traces, skipped, truncated } = JSON.parse(json) as TailMessage;
     const matches: object[] = [];
     for (const { traceId } of traces) {
       const id = Buffer.from(traceId, 'hex');
@@ -319,12 +297,8 @@ function createTailTransform(
       }
       if (matcher.rank !== null) matches.push(toTraceOverview(matcher.summarize(traceId)));
     }
-    if (matches.length === 0 && skippedCount === 0 && truncated === undefined) return null;
-    return JSON.stringify({
-      traces: matches,
-      skipped: skippedCount,
-      ...(truncated === undefined ? {} : { truncated }),
-    });
+    if (matches.length === 0 && skipped === 0 && truncated === undefined) return null;
+    return JSON.stringify({ traces: matches, skipped, truncated });
   };
 }
 

@@ -1,6 +1,7 @@
 /**
- * Legal holds across cells. A hold is recorded in every cell, including those without a span of the trace: late spans can arrive in any of
- * them. Placing and releasing are idempotent per cell, so a request that failed in some cells can be repeated.
+ * Legal holds across cells. A hold is recorded in every cell, including those without a span of the trace: late spans
+ * can arrive in any of them. Placing and releasing are idempotent per cell, so a request that failed in some cells can
+ * be repeated.
  */
 import type { Hold } from '../../api/admin/hold-routes.ts';
 import { listSkippedFiles } from '../../common/archive-faults.ts';
@@ -126,8 +127,8 @@ export async function releaseHold(
   const releasedTicket = listedHold?.ticket ?? ticket;
   const query = releasedTicket === null ? '' : `?ticket=${encodeURIComponent(releasedTicket)}`;
   const request = { method: 'DELETE', path: `${path}/${traceId}${query}` } as const;
-  // A list omits uncommitted holds, whereas a release waits for them (rule G5), so send it to every cell, even if none
-  // lists the hold.
+  // A list omits uncommitted holds, whereas a release waits for them (rule G5 in docs/protocol.md). The release
+  // therefore goes to every cell, even if none lists the hold.
   const { results, failures } = await admin.runOnCells((cell) => cell.requestJson<HoldList>(request));
   // Given a ticket, a cell responds with `conflict` if it holds the trace only for other tickets.
   const isNotHeld = ({ cell, error: { code } }: CellFailure): boolean =>

@@ -8,6 +8,7 @@ import { type MetricRouteOptions, tempoMetricRoutes } from '../../api/tempo/metr
 import type { CountSpans, MetricRequest } from '../../api/tempo/span-counts.ts';
 import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
+import { nsPerSecond } from '../../common/units.ts';
 import { mergeProgress } from '../../query/aggregate/merge.ts';
 import { measureSpans, listBaseMetrics, getMetricSpanCondition } from '../../query/traceql/metrics.ts';
 import { isSameGrid, MetricSeries } from '../../query/traceql/series.ts';
@@ -38,7 +39,9 @@ export async function federatedMetricRoutes(
       return CellFanOut.run(options, null, async (fanOut) => {
         const fetchCounts = async (isByMinute: boolean): Promise<CellCounts[]> => {
           const parameters = { ...baseParameters, minutes: isByMinute ? 1 : 0 };
-          const responses = await fanOut.fetchAll(routeOptions.url ?? '', () => parameters, cellCountsContentType);
+          const responses = await fanOut.fetchAll(routeOptions.url ?? '', parameters, {
+            accept: cellCountsContentType,
+          });
           return responses.map(parseCounts);
         };
         const hasSubMinuteGrid = !isSameGrid(getGrid(false), getGrid(true));
@@ -49,18 +52,14 @@ export async function federatedMetricRoutes(
           responses = await fetchCounts(true);
         const series = new MetricSeries(metric, getGrid(isByMinute));
         for (const { counts } of responses) series.addCounts(counts);
-        const searchedToNs = mergeProgress(responses.map((response) => response.searchedToNs));
-        const wholeFromNs = mergeProgress(responses.map((response) => response.wholeFromNs));
-        const isSample = responses.some((response) => response.isSample);
-        const resentSpanCount = responses.reduce((sum, response) => sum + (response.repeated ?? 0), 0);
         return {
           ...fanOut.freshness,
           series,
-          searchedToNs,
-          wholeFromNs,
           isByMinute,
-          isSample,
-          repeated: resentSpanCount,
+          searchedToNs: mergeProgress(responses.map(({ searchedToNs }) => searchedToNs)),
+          wholeFromNs: mergeProgress(responses.map(({ wholeFromNs }) => wholeFromNs)),
+          isSample: responses.some(({ isSample }) => isSample),
+          repeated: responses.reduce((sum, { repeated: resentSpanCount = 0 }) => sum + resentSpanCount, 0),
         };
       });
     };
@@ -74,7 +73,7 @@ function toRangeParameters({ time: { startNs, endNs }, getGrid }: MetricRequest)
 }
 
 /** Whole seconds are sent as seconds, because nodes before version 0.3.1 accept nothing else. */
-const formatTime = (ns: bigint): bigint => (ns % 1_000_000_000n === 0n ? ns / 1_000_000_000n : ns);
+const formatTime = (ns: bigint): bigint => (ns % nsPerSecond === 0n ? ns / nsPerSecond : ns);
 
 function parseCounts({ cell, headers, body }: CellResponse): CellCounts {
   if (headers['content-type'] === cellCountsContentType) return decodeCellCounts(body);

@@ -1,6 +1,6 @@
 /**
- * Checkpoints and proofs across cells. Each cell has its own hash chain, so a checkpoint has one line per cell, and a proof is the
- * concatenation of the proofs of all cells that store the trace.
+ * Checkpoints and proofs across cells. Each cell has its own hash chain, so a checkpoint has one line per cell, and a
+ * proof is the concatenation of the proofs of all cells that store the trace.
  */
 import type { FileFault } from '../../common/archive-faults.ts';
 import { QuorateError } from '../../common/errors.ts';
@@ -63,14 +63,12 @@ export async function proveTrace(admin: CellAdmin, traceId: string, signal: Abor
       `trace ${traceId} was not found in any cell: the ID may be wrong, or the trace may have expired or been deleted`,
     );
   const proofs = results.flatMap(({ value }) => value.proof ?? []);
-  const cells = results.map(
-    ({ cell, value: { unproven: unprovenSpanCount, unprovenRecords = 0, provableFromMs } }) => ({
-      cell: cell.name,
-      unproven: unprovenSpanCount,
-      ...(unprovenRecords > 0 && { unprovenRecords }),
-      provableFromMs,
-    }),
-  );
+  const cells = results.map(({ cell, value: { unproven, unprovenRecords = 0, provableFromMs } }) => ({
+    cell: cell.name,
+    unproven,
+    ...(unprovenRecords > 0 && { unprovenRecords }),
+    provableFromMs,
+  }));
   const skippedFiles = results.flatMap(({ cell, value }) => addCellToFaults(cell.name, value.skippedFiles ?? []));
   const incompleteCells = cells.filter(({ unproven, unprovenRecords = 0 }) => unproven + unprovenRecords > 0);
   const unprovenRecordCount = cells.reduce((sum, { unprovenRecords = 0 }) => sum + unprovenRecords, 0);
@@ -79,7 +77,7 @@ export async function proveTrace(admin: CellAdmin, traceId: string, signal: Abor
   );
   return {
     proof: proofs.length === 0 ? null : proofs.join(''),
-    unproven: incompleteCells.reduce((sum, { unproven: unprovenSpanCount }) => sum + unprovenSpanCount, 0),
+    unproven: cells.reduce((sum, { unproven }) => sum + unproven, 0),
     ...(unprovenRecordCount > 0 && { unprovenRecords: unprovenRecordCount }),
     provableFromMs: provableTimesMs.every((time) => time !== null) ? Math.max(...provableTimesMs) : null,
     ...(skippedFiles.length > 0 && { skippedFiles }),

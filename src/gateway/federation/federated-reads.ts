@@ -50,10 +50,9 @@ export class FederatedReads implements TraceReadApi {
     this.#options = options;
     this.executor = options.executor;
     // The cells apply the tenants. A tenant condition in a query would match nothing on nodes of earlier releases.
-    const visibility = Visibility.forServices(services);
-    this.#visibility = visibility;
-    this.searches = new FederatedSearchService(options, visibility);
-    this.statistics = createFederatedStatistics({ ...options, visibility }, this.searches);
+    this.#visibility = Visibility.forServices(services);
+    this.searches = new FederatedSearchService(options, this.#visibility);
+    this.statistics = createFederatedStatistics({ ...options, visibility: this.#visibility }, this.searches);
   }
 
   /** Each page combines the next page of every cell that has one. */

@@ -1,7 +1,6 @@
 /** Serves a node's read routes across several cells, by running the same route code against a federated store. */
 import type { PriceList } from '../../api/prices/prices.ts';
 import type { PricesResponse } from '../../common/api-types.ts';
-import { CellFanOut, type FanOutOptions } from './fan-out.ts';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { routes } from '../../api/v1/routes.ts';
 import { createErrorHandler } from '../../api/http/error-responses.ts';
@@ -13,7 +12,8 @@ import { toMissingCellReasons } from '../../common/partial-reasons.ts';
 import { asNodeId } from '../../raft/types.ts';
 import type { QueryService } from '../../service/trace-store.ts';
 import { createCancelSignal, createDisconnectSignal } from '../client-signal.ts';
-import { runWithClient, type ClientContext } from './fan-out.ts';
+import type { UpstreamHeaders } from '../credentials.ts';
+import { CellFanOut, type ClientContext, createStrictClient, type FanOutOptions, runWithClient } from './fan-out.ts';
 import { createFederatedChanges } from './federated-changes.ts';
 import { federatedEventRoutes } from './federated-events.ts';
 import { federatedMetricRoutes } from './federated-metrics.ts';
@@ -22,7 +22,7 @@ import { tempoTagRoutes } from './tempo-tags.ts';
 
 export interface FederatedRoutesOptions extends Pick<ApiOptions, 'json' | 'logger' | 'metrics'>, FederationOptions {
   /** Returns the credentials to send to the cells on behalf of this client. */
-  readonly getCredentials: (request: FastifyRequest) => Readonly<Record<string, string>>;
+  readonly getCredentials: (request: FastifyRequest) => UpstreamHeaders;
 }
 
 export async function federatedRoutes(server: FastifyInstance, options: FederatedRoutesOptions): Promise<void> {
@@ -69,22 +69,16 @@ export async function federatedRoutes(server: FastifyInstance, options: Federate
   );
 }
 
-function createClientContext(
-  { query, principal, routeOptions }: FastifyRequest,
-  reply: FastifyReply,
-  headers: Readonly<Record<string, string>>,
-): ClientContext {
+function createClientContext(request: FastifyRequest, reply: FastifyReply, headers: UpstreamHeaders): ClientContext {
+  const { query, principal, routeOptions } = request;
   const { consistency, archive } = query as { readonly consistency?: unknown; readonly archive?: unknown };
   const isEventStream = routeOptions.url === routes.followEvents.path || routeOptions.url === routes.tailTraces.path;
+  const signal = archive === 'true' ? createCancelSignal(reply) : createDisconnectSignal(reply);
   return {
-    headers,
-    permitOwner: principal.tenants,
+    ...createStrictClient(principal, headers, signal),
     // An MCP client does not see the header that names the missing cells. An event stream needs a starting position in
     // every cell.
     isPartialAllowed: consistency === 'stale' && routeOptions.url?.endsWith('/mcp') !== true && !isEventStream,
-    missingCells: new Set(),
-    hasSentHeaders: false,
-    signal: archive === 'true' ? createCancelSignal(reply) : createDisconnectSignal(reply),
   };
 }
 

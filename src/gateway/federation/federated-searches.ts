@@ -8,7 +8,6 @@
  * log.
  */
 import type { FileFault } from '../../common/archive-faults.ts';
-import { QuorateError } from '../../common/errors.ts';
 import type { ArchiveScanEstimate } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
 import type { Clock } from '../../platform/clock.ts';
@@ -59,7 +58,9 @@ import {
   type FanOutOptions,
   type CellResponse,
   type CellParameters,
-  formatNsParameter,
+  formatRangeParameters,
+  isBadRequest,
+  parseJsonBody,
 } from './fan-out.ts';
 import { computeFederatedUsage } from './federated-usage.ts';
 import { selectPlaceholders } from './split-records.ts';
@@ -78,6 +79,7 @@ type Snapshot = Map<string, LogIndex>;
 /** The fields of a `GET /api/v1/traces` page that the gateway uses. */
 interface CellPage {
   readonly traces: readonly { readonly traceId: string; readonly rankNs: string; readonly archived?: boolean }[];
+  /** The time, in nanoseconds, down to which the cell has searched. */
   readonly searchedTo: string | null;
   readonly next: string | null;
   readonly expired?: boolean;
@@ -133,23 +135,22 @@ export class FederatedSearchService implements NodeSearches {
     return { results: prependResult(await results.next(), results), ...fanOut.freshness };
   }
 
-  async estimateArchiveSearch({ fromNs, toNs }: TimeRangeNs): Promise<ArchiveScanEstimate> {
-    const parameters = { from: formatNsParameter(fromNs), to: formatNsParameter(toNs) };
+  async estimateArchiveSearch(time: TimeRangeNs): Promise<ArchiveScanEstimate> {
+    const parameters = formatRangeParameters(time);
     const responses = await CellFanOut.run(this.#options, null, (fanOut) =>
       Promise.all(
         fanOut.cellNames.map((cell) =>
           fanOut
             .fetchFromCell(cell, '/api/v1/traces/archived', parameters, { requiresArchive: true })
             .catch((error: unknown) => {
-              if (!isArchiveUnsupported(error)) throw error;
+              // Older versions reject the request.
+              if (!isBadRequest(error)) throw error;
               return null;
             }),
         ),
       ),
     );
-    const estimates = responses.flatMap((response) =>
-      response === null ? [] : [JSON.parse(response.body.toString()) as ArchiveScanEstimate],
-    );
+    const estimates = responses.filter((response) => response !== null).map(parseJsonBody<ArchiveScanEstimate>);
     return {
       hasArchive: estimates.some(({ hasArchive }) => hasArchive),
       files: estimates.reduce((sum, { files }) => sum + files, 0),
@@ -159,10 +160,10 @@ export class FederatedSearchService implements NodeSearches {
   }
 
   findDifferences(
-    comparisonRequest: TraceComparisonRequest,
+    request: TraceComparisonRequest,
     consistency: Consistency | null,
   ): Promise<TraceComparison & Freshness> {
-    return this.withSearchView(limits.sampleMs, consistency, (options) => compareTraces(comparisonRequest, options));
+    return this.withSearchView(limits.sampleMs, consistency, (options) => compareTraces(request, options));
   }
 
   computeHistogram(
@@ -173,11 +174,8 @@ export class FederatedSearchService implements NodeSearches {
     return this.withSearchView(limits.sampleMs, consistency, (options) => sampleHistogram(query, steps, options));
   }
 
-  aggregateUsage(usageQuery: UsageRequest, consistency: Consistency | null): Promise<AgentUsage & Freshness> {
-    return computeFederatedUsage(usageQuery, consistency, {
-      options: this.#options,
-      withSearchView: this.withSearchView.bind(this),
-    });
+  aggregateUsage(request: UsageRequest, consistency: Consistency | null): Promise<AgentUsage & Freshness> {
+    return computeFederatedUsage(request, consistency, this.#options, this);
   }
 
   /** Visits a sample of complete traces from the time range. */
@@ -203,16 +201,10 @@ export class FederatedSearchService implements NodeSearches {
     // Raise the time budget. Each trace costs a request to every cell, so the budget that suffices on a node would
     // often yield an empty sample.
     const budgetMs = Math.max(workMs, limits.searchStreamMs);
+    const state = { snapshot: new Map(), hasExpired: false, archivedTraceIds: null, skippedFiles: new Map() };
     try {
-      const results = await run(
-        this.#createSearchOptions(fanOut, budgetMs, {
-          snapshot: new Map(),
-          hasExpired: false,
-          archivedTraceIds: null,
-          skippedFiles: new Map(),
-        }),
-      );
-      return { ...results, ...fanOut.freshness };
+      const result = await run(this.#createSearchOptions(fanOut, budgetMs, state));
+      return { ...result, ...fanOut.freshness };
     } finally {
       fanOut.release();
       release();
@@ -232,17 +224,16 @@ export class FederatedSearchService implements NodeSearches {
     const time = continuation?.time ?? request.time;
     const release = await searchSemaphore.acquire(clock.monotonicMs() + limits.readDeadlineMs, fanOut.permitOwner);
     try {
+      const { traces } = request.query;
+      const options = this.#createSearchOptions(
+        fanOut,
+        request.timeBudgetMs,
+        state,
+        !canMissingDataPreventMatch(traces),
+      );
       const results = search(
-        { traces: request.query.traces, time, limit: request.limit, after: continuation?.position ?? null },
-        {
-          ...this.#createSearchOptions(
-            fanOut,
-            request.timeBudgetMs,
-            state,
-            !canMissingDataPreventMatch(request.query.traces),
-          ),
-          ...(request.visit === undefined ? {} : { visit: request.visit }),
-        },
+        { traces, time, limit: request.limit, after: continuation?.position ?? null },
+        { ...options, ...(request.visit && { visit: request.visit }) },
       );
       const { next, ...pageResult } = yield* markArchived(results, state.archivedTraceIds ?? new Set());
       const skippedFiles = [...state.skippedFiles.values()];
@@ -282,7 +273,7 @@ export class FederatedSearchService implements NodeSearches {
         read: async (traceId) => {
           const { slices, skippedFiles } = await readAllPages(fanOut, traceId, state.snapshot, {
             // Spans that the candidate search does not cover must not count, because they could raise the rank of a
-            // trace above the pages that have been returned (rule S4).
+            // trace above the pages that have been returned (rule S4 in docs/protocol.md).
             archives: state.archivedTraceIds === null ? 'skipped' : 'required',
             requiresAllFiles: !isPartialTraceAllowed,
           });
@@ -300,8 +291,9 @@ export class FederatedSearchService implements NodeSearches {
 }
 
 /**
- * Finds the traces in which a record in this cell can make a span in another cell meet `spans`. If the span is in the
- * same cell, `findCandidatesInCell` finds it. A placeholder starts at the time of one of its records.
+ * Finds the traces in which a log record in this cell can make a span in another cell meet `spans`. The cell attaches
+ * such a record to a placeholder span, which starts at the time of one of its records. If the span is in the same cell,
+ * `findCandidatesInCell` finds it.
  */
 async function* findSplitRecordsInCell(
   cell: string,
@@ -311,7 +303,7 @@ async function* findSplitRecordsInCell(
 ): AsyncGenerator<TraceIdPage, void, void> {
   const records = toRecordCondition(toExpressibleCondition(spans));
   if (records === null) return;
-  // The range of the records starts before that of the search, so it must not set `hasExpired`.
+  // Pass a copy of the state: this time range starts before that of the search, so it must not set `hasExpired`.
   yield* findCandidatesInCell(cell, { spans: selectPlaceholders(records), time }, fanOut, { ...state });
 }
 
@@ -325,8 +317,7 @@ async function* findCandidatesInCell(
   const parameters = {
     q: formatQuery({ traces: { kind: 'some', spans: toExpressibleCondition(spans) }, lastMs: null }),
     // Nodes reject an empty time range.
-    from: formatNsParameter(fromNs),
-    to: formatNsParameter(fromNs < toNs ? toNs : fromNs + 1n),
+    ...formatRangeParameters({ fromNs, toNs: fromNs < toNs ? toNs : fromNs + 1n }),
   };
   let after: string | null = null;
   for (let limit = firstPageSize; ; limit = Math.min(2 * limit, limits.searchResultsMax)) {
@@ -335,13 +326,7 @@ async function* findCandidatesInCell(
     const request = { ...parameters, limit, after };
     const response = await retryWhileBehind(() => fetchPage(cell, request, fanOut, state), minIndex, fanOut.clock);
     if (response === null) return;
-    const {
-      traces,
-      searchedTo,
-      next,
-      expired,
-      skippedFiles = [],
-    }: CellPage = JSON.parse(response.body.toString()) as CellPage;
+    const { traces, searchedTo, next, expired, skippedFiles = [] }: CellPage = parseJsonBody(response);
     // The cell's search covered the log at least up to this index. Spans that arrive later appear on no page.
     if (!state.snapshot.has(cell)) state.snapshot.set(cell, getAppliedIndex(response));
     state.hasExpired ||= expired === true;
@@ -386,17 +371,15 @@ async function fetchPage(
     fanOut.fetchFromCell(cell, '/api/v1/traces', { ...parameters, ...extraParameters });
   if (archivedTraceIds === null) return fetchWith({});
   return fetchWith({ archive: 'true' }).catch(async (error: unknown) => {
-    if (!isArchiveUnsupported(error)) throw error;
-    // The error shows only that one node has no archive. Health probes may be outdated or unauthorized, so ask the cell.
+    if (!isBadRequest(error)) throw error;
+    // Other nodes of the cell may have an archive. Health probes may be outdated or unauthorized, so fetch the status.
     const response = await fanOut.fetchFromCell(cell, '/api/v1/cluster', {});
     if (response === null) return null;
-    const { archive } = JSON.parse(response.body.toString()) as MemberStatus;
+    const { archive } = parseJsonBody<MemberStatus>(response);
     if (archive?.holdsBack !== true) return fetchWith({});
     throw archive.settings === null ? createCellUnavailableError(cell, createArchiveUnreadableError()) : error;
   });
 }
-
-const isArchiveUnsupported = (error: unknown): boolean => error instanceof QuorateError && error.code === 'bad-request';
 
 /**
  * Weakens a condition to one that the query language can express. Every span that meets the original also meets the

@@ -40,13 +40,17 @@ import type { Visibility } from '../../query/visibility.ts';
 import type { Consistency, AggregationResult } from '../../service/consistency.ts';
 import { readServiceMap } from '../../service/service-map.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
-import { CellFanOut, type FanOutOptions, getClientCacheKey, type CellParameters } from './fan-out.ts';
+import {
+  CellFanOut,
+  type FanOutOptions,
+  formatNsParameter,
+  formatRangeParameters,
+  getClientCacheKey,
+  type CellParameters,
+} from './fan-out.ts';
 import type { FederatedSearchService } from './federated-searches.ts';
 
-/**
- * Maximum number of spans for which complete traces are read, so that the service map includes the calls that cross
- * cells.
- */
+/** Up to these sizes, the service map is built from complete traces, so it includes the calls that cross cells. */
 const maxExactMapSpans = 5_000;
 const maxExactMapTraces = 500;
 /** Cached callees must expire, because a deletion can go through another gateway or directly to a node. */
@@ -141,24 +145,19 @@ export function createFederatedStatistics(
 
   return statistics;
 
-  /**
-   * Computes exact calls from complete traces if there are few spans. Otherwise returns an estimate; see
-   * `mergeCallGraphs`.
-   */
+  /** Computes exact calls from complete traces if there are few spans, and otherwise an estimate. */
   async function mergeServiceCalls(
     fanOut: CellFanOut,
     consistency: Consistency | null,
     time: TimeRangeNs,
   ): Promise<SampledCallGraph> {
-    const range = { from: formatNs(time.fromNs), to: formatNs(time.toNs) };
-    const responses = await fanOut.fetchJsonWithFallback<SampledCallGraph>('/api/v1/map', range, {
-      addresses: 'false',
-    });
+    const range = formatRangeParameters(time);
+    const responses = await fanOut.fetchJson<SampledCallGraph>('/api/v1/map', range, { addresses: 'false' });
     const { firstMs } = mergeCallGraphs(responses, 1);
     if (responses.length > 1 && countSpans(responses) <= maxExactMapSpans) {
       const callGraph = new CallGraphBuilder(options.visibility, time);
-      const { isComplete } = await searches.sample(consistency, time, maxExactMapTraces, (spanCountsByCell) =>
-        callGraph.addTrace(spanCountsByCell),
+      const { isComplete } = await searches.sample(consistency, time, maxExactMapTraces, (spans) =>
+        callGraph.addTrace(spans),
       );
       // Spans can arrive long after they started, in which case the sample covers different traces than the cells
       // counted.
@@ -184,13 +183,8 @@ async function fetchRates(
 ): Promise<CallRatesResult> {
   const { fromMs, stepMs } = steps;
   if (service === null) {
-    const rates = await fetchForSteps<CallRatesResult>(
-      fanOut,
-      '/api/v1/services',
-      steps,
-      {},
-      by === 'address' ? { by } : {},
-    );
+    const newParameters = by === 'address' ? { by } : {};
+    const rates = await fetchForSteps<CallRatesResult>(fanOut, '/api/v1/services', steps, {}, newParameters);
     return { fromMs, stepMs, ...mergeRates(rates) };
   }
   const path = `/api/v1/services/${encodeURIComponent(service)}/red`;
@@ -219,34 +213,25 @@ async function fetchRates(
   }
 }
 
-const formatNs = (ns: bigint): string => ns.toString().padStart(17, '0');
-const formatMsAsNs = (ms: number): string => formatNs(BigInt(Math.floor(ms)) * nsPerMs);
+const formatMsAsNs = (ms: number): string => formatNsParameter(BigInt(Math.floor(ms)) * nsPerMs);
 
 const toRangeParameters = ({ fromMs, toMs }: TimeRangeMs): CellParameters => ({
   from: formatMsAsNs(fromMs),
   to: formatMsAsNs(toMs),
 });
 
-/**
- * Queries all cells with identical steps and an identical time range, to the nanosecond. See `fetchJsonWithFallback`
- * for `optionalParameters`.
- */
+/** Like `CellFanOut.fetchJson`, but gives all cells identical steps and an identical time range, to the nanosecond. */
 function fetchForSteps<Body>(
   fanOut: CellFanOut,
   path: string,
   { time, fromMs, stepMs }: TimeSteps,
   parameters: CellParameters = {},
-  optionalParameters: CellParameters = {},
+  newParameters: CellParameters = {},
 ): Promise<Body[]> {
-  const from = formatNs(time.fromNs);
-  const stepParameters = { ...parameters, from, to: formatNs(time.toNs), step: stepMs };
-  if (createStepsWithin(time, stepMs).fromMs === fromMs)
-    return fanOut.fetchJsonWithFallback(path, stepParameters, optionalParameters);
+  const { from, to } = formatRangeParameters(time);
+  const stepParameters = { ...parameters, from, to, step: stepMs };
+  if (createStepsWithin(time, stepMs).fromMs === fromMs) return fanOut.fetchJson(path, stepParameters, newParameters);
   const stepsFrom = formatMsAsNs(fromMs);
   // Nodes before version 0.4.0 do not support `stepsFrom`, and count the whole first step.
-  return fanOut.fetchJsonWithFallback(
-    path,
-    { ...stepParameters, from: stepsFrom },
-    { ...optionalParameters, from, stepsFrom },
-  );
+  return fanOut.fetchJson(path, { ...stepParameters, from: stepsFrom }, { ...newParameters, from, stepsFrom });
 }

@@ -17,33 +17,30 @@ import { OpenBlockCache } from '../../query/scan/block-cache.ts';
 import { readTraceSpans } from '../../query/scan/trace-spans.ts';
 import type { Consistency, Freshness } from '../../service/consistency.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
-import { CellFanOut, type FanOutOptions, formatNsParameter } from './fan-out.ts';
+import { CellFanOut, type FanOutOptions, formatNsParameter, formatRangeParameters } from './fan-out.ts';
 
 const traceConcurrency = 16;
 
 export async function computeFederatedUsage(
-  usageQuery: UsageRequest,
+  request: UsageRequest,
   consistency: Consistency | null,
-  {
-    options,
-    withSearchView,
-  }: { readonly options: FanOutOptions; readonly withSearchView: TraceReadApi['searches']['withSearchView'] },
+  options: FanOutOptions,
+  searches: Pick<TraceReadApi['searches'], 'withSearchView'>,
 ): Promise<AgentUsage & Freshness> {
-  const { calls, steps, by: groupKey } = usageQuery;
+  const { calls, steps, by } = request;
   const traces: TraceCondition = calls.traces ?? { kind: 'some', spans: calls.condition };
   const parameters = {
     q: formatQuery({ traces, lastMs: null }),
-    by: groupKey,
-    from: formatNsParameter(steps.time.fromNs),
-    to: formatNsParameter(steps.time.toNs),
+    by,
+    ...formatRangeParameters(steps.time),
     step: steps.stepMs,
     stepsFrom: formatNsParameter(BigInt(steps.fromMs) * nsPerMs),
   };
   const { responses, freshness } = await CellFanOut.run(options, consistency, async (fanOut) => {
     // Releases before 0.7.0 reject this parameter, and count no totals.
-    const optionalParameters = fanOut.cellNames.length > 1 ? { deferTotals: 'true' } : {};
+    const newParameters = fanOut.cellNames.length > 1 ? { deferTotals: 'true' } : {};
     return {
-      responses: await fanOut.fetchJsonWithFallback<UsageResponse>('/api/v1/usage', parameters, optionalParameters),
+      responses: await fanOut.fetchJson<UsageResponse>('/api/v1/usage', parameters, newParameters),
       freshness: fanOut.freshness,
     };
   });
@@ -51,8 +48,8 @@ export async function computeFederatedUsage(
   for (const { usage, overTime, more: hasMore = false } of responses) accumulator.merge({ usage, overTime, hasMore });
   const deferredTraceIds = [...new Set(responses.flatMap(({ deferredTraces = [] }) => deferredTraces))];
   if (deferredTraceIds.length > 0)
-    await withSearchView(limits.searchStreamMs, consistency, (view) =>
-      countTotals(deferredTraceIds, { usageQuery, sums: accumulator }, view),
+    await searches.withSearchView(limits.searchStreamMs, consistency, (view) =>
+      countTotals(deferredTraceIds, request, accumulator, view),
     );
   const searchedToNs = mergeProgress(
     responses.map(({ searchedTo }) => (searchedTo === null ? null : BigInt(searchedTo))),
@@ -62,12 +59,13 @@ export async function computeFederatedUsage(
 
 async function countTotals(
   traceIds: readonly string[],
-  { usageQuery, sums: accumulator }: { readonly usageQuery: UsageRequest; readonly sums: UsageAccumulator },
+  request: UsageRequest,
+  accumulator: UsageAccumulator,
   view: ReadView,
 ): Promise<object> {
   const { executor, clock, deadlineMs } = view;
   const blockCache = new OpenBlockCache(view.codec);
-  const counter = new ModelCallCounter(usageQuery, accumulator, ({ isTotal }) => isTotal);
+  const counter = new ModelCallCounter(request, accumulator, ({ isTotal }) => isTotal);
   const countTrace = async (traceId: string): Promise<void> => {
     const spans = await executor.run(await readTraceSpans(view, Buffer.from(traceId, 'hex'), blockCache));
     await executor.run(counter.add(traceId, spans));

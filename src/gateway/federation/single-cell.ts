@@ -5,7 +5,7 @@ import type { CellRequest } from '../cell.ts';
 import type { CellPool } from '../cells.ts';
 import type { MemberResponse } from '../member.ts';
 
-/** The routes whose clients must not mistake one cell for the whole deployment. */
+/** The routes whose response lists the other cells, so that a client does not mistake one cell for all of them. */
 const pathsReportingSkippedCells: ReadonlySet<string> = new Set(
   [routes.getClusterStatus, routes.downloadLog, routes.downloadTombstones, routes.previewArchiveTakeOver].map(
     ({ path }) => path,

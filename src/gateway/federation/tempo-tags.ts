@@ -2,7 +2,7 @@
 import type { FastifyInstance, FastifyReply } from 'fastify';
 import { markPartial } from '../../api/query/partial-list.ts';
 import { addTagValuesRoute } from '../../api/tempo/tag-routes.ts';
-import { CellFanOut, type FanOutOptions, type CellParameters } from './fan-out.ts';
+import { CellFanOut, type FanOutOptions, type CellParameters, parseJsonBody } from './fan-out.ts';
 
 type Query = Record<string, string | string[]>;
 interface TagRoute {
@@ -18,9 +18,9 @@ interface TagValuesResponse {
 export async function tempoTagRoutes(server: FastifyInstance, options: FanOutOptions): Promise<void> {
   const readRouteOptions = { config: { role: 'read' } } as const;
   const fetchFromCells = async <Body>(path: string, query: CellParameters, reply: FastifyReply): Promise<Body[]> => {
-    const responses = await CellFanOut.run(options, null, (fanOut) => fanOut.fetchAll(`/tempo${path}`, () => query));
+    const responses = await CellFanOut.run(options, null, (fanOut) => fanOut.fetchAll(`/tempo${path}`, query));
     markPartial(reply, ...responses.flatMap(({ headers }) => String(headers['quorate-partial'] ?? '').split(', ')));
-    return responses.map(({ body }) => JSON.parse(body.toString()) as Body);
+    return responses.map(parseJsonBody<Body>);
   };
 
   server.get<TagRoute>('/api/v2/search/tags', readRouteOptions, async ({ query }, reply) => {
@@ -37,11 +37,8 @@ export async function tempoTagRoutes(server: FastifyInstance, options: FanOutOpt
     return { tagNames: sortUnique(bodies.flatMap(({ tagNames }) => tagNames)), metrics: {} };
   });
   addTagValuesRoute<Query>(server, '/api/v2/search/tag', async (tag, { query }, reply) => {
-    const bodies = await fetchFromCells<TagValuesResponse>(
-      `/api/v2/search/tag/${encodeURIComponent(tag)}/values`,
-      query,
-      reply,
-    );
+    const path = `/api/v2/search/tag/${encodeURIComponent(tag)}/values`;
+    const bodies = await fetchFromCells<TagValuesResponse>(path, query, reply);
     const values = bodies.flatMap(({ tagValues }) => tagValues);
     const byValueAndType = new Map(values.map((tagValue) => [`${tagValue.value}\0${tagValue.type}`, tagValue]));
     return { tagValues: sortUnique([...byValueAndType.keys()]).map((key) => byValueAndType.get(key)), metrics: {} };

@@ -32,7 +32,7 @@ interface PageOptions {
   readonly includesRecords: boolean;
   /** Defaults to `optional`. If `skipped`, the cells read only their logs, except in versions before 1.0. */
   readonly archives?: 'required' | 'optional' | 'skipped';
-  /** See `ArchiveLookupRequest`. Versions before 1.0 ignore it. */
+  /** Whether to report unreadable files that predate the trace's root span too. Versions before 1.0 ignore it. */
   readonly requiresAllFiles?: boolean;
 }
 
