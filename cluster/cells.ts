@@ -19,7 +19,7 @@ export interface LocalCellsOptions extends Pick<LocalClusterOptions, 'environmen
   readonly onLine: (id: string, line: string) => void;
 }
 
-export const getCellBasePort = (basePort: number, index: number): number => basePort + 100 * (index + 1);
+const getCellBasePort = (basePort: number, index: number): number => basePort + 100 * (index + 1);
 
 export class LocalCells {
   readonly clusters: readonly LocalCluster[];

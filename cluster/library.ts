@@ -34,8 +34,8 @@ export interface Cluster extends AsyncDisposable {
   readonly url: string;
   readonly nodes: readonly ClusterNode[];
   /**
-   * Variables that make any OpenTelemetry SDK export its traces and logs to the first node every 100 ms, and disable its
-   * metrics.
+   * Variables that make any OpenTelemetry SDK export its traces and logs to the first node every 100 ms, and disable
+   * its metrics.
    */
   readonly environment: Readonly<Record<string, string>>;
   /** Stops all nodes. This also happens at the end of an `await using` scope, and when the process exits. */

@@ -1,7 +1,6 @@
 /** A cluster of local processes, used by `quorate dev`, the library, the demo, the benchmarks and the system tests. */
 import { join } from 'node:path';
-import { LocalNode } from './local-node.ts';
-import type { LocalNodeOptions } from './local-node.ts';
+import { LocalNode, type LocalNodeOptions } from './local-node.ts';
 import { allocateNodePorts, type NodePorts } from './local-ports.ts';
 
 const host = '127.0.0.1';
@@ -24,6 +23,7 @@ export interface LocalClusterOptions extends Pick<
    * ports are chosen.
    */
   readonly basePort?: number;
+  /** Returns a command to run a node under, such as `strace`. */
   readonly wrapper?: (id: string) => readonly string[];
   /**
    * Returns the address that node `from` should use to reach node `to`, which listens on `address`. A test can return
@@ -151,10 +151,7 @@ function createNode(endpoints: NodeEndpoints, { data, wrapper, environment, ...d
   });
 }
 
-const formatAddresses = (
-  { grpc, http, peer }: NodePorts,
-  clientHost = host,
-): { grpc: string; http: string; peer: string } => ({
+const formatAddresses = ({ grpc, http, peer }: NodePorts, clientHost = host): Record<keyof NodePorts, string> => ({
   grpc: `${clientHost}:${grpc}`,
   http: `${clientHost}:${http}`,
   peer: `${host}:${peer}`,

@@ -27,24 +27,11 @@ export class LocalNode extends LocalProcess<LocalNodeOptions> {
 
   protected override get args(): readonly string[] {
     const { id, data, peer, members, listenHost } = this.options;
-    const [grpc, http] = [this.options.grpc, this.options.http].map((address) =>
-      listenHost === undefined ? address : formatAddress({ host: listenHost, port: Number(address.split(':').at(-1)) }),
-    );
+    const toListenAddress = (address: string): string =>
+      listenHost === undefined ? address : formatAddress({ host: listenHost, port: Number(address.split(':').at(-1)) });
+    const [grpc, http] = [toListenAddress(this.options.grpc), toListenAddress(this.options.http)];
     const memberFlags = 'join' in members ? ['--join', members.join] : ['--cluster', members.cluster];
-    return [
-      'start',
-      '--id',
-      id,
-      '--data',
-      data,
-      ...memberFlags,
-      '--grpc',
-      grpc ?? '',
-      '--http',
-      http ?? '',
-      '--peer',
-      peer,
-    ];
+    return ['start', '--id', id, '--data', data, ...memberFlags, '--grpc', grpc, '--http', http, '--peer', peer];
   }
 
   protected override onUnexpectedExit(exitStatus: string): void {

@@ -2,8 +2,7 @@
  * Runs a node or a gateway as a child process: starts it, waits for readiness, signals and stops it, and keeps its
  * recent output.
  */
-import { spawn } from 'node:child_process';
-import type { ChildProcess } from 'node:child_process';
+import { type ChildProcess, spawn } from 'node:child_process';
 import type { Socket } from 'node:net';
 import { delimiter, dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';

@@ -31,13 +31,13 @@ export interface RunningNode {
   readonly failed: Promise<Error>;
   /** Immediately reloads the watched files, such as certificates. */
   readonly reloadFiles: () => Promise<void>;
-  /** Waits up to `stopPatienceMs` for requests in flight, then closes everything. */
+  /** Waits up to `limits.stopPatienceMs` for requests in flight, then closes everything. */
   stop(): Promise<void>;
 }
 
 /**
- * Starts a node. If the disk is full, waits for space until `signal` is aborted. Rejects with a message for the
- * operator, or with the abort reason.
+ * Starts a node. If the disk is full, waits for space until `signal` is aborted. Rejects with the abort reason, or with
+ * an error whose message is meant for the operator.
  */
 export async function startNode(config: NodeConfig, logger: Logger, signal?: AbortSignal): Promise<RunningNode> {
   const platform = await openRealPlatform({ dataDir: config.data });

@@ -1,4 +1,4 @@
-/** The incident in the sample shop: a new version of the payment service reaches half of the instances, and times out. */
+/** The sample shop's incident: a new version of the payment service reaches half of the instances, and times out. */
 import type { SampleCall, SampleShop } from './sample-traces.ts';
 import type { SeededRandom } from './seeded-random.ts';
 

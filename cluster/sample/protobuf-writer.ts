@@ -51,7 +51,7 @@ export function bytesHeader(fieldNumber: number, contentBytes: number): EncodedP
 
 function encodeVarint(value: number): number[] {
   if (!Number.isSafeInteger(value) || value < 0)
-    throw new RangeError(`a varint here is a natural number, not ${value}`);
+    throw new RangeError(`a varint must be a non-negative safe integer, got ${value}`);
   const out: number[] = [];
   let remaining = value;
   for (; remaining > 127; remaining = Math.floor(remaining / 128)) out.push((remaining % 128) + 128);

@@ -19,7 +19,7 @@ export async function sendSpans(
     headers,
     body: encodeSampleExport(spansByService),
   });
-  if (!response.ok) throw new Error(`${url} answered ${response.status}: ${await response.text()}`);
+  if (!response.ok) throw new Error(`${url} returned ${response.status}: ${await response.text()}`);
   await response.body?.cancel();
 }
 
@@ -60,7 +60,7 @@ export async function runSteadyLoad(
     const spansByService: SampleSpans = new Map();
     for (; dueTraceCount >= 1; dueTraceCount -= 1)
       shop.encodeTrace(nextTrace(), Date.now() - random.below(200), spansByService);
-    for (const _ of spansByService.size === 0 ? [] : urls) {
+    for (let attempt = 0; spansByService.size > 0 && attempt < urls.length; attempt += 1) {
       requestCount += 1;
       const failure = await sendSpans(urls[requestCount % urls.length] ?? '', spansByService).then(
         () => undefined,

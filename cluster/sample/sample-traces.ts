@@ -122,18 +122,7 @@ export function createSampleShop(random: SeededRandom): SampleShop {
   function createLargeTrace(spanCount: number): SampleCall {
     const services =
       'frontend checkout cart payment inventory shipping ledger auth email recommend worker postgres'.split(' ');
-    const names = [
-      'Read',
-      'Append',
-      'Validate',
-      'List',
-      'Quote',
-      'GetCart',
-      'Price',
-      'Verify',
-      'SELECT orders',
-      'Render',
-    ];
+    const names = 'Read,Append,Validate,List,Quote,GetCart,Price,Verify,SELECT orders,Render'.split(',');
     let remaining = spanCount - 1;
     const createSubtree = (depth: number, service: string): SampleCall => {
       const count = depth > 10 ? 0 : Math.min(remaining, depth === 0 ? spanCount : random.below(depth < 4 ? 22 : 5));

@@ -32,14 +32,14 @@ export class SeededRandom {
 
   pick<T>(items: readonly T[]): T {
     const picked = items[this.below(items.length)];
-    if (picked === undefined) throw new RangeError('nothing to pick from');
+    if (picked === undefined) throw new RangeError('cannot pick from an empty list');
     return picked;
   }
 
   /** Picks early items far more often than late ones, like the real distribution of routes, users and customers. */
   pickSkewed<T>(items: readonly T[]): T {
     const picked = items[Math.floor(items.length * this.fraction() ** 3)];
-    if (picked === undefined) throw new RangeError('nothing to pick from');
+    if (picked === undefined) throw new RangeError('cannot pick from an empty list');
     return picked;
   }
 

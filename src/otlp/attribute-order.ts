@@ -22,10 +22,8 @@ export function sortAttributes({ fields }: MessageSchema, bytes: Uint8Array): Ui
       reader.skip(tag);
       (message === null ? otherFields : attributes).push(bytes.subarray(start, reader.offset));
     } else {
-      const length = reader.readLength();
-      const value = bytes.subarray(reader.offset, reader.offset + length);
-      otherFields.push(bytes.subarray(start, reader.offset), sortAttributes(message, value));
-      reader.advance(length);
+      const value = reader.readBytes();
+      otherFields.push(bytes.subarray(start, reader.offset - value.length), sortAttributes(message, value));
     }
   }
   return Buffer.concat([...attributes.toSorted((a, b) => Buffer.compare(a, b)), ...otherFields]);

@@ -1,5 +1,5 @@
 /** Reads fields of messages that have passed validation (structure-validator.ts). */
-import { WireReader, wireTypes } from './wire.ts';
+import { WireReader } from './wire.ts';
 
 export interface EncodedField {
   readonly tag: number;
@@ -16,14 +16,15 @@ export function readFields(message: Uint8Array): EncodedField[] {
   while (reader.offset < message.length) {
     const fieldOffset = reader.offset;
     const tag = reader.readTag();
-    const length = (tag & 7) === wireTypes.bytes ? reader.readLength() : null;
-    const start = reader.offset;
-    if (length === null) reader.skip(tag);
-    else reader.advance(length);
+    const start = reader.locateValue(tag);
     fields.push({ tag, fieldOffset, value: message.subarray(start, reader.offset) });
   }
   return fields;
 }
+
+/** Returns the value of a singular field. As in protobuf, its last occurrence wins. */
+export const findFieldValue = (fields: readonly EncodedField[], tag: number): Uint8Array | undefined =>
+  fields.findLast((field) => field.tag === tag)?.value;
 
 /** Returns the value of every field with this tag. */
 export const readFieldValues = (message: Uint8Array, tag: number): Uint8Array[] =>

@@ -1,8 +1,8 @@
 /** Reads the peer address of an encoded span: the target of a call, or the source of a message. */
 import { rankAddress, canHavePeerAddress, isAddressKeyLength, isIpAddress } from './address-keys.ts';
-import { getSpanAttributes, type SpanFields, readStringAttribute } from './span-fields.ts';
+import { decodeLatin1 } from './encoded-fields.ts';
+import { getSpanAttributes, keyTag, type SpanFields, readStringAttribute } from './span-fields.ts';
 
-const keyTag = 0x0a;
 const noBytes: Uint8Array = new Uint8Array(0);
 
 /**
@@ -16,7 +16,7 @@ export function readPeerAddress(bytes: Uint8Array, fields: SpanFields): Uint8Arr
     const offset = start[index] as number;
     if (bytes[offset] === keyTag && !isAddressKeyLength(bytes[offset + 1] as number)) continue;
     const { key, text } = readStringAttribute(bytes, offset, end[index] as number);
-    const rank = rankAddress(fields.kind, toLatin1(key), toLatin1(text));
+    const rank = rankAddress(fields.kind, decodeLatin1(key), decodeLatin1(text));
     // On a tie, the last attribute wins.
     if (rank !== null && rank <= bestRank) [bestAddress, bestRank] = [text, rank];
   }
@@ -30,5 +30,3 @@ export function readPeerAddress(bytes: Uint8Array, fields: SpanFields): Uint8Arr
  */
 export const getDistinguishingAddress = (name: string, address: string): string =>
   isIpAddress(address) || name.includes(address) ? '' : address;
-
-const toLatin1 = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin1');

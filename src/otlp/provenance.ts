@@ -99,7 +99,7 @@ export function readRecordedProvenance(resourceBytes: Uint8Array): RecordedProve
   return { ...(tenant && { tenant: decode(tenant) }), ...(writer && { writer: decode(writer) }) };
 }
 
-/** Returns the part of a resource that belongs to the identity of its spans (rule C4). */
+/** Returns the part of a resource that is compared to detect duplicate spans (rule C4 in docs/protocol.md). */
 export function withoutWriter(resourceBytes: Uint8Array): Uint8Array {
   const end = findWriterEnd(resourceBytes);
   return end === 0 ? resourceBytes : resourceBytes.subarray(end);

@@ -162,6 +162,9 @@ export function* iterateNestedMessages(reader: WireReader, tag: number): Generat
   }
 }
 
+/** Lets a message be read twice: once for its own fields, and once for its children. */
+export const cloneReader = ({ bytes, offset, end }: WireReader): WireReader => new WireReader(bytes, offset, end);
+
 /** Returns the tag of a field that holds a nested message. */
 export function makeMessageTag(number: number): number {
   return makeTag(number, wireTypes.bytes);

@@ -4,7 +4,15 @@
  */
 import { readRecordedProvenance, type RecordedProvenance } from './provenance.ts';
 import { keyValue, resourceSpans, scopeSpans, span } from './schema.ts';
-import { makeMessageTag, iterateNestedMessages, readObject, type JsonObject, type JsonValue } from './read-object.ts';
+import {
+  cloneReader,
+  makeMessageTag,
+  iterateNestedMessages,
+  readObject,
+  type JsonObject,
+  type JsonValue,
+} from './read-object.ts';
+import type { Scope } from './walk.ts';
 import { WireReader } from './wire.ts';
 
 /** An empty value is null, an integer is a bigint, and a double is a number. */
@@ -95,13 +103,7 @@ export function* iterateSpans(traces: Uint8Array): Generator<DecodedSpan, void, 
 }
 
 /** Decodes the resource and scope that the spans of a ScopeSpans message share. */
-export function decodeResourceAndScope({
-  resourceBytes,
-  scopeBytes,
-}: {
-  readonly resourceBytes: Uint8Array;
-  readonly scopeBytes: Uint8Array;
-}): Pick<DecodedSpan, 'resource' | 'scope'> {
+export function decodeResourceAndScope({ resourceBytes, scopeBytes }: Scope): Pick<DecodedSpan, 'resource' | 'scope'> {
   return {
     resource: toResource(readObject(resourceSpans, new WireReader(resourceBytes)), resourceBytes),
     scope: toScope(readObject(scopeSpans, new WireReader(scopeBytes))),
@@ -120,10 +122,6 @@ export function decodeSpanMessage(
   end: number,
 ): DecodedSpan {
   return toSpan(readObject(span, new WireReader(bytes, start, end)), resource, scope);
-}
-
-function cloneReader({ bytes, offset, end }: WireReader): WireReader {
-  return new WireReader(bytes, offset, end);
 }
 
 function toResource(json: JsonObject, resourceBytes: Uint8Array): DecodedResource {

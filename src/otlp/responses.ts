@@ -3,17 +3,8 @@
  * for every 4xx and 5xx (OTLP specification, "OTLP/HTTP Response").
  */
 import type { Signal } from './constants.ts';
-import {
-  encodeBytesField,
-  putBytes,
-  putFieldHeader,
-  putVarint,
-  bytesFieldSize,
-  makeTag,
-  varintSize,
-  WireReader,
-  wireTypes,
-} from './wire.ts';
+import { findFieldValue, readFields } from './encoded-fields.ts';
+import { encodeBytesField, putVarint, makeTag, varintSize, WireReader, wireTypes } from './wire.ts';
 
 export type OtlpEncoding = 'protobuf' | 'json';
 
@@ -22,9 +13,7 @@ const contentTypes: Readonly<Record<OtlpEncoding, string>> = {
   json: 'application/json',
 };
 
-export function getContentType(encoding: OtlpEncoding): string {
-  return contentTypes[encoding];
-}
+export const getContentType = (encoding: OtlpEncoding): string => contentTypes[encoding];
 
 /**
  * Encodes the body of a 200 response. With no rejected spans and no message, the export is a full success, and
@@ -36,9 +25,8 @@ export function encodeExportResponse(
   signal: Signal = 'traces',
 ): Uint8Array {
   const isFullSuccess = rejectedSpans === 0 && message === '';
-  if (encoding === 'protobuf') {
-    return isFullSuccess ? new Uint8Array(0) : encodeBytesField(1, encodeCountAndString(1, rejectedSpans, 2, message));
-  }
+  if (encoding === 'protobuf')
+    return isFullSuccess ? new Uint8Array(0) : encodeBytesField(1, encodeCountAndString(rejectedSpans, message));
   const partialSuccess = {
     ...(rejectedSpans > 0 && { [signal === 'logs' ? 'rejectedLogRecords' : 'rejectedSpans']: String(rejectedSpans) }),
     ...(message !== '' && { errorMessage: message }),
@@ -75,7 +63,7 @@ export function encodeRpcStatus(encoding: OtlpEncoding, status: RpcStatus): Uint
   const encodedDetails = details.map(({ type, bytes }) =>
     encodeBytesField(3, Buffer.concat([encodeStringField(1, type), encodeBytesField(2, bytes)])),
   );
-  return Buffer.concat([encodeCountAndString(1, code, 2, message), ...encodedDetails]);
+  return Buffer.concat([encodeCountAndString(code, message), ...encodedDetails]);
 }
 
 function buildDetails({ message, retryAfterSeconds = null, badField }: RpcStatus): StatusDetail[] {
@@ -85,7 +73,7 @@ function buildDetails({ message, retryAfterSeconds = null, badField }: RpcStatus
       type: 'type.googleapis.com/google.rpc.RetryInfo',
       json: { retryDelay: `${retryAfterSeconds}s` },
       // RetryInfo { retry_delay = 1: Duration { seconds = 1 } }
-      bytes: encodeBytesField(1, encodeCountAndString(1, retryAfterSeconds, 2, '')),
+      bytes: encodeBytesField(1, encodeCountAndString(retryAfterSeconds, '')),
     });
   }
   if (badField !== undefined) {
@@ -103,17 +91,13 @@ function encodeStringField(field: number, value: string): Uint8Array {
   return encodeBytesField(field, Buffer.from(value));
 }
 
-/** Encodes a message of one non-negative integer and one string, omitting default values. */
-function encodeCountAndString(countField: number, count: number, textField: number, text: string): Uint8Array {
-  const textBytes = Buffer.from(text);
-  const countTag = makeTag(countField, wireTypes.varint);
-  const countSize = count === 0 ? 0 : varintSize(countTag) + varintSize(count);
-  const textSize = textBytes.length === 0 ? 0 : bytesFieldSize(textField, textBytes.length);
-  const body = new Uint8Array(countSize + textSize);
-  let offset = 0;
-  if (countSize > 0) offset = putVarint(body, putVarint(body, 0, countTag), count);
-  if (textSize > 0) putBytes(body, putFieldHeader(body, offset, textField, textBytes.length), textBytes);
-  return body;
+const countTag = makeTag(1, wireTypes.varint);
+
+/** Encodes a message with a non-negative integer in field 1 and a string in field 2, omitting default values. */
+function encodeCountAndString(count: number, text: string): Uint8Array {
+  const countField = new Uint8Array(count === 0 ? 0 : varintSize(countTag) + varintSize(count));
+  if (count > 0) putVarint(countField, putVarint(countField, 0, countTag), count);
+  return text === '' ? countField : Buffer.concat([countField, encodeStringField(2, text)]);
 }
 
 function encodeJson(value: object): Uint8Array {
@@ -122,16 +106,7 @@ function encodeJson(value: object): Uint8Array {
 
 /** Decodes a protobuf ExportTraceServiceResponse. Throws WireError if it is malformed. */
 export function decodeExportResponse(body: Uint8Array): { readonly rejectedSpans: number; readonly message: string } {
-  const reader = new WireReader(body);
-  let partialSuccess: Uint8Array = new Uint8Array(0);
-  while (reader.offset < reader.end) {
-    const tag = reader.readTag();
-    if (tag === makeTag(1, wireTypes.bytes)) {
-      const length = reader.readLength();
-      partialSuccess = body.subarray(reader.offset, reader.offset + length);
-      reader.advance(length);
-    } else reader.skip(tag);
-  }
+  const partialSuccess = findFieldValue(readFields(body), makeTag(1, wireTypes.bytes)) ?? new Uint8Array(0);
   const { count, text } = decodeCountAndString(partialSuccess);
   return { rejectedSpans: count, message: text };
 }
@@ -142,18 +117,15 @@ export function decodeRpcStatus(body: Uint8Array): Pick<RpcStatus, 'code' | 'mes
   return { code: count, message: text };
 }
 
-/** The inverse of `encodeCountAndString`, for fields 1 and 2. */
+/** The inverse of `encodeCountAndString`. */
 function decodeCountAndString(body: Uint8Array): { readonly count: number; readonly text: string } {
   const reader = new WireReader(body);
   let [count, text] = [0, ''];
   while (reader.offset < reader.end) {
     const tag = reader.readTag();
-    if (tag === makeTag(1, wireTypes.varint)) count = reader.readUint32();
-    else if (tag === makeTag(2, wireTypes.bytes)) {
-      const length = reader.readLength();
-      text = Buffer.from(body.subarray(reader.offset, reader.offset + length)).toString('utf8');
-      reader.advance(length);
-    } else reader.skip(tag);
+    if (tag === countTag) count = reader.readUint32();
+    else if (tag === makeTag(2, wireTypes.bytes)) text = Buffer.from(reader.readBytes()).toString('utf8');
+    else reader.skip(tag);
   }
   return { count, text };
 }

@@ -7,6 +7,6 @@ export type ServiceSet = ReadonlySet<string> | null;
 /** The spans that a client may read. */
 export interface ReadAccess {
   readonly services: ServiceSet;
-  /** The tenants that the request selects. Absent if the server has no tenants, in which case it reads the `default` tenant. */
+  /** The tenants that the request selects. If the server has no tenants, this is absent, and `default` is read. */
   readonly tenants?: ReadonlySet<string> | undefined;
 }

@@ -5,6 +5,7 @@
  * Invariants for each row: slices[slice].subarray(start, end) is a complete span, and scope is an index into `scopes`.
  */
 import { KiB } from '../common/units.ts';
+import { decodeLatin1 } from './encoded-fields.ts';
 import type { SpanFields } from './span-fields.ts';
 import { growColumn } from './span-table.ts';
 import type { Scope } from './walk.ts';
@@ -88,8 +89,8 @@ export class SpanCollection {
   #internScope(scope: Scope): number {
     let index = this.#scopeIndexes.get(scope);
     if (index !== undefined) return index;
-    const resourceKey = toLatin1(scope.resourceBytes);
-    const scopeKey = toLatin1(scope.scopeBytes);
+    const resourceKey = decodeLatin1(scope.resourceBytes);
+    const scopeKey = decodeLatin1(scope.scopeBytes);
     let resource = this.#resources.get(resourceKey);
     if (resource === undefined) {
       resource = { bytes: this.#copy(scope.resourceBytes), scopes: new Map() };
@@ -131,8 +132,4 @@ export class SpanCollection {
   getSpanBytes(row: number): Uint8Array {
     return this.getSlice(row).subarray(this.start[row], this.end[row]);
   }
-}
-
-function toLatin1(bytes: Uint8Array): string {
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1');
 }

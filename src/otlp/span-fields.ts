@@ -315,11 +315,8 @@ function findLastField(reader: WireReader, targetTag: number): Uint8Array {
   let value = noBytes;
   while (reader.offset < reader.end) {
     const tag = reader.readTag();
-    if (tag === targetTag) {
-      const length = reader.readLength();
-      value = reader.bytes.subarray(reader.offset, reader.offset + length);
-      reader.advance(length);
-    } else reader.skip(tag);
+    if (tag === targetTag) value = reader.readBytes();
+    else reader.skip(tag);
   }
   reader.offset = start;
   return value;
@@ -329,10 +326,9 @@ function findLastField(reader: WireReader, targetTag: number): Uint8Array {
 function readStringValue(reader: WireReader): Uint8Array {
   let text = noBytes;
   while (reader.offset < reader.end) {
-    const { offset } = reader;
     const tag = reader.readTag();
-    reader.skip(tag);
-    if (tag === textTag) text = findLastField(new WireReader(reader.bytes, offset, reader.offset), textTag);
+    const start = reader.locateValue(tag);
+    if (tag === textTag) text = reader.bytes.subarray(start, reader.offset);
     else if (tag >>> 3 <= lastValueField) text = noBytes;
   }
   return text;

@@ -54,6 +54,7 @@ export const spanRejectionReasons = [
   'trace-id',
   'span-id',
   'span-bytes',
+  /** The resource and scope, which the span shares with others, exceed `spanBytesMax` or `sharedRatioMax`. */
   'shared-bytes',
   'shared-ratio',
   'depth',

@@ -23,9 +23,7 @@ import { WireReader } from './wire.ts';
 const spanTable = getTagTable(span);
 const keyValueTable = getTagTable(keyValue);
 
-/**
- * The properties describe the last span scanned. If a scalar field occurs twice, the last one wins. Absent times are 0.
- */
+/** The properties describe the last span scanned. The last occurrence of a scalar field wins. Absent times are 0. */
 export class SpanScanner {
   attributeCount = 0;
   eventCount = 0;

@@ -13,6 +13,7 @@ import { KiB } from '../common/units.ts';
 import { sha256 } from '../platform/digest.ts';
 import { sortAttributes } from './attribute-order.ts';
 import { traceIdBytes } from './constants.ts';
+import { decodeLatin1 } from './encoded-fields.ts';
 import { SpanCollection, type WriterRule } from './span-collection.ts';
 import { resourceSpans, scopeSpans, span as spanSchema } from './schema.ts';
 import { noSpanLimits } from './span-limits.ts';
@@ -222,9 +223,7 @@ function* deduplicateIgnoringAttributeOrder(
     const scopeIndex = collection.scope[row] as number;
     const scope = sortedScopes.get(scopeIndex) ?? sortScopeAttributes(collection.getScope(row));
     sortedScopes.set(scopeIndex, scope);
-    const identity = Buffer.from(
-      computeSpanIdentity(scope, sortAttributes(spanSchema, collection.getSpanBytes(row))),
-    ).toString('latin1');
+    const identity = decodeLatin1(computeSpanIdentity(scope, sortAttributes(spanSchema, collection.getSpanBytes(row))));
     const existingRow = rowsByIdentity.get(identity);
     if (existingRow === undefined || compareBytes(collection, row, existingRow) < 0) rowsByIdentity.set(identity, row);
     yield;

@@ -75,7 +75,7 @@ export function runToCompletion<Result>(job: Iterator<void, Result, void>): Resu
 
 /**
  * Walks `request`, yielding periodically, because 64 MiB of tiny fields takes seconds. Throws WireError if it is
- * malformed. `recordPositions` is given for translated log records, and maps each to its position in the client's request.
+ * malformed. For translated log records, `recordPositions` maps each one to its position in the client's request.
  */
 export function walkExport(
   request: Uint8Array,
@@ -114,7 +114,7 @@ class ExportWalker {
   #spanIndex = 0;
   /** The number of envelopes (ResourceSpans and ScopeSpans messages) seen so far, including empty ones. */
   #envelopeCount = 0;
-  /** The total size of all scopes, each counted with its resource. */
+  /** The total size of the data that spans share: all scopes, each counted with its resource. */
   #sharedBytes = 0;
   #rejectedCount = 0;
   #firstRejectionMessage: string | null = null;
@@ -392,9 +392,7 @@ class ExportWalker {
     this.#yieldOffset = Math.min(this.#yieldOffset, offset);
   }
 
-  /**
-   * If this returns true, the caller must yield, because the method has already advanced the offset for the next yield.
-   */
+  /** If this returns true, the caller must yield, because the offset for the next yield has already been advanced. */
   #shouldYield(): boolean {
     if (this.#reader.offset < this.#yieldOffset) return false;
     this.#yieldOffset = this.#reader.offset + yieldIntervalBytes;

@@ -80,6 +80,13 @@ export class WireReader {
     return length;
   }
 
+  /** Reads a length-delimited value, and returns a view of it. */
+  readBytes(): Uint8Array {
+    const length = this.readLength();
+    this.offset += length;
+    return this.bytes.subarray(this.offset - length, this.offset);
+  }
+
   /** Reads a varint of at most ten bytes into `low` and `high`. */
   readVarint64(): void {
     this.low = 0;
@@ -152,6 +159,15 @@ export class WireReader {
       default:
         throw new WireError(`unmatched end of group ${tag >>> 3}`, this.offset);
     }
+  }
+
+  /** Like `skip`, but returns the offset at which the value starts, after any length prefix. */
+  locateValue(tag: number): number {
+    const length = (tag & 7) === wireTypes.bytes ? this.readLength() : null;
+    const start = this.offset;
+    if (length === null) this.skip(tag);
+    else this.offset += length;
+    return start;
   }
 
   #skipGroup(tag: number): void {

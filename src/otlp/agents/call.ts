@@ -83,7 +83,8 @@ export const readCallMetadata = (span: GenAiSpan): CallMetadata | null => extrac
 function extractMetadata({ name, events }: GenAiSpan, attributes: ValueMap): CallMetadata | null {
   const readField = (field: GenAiField): AttributeValue => findFirstValue(attributes, genAiKeys[field]);
   const tokens = readTokens(readField);
-  // Frameworks also put messages on spans that are not calls, so messages are evidence only if the span is missing.
+  // Frameworks also put messages on spans that are not calls. Messages therefore imply a model call only on a
+  // placeholder, which stands in for a missing span and has no other attributes.
   const isLostModelCall = attributes.get(placeholderKey) === true && events.some(isMessageEvent);
   const kind = detectCallKind(attributes) ?? (readField('tool') === null ? (isLostModelCall ? 'model' : null) : 'tool');
   if (kind === null && tokens.read + tokens.written === 0) return null;

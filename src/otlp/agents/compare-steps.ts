@@ -41,10 +41,10 @@ export function compareSteps(firstRun: readonly TurnStep[], secondRun: readonly 
  */
 const selectActions = (steps: readonly TurnStep[]): TurnStep[] =>
   steps.filter(
-    ({ tool, said, error }, index) =>
+    ({ tool, said: messages, error }, index) =>
       tool !== null ||
       (error !== null && index === steps.length - 1) ||
-      (said.at(-1)?.role === 'assistant' && said.at(-1)?.parts.every(({ kind }) => kind !== 'call')),
+      (messages.at(-1)?.role === 'assistant' && messages.at(-1)?.parts.every(({ kind }) => kind !== 'call')),
   );
 
 const isSameAction = (a: TurnStep, b: TurnStep | undefined): boolean =>

@@ -159,7 +159,7 @@ export class ConversationReader {
     // An agent span becomes a step only if it carries the user's prompt itself.
     if (call.kind === 'agent') return call.input.length === 0 ? null : { ...step, said: call.input };
     if (call.kind !== 'model') return null;
-    // Two libraries can report the same call.
+    // A model span inside another one is the same call, reported by a second library.
     const outerStep = enclosingStep?.tool === null ? enclosingStep : null;
     if (outerStep !== null && !this.#stepsAwaitingMessages.has(outerStep)) return null;
     const conversation = call.conversation ?? parent.conversation;

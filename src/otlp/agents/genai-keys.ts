@@ -41,6 +41,7 @@ export const genAiKeys = {
   callId: ['gen_ai.tool.call.id', 'tool.id', 'ai.toolCall.id', 'tool_use_id'],
   args: ['gen_ai.tool.call.arguments', 'ai.toolCall.args', 'tool_arguments', 'tool_input'],
   result: ['gen_ai.tool.call.result', 'ai.toolCall.result', 'tool_response'],
+  /** Input tokens. */
   read: [
     'gen_ai.usage.input_tokens',
     'gen_ai.usage.prompt_tokens',
@@ -93,6 +94,7 @@ export const genAiKeys = {
     'ai.usage.reasoningTokens',
   ],
   total: ['gen_ai.usage.total_tokens', 'llm.usage.total_tokens', 'llm.token_count.total', 'ai.usage.totalTokens'],
+  /** Output tokens. */
   written: [
     'gen_ai.usage.output_tokens',
     'gen_ai.usage.completion_tokens',

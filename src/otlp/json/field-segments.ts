@@ -25,8 +25,8 @@ export class FieldSegments {
   }
 
   /**
-   * Removes the segment of a field, which must be at or above `firstSegment`, along with its bytes. Removing them immediately
-   * means that an endlessly repeated key uses no extra memory. Each later byte moves at most once per
+   * Removes the segment of a field, which must be at or above `firstSegment`, along with its bytes. Removing them
+   * immediately means that an endlessly repeated key uses no extra memory. Each later byte moves at most once per
    * distinct preceding field, so the total cost stays linear.
    */
   remove(firstSegment: number, fieldNumber: number): void {

@@ -21,7 +21,6 @@ import { findJsonField, type JsonField, type JsonMessage, getJsonMessage, maxFie
 import { DecimalInteger, parseDouble, findNumberEnd } from './json-number.ts';
 import { ascii, hexValues, JsonError, JsonReader, invalidDigit } from './json-reader.ts';
 import { anyValue, keyValue, type MessageSchema, resourceSpans, scopeSpans, span, tracesData } from '../schema.ts';
-
 import { makeTag, wireTypes } from '../wire.ts';
 
 export { JsonError } from './json-reader.ts';
@@ -31,7 +30,7 @@ export interface DecodedExport {
   readonly request: Uint8Array;
   /**
    * Describes, with its path, the first recoverable problem that loses spans or values. Null if there is none. The
-   * walker rejects the affected spans later, but cannot explain why their IDs are missing.
+   * export walker (../walk.ts) rejects the affected spans later, but cannot explain why their IDs are missing.
    */
   readonly hint: string | null;
   /**
@@ -519,16 +518,8 @@ function isNumberStart(byte: number): boolean {
 
 function parseSpecialDouble(text: Buffer, start: number, end: number): number | null {
   if (end - start > '-Infinity'.length) return null;
-  switch (text.toString('latin1', start, end)) {
-    case 'NaN':
-      return Number.NaN;
-    case 'Infinity':
-      return Number.POSITIVE_INFINITY;
-    case '-Infinity':
-      return Number.NEGATIVE_INFINITY;
-    default:
-      return null;
-  }
+  const name = text.toString('latin1', start, end);
+  return name === 'NaN' || name === 'Infinity' || name === '-Infinity' ? Number(name) : null;
 }
 
 /** Maps each standard or URL-safe base64 character to its value, and every other byte to `invalidDigit`. */

@@ -5,7 +5,7 @@
 import { logRecord } from '../logs/log-schema.ts';
 import { readRecordedProvenance } from '../provenance.ts';
 import { type MessageSchema, resourceSpans, scopeSpans, span } from '../schema.ts';
-import { makeMessageTag, iterateNestedMessages, readObject, type JsonObject } from '../read-object.ts';
+import { cloneReader, makeMessageTag, iterateNestedMessages, readObject, type JsonObject } from '../read-object.ts';
 import { WireReader } from '../wire.ts';
 
 export interface JsonEncodeOptions {
@@ -41,7 +41,7 @@ export function* streamLogsJson(logs: Uint8Array, options: JsonEncodeOptions = {
   yield encoder.finish();
 }
 
-/** The names of the three levels of lists, and the schema of the items. The other fields are the same for all signals. */
+/** What differs between signals: the names of the three levels of lists, and the schema of the items. */
 interface SignalLayout {
   readonly lists: readonly [resources: string, scopes: string, items: string];
   readonly item: MessageSchema;
@@ -104,11 +104,6 @@ export function* concatChunks(chunks: Iterable<string>): Generator<void, string,
     yield;
   }
   return text;
-}
-
-/** Each message is read twice: once for its own fields, and once for its children. */
-function cloneReader({ bytes, offset, end }: WireReader): WireReader {
-  return new WireReader(bytes, offset, end);
 }
 
 /** Incrementally builds nested JSON objects whose last property is a list. An empty list is omitted. */

@@ -1,6 +1,6 @@
 /** Locates the fields of LogRecord messages in a request, without copying them or allocating per record. */
 import { keyTag, textTag, valueTag } from '../span-tags.ts';
-import { WireError, WireReader, wireTypes } from '../wire.ts';
+import { WireError, WireReader } from '../wire.ts';
 import { logRecord, logRecordTags } from './log-schema.ts';
 import { bodyKey, severityKey } from './stored-record.ts';
 
@@ -94,7 +94,7 @@ export class LogRecordFields {
     while (reader.offset < end) {
       const fieldStart = reader.offset;
       const tag = reader.readTag();
-      const valueStart = skipValue(reader, tag);
+      const valueStart = reader.locateValue(tag);
       const value = tag <= logRecordTags.eventName ? this.#values[tag] : undefined;
       if (value !== undefined) value.set(valueStart, reader.offset);
       else if (tag === logRecordTags.attributes) this.#readAttribute(valueStart, reader.offset);
@@ -124,7 +124,7 @@ export class LogRecordFields {
     let [valueStart, valueEnd] = [end, end];
     while (reader.offset < end) {
       const tag = reader.readTag();
-      const fieldValueStart = skipValue(reader, tag);
+      const fieldValueStart = reader.locateValue(tag);
       if (tag === keyTag) role = this.#findRole(fieldValueStart, reader.offset);
       else if (tag === valueTag) [valueStart, valueEnd] = [fieldValueStart, reader.offset];
     }
@@ -135,7 +135,7 @@ export class LogRecordFields {
     [reader.offset, reader.end] = [valueStart, valueEnd];
     while (reader.offset < valueEnd) {
       const tag = reader.readTag();
-      const textStart = skipValue(reader, tag);
+      const textStart = reader.locateValue(tag);
       if (tag === textTag) this.eventNameAttribute.set(textStart, reader.offset);
     }
   }
@@ -149,12 +149,3 @@ export class LogRecordFields {
 }
 
 const singularTags: readonly number[] = Object.values(logRecordTags);
-
-/** Skips the value that follows `tag`. Returns the offset at which it starts, after any length prefix. */
-function skipValue(reader: WireReader, tag: number): number {
-  const length = (tag & 7) === wireTypes.bytes ? reader.readLength() : null;
-  const start = reader.offset;
-  if (length === null) reader.skip(tag);
-  else reader.advance(length);
-  return start;
-}

@@ -33,7 +33,7 @@ interface StoredEvent {
 interface SpanRecords {
   readonly traceId: Uint8Array;
   readonly spanId: Uint8Array;
-  /** Keyed by identity (rule C4 in docs/protocol.md). */
+  /** Keyed by the bytes that identify a record, so that a retried export adds nothing (docs/protocol.md, rule C4). */
   readonly events: Map<string, StoredEvent>;
   hasSpan: boolean;
 }
@@ -80,12 +80,7 @@ export class RecordJoiner {
     const fields = readFields(record);
     const [traceId, spanId] = [findValue(fields, spanTags.traceIdTag), findValue(fields, spanTags.spanIdTag)];
     const key = toKey(traceId, spanId, readTenantBytes(scope));
-    const records: SpanRecords = this.#spans.get(key) ?? {
-      traceId,
-      spanId,
-      events: new Map<string, StoredEvent>(),
-      hasSpan: false,
-    };
+    const records: SpanRecords = this.#spans.get(key) ?? { traceId, spanId, events: new Map(), hasSpan: false };
     this.#spans.set(key, records);
     const [time, bytes] = [findValue(fields, spanTags.startTimeTag), findValue(fields, spanTags.eventsTag)];
     const [timeNs, observedNs] = [decodeTime(time), decodeTime(findValue(fields, spanTags.endTimeTag))];

@@ -1,5 +1,5 @@
 /** Converts stored records (stored-record.ts) back to the LogRecord messages that the client sent. */
-import { decodeLatin1, type EncodedField, readFields, readFieldValues } from '../encoded-fields.ts';
+import { decodeLatin1, findFieldValue, readFields, readFieldValues } from '../encoded-fields.ts';
 import * as spanTags from '../span-tags.ts';
 import { concatBytes, encodeBytesField, wireTypes } from '../wire.ts';
 import { logRecordTags } from './log-schema.ts';
@@ -38,32 +38,29 @@ export function* restoreLogs(traces: Uint8Array, { keepsDuplicates = false } = {
 /** Returns an encoded LogRecord with its fields in ascending order. */
 export function restoreLogRecord(storedRecord: Uint8Array): Uint8Array {
   const fields = readFields(storedRecord);
-  const event = readFields(findValue(fields, spanTags.eventsTag) ?? new Uint8Array(0));
+  const event = readFields(findFieldValue(fields, spanTags.eventsTag) ?? new Uint8Array(0));
   const attributes = event.flatMap(({ tag, value }) => (tag === spanTags.eventAttributesTag ? [value] : []));
   const body = takeLastAttribute(attributes, bodyKey);
   const severity = takeLastAttribute(attributes, severityKey);
-  const spanId = findValue(fields, spanTags.spanIdTag);
+  const spanId = findFieldValue(fields, spanTags.spanIdTag);
   const restoredFields: (readonly [tag: number, value: Uint8Array | undefined])[] = [
-    [logRecordTags.time, findValue(event, spanTags.eventTimeTag)],
-    [logRecordTags.severityNumber, findValue(fields, spanTags.kindTag)],
+    [logRecordTags.time, findFieldValue(event, spanTags.eventTimeTag)],
+    [logRecordTags.severityNumber, findFieldValue(fields, spanTags.kindTag)],
     [logRecordTags.severityText, severity && readFieldValues(severity, spanTags.textTag).at(-1)],
     [logRecordTags.body, body],
     ...attributes.map((attribute) => [logRecordTags.attributes, attribute] as const),
-    [logRecordTags.droppedAttributesCount, findValue(event, storedRecordTags.eventDroppedAttributesCount)],
-    [logRecordTags.flags, findValue(fields, storedRecordTags.flags)],
-    [logRecordTags.traceId, findValue(fields, spanTags.traceIdTag)],
+    [logRecordTags.droppedAttributesCount, findFieldValue(event, storedRecordTags.eventDroppedAttributesCount)],
+    [logRecordTags.flags, findFieldValue(fields, storedRecordTags.flags)],
+    [logRecordTags.traceId, findFieldValue(fields, spanTags.traceIdTag)],
     [logRecordTags.spanId, spanId && Buffer.compare(spanId, missingSpanId) === 0 ? undefined : spanId],
-    [logRecordTags.observedTime, findValue(fields, spanTags.endTimeTag)],
-    [logRecordTags.eventName, findValue(fields, spanTags.nameTag)],
+    [logRecordTags.observedTime, findFieldValue(fields, spanTags.endTimeTag)],
+    [logRecordTags.eventName, findFieldValue(fields, spanTags.nameTag)],
   ];
   return concatBytes([
     ...restoredFields.flatMap(([tag, value]) => (value === undefined ? [] : [encodeField(tag, value)])),
-    findValue(fields, storedRecordTags.unknownFields) ?? new Uint8Array(0),
+    findFieldValue(fields, storedRecordTags.unknownFields) ?? new Uint8Array(0),
   ]);
 }
-
-const findValue = (fields: readonly EncodedField[], tag: number): Uint8Array | undefined =>
-  fields.findLast((field) => field.tag === tag)?.value;
 
 /** All tags of LogRecord fit in one byte. */
 const encodeField = (tag: number, value: Uint8Array): Uint8Array =>
@@ -72,8 +69,8 @@ const encodeField = (tag: number, value: Uint8Array): Uint8Array =>
 /** Removes the last attribute with this key, and returns its AnyValue. */
 function takeLastAttribute(attributes: Uint8Array[], key: string): Uint8Array | undefined {
   const index = attributes.findLastIndex(
-    (attribute) => decodeLatin1(findValue(readFields(attribute), spanTags.keyTag) ?? new Uint8Array(0)) === key,
+    (attribute) => decodeLatin1(findFieldValue(readFields(attribute), spanTags.keyTag) ?? new Uint8Array(0)) === key,
   );
   const [attribute] = index < 0 ? [] : attributes.splice(index, 1);
-  return attribute && findValue(readFields(attribute), spanTags.valueTag);
+  return attribute && findFieldValue(readFields(attribute), spanTags.valueTag);
 }

@@ -32,11 +32,8 @@ function splitChildren(message: Uint8Array, field: number): { children: Uint8Arr
   for (const reader = new WireReader(message); reader.offset < reader.end;) {
     const fieldStart = reader.offset;
     const tag = reader.readTag();
-    if (tag === childTag) {
-      const length = reader.readLength();
-      children.push(message.subarray(reader.offset, reader.offset + length));
-      reader.advance(length);
-    } else {
+    if (tag === childTag) children.push(reader.readBytes());
+    else {
       reader.skip(tag);
       otherFields.push(message.subarray(fieldStart, reader.offset));
     }

@@ -46,7 +46,7 @@ export function* translateLogs(logs: Uint8Array, options: TranslateLogsOptions):
 /** `resource_logs` of the request, and `scope_logs` and `log_records` of the two levels below it. */
 const childTags = [1, 2, 2].map((field) => makeTag(field, wireTypes.bytes));
 const scopeLevel = 2;
-/** Skipped, because the walker would read spans from it (see `legacyScopeSpans`). */
+/** This field is dropped, because the walker would read spans from it (`legacyScopeSpans` in ../schema.ts). */
 const legacyScopesField = 1000;
 const yieldIntervalBytes = 64 * KiB;
 
