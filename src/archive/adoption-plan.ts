@@ -12,6 +12,7 @@ import type { ArchivedFile, SkippedFile } from '../store/log/archive-record.ts';
 import type { JournalEntry } from '../store/log/archive-journal.ts';
 import {
   hasAdoptedPrefix,
+  hasRange,
   toAdoptedName,
   parseFileRange,
   parseRevision,
@@ -65,14 +66,10 @@ export function planAdoption(input: AdoptionInput): AdoptionPlan {
   const liveStems = new Set([...liveNames].map(toStem));
   const publishedFiles = survey.publishedStates.flatMap((state) => (state.kind === 'files' ? state.files : []));
   const publishedStems = new Set(publishedFiles.map(({ name }) => toStem(name)));
-  // A list of deletions alone may be left over from an earlier owner, and implies nothing about files.
+  // Whether the previous owner published its state. A list of deletions alone may be left over from an earlier owner.
   const hasOwnerState = survey.publishedStates.some(({ kind }) => kind !== 'deletions');
-  const recordsByRevision = new Map(
-    [...input.abandonedRecords, ...publishedFiles, ...entries.flatMap(getAddedFiles)].map((file) => [
-      toRevisionKey(file.name),
-      file,
-    ]),
-  );
+  const knownRecords = [...input.abandonedRecords, ...publishedFiles, ...entries.flatMap(getAddedFiles)];
+  const recordsByRevision = new Map(knownRecords.map((file) => [toRevisionKey(file.name), file]));
   const namesByStem = Map.groupBy(
     survey.names.filter((name) => parseFileRange(name) !== null),
     toStem,
@@ -104,9 +101,8 @@ export function planAdoption(input: AdoptionInput): AdoptionPlan {
       if (adoption.name !== file.name || adoption.renameTo !== null) adoptions.push(adoption);
     } else if (!namesWithoutFilter.has(file.name)) {
       const wasDropped = hasOwnerState && !publishedStems.has(toStem(file.name));
-      (survey.owner !== null && (wasDropped || computeExpiryMs(file) <= nowMs) ? removedFiles : missingFiles).push(
-        file,
-      );
+      const wasRemoved = survey.owner !== null && (wasDropped || computeExpiryMs(file) <= nowMs);
+      (wasRemoved ? removedFiles : missingFiles).push(file);
     }
   }
 
@@ -153,16 +149,9 @@ function createCandidateFilter(
     if (liveStems.has(stem)) return false;
     // A removed file is a candidate again only if an earlier take-over (an `adopt` entry) dropped it as missing.
     if (removalKinds.has(stem)) return removalKinds.get(stem) === 'adopt';
-    const range = parseFileRange(stem);
-    if (
-      skippedRanges.some(
-        (skippedRange) =>
-          skippedRange.epoch === range?.epoch && skippedRange.first === range.first && skippedRange.last === range.last,
-      )
-    )
-      return false;
+    if (hasRange(stem, skippedRanges)) return false;
     // A copy of a held trace has the epoch of its source, whichever cluster made it.
-    return range?.epoch !== epoch || (hadOtherOwner && parseHeldTraceId(stem) !== null);
+    return parseFileRange(stem)?.epoch !== epoch || (hadOtherOwner && parseHeldTraceId(stem) !== null);
   };
 }
 

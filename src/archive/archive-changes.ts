@@ -11,7 +11,8 @@ import type { ArchiveJournal } from '../store/log/archive-journal.ts';
 import { selectTraceHolds } from '../store/log/hold-list.ts';
 import { getArchiveState } from '../store/log/log-metadata.ts';
 import type { ArchiveChange, ArchiveChangeResult } from '../replication/transport/transport.ts';
-import type { Archiver, ArchiveStep } from './archiver.ts';
+import type { ArchiveStep } from './archive-state.ts';
+import type { Archiver } from './archiver.ts';
 import {
   findHoldsInRange,
   formatHoldConflict,
@@ -62,10 +63,11 @@ export async function proposeArchiveChange(
       'conflict',
       'some members run an older version that does not support archive take-over: upgrade them first',
     );
-  // The archive is not active yet, but the leader is about to append its `begin` entry.
+  // Archiving is not active yet (`holdsBack`), but the leader is about to append its `begin` entry.
   if ((isTakeOver || change.what === 'hold') && archiver !== null && archive?.holdsBack !== true) return busyResult;
   const isHoldChange = change.what === 'hold' || change.what === 'release';
-  // A no-op or a rejection commits no entry, so only a barrier can show that it is based on current state.
+  // A no-op or a rejection commits no entry, so it could come from a deposed leader. Before returning one, wait for a
+  // barrier, which confirms leadership, and then validate the change again.
   const confirmUnchanged = async (result: ArchiveChangeResult): Promise<ArchiveChangeResult> => {
     if (hasPassedBarrier) return result;
     if (!(await group.requestRouter.awaitBarrier())) return unconfirmedRejection;
@@ -102,23 +104,17 @@ export async function proposeArchiveChange(
       return createRejection('conflict', `the archive has advanced since the request was made: ${checkStatusHint}`);
     const abandonment = planAbandonment(change.what, archiver);
     if ('outcome' in abandonment) return abandonment;
-    const firstIndex = abandonment.what === 'skip' ? abandonment.first : asIndex(archivedThrough + 1);
-    const lastIndex = abandonment.what === 'skip' ? abandonment.to : group.replica.status.last;
-    const affectedHolds = await findHoldsInRange(group.index, archiveJournal.holds, {
-      first: firstIndex,
-      last: lastIndex,
-    });
+    const first = abandonment.what === 'skip' ? abandonment.first : asIndex(archivedThrough + 1);
+    const last = abandonment.what === 'skip' ? abandonment.to : group.replica.status.last;
+    const affectedHolds = await findHoldsInRange(group.index, archiveJournal.holds, { first, last });
     if (affectedHolds.length > 0) return createRejection('conflict', formatHoldConflict(change.what, affectedHolds));
     step = abandonment.what === 'skip' ? abandonment : { what: 'stop', to: archivedThrough };
   }
   const settings = archiveJournal.entries.at(-1)?.settings ?? { everyMs: hourMs, keep: [] };
   // The checks above are valid only if the journal has not advanced since, so the proposal is conditional on its latest
   // entry (rule J2 in docs/protocol.md).
-  const result = group.replica.controlProposer.proposeArchive(
-    { ...step, ...links, epoch, settings },
-    latestEntry.index,
-  );
-  if (result !== 'appended') return busyResult;
+  const record = { ...step, ...links, epoch, settings };
+  if (group.replica.controlProposer.proposeArchive(record, latestEntry.index) !== 'appended') return busyResult;
   if (!isHoldChange && !isTakeOver) logger.warn({ ...step }, "abandoning unarchived entries at an operator's request");
   archiver?.wake();
   return { outcome: 'begun', index: group.replica.status.last };
@@ -149,12 +145,9 @@ export function checkChangeApplied(
 }
 
 /** An operator's decision not to archive spans: skipping one range, or stopping the archive. */
-type AbandonmentStep = Extract<ArchiveStep, { readonly what: 'skip' }> | { readonly what: 'stop' };
+type AbandonmentStep = ArchiveStep<'skip'> | { readonly what: 'stop' };
 
-function planAbandonment(
-  action: 'skip' | 'stop',
-  archiver: Archiver | null,
-): AbandonmentStep | ReturnType<typeof createRejection> {
+function planAbandonment(action: 'skip' | 'stop', archiver: Archiver | null): AbandonmentStep | ArchiveChangeResult {
   if (action === 'stop' && archiver !== null)
     return createRejection(
       'conflict',

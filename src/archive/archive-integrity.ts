@@ -21,6 +21,7 @@ import {
   maskLegalHoldFileNames,
 } from '../common/archive-faults.ts';
 import { toFilterKey, toParquetKey } from './file-name.ts';
+import { memoizeByJournal } from './journal-memo.ts';
 
 export interface IntegrityOptions {
   /**
@@ -63,6 +64,11 @@ const minRecheckDelayMs = 10_000;
 const maxRecheckDelayMs = hourMs;
 const maxListedFaults = 20;
 
+const indexFilesByKey = memoizeByJournal(
+  (files: readonly ArchivedFile[]) =>
+    new Map(files.flatMap((file) => [toParquetKey, toFilterKey].map((toKey) => [toKey(file.name), file] as const))),
+);
+
 export class ArchiveIntegrity {
   /** Handles requests from an operator to accept a modified or lost file as it is. */
   readonly fileAcceptor: FileAcceptor;
@@ -70,10 +76,6 @@ export class ArchiveIntegrity {
   readonly #options: IntegrityOptions;
   /** Keyed by the object key of the faulty Parquet file or filter. */
   readonly #faults = new Map<string, TrackedFault>();
-  #filesByKeyCache: {
-    readonly source: readonly ArchivedFile[];
-    readonly files: ReadonlyMap<string, ArchivedFile>;
-  } | null = null;
   /** Set if a versioned bucket may still hold old object versions of deleted files. */
   #versionsWarning: string | null = null;
   /** Null while no recheck is scheduled or running. */
@@ -169,14 +171,7 @@ export class ArchiveIntegrity {
   }
 
   get #filesByKey(): ReadonlyMap<string, ArchivedFile> {
-    const { files } = this.#options.archive;
-    if (this.#filesByKeyCache?.source !== files) {
-      const entries = files.flatMap((file) =>
-        [toParquetKey, toFilterKey].map((toKey) => [toKey(file.name), file] as const),
-      );
-      this.#filesByKeyCache = { source: files, files: new Map(entries) };
-    }
-    return this.#filesByKeyCache.files;
+    return indexFilesByKey(this.#options.archive.files);
   }
 
   #handleEvent(event: ArchiveEvent): void {

@@ -20,6 +20,7 @@ import { type ArchiveState, emptyLog, type LogIndex } from '../raft/types.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';
 import { type TombstonePart, collectDeletedIds } from '../store/log/tombstone-record.ts';
 import { type ArchiveReader, UnindexedFilesError } from './archive-reader.ts';
+import type { ArchiveStep } from './archive-state.ts';
 import type { ArchiveWorker } from './archive-worker.ts';
 import type { FileAcceptor } from './file-acceptor.ts';
 import { ArchiveFileError, type FileFault, listSkippedFiles } from '../common/archive-faults.ts';
@@ -34,14 +35,7 @@ import { isHeldByOtherTenant, parseHeldTrace, parseHeldTraceId } from './file-na
  * A `clean` entry, which replaces the files in `names` with `files`. `to` is the index up to which the log is archived.
  * `cleanTo` is the index up to which deletions are purged from all earlier files, or 0 while the purge is unfinished.
  */
-export interface PurgeStep {
-  readonly what: 'clean';
-  readonly to: LogIndex;
-  readonly names: readonly string[];
-  readonly files: readonly ArchivedFile[];
-  readonly cleanTo: LogIndex;
-  readonly atMs: number;
-}
+export type PurgeStep = ArchiveStep<'clean'>;
 
 export interface PurgerOptions {
   readonly node: RaftNode;
@@ -81,7 +75,7 @@ export class ArchivePurger {
 
   constructor(options: PurgerOptions) {
     this.#options = options;
-    this.#nextSweepAtMs = this.#nowMs + this.#nodeLimits.archiveSweepAfterMs;
+    this.#nextSweepAtMs = this.#nowMs + options.node.context.limits.archiveSweepAfterMs;
   }
 
   /** The error of the last attempt, or null if it succeeded. */
@@ -91,9 +85,6 @@ export class ArchivePurger {
 
   get #nowMs(): number {
     return this.#options.node.context.platform.clock.monotonicMs();
-  }
-  get #nodeLimits(): RaftNode['context']['limits'] {
-    return this.#options.node.context.limits;
   }
 
   /**
@@ -145,15 +136,9 @@ export class ArchivePurger {
       });
       const { holds } = node.context.archiveJournal;
       const copiedTrace = parseHeldTrace(file.name);
-      const heldTraceIds = (copiedTrace === null ? holds : selectTraceHolds(holds, copiedTrace)).map(
-        ({ traceId }) => traceId,
-      );
-      const files = await worker.purge({
-        file,
-        deletedTraces,
-        cleanTo: purgedThrough,
-        accepted: { sha256, heldTraceIds },
-      });
+      const relevantHolds = copiedTrace === null ? holds : selectTraceHolds(holds, copiedTrace);
+      const accepted = { sha256, heldTraceIds: relevantHolds.map(({ traceId }) => traceId) };
+      const files = await worker.purge({ file, deletedTraces, cleanTo: purgedThrough, accepted });
       this.#retryAtMs = 0;
       const atMs = node.context.platform.clock.nowMs();
       return { what: 'clean', to: archive.to, names: [file.name], files, cleanTo: emptyLog.index, atMs };
@@ -176,7 +161,7 @@ export class ArchivePurger {
   }
 
   async #purgeOrSweep(group: LogGroup, archive: ArchiveState, nextFileLastIndex: LogIndex): Promise<PurgeStep | null> {
-    const { archiveJournal, platform } = this.#options.node.context;
+    const { archiveJournal, platform, limits: nodeLimits } = this.#options.node.context;
     const { entries } = archiveJournal;
     const deletionIndex = group.tombstones.newestIndex;
     const watermark = getPurgeWatermark(entries);
@@ -184,7 +169,7 @@ export class ArchivePurger {
     const isDone = watermark >= deletionIndex && unpurgedFiles.length === 0;
     // An orphan can be deleted only once its range is archived, so schedule a sweep whenever the archive advances.
     if (archive.to !== this.#sweptThrough)
-      this.#nextSweepAtMs = Math.min(this.#nextSweepAtMs, this.#nowMs + this.#nodeLimits.archiveSweepAfterMs);
+      this.#nextSweepAtMs = Math.min(this.#nextSweepAtMs, this.#nowMs + nodeLimits.archiveSweepAfterMs);
     if (isDone && this.#nowMs < this.#nextSweepAtMs) return null;
     const atMs = platform.clock.nowMs();
     const replacements = isDone
@@ -199,8 +184,7 @@ export class ArchivePurger {
     if (!isDone && nextFileLastIndex < deletionIndex) return null;
     await this.#sweep(archive, !isDone);
     const isUnchanged = isDone && archive.to === this.#sweptThrough;
-    this.#nextSweepAtMs =
-      this.#nowMs + (isUnchanged ? limits.archiveSweepEveryMs : this.#nodeLimits.archiveSweepAfterMs);
+    this.#nextSweepAtMs = this.#nowMs + (isUnchanged ? limits.archiveSweepEveryMs : nodeLimits.archiveSweepAfterMs);
     this.#sweptThrough = archive.to;
     return isDone ? null : { what: 'clean', to: archive.to, names: [], files: [], cleanTo: deletionIndex, atMs };
   }
@@ -214,7 +198,7 @@ export class ArchivePurger {
     unpurgedFiles: readonly UnpurgedFile[],
     liveFiles: readonly ArchivedFile[],
     deletionIndex: LogIndex,
-  ): Promise<{ readonly names: readonly string[]; readonly files: readonly ArchivedFile[] }> {
+  ): Promise<Pick<PurgeStep, 'names' | 'files'>> {
     // This index is at or after the latest `archive` entry, as sweep.ts requires. It is read before the deletions are
     // loaded, so that the loaded list includes every deletion through this index.
     const purgedThrough = group.replica.status.applied;
@@ -279,10 +263,7 @@ export class ArchivePurger {
     if (uncheckedFiles.length === 0) return;
     const files = uncheckedFiles.map(({ file }) => file);
     const affectedNames = new Set(reader === null ? files.map(({ name }) => name) : []);
-    const lowestWatermark = uncheckedFiles.reduce(
-      (min, { cleanTo: purgedThrough }) => (purgedThrough < min ? purgedThrough : min),
-      deletionIndex,
-    );
+    const lowestWatermark = uncheckedFiles.reduce((min, { cleanTo }) => (cleanTo < min ? cleanTo : min), deletionIndex);
     const deletedTraces =
       reader === null ? [] : collectDeletedIds(deletions, { afterIndex: lowestWatermark, lastIndex: deletionIndex });
     // The index has no tenants. A file that has only another tenant's trace with the same ID is read, but not replaced.
@@ -299,8 +280,8 @@ export class ArchivePurger {
   }
 
   /**
-   * A file that could not be indexed because of a fault is assumed to contain the trace, unless its name shows that it is
-   * the copy of another, held trace.
+   * A file that could not be indexed because of a fault is assumed to contain the trace, unless its name shows that it
+   * is the copy of a different held trace.
    */
   async #findFilesWithTrace(
     traceId: Uint8Array,

@@ -10,7 +10,7 @@ import type { FileFault } from '../common/archive-faults.ts';
 
 /** The part of the status that is available only on the leader. */
 export interface ArchiverProgress {
-  /** When the next file becomes due, or null if no spans are waiting for that. */
+  /** When the next file becomes due, or null if there are no unarchived spans that are not due yet. */
   readonly nextMs: number | null;
   /** How long the oldest due file has been waiting, or 0 if no file is due. */
   readonly lagMs: number;
@@ -42,7 +42,7 @@ export interface ArchiveStatus extends ArchiverProgress, Partial<IntegrityStatus
   readonly files: number;
   readonly bytes: number;
   readonly spans: number;
-  /** Earlier releases do not report this. */
+  /** Absent if the node runs an earlier release. */
   readonly logRecords?: number;
   /** When the first archived span was stored, or null if the archive is empty. */
   readonly sinceMs: number | null;

@@ -22,6 +22,7 @@ import {
   noLeaderRejection,
 } from './archive-changes.ts';
 import { ArchiveIntegrity } from './archive-integrity.ts';
+import { getAppliedArchiveState } from './archive-state.ts';
 import {
   createStalledProgress,
   formatArchiveAlarm,
@@ -75,14 +76,12 @@ export class Archive {
     this.#location = options?.location ?? null;
     this.#settings = options?.settings ?? null;
     this.#pollSleeper = new Sleeper(node.context.platform.clock);
-    this.prover = new Prover(node, () => this.loadFiles(), options?.reader ?? null);
     const { reader = null, worker = null } = options ?? {};
+    this.prover = new Prover(node, () => this.loadFiles(), reader);
     this.#reader = reader;
     this.integrity = new ArchiveIntegrity(node, { archive: this, reader, worker });
     this.#archiver = options && new Archiver(node, { ...options, fileAcceptor: this.integrity.fileAcceptor });
-    this.takeOverService = new TakeOverService(node, options?.worker.control ?? null, (change) =>
-      this.requestChange(change),
-    );
+    this.takeOverService = new TakeOverService(node, worker?.control ?? null, (change) => this.requestChange(change));
     const { link } = node.context;
     link.register({
       'write-archive': ({ first, last, seenTo }, { node: leader }) =>
@@ -128,11 +127,11 @@ export class Archive {
     return this.#node.context.archiveJournal.holds;
   }
 
-  /** Whether the trace has spans that will expire from the log without being in the archive. See `hasUnarchivedBlock`. */
+  /** Whether the trace has spans that will expire from the log without being archived. See `hasUnarchivedBlock`. */
   async hasUnprotectedSpans(traceId: Uint8Array, tenant = defaultTenant): Promise<boolean> {
     const { archiveJournal, log, logReader, platform, retention } = this.#node.context;
     const { index, replica } = this.#node.requireGroup();
-    // The leader's limits apply. Peers do not report theirs, so a follower infers them from an earlier trim.
+    // The leader's retention limits apply. A follower does not know them, but an earlier trim shows that they exist.
     const mayLeaderTrim = replica.status.role !== 'leader' && replica.base.position.index > emptyLog.index;
     if (retention.ageMs === null && retention.bytes === null && !mayLeaderTrim) return false;
     const indexedBlocks = await index.lookup(computeFingerprint(traceId));
@@ -155,18 +154,17 @@ export class Archive {
 
   /** The index of the latest `archive` entry that this node has applied. */
   get latestEntryIndex(): LogIndex {
-    const { group, context } = this.#node;
-    return (group && getArchiveState(group.metadata.current, context.log.clusterId)?.newest.index) ?? emptyLog.index;
+    return getAppliedArchiveState(this.#node)?.newest.index ?? emptyLog.index;
   }
 
   /** Null if the cluster never had an archive and this node runs without --archive. Performs no I/O. */
   get status(): (ArchiveStatus & OwnershipStatus) | null {
     const { group, context } = this.#node;
-    const archive = group === null ? null : getArchiveState(group.metadata.current, context.log.clusterId);
+    const archive = getAppliedArchiveState(this.#node);
     if (group === null || (archive === null && this.#location === null)) return null;
     const { files } = this;
     const { failure, ...counters } = this.#getProgress(group, archive);
-    // Every reader can see the status, and a failure can name the copy of a held trace.
+    // Any client with read access can see the status, and a failure can name the copy of a held trace.
     const progress = { ...counters, failure: failure && maskLegalHoldFileNames(failure) };
     const { entries } = context.archiveJournal;
     const ownership = getOwnership(entries);
@@ -181,7 +179,7 @@ export class Archive {
       logRecords: countRows(files, 'records'),
       sinceMs:
         files.length === 0 ? null : files.reduce((earliest, { firstMs }) => Math.min(earliest, firstMs), Infinity),
-      archivedTo: archive?.to ?? (0 as LogIndex),
+      archivedTo: archive?.to ?? emptyLog.index,
       archivedToMs: files.length === 0 ? null : files.reduce((latest, { lastMs }) => Math.max(latest, lastMs), 0),
       ...progress,
       ...this.integrity.status,
@@ -200,10 +198,9 @@ export class Archive {
    * contain its traces.
    */
   getPurgeProgress(deletionIndex: LogIndex): (ArchivePurgeProgress & { readonly failure: string | null }) | null {
-    const { group, context } = this.#node;
-    const { entries } = context.archiveJournal;
+    const { entries } = this.#node.context.archiveJournal;
     // This runs for every listed deletion, so it avoids `status`, which visits every file.
-    const archive = group && getArchiveState(group.metadata.current, context.log.clusterId);
+    const archive = getAppliedArchiveState(this.#node);
     // While archiving is active, the object store may contain a file that the log does not list yet.
     const pendingSweep = archive?.holdsBack === true ? { files: 0, left: 0, sinceMs: null } : null;
     const progress = computePurgeProgress(entries, deletionIndex) ?? pendingSweep;
@@ -274,14 +271,12 @@ export class Archive {
 
   /** Logs each alarm once, when it is raised, so that the disk never fills up silently. */
   async #logAlarms(): Promise<void> {
-    for (
-      let previousAlarm: string | null = null;
-      !this.#isStopped;
-      await this.#pollSleeper.sleep(limits.archivePollMs)
-    ) {
+    let previousAlarm: string | null = null;
+    while (!this.#isStopped) {
       const alarm = this.status?.alarm ?? null;
       if (alarm !== null && previousAlarm === null) this.#node.context.logger.warn({}, alarm);
       previousAlarm = alarm;
+      await this.#pollSleeper.sleep(limits.archivePollMs);
     }
   }
 

@@ -23,34 +23,21 @@ import type { LogGroup } from '../replication/log-group.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
 import { limits } from '../common/limits.ts';
 import { Sleeper } from '../platform/timers.ts';
-import {
-  type ArchiveState,
-  asIndex,
-  emptyLog,
-  type Entry,
-  type LogIndex,
-  type NodeId,
-  toNodeId,
-} from '../raft/types.ts';
+import { type ArchiveState, asIndex, emptyLog, type LogIndex, type NodeId, toNodeId } from '../raft/types.ts';
 import { isRecovered, isSameLineage } from '../raft/cluster-epoch.ts';
 import { minFormatLevelForProofs, minFormatLevelForTakeOver, minFormatLevelForTenants } from '../raft/format-level.ts';
 import { BlockReader } from '../store/blocks/block-reader.ts';
 import { getClusterEpoch } from '../store/epoch.ts';
-import {
-  type ArchivedFile,
-  type ArchiveRecord,
-  type ArchiveSettings,
-  hasTenantRules,
-} from '../store/log/archive-record.ts';
+import { type ArchivedFile, type ArchiveSettings, hasTenantRules } from '../store/log/archive-record.ts';
 import { NotInLogError } from '../store/log/block-log.ts';
-import type { HoldChange } from '../store/log/hold-list.ts';
 import { findArchiveSettings } from '../store/log/archive-journal.ts';
 import { getArchiveState } from '../store/log/log-metadata.ts';
 import { type ArchiverProgress, idleProgress } from './archive-status.ts';
 import type { ArchiveReader } from './archive-reader.ts';
 import type { ArchiveWorker } from './archive-worker.ts';
-import { ArchivePurger, type PurgerOptions, type PurgeStep } from './archive-purger.ts';
-import { type ExpireStep, FileExpirer } from './file-expirer.ts';
+import { ArchivePurger, type PurgerOptions } from './archive-purger.ts';
+import { type ArchiveStep, getAppliedArchiveState } from './archive-state.ts';
+import { FileExpirer } from './file-expirer.ts';
 import { countRows } from './file-name.ts';
 import type { LocationControl } from './location-control.ts';
 import { RangeReader } from './range-reader.ts';
@@ -71,27 +58,6 @@ export interface ArchiveOptions extends Pick<PurgerOptions, 'fileAcceptor'> {
   /** Finds the files that may contain a trace. If absent, a purge reads every file. */
   readonly reader?: ArchiveReader | null;
 }
-
-type RecordStep<Kind> = Omit<
-  Extract<ArchiveRecord, { readonly what: Kind }>,
-  'epoch' | 'previous' | 'holds' | 'settings'
->;
-
-/** An `archive` record without the fields that all records share (epoch, chain links and settings). */
-export type ArchiveStep =
-  | { readonly what: 'begin' | 'stop'; readonly to: LogIndex }
-  | ExpireStep
-  | ({ readonly what: 'holds'; readonly to: LogIndex; readonly holdsBack: boolean } & HoldChange)
-  | { readonly what: 'skip'; readonly first: LogIndex; readonly to: LogIndex }
-  | RecordStep<'inherit'>
-  | RecordStep<'take-over'>
-  | PurgeStep
-  | {
-      readonly what: 'files';
-      readonly first: LogIndex;
-      readonly to: LogIndex;
-      readonly files: readonly ArchivedFile[];
-    };
 
 export class Archiver {
   readonly #node: RaftNode;
@@ -131,11 +97,7 @@ export class Archiver {
     this.#node = node;
     this.#options = options;
     this.#pollSleeper = new Sleeper(node.context.platform.clock);
-    this.#delegator = new WriteDelegator({
-      node,
-      worker: options.worker,
-      onWritten: (range, files, writerId, elapsedMs) => this.#recordWritten(range, files, writerId, elapsedMs),
-    });
+    this.#delegator = new WriteDelegator({ node, worker: options.worker, onWritten: this.#recordWritten.bind(this) });
     this.#expirer = new FileExpirer(node, options.worker, () => this.#isStopped);
     this.#rangeReader = new RangeReader(node);
     const { archiveJournal, log } = node.context;
@@ -149,9 +111,7 @@ export class Archiver {
 
   /** The oldest range that is ready to be written. Null if there is none, or if this node is not the leader. */
   get nextDueRange(): ArchiveRange | null {
-    const { group, context } = this.#node;
-    const archivedThrough =
-      (group && getArchiveState(group.metadata.current, context.log.clusterId)?.to) ?? emptyLog.index;
+    const archivedThrough = getAppliedArchiveState(this.#node)?.to ?? emptyLog.index;
     // The archive may have advanced since the last poll.
     return this.#splitter?.dueRanges.find(({ first }) => first > archivedThrough) ?? null;
   }
@@ -160,12 +120,8 @@ export class Archiver {
   get skippableRange(): Pick<ArchiveRange, 'first' | 'last'> | null {
     const { nextDueRange } = this;
     const nextIndex = this.#splitter?.nextIndex;
-    if (
-      nextDueRange !== null ||
-      nextIndex === undefined ||
-      this.#node.context.logReader.getRepairError(nextIndex) === null
-    )
-      return nextDueRange;
+    if (nextDueRange !== null || nextIndex === undefined) return nextDueRange;
+    if (this.#node.context.logReader.getRepairError(nextIndex) === null) return null;
     return { first: asIndex(this.#archivedThrough + 1), last: nextIndex };
   }
 
@@ -224,6 +180,7 @@ export class Archiver {
     }
   }
 
+  /** Returns the delay until the next poll, in ms. */
   #handleFailure(error: Error): number {
     const { logger } = this.#node.context;
     // The next leader will retry.
@@ -257,13 +214,14 @@ export class Archiver {
       this.#publisher = null;
       return;
     }
-    // Older nodes would apply these rules to all tenants. Omitting them is not safe either: recorded settings also apply
+    // Older nodes would apply these rules to all tenants. Omitting them is unsafe too: recorded settings also apply
     // to later ranges, which can contain the spans of tenants.
     if (hasTenantRules(this.#options.settings) && group.replica.status.formatLevel < minFormatLevelForTenants)
       throw new Error(
         `--archive-keep rules for a tenant require format level ${minFormatLevelForTenants}: upgrade all members, or remove these rules`,
       );
     const archive = getArchiveState(group.metadata.current, this.#node.context.log.clusterId);
+    // Archiving has not begun yet, or an operator has stopped it.
     if (archive?.holdsBack !== true) {
       if (archive !== null) await this.#node.context.archiveJournal.loadThrough(archive);
       this.#proposeBegin(group, archive);
@@ -298,8 +256,8 @@ export class Archiver {
   }
 
   /**
-   * Returns the files that were written for exactly this range. A purge shrinks blocks, so when the log is split again, a
-   * range that ends at the size limit can have the same start as before but a different end.
+   * Returns the files that were written for exactly this range. A purge shrinks blocks, so when the log is split again,
+   * a range that ends at the size limit can have the same start as before but a different end.
    */
   #findWrittenFiles({ first, last }: ArchiveRange): readonly ArchivedFile[] | null {
     const written = this.#writtenRanges.get(first);
@@ -308,7 +266,7 @@ export class Archiver {
 
   /**
    * Proposes an `inherit` entry, and returns true, if the location belongs to this cluster's predecessor. All nodes
-   * then report that files are missing from their journal. A recovery normally appends that entry itself, except with
+   * then report that the archive awaits a take-over. A recovery normally appends that entry itself, except with
    * Quorate 0.6.0 or older, or if the recovered log ends before the archive began.
    */
   async #inheritFromPredecessor(group: LogGroup, archive: ArchiveState): Promise<boolean> {
@@ -321,14 +279,9 @@ export class Archiver {
       this.#isOwnerChecked = true;
       return false;
     }
+    const { cluster } = owner;
     // `atMs: 0` marks all holds as placed by this cluster.
-    this.#propose(group, archive, {
-      what: 'inherit',
-      to: archive.to,
-      cluster: owner.cluster,
-      atMs: 0,
-      holdsBack: true,
-    });
+    this.#propose(group, archive, { what: 'inherit', to: archive.to, cluster, atMs: 0, holdsBack: true });
     return true;
   }
 
@@ -342,9 +295,8 @@ export class Archiver {
     this.#publisher = null;
     const isStopped = (): boolean => this.#isStopped;
     const withTenantFlag = this.#withTenantFlag.bind(this);
-    await new TakeOverAttempt({ node: this.#node, control: worker.control, settings, withTenantFlag, isStopped }).run(
-      request,
-    );
+    const deps = { node: this.#node, control: worker.control, settings, withTenantFlag, isStopped };
+    await new TakeOverAttempt(deps).run(request);
   }
 
   async #publishState(group: LogGroup): Promise<void> {
@@ -395,25 +347,17 @@ export class Archiver {
   }
 
   /** Writes a range that the leader delegated to this node. Returns null if the node cannot do so now. */
-  async writeForLeader({
-    first,
-    last,
-    seenTo,
-  }: Pick<ArchiveRange, 'first' | 'last' | 'seenTo'>): Promise<readonly ArchivedFile[] | null> {
+  async writeForLeader(range: Omit<ArchiveRange, 'settings' | 'dueAtMs'>): Promise<readonly ArchivedFile[] | null> {
+    const { first, seenTo } = range;
     const { group, context } = this.#node;
-    const archive = group && getArchiveState(group.metadata.current, context.log.clusterId);
+    const archive = getAppliedArchiveState(this.#node);
     // Unapplied entries may still change, and an archived range is never written again.
     if (archive === null || group === null || group.replica.status.applied < seenTo || archive.to >= first) return null;
     const settings = findArchiveSettings(await context.archiveJournal.loadThrough(archive).catch(() => []), first);
     const isAvailable = !this.#isStopped && this.#activeWrite === null && this.#leaderGroup === null;
-    if (
-      settings === null ||
-      !isAvailable ||
-      this.#isNewArchive ||
-      getOwnership(context.archiveJournal.entries) !== 'owned'
-    )
-      return null;
-    return this.#write({ first, last, seenTo, settings }, true).catch(() => null);
+    const isOwned = getOwnership(context.archiveJournal.entries) === 'owned';
+    if (settings === null || !isAvailable || this.#isNewArchive || !isOwned) return null;
+    return this.#write({ ...range, settings }, true).catch(() => null);
   }
 
   get #epoch(): string {
@@ -435,7 +379,7 @@ export class Archiver {
     // Enable proofs only once all nodes support them, because older nodes would write the same files without a Merkle
     // tree.
     const hasProofs = proofs && replica.status.formatLevel >= minFormatLevelForProofs;
-    const record: ArchiveRecord = {
+    const record = {
       ...step,
       ...links,
       epoch: this.#epoch,
@@ -508,8 +452,6 @@ export class Archiver {
     const { tombstones } = this.#node.requireGroup();
     // A concurrent deletion applies only to the next attempt, so that equal file names imply equal bytes.
     const tombstoneSnapshot = tombstones.asOf(tombstones.newestIndex);
-    const readBlocks = (fromIndex: LogIndex): AsyncGenerator<readonly Entry[]> =>
-      this.#rangeReader.readBlocks(fromIndex, last, tombstoneSnapshot);
     const { keep, proofs = false } = settings;
     const pendingFiles = this.#options.worker.write({
       cluster: this.#node.context.log.clusterId ?? '',
@@ -521,7 +463,7 @@ export class Archiver {
       keep,
       proofs,
       isUrgent,
-      readBlocks,
+      readBlocks: (fromIndex) => this.#rangeReader.readBlocks(fromIndex, last, tombstoneSnapshot),
       readAdjacentBlocks: () => this.#rangeReader.readAdjacentBlocks(range, tombstoneSnapshot),
     });
     const clearActiveWrite = (): void => {

@@ -64,8 +64,8 @@ export function planCompliance(input: ComplianceInput): CompliancePlan {
     state.kind === 'deletions' ? [decodeDeletions(state.list, 'published deletion list')] : [],
   );
   const deletedTraces = toTraceSet(deletionLists.flatMap(({ parts }) => parts));
-  // Only a deletion by the last cluster that published its holds proves a release. The list of an earlier owner remains
-  // in the location precisely because a hold blocked one of its deletions.
+  // A deletion proves that a hold was released only if it comes from the last cluster that published its holds. An
+  // earlier owner's deletion list is still in the location precisely because a hold blocked one of its deletions.
   const holdEpochs = new Set(publishedStates.flatMap((state) => (state.kind === 'holds' ? [state.asOf.epoch] : [])));
   const releasedTraces = toTraceSet(
     deletionLists.flatMap(({ clusterId, parts }) => (holdEpochs.has(getClusterEpoch(clusterId)) ? parts : [])),

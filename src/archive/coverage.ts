@@ -4,7 +4,10 @@ import type { JournalEntry } from '../store/log/archive-journal.ts';
 import { memoizeByJournal } from './journal-memo.ts';
 import { getAddedFiles, listLiveFiles } from './live-files.ts';
 
-/** Returns the time at which the newest gap ends: 0 if there is none, and Infinity if no file follows it yet. */
+/**
+ * Returns the time at which the newest gap in the archive (expired or unarchived entries) ends: 0 if there is none, and
+ * Infinity if no file follows it yet.
+ */
 const findGapEndMs = memoizeByJournal((entries): number => {
   const lastMsByName = new Map<string, number>();
   let expiredThroughMs = 0;

@@ -3,7 +3,7 @@
  * even if no other voter can cross-check that clock, and even if its times are already in the log. Invariants:
  *
  *   time <= safe time of the clock guard
- *   time starts at the newest archived span, or at the first file expiry if that is earlier
+ *   time starts at the newest archived span, or at the earliest expiry time of a file if that comes first
  *   time advances at most `expiryPaceMax` times as fast as monotonic time
  */
 import { limits } from '../common/limits.ts';

@@ -1,10 +1,11 @@
-/** Removes archive files whose retention period has ended, and keeps the traces under legal hold. Runs on the leader. */
+/** Removes archive files whose retention period has ended, but keeps their held traces. Runs on the leader. */
 import { toError } from '../common/errors.ts';
 import type { ArchiveState, LogIndex } from '../raft/types.ts';
 import type { LogGroup } from '../replication/log-group.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
 import type { ArchivedFile, Hold } from '../store/log/archive-record.ts';
 import { listHeldTraces } from '../store/log/hold-list.ts';
+import type { ArchiveStep } from './archive-state.ts';
 import type { ArchiveWorker } from './archive-worker.ts';
 import { ArchiveExpiryClock } from './expiry-clock.ts';
 import { parseHeldTraceId } from './file-name.ts';
@@ -13,20 +14,15 @@ import { listHeldCopies, listExpiredFiles, listFilesToDelete, listLiveFiles, lis
 /** Soft limit on the copies of held traces in one `expire` entry. The remaining files expire at the next poll. */
 const maxHeldCopiesPerEntry = 1_000;
 
-export interface ExpireStep {
-  readonly what: 'expire';
-  readonly to: LogIndex;
-  readonly names: readonly string[];
-  readonly held: readonly ArchivedFile[];
-}
+type ExpireStep = ArchiveStep<'expire'>;
 
 export class FileExpirer {
   readonly #node: RaftNode;
   readonly #worker: ArchiveWorker;
   readonly #isStopped: () => boolean;
   /**
-   * Files that log entries through this index removed or skipped have been deleted from the object store. Null until
-   * this leader's first cleanup.
+   * The last `archive` entry whose removed or skipped files have been deleted from the object store. Null until this
+   * leader's first cleanup.
    */
   #cleanedUpThrough: LogIndex | null = null;
   #nextExpiryAtMs = 0;
@@ -62,7 +58,7 @@ export class FileExpirer {
     const nowMs = platform.clock.monotonicMs();
     const timeMs = this.#expiryClock.advance(nowMs, group.expiry.safeTimeMs, () => listLiveFiles(entries));
     const { holds } = archiveJournal;
-    // A change of holds bypasses the interval, so that released traces expire immediately.
+    // A change of holds bypasses the interval between expiry checks, so that released traces expire immediately.
     if (timeMs === null || (nowMs < this.#nextExpiryAtMs && this.#holdsAtLastExpiry === holds)) return;
     const { names, held: heldCopies } = await this.#copyHeldTraces(listExpiredFiles(archiveJournal, timeMs), holds);
     // If the journal has advanced in the meantime, the proposal fails and the next poll retries (rule J2).
@@ -78,7 +74,7 @@ export class FileExpirer {
   async #copyHeldTraces(
     files: readonly ArchivedFile[],
     holds: readonly Hold[],
-  ): Promise<{ readonly names: readonly string[]; readonly held: readonly ArchivedFile[] }> {
+  ): Promise<Pick<ExpireStep, 'names' | 'held'>> {
     const traces = listHeldTraces(holds);
     const names: string[] = [];
     const heldCopies: ArchivedFile[] = [];

@@ -11,8 +11,8 @@
  * The log records of a range are in a separate file, whose name has `logs-` before the epoch. It is stored under
  * `logs/` instead of `spans/`, and is otherwise treated like any other file.
  *
- * If the previous cluster ignores the fence, a take-over inserts `adopted-` after the last slash, because that cluster
- * finds files only by name.
+ * A take-over inserts `adopted-` after the last slash if the previous owner runs a version that cannot be fenced. That
+ * cluster finds files only by name, so it can then no longer change them.
  */
 import { defaultTenant } from '../common/tenants.ts';
 import { asIndex, type LogIndex } from '../raft/types.ts';
@@ -128,6 +128,12 @@ export function parseFileRange(name: string): (FileNameRange & Pick<FileNamePart
   return first === undefined || last === undefined || purgedThrough === undefined
     ? null
     : { epoch, first, last, cleanTo: purgedThrough };
+}
+
+/** Whether the file covers exactly one of these ranges. */
+export function hasRange(name: string, ranges: readonly FileNameRange[]): boolean {
+  const { epoch, first, last } = parseFileRange(name) ?? {};
+  return ranges.some((range) => range.epoch === epoch && range.first === first && range.last === last);
 }
 
 /** The directories that contain Parquet files. */

@@ -6,7 +6,8 @@
  *
  * The checksum covers the prefix, which is everything before the parts. Nodes load that prefix into their trace index
  * (archive-trace-index.ts). Each part consists of a checksum and one shard of every row group's value filter
- * (value-filter.ts), so a search for an attribute reads a single part.
+ * (value-filter.ts), so that an attribute can be tested by reading a single part. Searches do not use the parts. If the
+ * archive file has a Merkle tree, its leaves follow the last part.
  */
 import { CorruptionError } from '../store/storage-errors.ts';
 import {
@@ -36,12 +37,13 @@ const computeSalt = (rowGroupIndex: number): number => mix32(rowGroupIndex + 1);
 
 /** Hashes an attribute's key and value, as they appear in the queryable columns. */
 export const hashAttribute = (key: Uint8Array, value: Uint8Array): number =>
-  mix32(hashFnv1a(value, 0, value.length, hashFnv1a(key, 0, key.length, 0x811c9dc5)));
+  mix32(hashFnv1a(value, hashFnv1a(key, 0x811c9dc5)));
 
-function hashFnv1a(bytes: Uint8Array, start: number, end: number, seed: number): number {
+function hashFnv1a(bytes: Uint8Array, seed: number): number {
+  const { length } = bytes;
   let hash = seed;
-  for (let i = start; i < end; i += 1) hash = Math.imul(hash ^ (bytes[i] as number), 0x01000193);
-  return hash ^ (end - start);
+  for (let i = 0; i < length; i += 1) hash = Math.imul(hash ^ (bytes[i] as number), 0x01000193);
+  return hash ^ length;
 }
 
 export class FilterBuilder {
@@ -66,11 +68,7 @@ export class FilterBuilder {
     const filter = new ValueFilter(shards, shardBytes, computeSalt(this.#groups.length));
     for (const hash of this.#hashes) filter.add(getFilterShard(hash) * shardBytes, hash);
     this.#hashes = new Set();
-    this.#groups.push({
-      header: { spans: rows.length, traceBytes: traces.length, shardBytes },
-      traces,
-      shards,
-    });
+    this.#groups.push({ header: { spans: rows.length, traceBytes: traces.length, shardBytes }, traces, shards });
   }
 
   finish(): Uint8Array {
@@ -85,10 +83,10 @@ export class FilterBuilder {
     prefix.writeUInt32BE(headerJson.length, checksumBytes);
     writeChecksum(prefix);
     const parts = Array.from({ length: filterShardCount }, (_, partIndex) => {
-      const shards = this.#groups.map(({ header: { shardBytes: shardBytesInGroup }, shards: groupShards }) =>
-        groupShards.subarray(partIndex * shardBytesInGroup, (partIndex + 1) * shardBytesInGroup),
+      const partShards = this.#groups.map(({ header: { shardBytes }, shards }) =>
+        shards.subarray(partIndex * shardBytes, (partIndex + 1) * shardBytes),
       );
-      const bytes = Buffer.concat([new Uint8Array(checksumBytes), ...shards]);
+      const bytes = Buffer.concat([new Uint8Array(checksumBytes), ...partShards]);
       writeChecksum(bytes);
       return bytes;
     });

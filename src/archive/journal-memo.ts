@@ -1,14 +1,14 @@
 /**
- * Memoizes values that are derived from the archive journal, whose replay takes time proportional to the archive's whole
- * history. `ArchiveJournal` replaces its `entries` array on every change, so the array identifies a version of the journal.
+ * Memoizes values that are derived from a journal, whose replay takes time proportional to its whole history. A journal
+ * replaces its `entries` array on every change, so that array, or one memoized from it, identifies a version.
  */
 import type { JournalEntry } from '../store/log/archive-journal.ts';
 
 /** `derive` must depend only on the entries. Callers share its result, and must not modify it. */
-export function memoizeByJournal<Value>(
-  derive: (entries: readonly JournalEntry[]) => Value,
-): (entries: readonly JournalEntry[]) => Value {
-  const cache = new WeakMap<readonly JournalEntry[], { readonly entryCount: number; readonly value: Value }>();
+export function memoizeByJournal<Value, Item = JournalEntry>(
+  derive: (entries: readonly Item[]) => Value,
+): (entries: readonly Item[]) => Value {
+  const cache = new WeakMap<readonly Item[], { readonly entryCount: number; readonly value: Value }>();
   return (entries) => {
     const cached = cache.get(entries);
     // The type also admits a mutable array, to which its owner may have appended.

@@ -67,7 +67,7 @@ export function planHoldChange(
     return createHoldsUpdate(holdsEntries, { added: [], ended: [{ ...trace, ticket: match.ticket }] });
   }
   if (matchingHolds.length > 0) return null;
-  // The trace may have been in a file that has expired since the caller looked it up.
+  // `seen` is the latest `archive` entry when the caller looked up the trace. Its file may have expired since then.
   if (entries.some(({ index, what: action }) => index > change.seen && (action === 'expire' || action === 'skip')))
     return createRejection('unavailable', 'part of the archive expired during the request: retry');
   if (holds.length >= limits.holdsMax)
@@ -108,7 +108,7 @@ export async function findHoldsInRange(
 export interface ArchivedBlocks {
   readonly traceId: Uint8Array;
   readonly tenant?: string;
-  /** The trace's blocks that are still in the log, and that the archiver has passed. */
+  /** The trace's blocks that are still in the log, and whose range has already been archived or skipped. */
   readonly blocks: readonly LogIndex[];
   readonly entries: readonly JournalEntry[];
   readonly reader: Pick<ArchiveReader, 'locateTrace' | 'readTrace'> | null;
@@ -116,7 +116,7 @@ export interface ArchivedBlocks {
   readonly readBlockKinds: (block: LogIndex) => Promise<ReadonlySet<FileContentKind>>;
 }
 
-/** Returns whether the trace has spans, log records or both in these blocks. */
+/** Returns the kinds of content that the tenant's trace has in these blocks: spans, log records, both or neither. */
 export function findContentKinds(
   blocks: readonly Entry[],
   codec: Codec,
@@ -158,8 +158,8 @@ async function hasUnarchivedContent(
   const liveRanges = [...liveFiles, ...copies.map(({ name }) => parseFileRange(name))];
   if (blocks.some((block) => !isCovered(block, liveRanges))) return true;
   const copiedRanges = selectFiles(copies, kind).map(({ name }) => parseFileRange(name));
-  // A range has a file for each retention rule, and the remaining ones may hold only other traces. Even a rewritten
-  // file can lack the trace, if an operator edited and accepted it.
+  // A range has one file per retention period, so if one was removed, the others may hold only other traces. Even a
+  // rewritten file can lack the trace, if an operator edited and accepted it.
   const removedRanges = entries
     .flatMap((entry) => ('names' in entry && entry.index > firstBlock ? entry.names : []))
     .filter((name) => getContentKind(name) === kind)

@@ -16,7 +16,7 @@ export function getAddedFiles(entry: JournalEntry): readonly ArchivedFile[] {
   return 'files' in entry ? entry.files : [];
 }
 
-/** Returns the names of the files that an entry removes, because they expired or were rewritten by a purge. */
+/** Returns the names of the files that an entry makes obsolete, because they expired or were rewritten by a purge. */
 const getRemovedNames = (entry: JournalEntry): readonly string[] =>
   entry.what === 'expire' || entry.what === 'clean' ? entry.names : [];
 
@@ -107,11 +107,8 @@ export function computePurgeProgress(
   const completion = purgeEntries[completionPosition];
   const purgedFileCount = (purgedFileTotals[end] ?? 0) - (purgedFileTotals[start] ?? 0);
   if (purgedFileCount === 0 && completion === undefined && remainingFileCount === 0) return null;
-  return {
-    files: purgedFileCount,
-    left: remainingFileCount,
-    sinceMs: remainingFileCount > 0 ? null : (completion?.atMs ?? null),
-  };
+  const sinceMs = remainingFileCount > 0 ? null : (completion?.atMs ?? null);
+  return { files: purgedFileCount, left: remainingFileCount, sinceMs };
 }
 
 /**
@@ -138,10 +135,7 @@ export function listExpiredFiles(
 }
 
 /** Returns the names of all copies of held traces, or null if no trace was ever held. */
-export const listHeldCopies = ({
-  entries,
-  holdsEntries,
-}: Pick<ArchiveJournal, 'entries' | 'holdsEntries'>): string[] | null =>
+export const listHeldCopies = ({ entries, holdsEntries }: ArchiveJournal): string[] | null =>
   holdsEntries.length === 0
     ? null
     : listLiveFiles(entries).flatMap(({ name }) => (parseHeldTraceId(name) === null ? [] : [name]));

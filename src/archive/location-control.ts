@@ -35,7 +35,7 @@ export type PublishedState =
   | { readonly kind: 'deletions'; readonly list: Uint8Array };
 
 export interface LocationSurvey {
-  /** Null if the location has no ownership marker. */
+  /** Null if the location has no ownership marker. The writer `command` is `quorate archive write`. */
   readonly owner: { readonly cluster: string; readonly writer: 'nodes' | 'command' } | null;
   /** The names of the Parquet files that have a filter. */
   readonly names: readonly string[];
@@ -75,28 +75,11 @@ export interface LocationOperations {
   readonly publish: (request: { readonly epoch: string; readonly state: PublishedState }) => Promise<void>;
 }
 
-export type LocationRequest<Operation extends keyof LocationOperations = keyof LocationOperations> = {
-  readonly [Name in Operation]: { readonly operation: Name } & Parameters<LocationOperations[Name]>[0];
-}[Operation];
+export type LocationRequest = {
+  readonly [Name in keyof LocationOperations]: { readonly operation: Name } & Parameters<LocationOperations[Name]>[0];
+}[keyof LocationOperations];
 
 export interface LocationControl extends LocationOperations {
   /** Makes every later write and removal by the worker first check that this cluster owns the location. */
   readonly enforceOwnership: (getClaim: () => OwnerClaim) => void;
-}
-
-/**
- * Implements the operations with `send`, which passes a request to the writing process and resolves with its result.
- */
-export function createLocationControl(
-  send: (request: LocationRequest) => Promise<unknown>,
-  enforceOwnership: LocationControl['enforceOwnership'],
-): LocationControl {
-  return {
-    enforceOwnership,
-    survey: (request) => send({ operation: 'survey', ...request }) as Promise<LocationSurvey>,
-    inspect: (request) => send({ operation: 'inspect', ...request }) as Promise<FileContents>,
-    fence: async (request) => void (await send({ operation: 'fence', ...request })),
-    rename: async (request) => void (await send({ operation: 'rename', ...request })),
-    publish: async (request) => void (await send({ operation: 'publish', ...request })),
-  };
 }

@@ -11,8 +11,7 @@ import { findArchiveSettings } from '../store/log/archive-journal.ts';
 import { getArchiveState } from '../store/log/log-metadata.ts';
 import { initialChainHash, extendChainHash, formatCheckpoint } from './proofs/checkpoint.ts';
 import { buildProof, type ProofResult, type ProofReader } from './proofs/build-proof.ts';
-import { computeEntryDigest } from './proofs/entry-digest.ts';
-import { hasTree } from './proofs/provable-files.ts';
+import { computeEntryDigest, hasTree } from './proofs/entry-digest.ts';
 
 const noProof: ProofResult = {
   proof: null,
@@ -44,10 +43,7 @@ export class Prover {
       );
     const { archiveJournal, log, platform } = this.#node.context;
     const payloads = await archiveJournal.readPayloads();
-    const hash = payloads.reduce<Buffer>(
-      (previous, payload) => extendChainHash(previous, computeEntryDigest(payload)),
-      initialChainHash,
-    );
+    const hash = payloads.map((payload) => computeEntryDigest(payload)).reduce(extendChainHash, initialChainHash);
     return formatCheckpoint({
       epoch: getClusterEpoch(log.clusterId ?? ''),
       entries: payloads.length,

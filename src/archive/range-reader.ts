@@ -21,8 +21,8 @@ export class RangeReader {
     const { archiveJournal, limits: nodeLimits, log } = this.#node.context;
     const { metadata: metadataTracker, index, replica } = this.#node.requireGroup();
     // Fail if the range is already archived: the minute before it may have expired, and without it traces could be
-    // assigned to different files. The log's base is checked too, because it can be ahead of what this node has
-    // applied.
+    // assigned to different files. The metadata in the log's base record (`facts`) is checked too, because it can be
+    // ahead of what this node has applied.
     const archivedIndexes = [metadataTracker.current, replica.base.facts].map(
       (metadata) => (metadata && getArchiveState(metadata, log.clusterId)?.to) ?? 0,
     );

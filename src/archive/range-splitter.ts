@@ -2,7 +2,8 @@
  * Splits the log into the ranges that archive files cover (rule J1 in docs/protocol.md). The boundaries depend only on
  * the log, so every node computes the same ones:
  *
- *   A range ends before the first entry outside the period of its first span, or before the block that would make it too large.
+ *   A range ends before the first entry outside the period (--archive-every) of its first span, or before the block
+ *   that would make it too large.
  *
  * The size is that of the stored blocks, so a purge of deleted traces can move a boundary that is set by size.
  *
@@ -60,14 +61,14 @@ export class RangeSplitter {
   get nextIndex(): LogIndex {
     return this.#nextIndex;
   }
-  /** When the margin of a closed range or the period of the open range ends. Null if no spans are waiting for either. */
+  /** When the margin of a closed range or the period of the open range ends. Null if no spans await either. */
   get nextDueMs(): number | null {
     return this.#pendingRanges[0]?.dueAtMs ?? this.#periodEndMs;
   }
   /**
-   * The entry time that the log must reach for the next range to advance, or null if there are no entries. For a range
-   * without spans, this is the time after which the minute before the range is no longer needed, so that the spans in
-   * that minute can expire (src/replication/maintenance/archive-lookback.ts).
+   * The next entry time at which something changes, or null if there are no entries. Normally this is `nextDueMs`. If
+   * the open range has no spans, it is the time after which the margin before that range is no longer needed, and can
+   * expire (src/replication/maintenance/archive-lookback.ts).
    */
   get awaitedTimeMs(): number | null {
     const marginEndMs = this.#firstEntryMs === null ? null : this.#firstEntryMs + this.#options.marginMs;
@@ -106,11 +107,7 @@ export class RangeSplitter {
   }
 
   #promoteDueRanges(nextIndex: LogIndex, timeMs: number): void {
-    for (
-      let [range] = this.#pendingRanges;
-      range !== undefined && range.dueAtMs <= timeMs;
-      [range] = this.#pendingRanges
-    ) {
+    for (let range = this.#pendingRanges[0]; range && range.dueAtMs <= timeMs; range = this.#pendingRanges[0]) {
       this.#pendingRanges.shift();
       this.#dueRanges.push({ ...range, seenTo: range.settings.keep.length > 0 ? asIndex(nextIndex - 1) : range.last });
     }

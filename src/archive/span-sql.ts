@@ -6,6 +6,7 @@
  * Each condition has two bounds. `may` over-approximates it (no false negatives), and `must` under-approximates it (no
  * false positives). Negation swaps the two.
  */
+import { nsPerUs } from '../common/units.ts';
 import { bodyKey, severityKey } from '../otlp/logs/stored-record.ts';
 import type { LeafCondition, SpanCondition, StringTest, ValueTest } from '../query/language/query.ts';
 import type { TimeRangeNs } from '../query/time-range.ts';
@@ -16,13 +17,13 @@ interface SqlBounds {
   readonly must: string;
 }
 
-const kindNames = ['Unspecified', 'Internal', 'Server', 'Client', 'Producer', 'Consumer'];
-const statusNames = ['Unset', 'Ok', 'Error'];
+/** The values of the `SpanKind` and `StatusCode` columns, indexed by their OTLP numbers. */
+export const kindNames = ['Unspecified', 'Internal', 'Server', 'Client', 'Producer', 'Consumer'];
+export const statusNames = ['Unset', 'Ok', 'Error'];
 /** The columns contain this character in place of invalid UTF-8. */
 const replacementCharacter = '\ufffd';
 /** The column clamps durations at 2^63 - 1 ns. Thresholds from this value up are not translated to SQL. */
 const maxDurationNs = 1n << 62n;
-const toMicros = (ns: bigint): bigint => ns / 1_000n;
 
 const trivialBounds: SqlBounds = { may: 'true', must: 'false' };
 const createExactBounds = (sql: string): SqlBounds => ({ may: sql, must: sql });
@@ -52,7 +53,7 @@ const buildTimeSql = ({ fromNs, toNs }: TimeRangeNs): readonly string[] => [
  * extension.
  */
 function formatTimestamp(ns: bigint): string {
-  const us = toMicros(ns);
+  const us = ns / nsPerUs;
   const text = new Date(Number(us / 1_000n)).toISOString();
   return `TIMESTAMPTZ '${text.slice(0, -1)}${String(us % 1_000n).padStart(3, '0')}+00'`;
 }
@@ -197,26 +198,29 @@ function buildAttributeSql(key: string | null, test: ValueTest | StringTest): st
   if (!canFilterByAttribute(key, test)) return 'true';
   const scalarSql = buildScalarSql(test);
   const nestedSql = buildNestedSql(test);
-  const buildAnyEntrySql = (entries: string, valueSql: string): string => buildEntrySql(key, entries, valueSql);
   const scalarOrNestedSql = sqlOr([scalarSql, nestedSql]);
   const buildHasKeySql = (column: string): string =>
     key === null ? 'true' : `list_contains(map_keys(${column}), ${quoteString(key)})`;
   const buildEventOrLinkSql = (column: string): string =>
     sqlAnd([
       `len(${column}) > 0`,
-      buildAnyEntrySql(`flatten([map_entries(one.Attributes) FOR one IN ${column}])`, scalarOrNestedSql),
+      buildEntrySql(key, `flatten([map_entries(one.Attributes) FOR one IN ${column}])`, scalarOrNestedSql),
     ]);
   return sqlOr([
     sqlAnd([
       buildHasKeySql('SpanAttributes'),
       buildValuePrefilter(test),
-      buildAnyEntrySql('map_entries(SpanAttributes)', scalarSql),
+      buildEntrySql(key, 'map_entries(SpanAttributes)', scalarSql),
     ]),
     // A span with an array or map value is always stored as raw bytes, so its `Form` column is empty (span-form.ts).
-    sqlAnd(["Form = ''", buildHasKeySql('SpanAttributes'), buildAnyEntrySql('map_entries(SpanAttributes)', nestedSql)]),
+    sqlAnd([
+      "Form = ''",
+      buildHasKeySql('SpanAttributes'),
+      buildEntrySql(key, 'map_entries(SpanAttributes)', nestedSql),
+    ]),
     sqlAnd([
       buildHasKeySql('ResourceAttributes'),
-      buildAnyEntrySql('map_entries(ResourceAttributes)', scalarOrNestedSql),
+      buildEntrySql(key, 'map_entries(ResourceAttributes)', scalarOrNestedSql),
     ]),
     buildEventOrLinkSql('Events'),
     buildEventOrLinkSql('Links'),
@@ -225,7 +229,7 @@ function buildAttributeSql(key: string | null, test: ValueTest | StringTest): st
 }
 
 /** Returns the stored spellings of all scalars that equal this literal: `1.50` is a string, and also the number 1.5. */
-function listEqualSpellings(text: string, isString: boolean): readonly string[] {
+function listEqualSpellings({ text, isString = true }: { text: string; isString?: boolean }): readonly string[] {
   const number = isString ? Number.NaN : parseDecimal(text);
   return Number.isNaN(number) ? [text] : [...new Set([text, String(number)])];
 }
@@ -234,9 +238,7 @@ function listEqualSpellings(text: string, isString: boolean): readonly string[] 
 function buildScalarSql(test: ValueTest | StringTest): string {
   switch (test.kind) {
     case 'equals':
-      return `e.value IN (${listEqualSpellings(test.text, 'isString' in test ? test.isString : true)
-        .map(quoteString)
-        .join(', ')})`;
+      return `e.value IN (${listEqualSpellings(test).map(quoteString).join(', ')})`;
     case 'prefix':
       return `starts_with(e.value, ${quoteString(test.text)})`;
     case 'compare':
@@ -252,7 +254,7 @@ const formatDouble = (value: number): string => `CAST('${value}' AS DOUBLE)`;
 /** Returns SQL that rejects most spans cheaply: `list_contains` is faster than iterating over keys and values. */
 function buildValuePrefilter(test: ValueTest | StringTest): string {
   if (test.kind !== 'equals') return 'true';
-  const spellings = listEqualSpellings(test.text, 'isString' in test ? test.isString : true);
+  const spellings = listEqualSpellings(test);
   return sqlOr(spellings.map((text) => `list_contains(map_values(SpanAttributes), ${quoteString(text)})`));
 }
 
@@ -260,8 +262,7 @@ function buildValuePrefilter(test: ValueTest | StringTest): string {
 function buildNestedSql(test: ValueTest | StringTest): string {
   const isNestedSql = "e.value[1] IN ('[', '{')";
   if (test.kind !== 'equals' && test.kind !== 'prefix') return isNestedSql;
-  const spellings =
-    test.kind === 'prefix' ? [test.text] : listEqualSpellings(test.text, 'isString' in test ? test.isString : true);
+  const spellings = test.kind === 'prefix' ? [test.text] : listEqualSpellings(test);
   const substringChecks = spellings.map(
     (text) => `contains(e.value, ${quoteString(JSON.stringify(text).slice(1, -1))})`,
   );

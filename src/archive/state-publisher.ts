@@ -58,6 +58,7 @@ export class StatePublisher {
     const { tombstoneJournal, archiveJournal, log } = this.#node.context;
     const { entries, holds, holdsEntries } = archiveJournal;
     const clusterId = log.clusterId ?? '';
+    const epoch = getClusterEpoch(clusterId);
     // A new location stays untouched until there is something to store.
     if (holdsEntries.length === 0 && tombstones.isEmpty && !hasEverListedFiles(entries)) return;
     const publishIfChanged = async (
@@ -66,29 +67,20 @@ export class StatePublisher {
       buildState: () => PublishedState,
     ): Promise<void> => {
       if (this.#publishedIndexes.get(kind) === index) return;
-      await this.#control.publish({ epoch: getClusterEpoch(clusterId), state: buildState() });
+      await this.#control.publish({ epoch, state: buildState() });
       this.#publishedIndexes.set(kind, index);
     };
-    const asOf = {
-      epoch: getClusterEpoch(clusterId),
-      term: replica.status.term,
-      index: holdsEntries.at(-1)?.index ?? 0,
-    };
+    const asOf = { epoch, term: replica.status.term, index: holdsEntries.at(-1)?.index ?? 0 };
     await publishIfChanged('holds', asOf.index, () => ({ kind: 'holds', holds, asOf }));
     if (metadata.current.erased !== undefined) {
       const deletions = await tombstoneJournal.loadThrough(metadata.current.erased);
-      await publishIfChanged('deletions', deletions.at(-1)?.index ?? 0, () => ({
+      const { index = 0, atMs = 0 } = deletions.at(-1) ?? {};
+      await publishIfChanged('deletions', index, () => ({
         kind: 'deletions',
-        list: encodeDeletions({
-          clusterId,
-          atMs: deletions.at(-1)?.atMs ?? 0,
-          parts: groupCompleteDeletions(deletions).flat(),
-        }),
+        list: encodeDeletions({ clusterId, atMs, parts: groupCompleteDeletions(deletions).flat() }),
       }));
     }
-    await publishIfChanged('files', entries.at(-1)?.index ?? 0, () => ({
-      kind: 'files',
-      files: listLiveFiles(entries),
-    }));
+    const files = listLiveFiles(entries);
+    await publishIfChanged('files', entries.at(-1)?.index ?? 0, () => ({ kind: 'files', files }));
   }
 }

@@ -15,6 +15,7 @@ import { computeFingerprint } from '../store/blocks/fingerprint.ts';
 import {
   toFilterKey,
   hasAdoptedPrefix,
+  hasRange,
   type FileNameRange,
   parseFileRange,
   parquetPrefixes,
@@ -77,27 +78,23 @@ export async function sweepOrphans(store: SweepStore, task: SweepTask): Promise<
 }
 
 /** Deletes every file that covers exactly one of these ranges. */
-export function removeRanges(store: SweepStore, ranges: readonly FileNameRange[]): Promise<void> {
-  return removeMatchingFiles(store, (name) => {
-    const { epoch, first, last } = parseFileRange(name) ?? {};
-    return ranges.some((range) => range.epoch === epoch && range.first === first && range.last === last);
-  });
-}
+export const removeRanges = (store: SweepStore, ranges: readonly FileNameRange[]): Promise<void> =>
+  removeMatchingFiles(store, (name) => hasRange(name, ranges));
 
 async function isOrphan(store: SweepStore, name: string, task: SweepTask): Promise<boolean> {
-  const { epoch, archivedThrough: archivedTo, latestEntryIndex, liveNames, adoptedFiles } = task;
+  const { epoch, archivedThrough, latestEntryIndex, liveNames, adoptedFiles } = task;
   const range = parseFileRange(name);
   if (adoptedFiles !== undefined && range !== null && !liveNames.has(name)) {
     if (adoptedFiles.exemptStems.has(toStem(name))) return false;
     if (range.epoch !== epoch || adoptedFiles.liveNameByStem.has(toStem(name)))
       return isAdoptedOrphan(store, name, adoptedFiles, latestEntryIndex);
   }
-  const isSweepable = range?.epoch === epoch && range.last <= archivedTo && range.cleanTo < latestEntryIndex;
+  const isSweepable = range?.epoch === epoch && range.last <= archivedThrough && range.cleanTo < latestEntryIndex;
   if (!isSweepable || liveNames.has(name)) return false;
   const traceId = parseHeldTraceId(name);
   if (traceId === null) return true;
   // A copy of a held trace is listed by the entry that expires its source file, so it must stay while a possible source
-  // contains the trace. Its name matches the files of every retention rule for that range.
+  // contains the trace. The copy's name lacks the retention period, so any file of that range may be its source.
   const suffix = withoutHeldTrace(name).slice(name.indexOf('/'));
   for (const source of liveNames)
     if (source.endsWith(suffix) && (await mayHaveTrace(store, source, traceId))) return false;
@@ -118,6 +115,7 @@ async function isAdoptedOrphan(
   const traceId = parseHeldTraceId(name);
   if (traceId === null) {
     const liveName = liveNameByStem.get(stem);
+    // Keep a file that was never adopted (undefined), and delete every revision of one that is no longer live (null).
     if (liveName == null) return liveName === null;
     return (
       (hasAdoptedPrefix(liveName) && !hasAdoptedPrefix(name)) ||

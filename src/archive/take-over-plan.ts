@@ -6,9 +6,9 @@ import { isSameLineage } from '../raft/cluster-epoch.ts';
 import { minFormatLevelForTenants, firstReleaseByFormatLevel } from '../raft/format-level.ts';
 import { getClusterEpoch } from '../store/epoch.ts';
 import { decodeArchiveRecord, type Hold, type SkippedFile } from '../store/log/archive-record.ts';
-import { getArchiveState } from '../store/log/log-metadata.ts';
 import { hasTrace } from '../store/tombstone-set.ts';
 import { type AdoptionPlan, planAdoption } from './adoption-plan.ts';
+import { getAppliedArchiveState } from './archive-state.ts';
 import { type CompliancePlan, planCompliance } from './compliance-plan.ts';
 import { parseRevision } from './file-name.ts';
 import { getAddedFiles, listLiveFiles } from './live-files.ts';
@@ -32,7 +32,7 @@ export async function planTakeOver(
   const { archiveJournal, log, platform } = node.context;
   const group = node.requireGroup();
   const clusterId = log.clusterId ?? '';
-  const archive = getArchiveState(group.metadata.current, clusterId);
+  const archive = getAppliedArchiveState(node);
   if (archive !== null) await archiveJournal.loadThrough(archive);
   const abandonedJournal = await archiveJournal.findAbandonedJournal();
   if (group.tombstoneTracker.isRebuilding)
@@ -54,7 +54,7 @@ export async function planTakeOver(
   const compliancePlan = planCompliance({
     publishedStates: survey.publishedStates,
     holds,
-    // An abandoned journal never changes, so every later take-over would report the same lost holds again.
+    // Holds on deleted traces are reported only by the first take-over, because an abandoned journal never changes.
     abandonedHolds: (abandonedJournal?.holds ?? []).filter(
       (hold) => !hasTakenOver || !hasTrace(group.tombstones, hold),
     ),

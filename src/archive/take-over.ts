@@ -93,14 +93,10 @@ export class TakeOverAttempt {
         throw new Error('the take-over was requested again and will restart');
       return { what: 'taken-over', skipped, warnings };
     });
-    const counts = {
-      adopted: plan.adoptions.length - this.#skippedFiles.length,
-      missing: plan.missingFiles.length + plan.missingNewFiles.length,
-    };
-    logger.warn(
-      { from: request.from, by: request.by, ...counts, skipped: skipped.length, warnings },
-      'took over the archive',
-    );
+    const { from, by } = request;
+    const adopted = plan.adoptions.length - this.#skippedFiles.length;
+    const missing = plan.missingFiles.length + plan.missingNewFiles.length;
+    logger.warn({ from, by, adopted, missing, skipped: skipped.length, warnings }, 'took over the archive');
   }
 
   async #changeHolds({ addedHolds: added, endedHolds: ended }: TakeOverPlan): Promise<void> {
@@ -179,12 +175,8 @@ export class TakeOverAttempt {
         );
       }
     const periodMs = Math.max(settings.everyMs, node.context.archiveJournal.entries.at(-1)?.settings.everyMs ?? 0);
-    return buildAdoptedFile(adoption, {
-      name,
-      contents,
-      periodMs,
-      nowMs: Math.round(node.context.platform.clock.nowMs()),
-    });
+    const nowMs = Math.round(node.context.platform.clock.nowMs());
+    return buildAdoptedFile(adoption, { name, contents, periodMs, nowMs });
   }
 
   async #dropAbsentFiles({ removedFiles, missingFiles }: TakeOverPlan): Promise<void> {
@@ -208,15 +200,9 @@ export class TakeOverAttempt {
     // Do not rewind past files that this cluster wrote, because they would get the same names again.
     if (entries.some(({ what, epoch }) => what === 'files' && epoch === this.#epoch)) return archivedThrough;
     const baseIndex = this.#group.replica.base.position.index;
-    const recoverableFiles = missingFiles.filter(
-      ({ name, last: lastIndex }) => lastIndex > baseIndex && parseHeldTraceId(name) === null,
-    );
-    return asIndex(
-      recoverableFiles.reduce(
-        (min: number, { first }) => Math.min(min, Math.max(baseIndex, first - 1)),
-        archivedThrough,
-      ),
-    );
+    return missingFiles
+      .filter(({ name, last }) => last > baseIndex && parseHeldTraceId(name) === null)
+      .reduce((min, { first }) => asIndex(Math.min(min, Math.max(baseIndex, first - 1))), archivedThrough);
   }
 
   /**
@@ -252,6 +238,7 @@ export class TakeOverAttempt {
     this.#assertLeading();
   }
 
+  /** Loads the journal through its latest entry, and returns the state as of that entry. */
   async #readJournal(): Promise<ArchiveState> {
     const { archiveJournal, log } = this.#deps.node.context;
     for (;;) {

@@ -1,7 +1,6 @@
 /** Reads and renames archive files that another cluster wrote. */
 import { createHash } from 'node:crypto';
 import { open, rm } from 'node:fs/promises';
-import { zstdDecompressSync } from 'node:zlib';
 import { parquetMetadataAsync, parquetReadObjects } from 'hyparquet';
 import { MiB, nsPerUs } from '../../common/units.ts';
 import { fullSha256 } from '../../platform/digest.ts';
@@ -10,6 +9,7 @@ import { FilterReader } from '../filter-file.ts';
 import type { FileContents } from '../location-control.ts';
 import { merkleHashSizeBytes, buildMerkleTree } from '../proofs/merkle-tree.ts';
 import { type ObjectStore, ObjectStoreError } from './object-store/object-store.ts';
+import { compressors, type FileBytes, listRowRanges, openUnverified } from './parquet/file-bytes.ts';
 
 const chunkBytes = 4 * MiB;
 
@@ -36,7 +36,7 @@ export async function inspectFile(store: ObjectStore, name: string): Promise<Fil
     sizeBytes += chunk.length;
   }
   return {
-    ...(await readStartTimes(store, toParquetKey(name), sizeBytes)),
+    ...(await readStartTimes(openUnverified(store, toParquetKey(name), sizeBytes))),
     bytes: sizeBytes,
     sha256: hash.digest('hex'),
     filterBytes: filter.length,
@@ -45,35 +45,26 @@ export async function inspectFile(store: ObjectStore, name: string): Promise<Fil
   };
 }
 
-async function readStartTimes(
-  store: ObjectStore,
-  key: string,
-  byteLength: number,
-): Promise<Pick<FileContents, 'spans' | 'earliestNanos' | 'latestNanos'>> {
-  const file = {
-    byteLength,
-    slice: async (start: number, end = byteLength) => new Uint8Array((await store.read(key, start, end)) ?? []).buffer,
-  };
+async function readStartTimes(file: FileBytes): Promise<Pick<FileContents, 'spans' | 'earliestNanos' | 'latestNanos'>> {
   const metadata = await parquetMetadataAsync(file);
-  const options = {
-    file,
-    metadata,
-    columns: ['Timestamp'],
-    compressors: { ZSTD: (input: Uint8Array): Uint8Array => zstdDecompressSync(input) },
-    parsers: { timestampFromMicroseconds: (startUs: bigint) => startUs },
-  };
-  let [spanCount, earliestUs, latestUs] = [0, 2n ** 64n / nsPerUs, 0n];
-  for (const group of metadata.row_groups) {
-    const rowEnd = spanCount + Number(group.num_rows);
-    for (const row of await parquetReadObjects({ ...options, rowStart: spanCount, rowEnd })) {
+  const parsers = { timestampFromMicroseconds: (startUs: bigint) => startUs };
+  const rowRanges = listRowRanges(metadata);
+  let [earliestUs, latestUs] = [2n ** 64n / nsPerUs, 0n];
+  for (const range of rowRanges)
+    for (const row of await parquetReadObjects({
+      file,
+      metadata,
+      columns: ['Timestamp'],
+      compressors,
+      parsers,
+      ...range,
+    })) {
       const startUs = row['Timestamp'] as bigint;
       if (startUs < earliestUs) earliestUs = startUs;
       if (startUs > latestUs) latestUs = startUs;
     }
-    spanCount = rowEnd;
-  }
   return {
-    spans: spanCount,
+    spans: rowRanges.at(-1)?.rowEnd ?? 0,
     earliestNanos: String(earliestUs * nsPerUs),
     latestNanos: String((latestUs + 1n) * nsPerUs - 1n),
   };

@@ -1,4 +1,4 @@
-/** Sets up the child processes that write and search the archive, and cleans their working directories under `--data`. */
+/** Sets up the child processes that write and search the archive, and cleans their directories under `--data`. */
 import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { ArchiveOptions } from '../archiver.ts';
@@ -35,8 +35,8 @@ export const createArchiveReader = (config: ArchiveProcessConfig, dataDir: strin
   new ReadingProcess({ ...config, directory: join(dataDir, readerDirectoryName) });
 
 /**
- * Removes the temporary files of killed archive processes, because they hold spans that a deletion would not reach. Call this only once the
- * store is open, which guarantees that no other node uses the directory.
+ * Removes the temporary files of killed archive processes, because they hold spans that a deletion would not reach.
+ * Call this only once the store is open, which guarantees that no other node uses the directory.
  */
 export async function removeTemporaryArchiveFiles(dataDir: string, logger: Logger): Promise<void> {
   for (const path of [join(dataDir, writerDirectoryName), join(dataDir, readerDirectoryName, searchDirectoryName)])

@@ -17,6 +17,7 @@ import { join } from 'node:path';
 import { performance } from 'node:perf_hooks';
 import { toError, QuorateError } from '../../common/errors.ts';
 import { MiB } from '../../common/units.ts';
+import { createMutex } from '../../platform/semaphore.ts';
 import { computeFingerprint } from '../../store/blocks/fingerprint.ts';
 import { CorruptionError } from '../../store/storage-errors.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
@@ -37,7 +38,7 @@ const retryDelayMs = 15_000;
  * waiting for it.
  */
 const maxBuildWaitMs = 2_000;
-/** Expired files stay in the index until they outnumber the live files by this many. */
+/** Expired and replaced files stay in the index until they outnumber the live files by this many. */
 const compactionSlackFiles = 1_000;
 
 interface IndexState {
@@ -62,7 +63,7 @@ export class ArchiveTraceIndex {
   #state = emptyState;
   #openPromise: Promise<void> | null = null;
   /** Serializes changes to the index. */
-  #changeQueue: Promise<unknown> = Promise.resolve();
+  readonly #enqueueChange = createMutex();
   #activeBuild: { readonly sinceMs: number; readonly done: Promise<void> } | null = null;
   #failure: { readonly error: unknown; readonly retryAtMs: number } | null = null;
   /**
@@ -78,11 +79,11 @@ export class ArchiveTraceIndex {
   constructor(
     directory: string,
     fetchFilter: (file: ArchivedFile) => Promise<Uint8Array>,
-    nowMs = (): number => performance.now(),
+    getNowMs = (): number => performance.now(),
   ) {
     this.#directory = directory;
     this.#fetchFilter = fetchFilter;
-    this.#getNowMs = nowMs;
+    this.#getNowMs = getNowMs;
   }
 
   /** See `ArchiveReader.locateTrace`. */
@@ -249,14 +250,12 @@ export class ArchiveTraceIndex {
     if (runs.length - firstMergedRun < 2 && !needsCompaction) return;
     const liveNames = new Set(liveFiles.map(({ name }) => name));
     const remainingNames = needsCompaction ? names.filter((name) => liveNames.has(name)) : names;
-    const fileNumbers = needsCompaction
+    const renumbering = needsCompaction
       ? new Map(remainingNames.map((name, fileNumber) => [this.#state.fileNumbers.get(name) ?? 0, fileNumber]))
       : null;
     try {
-      await this.#commitState(remainingNames, [
-        ...runs.slice(0, firstMergedRun),
-        await this.#writeRun(runs.slice(firstMergedRun), fileNumbers),
-      ]);
+      const mergedRun = await this.#writeRun(runs.slice(firstMergedRun), renumbering);
+      await this.#commitState(remainingNames, [...runs.slice(0, firstMergedRun), mergedRun]);
     } catch (error) {
       if (error instanceof CorruptionError) await this.#reset();
       throw error;
@@ -265,13 +264,13 @@ export class ArchiveTraceIndex {
 
   async #writeRun(
     sources: Parameters<typeof writeRun>[1],
-    fileNumbers: ReadonlyMap<number, number> | null,
+    renumbering: ReadonlyMap<number, number> | null,
   ): Promise<IndexRun> {
     const name = `${1 + Math.max(0, ...this.#state.runs.map((run) => Number.parseInt(run.name, 10)))}.run`;
     const path = join(this.#directory, name);
     await mkdir(this.#directory, { recursive: true });
     try {
-      await writeRun(path, sources, { renumbering: fileNumbers, signal: this.#shutdownController.signal });
+      await writeRun(path, sources, { renumbering, signal: this.#shutdownController.signal });
       return await openRun(this.#directory, name);
     } catch (error) {
       await rm(path, { force: true });
@@ -335,12 +334,6 @@ export class ArchiveTraceIndex {
     const { runs } = this.#state;
     this.#setState([], []);
     for (const { file } of runs) await file.close();
-  }
-
-  #enqueueChange(applyChange: () => Promise<void>): Promise<void> {
-    const done = this.#changeQueue.then(applyChange);
-    this.#changeQueue = done.catch(() => undefined);
-    return done;
   }
 
   async close(): Promise<void> {

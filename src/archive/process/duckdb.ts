@@ -1,6 +1,6 @@
 /**
- * Runs a query in DuckDB: the bundled library, or the user's executable. Each query gets a process with one thread and little memory,
- * which neither loads nor downloads extensions.
+ * Runs a query in DuckDB: the bundled library, or the user's executable. Each query gets its own process, with one
+ * thread and little memory. Extensions are neither loaded nor downloaded.
  */
 import { spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
@@ -24,12 +24,9 @@ const resultFileName = 'result.csv';
  */
 export async function findDuckDb(configuredPath: string | null): Promise<string | null> {
   if (configuredPath === null && existsSync(duckDbBindingUrl)) return null;
-  const directories = [...(process.env['PATH'] ?? '').split(delimiter), installerDirectory].filter(
-    (path) => path !== '',
-  );
-  for (const path of configuredPath === null
-    ? directories.map((directory) => join(directory, 'duckdb'))
-    : [configuredPath])
+  const directories = [...(process.env['PATH'] ?? '').split(delimiter), installerDirectory];
+  const defaultPaths = directories.filter((path) => path !== '').map((directory) => join(directory, 'duckdb'));
+  for (const path of configuredPath === null ? defaultPaths : [configuredPath])
     if (await isExecutable(path)) return path;
   throw new QuorateError(
     'conflict',

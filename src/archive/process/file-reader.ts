@@ -1,27 +1,23 @@
 /**
  * Implements the operations of the reading process: reading filters, looking up traces by ID, and searching with
- * DuckDB. Spans are read only from verified bytes.
+ * DuckDB. Spans are read only from verified bytes. `ArchiveReader` documents the operations.
  */
 import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { parquetMetadataAsync } from 'hyparquet';
 import { KiB, MiB, nsPerUs } from '../../common/units.ts';
 import { BoundedCache } from '../../platform/bounded-cache.ts';
+import { createMutex } from '../../platform/semaphore.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
-import type {
-  ArchiveReader,
-  CandidateResult,
-  CandidateQuery,
-  StoredContents,
-  TraceLocation,
-} from '../archive-reader.ts';
+import type { CandidateResult, CandidateQuery, StoredContents, TraceLocation } from '../archive-reader.ts';
 import { ArchiveFileError, type FileFault, listSkippedFiles } from '../../common/archive-faults.ts';
 import { getContentKind } from '../file-name.ts';
 import { FilterReader } from '../filter-file.ts';
 import { readMerkleLeaves } from './merkle-leaves.ts';
 import { runDuckDbQuery, findDuckDb } from './duckdb.ts';
 import { defaultProvenanceSql, findProvenanceMismatch, hasProvenanceColumns } from './parquet/provenance-columns.ts';
-import { buildTraceFilter, type FileBytes, readTraceFromFile } from './parquet/read-trace.ts';
+import { type FileBytes, openUnverified } from './parquet/file-bytes.ts';
+import { buildTraceFilter, readTraceFromFile } from './parquet/read-trace.ts';
 import { copySparsely } from './parquet/sparse-copy.ts';
 import {
   toFilterObject,
@@ -32,7 +28,7 @@ import {
 
 /** Size of the cache of recently read row groups. Many traces of one search are in the same row group. */
 const maxCacheBytes = 48 * MiB;
-/** Limits the number of cached ranges. Otherwise, small files would stay cached for hours after they were replaced. */
+/** Every cached range counts as at least this large. Otherwise, replaced small files would stay cached for hours. */
 const minCacheEntryBytes = 512 * KiB;
 
 export interface FileReaderOptions {
@@ -43,13 +39,14 @@ export interface FileReaderOptions {
   readonly scratchDirectory: string;
 }
 
-export class FileReader implements Pick<
-  ArchiveReader,
-  'readTrace' | 'readLeaves' | 'findCandidates' | 'verify' | 'inspect'
-> {
+/** Returns a reader for every operation except `findCandidates`. */
+export const createLookupReader = (verifyingReader: VerifyingReader): FileReader =>
+  new FileReader({ verifyingReader, duckdb: null, scratchDirectory: '' });
+
+export class FileReader {
   readonly #options: FileReaderOptions;
   readonly #cache = new BoundedCache<string, Promise<Uint8Array>>(maxCacheBytes);
-  #readQueue: Promise<unknown> = Promise.resolve();
+  readonly #lookupMutex = createMutex();
 
   constructor(options: FileReaderOptions) {
     this.#options = options;
@@ -71,15 +68,14 @@ export class FileReader implements Pick<
   async readTrace(traceId: Uint8Array, locations: readonly TraceLocation[]): Promise<readonly Uint8Array[]> {
     // Verify before queuing, so that other lookups do not wait for the download of a large file.
     await Promise.all(locations.map(({ file }) => this.#options.verifyingReader.ensureVerified(toParquetObject(file))));
-    const messages = this.#readQueue.then(() =>
+    const messages = await this.#lookupMutex(() =>
       Promise.all(
         locations.map(({ file, groups }) =>
           readTraceFromFile(this.#openBytes(file, true), traceId, groups, getContentKind(file.name)),
         ),
       ),
     );
-    this.#readQueue = messages.catch(() => undefined);
-    return (await messages).filter((message) => message !== null);
+    return messages.filter((message) => message !== null);
   }
 
   readLeaves(file: ArchivedFile): Promise<Uint8Array | null> {
@@ -110,9 +106,8 @@ export class FileReader implements Pick<
     const { key } = toParquetObject(file);
     const checksum = await verifyingReader.streamUnverified(key, () => undefined);
     if (checksum === null) return null;
-    const slice = async (start: number, end = checksum.bytes): Promise<ArrayBuffer> =>
-      new Uint8Array((await verifyingReader.store.read(key, start, end)) ?? []).buffer;
-    const metadata = await parquetMetadataAsync({ byteLength: checksum.bytes, slice }).catch(() => null);
+    const bytes = openUnverified(verifyingReader.store, key, checksum.bytes);
+    const metadata = await parquetMetadataAsync(bytes).catch(() => null);
     return { ...checksum, spans: metadata && Number(metadata.num_rows) };
   }
 
@@ -128,7 +123,8 @@ export class FileReader implements Pick<
     try {
       const copies: LocalCopy[] = [];
       const skippedFiles: FileFault[] = [];
-      const isColumnNeeded = (column: string): boolean => isColumnUsed(column, where);
+      // A string literal in the predicate can also match a column name, which only copies an unneeded column.
+      const isColumnNeeded = (name: string): boolean => ['TraceId', 'Timestamp'].includes(name) || where.includes(name);
       for (const file of files) {
         signal.throwIfAborted();
         const path = join(directory, `${file.name.replaceAll('/', ' ')}.parquet`);
@@ -195,9 +191,3 @@ const buildScanSql = (copies: readonly LocalCopy[], where: string): string =>
       return `SELECT TraceId, Timestamp FROM ${source} WHERE ${where}`;
     },
   ).join(' UNION ALL ');
-
-/**
- * A string literal in the predicate can also match a column name, which only causes an unneeded column to be copied.
- */
-const isColumnUsed = (column: string, predicateSql: string): boolean =>
-  column === 'TraceId' || column === 'Timestamp' || predicateSql.includes(column);

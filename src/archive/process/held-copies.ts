@@ -12,7 +12,7 @@ import type { TraceLocation } from '../archive-reader.ts';
 import { getContentKind, toFilterKey, toHeldCopyName, toParquetKey, parseHeldTrace } from '../file-name.ts';
 import { FilterReader } from '../filter-file.ts';
 import { selectTenantSpans } from '../tenant-spans.ts';
-import { FileReader } from './file-reader.ts';
+import { createLookupReader, type FileReader } from './file-reader.ts';
 import { writeParquetFile } from './parquet/file-writer.ts';
 import { storeFile } from './range-writer.ts';
 import { readSpanBatches } from './parquet/row-groups.ts';
@@ -26,7 +26,7 @@ export async function copyHeldTraces(
   traces: readonly HeldTrace[],
 ): Promise<readonly ArchivedFile[]> {
   const { store } = verifyingReader;
-  const reader = createReader(verifyingReader);
+  const reader = createLookupReader(verifyingReader);
   const kind = getContentKind(file.name);
   const groupsByTrace = new Map<Fingerprint, number[]>(
     traces.map(({ traceId }) => [computeFingerprint(Buffer.from(traceId, 'hex')), []]),
@@ -39,18 +39,10 @@ export async function copyHeldTraces(
     if (traceGroups.length === 0) continue;
     const path = await store.createTempPath();
     const blocks = readTraceBlocks(reader, codec, { file, id, tenant, groups: traceGroups });
-    const writtenFile = await writeParquetFile(path, readSpanBatches(blocks, { codec, includesTrace: null, kind }), {
-      kind,
-      proofs: file.tree !== undefined,
-    });
-    if (writtenFile === null) continue;
-    copies.push(
-      await storeFile(
-        store,
-        { ...file, name: toHeldCopyName(file.name, traceId, tenant) },
-        { path, written: writtenFile },
-      ),
-    );
+    const rows = readSpanBatches(blocks, { codec, includesTrace: null, kind });
+    const written = await writeParquetFile(path, rows, { kind, proofs: file.tree !== undefined });
+    const name = toHeldCopyName(file.name, traceId, tenant);
+    if (written !== null) copies.push(await storeFile(store, { ...file, name }, { path, written }));
   }
   return copies;
 }
@@ -75,7 +67,7 @@ export async function removeOrphanedCopies(
   if (orphanNames.length === 0) return [];
   // Delete only copies of this file's traces. A file with another retention rule can have the same range, and even the
   // same trace ID in another tenant. Its copies may be about to be recorded in the log.
-  const reader = createReader(verifyingReader);
+  const reader = createLookupReader(verifyingReader);
   const fileTraces = await listTraces(reader, file).catch(() => []);
   const groupsByTrace = Map.groupBy(fileTraces, ([fingerprint]) => fingerprint);
   const isFromFile = async ({ traceId, tenant = defaultTenant }: HeldTrace): Promise<boolean> => {
@@ -95,13 +87,7 @@ export async function removeOrphanedCopies(
   return keys;
 }
 
-const createReader = (verifyingReader: VerifyingReader): FileReader =>
-  new FileReader({ verifyingReader, duckdb: null, scratchDirectory: '' });
-
-const listTraces = async (
-  reader: FileReader,
-  file: ArchivedFile,
-): Promise<Iterable<readonly [trace: Fingerprint, group: number]>> =>
+const listTraces = async (reader: FileReader, file: ArchivedFile): Promise<ReturnType<FilterReader['listTraces']>> =>
   new FilterReader(await reader.readFilterPrefix(file), `filter file ${file.name}`).listTraces();
 
 /** Yields the trace's spans as blocks, one row group at a time, because a trace can be larger than memory. */

@@ -102,9 +102,7 @@ export async function buildEntries(
   return {
     bucketEnds,
     readBuckets: async (firstBucket, endBucket) =>
-      Array.from({ length: endBucket - firstBucket }, (_, bucketOffset) =>
-        getBucketEntries(firstBucket + bucketOffset),
-      ),
+      Array.from({ length: endBucket - firstBucket }, (_, i) => getBucketEntries(firstBucket + i)),
   };
 }
 
@@ -120,14 +118,14 @@ export async function writeRun(
   sources: readonly BucketedEntries[],
   { renumbering, signal }: WriteRunOptions,
 ): Promise<void> {
-  const bucketBytes =
+  const meanBucketBytes =
     checksumBytes + (entryBytes * sources.reduce((sum, source) => sum + countEntries(source), 0)) / bucketCount;
   const bucketsPerStep = Math.min(
     maxBucketsPerStep,
-    2 ** Math.max(0, Math.floor(Math.log2(mergeStepBytes / bucketBytes))),
+    2 ** Math.max(0, Math.floor(Math.log2(mergeStepBytes / meanBucketBytes))),
   );
   const header = new Uint8Array(headerBytes);
-  const bucketEnds = toDataView(header);
+  const headerView = toDataView(header);
   let entryCount = 0;
   const file = await open(path, 'w');
   try {
@@ -154,7 +152,7 @@ export async function writeRun(
         }
         if (offset > start + checksumBytes) writeChecksum(bytes.subarray(start, offset));
         entryCount += (offset - start - checksumBytes) / entryBytes;
-        bucketEnds.setUint32(checksumBytes + 4 * (firstBucket + bucketOffset), entryCount);
+        headerView.setUint32(checksumBytes + 4 * (firstBucket + bucketOffset), entryCount);
       }
       await file.writeFile(bytes.subarray(0, offset));
     }
@@ -198,16 +196,11 @@ export async function openRun(directory: string, name: string): Promise<IndexRun
     const readBuckets = async (firstBucket: number, endBucket: number): Promise<Uint8Array[]> => {
       const start = getBucketOffset(firstBucket);
       const bytes = await readBytes(start, getBucketOffset(endBucket) - start);
-      return Array.from({ length: endBucket - firstBucket }, (_, bucketOffset) => {
-        if (getBucketStart(bucketEnds, firstBucket + bucketOffset) === bucketEnds[firstBucket + bucketOffset])
-          return noEntries;
-        return verifyChecksum(
-          bytes.subarray(
-            getBucketOffset(firstBucket + bucketOffset) - start,
-            getBucketOffset(firstBucket + bucketOffset + 1) - start,
-          ),
-          errorContext,
-        );
+      return Array.from({ length: endBucket - firstBucket }, (_, i) => {
+        const bucket = firstBucket + i;
+        if (getBucketStart(bucketEnds, bucket) === bucketEnds[bucket]) return noEntries;
+        const stored = bytes.subarray(getBucketOffset(bucket) - start, getBucketOffset(bucket + 1) - start);
+        return verifyChecksum(stored, errorContext);
       });
     };
     return { name, file, bucketEnds, readBuckets };

@@ -18,14 +18,12 @@ export async function readMerkleLeaves(
   const chunks: Uint8Array[] = [];
   const fileError = await verifyingReader
     .streamVerified(toFilterObject(file), (chunk) => void chunks.push(chunk))
-    .catch(returnIfFileError);
+    .catch((error: unknown) => {
+      if (error instanceof ArchiveFileError) return error;
+      throw error;
+    });
   const leaves = Buffer.concat(chunks).subarray(filterBytes - merkleHashSizeBytes * tree.leaves, filterBytes);
   if (leaves.length === merkleHashSizeBytes * tree.leaves && buildMerkleTree(leaves).root === tree.root) return leaves;
   if (fileError !== undefined) throw fileError;
   return null;
-}
-
-function returnIfFileError(error: unknown): ArchiveFileError {
-  if (error instanceof ArchiveFileError) return error;
-  throw error;
 }

@@ -8,7 +8,7 @@
 import { openAsBlob } from 'node:fs';
 import { open, rm } from 'node:fs/promises';
 import { toError } from '../../common/errors.ts';
-import { computeFingerprint } from '../../store/blocks/fingerprint.ts';
+import { computeFingerprint, type Fingerprint } from '../../store/blocks/fingerprint.ts';
 import { toTraceSet } from '../../store/tombstone-set.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import type { AcceptedContents, PurgeTask } from '../archive-worker.ts';
@@ -37,18 +37,17 @@ export async function purgeFile(verifyingReader: VerifyingReader, task: PurgeTas
   const [sourcePath, path] = [await store.createTempPath(), await store.createTempPath()];
   try {
     const sourceExists = await downloadSource(verifyingReader, task, sourcePath);
-    const writtenFile = !sourceExists
-      ? null
-      : await writeParquetFile(path, readStoredSpans(await openAsBlob(sourcePath), toTraceSet(deletedTraces), kind), {
-          kind,
-        }).catch((error: unknown) => {
-          throw new Error(`failed to rewrite archive file ${toParquetKey(file.name)}: ${toError(error).message}`);
-        });
+    const rows = sourceExists ? readStoredSpans(await openAsBlob(sourcePath), toTraceSet(deletedTraces), kind) : null;
+    const writtenFile =
+      rows &&
+      (await writeParquetFile(path, rows, { kind }).catch((error: unknown) => {
+        throw new Error(`failed to rewrite archive file ${toParquetKey(file.name)}: ${toError(error).message}`);
+      }));
     if (accepted !== undefined) await requireHeldTraces(verifyingReader, file, accepted, writtenFile);
     if (writtenFile === null) return [];
     if (writtenFile.spans === file.spans && accepted === undefined) return [file];
     // The old Merkle tree is kept, so a span that was altered in an accepted file can never be proven.
-    const leaves = await readMerkleLeaves(verifyingReader, file).catch(ignoreLostFile);
+    const leaves = await readMerkleLeaves(verifyingReader, file).catch(ignoreLostFilter);
     const record = { ...file, name: buildNextName(task), cleanTo: purgedThrough };
     return [await storeFile(store, record, { path, written: { ...writtenFile, leaves } })];
   } finally {
@@ -90,7 +89,7 @@ function buildNextName({ file: { name }, cleanTo: purgedThrough }: PurgeTask): s
  * Returns null if the error reports a permanently lost filter, which must not block a deletion. Rethrows for a filter
  * that is in cold storage or unreadable, because it may become available again.
  */
-function ignoreLostFile(error: unknown): null {
+function ignoreLostFilter(error: unknown): null {
   const [fault] = listSkippedFiles(error);
   if (fault === undefined || fault.problem === 'cold' || fault.problem === 'unreadable') throw error;
   return null;
@@ -106,14 +105,10 @@ async function requireHeldTraces(
   writtenFile: WrittenFile | null,
 ): Promise<void> {
   if (heldTraceIds.length === 0) return;
-  const listTraces = (filter: Uint8Array | null | undefined): ReadonlySet<unknown> =>
-    new Set(
-      filter == null
-        ? []
-        : Array.from(new FilterReader(filter, 'filter file').listTraces(), ([fingerprint]) => fingerprint),
-    );
-  const originalTraces = listTraces(await verifyingReader.readAll(toFilterObject(file)).catch(ignoreLostFile));
-  const remainingTraces = listTraces(writtenFile?.filter);
+  const listTraces = (filter: Uint8Array | null): ReadonlySet<Fingerprint> =>
+    new Set(filter && new FilterReader(filter, 'filter file').listTraces().map(([fingerprint]) => fingerprint));
+  const originalTraces = listTraces(await verifyingReader.readAll(toFilterObject(file)).catch(ignoreLostFilter));
+  const remainingTraces = listTraces(writtenFile?.filter ?? null);
   const lostTraceId = heldTraceIds.find((traceId) => {
     const fingerprint = computeFingerprint(Buffer.from(traceId, 'hex'));
     return (

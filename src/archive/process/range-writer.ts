@@ -1,7 +1,7 @@
 /** Writes a log range to the archive. Each retention period gets one file for spans and one for log records. */
-import { createHash } from 'node:crypto';
 import { rm } from 'node:fs/promises';
 import type { Codec } from '../../platform/codec.ts';
+import { fullSha256 } from '../../platform/digest.ts';
 import type { Entry, LogIndex } from '../../raft/types.ts';
 import { readRecordCount } from '../../store/blocks/block-format.ts';
 import type { Fingerprint } from '../../store/blocks/fingerprint.ts';
@@ -11,7 +11,7 @@ import { buildMerkleTree } from '../proofs/merkle-tree.ts';
 import { writeParquetFile, type WrittenFile } from './parquet/file-writer.ts';
 import { formatRetention, TraceRetention } from './trace-retention.ts';
 import type { ObjectStore } from './object-store/object-store.ts';
-import { readSpanBatches } from './parquet/row-groups.ts';
+import { type BlockSpanOptions, readSpanBatches } from './parquet/row-groups.ts';
 
 /** The fields of a log entry that the writer needs. */
 export type BlockEntry = Pick<Entry, 'index' | 'kind' | 'timeMs' | 'payload'>;
@@ -32,8 +32,8 @@ export interface LogRange {
    */
   readonly entries: () => AsyncIterable<BlockEntry>;
   /**
-   * Returns the blocks of the range that contain log records. It is called after `entries` has been read, which then
-   * need not be restartable unless there are retention rules.
+   * Returns the blocks of the range that contain log records, after `entries` has been read. If this is provided and
+   * there are no retention rules, `entries` is called only once.
    */
   readonly recordEntries?: () => Iterable<BlockEntry>;
   /** Streams the entries just outside the range, which also affect how long a trace is retained. */
@@ -46,35 +46,23 @@ export async function writeRangeFiles(
   codec: Codec,
   range: LogRange,
 ): Promise<readonly ArchivedFile[]> {
+  if (range.keep.length === 0) return writePeriodFiles(store, { codec, includesTrace: null, days: Infinity }, range);
   const retention = new TraceRetention(range.keep);
-  if (range.keep.length > 0) {
-    for await (const { kind, payload } of range.entries()) if (kind === 'block') retention.addBlock(payload, codec);
-    for await (const { payload } of range.adjacentEntries?.() ?? []) retention.addAdjacentBlock(payload, codec);
-  }
+  for await (const { kind, payload } of range.entries()) if (kind === 'block') retention.addBlock(payload, codec);
+  for await (const { payload } of range.adjacentEntries?.() ?? []) retention.addAdjacentBlock(payload, codec);
   const files: ArchivedFile[] = [];
-  for (const retentionDays of range.keep.length > 0 ? retention.distinctRetentionDays : [Infinity]) {
-    const includesTrace =
-      range.keep.length > 0
-        ? (trace: Fingerprint, tenant: string) => retention.getRetentionDays(trace, tenant) === retentionDays
-        : null;
-    files.push(
-      ...(await writePeriodFiles(store, { codec, includesTrace, keep: formatRetention(retentionDays) }, range)),
-    );
+  for (const days of retention.distinctRetentionDays) {
+    const includesTrace = (trace: Fingerprint, tenant: string): boolean =>
+      retention.getRetentionDays(trace, tenant) === days;
+    files.push(...(await writePeriodFiles(store, { codec, includesTrace, days }, range)));
   }
   return files;
-}
-
-interface FileSpec {
-  readonly codec: Codec;
-  readonly keep: string;
-  /** Null selects all traces. */
-  readonly includesTrace: ((trace: Fingerprint, tenant: string) => boolean) | null;
 }
 
 /** Writes the files of one retention period. */
 async function writePeriodFiles(
   store: ObjectStore,
-  { keep, ...options }: FileSpec,
+  { days, ...options }: BlockSpanOptions & { readonly days: number },
   range: LogRange,
 ): Promise<readonly ArchivedFile[]> {
   let [first, last, blockTimeRangeMs]: [LogIndex | null, LogIndex | null, number[]] = [range.first, range.last, []];
@@ -100,7 +88,7 @@ async function writePeriodFiles(
     if (written === null || first === null || last === null || firstMs === undefined || lastMs === undefined)
       return null;
     const { epoch, cleanTo } = range;
-    const name = formatFileName({ kind, epoch, keep, first, last, firstMs, cleanTo });
+    const name = formatFileName({ kind, epoch, keep: formatRetention(days), first, last, firstMs, cleanTo });
     return { record: { name, first, last, firstMs, lastMs, cleanTo }, path, written };
   };
   const spanFile = await write('spans', readBlocks());
@@ -123,12 +111,12 @@ async function writePeriodFiles(
 type FileIdentity = Pick<ArchivedFile, 'name' | 'first' | 'last' | 'firstMs' | 'lastMs' | 'cleanTo'>;
 
 /** A Parquet file that has not been moved into the object store yet. */
-interface LocalFile {
+interface DraftFile {
   readonly path: string;
   readonly written: WrittenFile;
 }
 
-type NamedFile = LocalFile & { readonly record: FileIdentity };
+type NamedFile = DraftFile & { readonly record: FileIdentity };
 
 const encodeFilter = ({ filter, leaves }: WrittenFile): Uint8Array =>
   leaves === null ? filter : Buffer.concat([filter, leaves]);
@@ -137,7 +125,7 @@ const encodeFilter = ({ filter, leaves }: WrittenFile): Uint8Array =>
 export async function storeFile(
   store: ObjectStore,
   { name, first, last, firstMs, lastMs, cleanTo }: FileIdentity,
-  { path, written: writtenFile }: LocalFile,
+  { path, written: writtenFile }: DraftFile,
 ): Promise<ArchivedFile> {
   const { filter: _, leaves, md5, earliestNanos, latestNanos, ...file } = writtenFile;
   const filter = encodeFilter(writtenFile);
@@ -156,6 +144,6 @@ export async function storeFile(
     latestNanos: String(latestNanos),
     filterBytes: filter.length,
     ...(leaves === null ? {} : { tree: buildMerkleTree(leaves) }),
-    filterSha256: createHash('sha256').update(filter).digest('hex'),
+    filterSha256: fullSha256(filter).toString('hex'),
   };
 }

@@ -50,12 +50,8 @@ export class ReadingProcess implements ArchiveReader {
     });
   }
 
-  locateTrace(
-    traceId: Uint8Array,
-    files: readonly ArchivedFile[],
-    liveFiles?: readonly ArchivedFile[],
-  ): Promise<readonly TraceLocation[]> {
-    return this.#index.locateTrace(traceId, files, liveFiles);
+  locateTrace(...args: Parameters<ArchiveReader['locateTrace']>): Promise<readonly TraceLocation[]> {
+    return this.#index.locateTrace(...args);
   }
 
   readTrace(traceId: Uint8Array, locations: readonly TraceLocation[]): Promise<readonly Uint8Array[]> {

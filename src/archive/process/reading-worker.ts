@@ -17,11 +17,7 @@ const verifyingReader = new VerifyingReader(openObjectStore(location, scratchDir
   listener: emitEvent,
   signal: shutdownController.signal,
 });
-const reader = new FileReader({
-  verifyingReader,
-  scratchDirectory,
-  duckdb: duckDbPath === '' ? null : duckDbPath,
-});
+const reader = new FileReader({ verifyingReader, scratchDirectory, duckdb: duckDbPath === '' ? null : duckDbPath });
 
 try {
   setPriority(constants.priority.PRIORITY_BELOW_NORMAL);

@@ -8,7 +8,7 @@ import type { VerifyingReader } from './object-store/verifying-reader.ts';
 
 /**
  * Returns a warning if old versions could not be deleted, or null. If one file cannot be deleted, the call deletes the
- * others and then rejects. See `ArchiveWorker.remove` for `copies`.
+ * others and then rejects. `copies` is the `listedCopies` argument of `ArchiveWorker.remove`.
  */
 export async function removeFiles(
   verifyingReader: VerifyingReader,

@@ -76,10 +76,8 @@ export class TraceRetention {
     const tenantTraces = this.#tracesByTenant.get(tenant) ?? { traces: new FingerprintTable(), daysByTrace: [] };
     this.#tracesByTenant.set(tenant, tenantTraces);
     const service = Buffer.from(readServiceName(scope.resourceBytes)).toString();
-    return {
-      ...tenantTraces,
-      days: this.#findDays(tenant, service) ?? this.#findDays(undefined, service) ?? unlimitedDays,
-    };
+    const days = this.#findDays(tenant, service) ?? this.#findDays(undefined, service) ?? unlimitedDays;
+    return { ...tenantTraces, days };
   }
 
   #findDays(tenant: string | undefined, service: string): number | undefined {

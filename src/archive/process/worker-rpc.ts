@@ -56,7 +56,7 @@ interface RequestOptions<Source> {
 const idleTimeoutMs = 60_000;
 /**
  * Most tasks need less than 96 MiB, but a row group that is full of small attributes or distinct resources needs
- * several times as much. The other two flags stop V8 from using that headroom for garbage.
+ * several times as much. The first flag allows for that, and the others stop V8 from filling the headroom with garbage.
  */
 const heapFlags = ['--max-old-space-size=1024', '--initial-old-space-size=48', '--heap-growing-percent=30'];
 /** Inherited from the node, because only some versions of Node.js accept it (see bin/quorate). */

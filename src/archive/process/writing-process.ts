@@ -1,6 +1,6 @@
 /**
- * The node's client for the process that writes archive files. A separate process isolates the node from heap exhaustion,
- * library crashes and slow buckets. Its heap and the Parquet writer's own memory take about 250 MB at most.
+ * The node's client for the process that writes archive files. A separate process isolates the node from heap
+ * exhaustion, library crashes and slow buckets. Its heap and the Parquet writer's own memory take about 250 MB at most.
  */
 import { mkdir } from 'node:fs/promises';
 import type { ArchiveListener } from '../../common/archive-faults.ts';
@@ -9,12 +9,7 @@ import type { Entry } from '../../raft/types.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import type { ArchiveWorker, PurgeTask, WriteTask } from '../archive-worker.ts';
 import type { FileNameRange } from '../file-name.ts';
-import {
-  createLocationControl,
-  type LocationControl,
-  type LocationRequest,
-  type OwnerClaim,
-} from '../location-control.ts';
+import type { LocationControl, LocationRequest, OwnerClaim } from '../location-control.ts';
 import type { SweepTask } from '../sweep.ts';
 import type { BlockEntry } from './range-writer.ts';
 import { WorkerClient } from './worker-rpc.ts';
@@ -22,6 +17,7 @@ import type { HeldTrace } from '../../store/log/hold-list.ts';
 
 type WriterCall =
   | { readonly kind: 'write'; readonly task: Omit<WriteTask, 'readBlocks' | 'readAdjacentBlocks'> }
+  /** Purges deleted traces from a file. */
   | { readonly kind: 'clean'; readonly task: PurgeTask }
   | { readonly kind: 'sweep'; readonly task: SweepTask; readonly files: readonly ArchivedFile[] }
   | { readonly kind: 'copy'; readonly file: ArchivedFile; readonly traces: readonly HeldTrace[] }
@@ -52,10 +48,14 @@ export const createWritingProcess = (
 ): ArchiveWorker & { readonly control: LocationControl } => new WritingProcess(options);
 
 class WritingProcess implements ArchiveWorker {
-  readonly control = createLocationControl(
-    (request) => this.#request<unknown>({ kind: 'control', request }),
-    (getClaim) => void (this.#getClaim = getClaim),
-  );
+  readonly control: LocationControl = {
+    enforceOwnership: (getClaim) => void (this.#getClaim = getClaim),
+    survey: (request) => this.#request({ kind: 'control', request: { operation: 'survey', ...request } }),
+    inspect: (request) => this.#request({ kind: 'control', request: { operation: 'inspect', ...request } }),
+    fence: (request) => this.#request({ kind: 'control', request: { operation: 'fence', ...request } }),
+    rename: (request) => this.#request({ kind: 'control', request: { operation: 'rename', ...request } }),
+    publish: (request) => this.#request({ kind: 'control', request: { operation: 'publish', ...request } }),
+  };
   readonly #directory: string;
   readonly #worker: WorkerClient<WriterRequest, BlockStreamSelector>;
   #getClaim: () => OwnerClaim | null = () => null;

@@ -5,11 +5,11 @@ import { realCodec } from '../../platform/real/codec.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import { ArchiveFileError } from '../../common/archive-faults.ts';
 import { parquetPrefixes, toFilterKey } from '../file-name.ts';
-import type { LocationRequest, LocationSurvey, OwnerClaim } from '../location-control.ts';
+import type { LocationRequest, LocationSurvey } from '../location-control.ts';
 import { removeRanges, sweepOrphans, type SweepStore } from '../sweep.ts';
 import { inspectFile, renameFile } from './adopt-file.ts';
 import { purgeFile } from './purge-file.ts';
-import { FileReader } from './file-reader.ts';
+import { createLookupReader } from './file-reader.ts';
 import { copyHeldTraces } from './held-copies.ts';
 import {
   claimStore,
@@ -57,7 +57,7 @@ async function* pullBlocks(
 const createVerifyingReader = (store: ObjectStore): VerifyingReader =>
   new VerifyingReader(store, { listener: emitEvent });
 
-async function findIntactFiles(store: ObjectStore, files: readonly ArchivedFile[]): Promise<readonly ArchivedFile[]> {
+async function selectIntactFiles(store: ObjectStore, files: readonly ArchivedFile[]): Promise<ArchivedFile[]> {
   const intactFiles: ArchivedFile[] = [];
   for (const file of files) if ((await createVerifyingReader(store).verify(file)).length === 0) intactFiles.push(file);
   return intactFiles;
@@ -77,13 +77,7 @@ function createSweepStore(store: ObjectStore, files: readonly ArchivedFile[]): S
       const file = files.find((candidate) => toFilterKey(candidate.name) === key);
       if (file === undefined) return null;
       try {
-        return (
-          await new FileReader({
-            verifyingReader: createVerifyingReader(store),
-            duckdb: null,
-            scratchDirectory,
-          }).readFilterPrefix(file)
-        ).subarray(start, end);
+        return (await createLookupReader(createVerifyingReader(store)).readFilterPrefix(file)).subarray(start, end);
       } catch (error) {
         if (error instanceof ArchiveFileError) return null;
         throw error;
@@ -97,7 +91,7 @@ async function handleRequest(request: WriterRequest, context: Context): Promise<
   const store = guardStore(unguardedStore, claim);
   switch (request.kind) {
     case 'control':
-      return controlLocation(unguardedStore, claim, request.request);
+      return controlLocation(store, request.request);
     case 'write': {
       const { task } = request;
       await claimStore(unguardedStore, { cluster: task.cluster, isNew: task.isNewArchive, ...claim, writer: 'nodes' });
@@ -116,7 +110,7 @@ async function handleRequest(request: WriterRequest, context: Context): Promise<
     case 'copy':
       return copyHeldTraces(createVerifyingReader(store), realCodec, request.file, request.traces);
     case 'find':
-      return findIntactFiles(store, request.files);
+      return selectIntactFiles(store, request.files);
     default: {
       const warning = await removeFiles(createVerifyingReader(store), request.files, request.copies);
       return emitEvent({ kind: 'removed', warning });
@@ -139,13 +133,13 @@ process.on('uncaughtException', (error) =>
   ),
 );
 
-/** `store` is not guarded, because a take-over has to write the marker before this cluster owns the location. */
-function controlLocation(store: ObjectStore, claim: OwnerClaim | null, request: LocationRequest): Promise<unknown> {
+function controlLocation(store: ObjectStore, request: LocationRequest): Promise<unknown> {
   if (request.operation === 'survey') return surveyLocation(store, request.epoch);
-  if (request.operation === 'fence') return fenceStore(store, request);
+  // A take-over has to write the marker before this cluster owns the location.
+  if (request.operation === 'fence') return fenceStore(unguardedStore, request);
   if (request.operation === 'inspect') return inspectFile(store, request.name);
-  if (request.operation === 'rename') return renameFile(guardStore(store, claim), request.from, request.to);
-  return publishState(guardStore(store, claim), request.epoch, request.state);
+  if (request.operation === 'rename') return renameFile(store, request.from, request.to);
+  return publishState(store, request.epoch, request.state);
 }
 
 async function surveyLocation(store: ObjectStore, epoch: string): Promise<LocationSurvey> {

@@ -4,19 +4,18 @@ import { limits } from '../../common/limits.ts';
 import { defaultTenant } from '../../common/tenants.ts';
 import { noSpanLimits } from '../../otlp/span-limits.ts';
 import { walkExportSync } from '../../otlp/walk.ts';
-import { type ArchivedFile, decodeArchiveRecord } from '../../store/log/archive-record.ts';
+import { type ArchivedFile, type ArchiveRecord, decodeArchiveRecord } from '../../store/log/archive-record.ts';
 import type { FileFault } from '../../common/archive-faults.ts';
 import { type ArchiveReader, type TraceLocation, UnindexedFilesError } from '../archive-reader.ts';
 import { isHeldByOtherTenant, toParquetKey } from '../file-name.ts';
 import { parseObjectKey } from '../sweep.ts';
 import { selectTenantSpans } from '../tenant-spans.ts';
 import { initialChainHash, extendChainHash } from './checkpoint.ts';
-import { computeEntryDigest, proveSummary } from './entry-digest.ts';
+import { computeEntryDigest, type FileWithTree, hasTree, proveSummary, summarizeFiles } from './entry-digest.ts';
 import { merkleHashSizeBytes, buildInclusionPath } from './merkle-tree.ts';
 import { collectIdentities, type TraceIdentities } from './proof-coverage.ts';
-import { hashScope, hashSpan, computeTraceLeaf } from './trace-leaves.ts';
+import { hashScope, hashScopeSpans, hashSpan, computeTraceLeaf, type ProofScope } from './trace-leaves.ts';
 import { encodeProof, type TraceProof } from './trace-proof.ts';
-import { type FileWithTree, hasTree, listProvableFiles } from './provable-files.ts';
 
 export type ProofReader = Pick<ArchiveReader, 'locateTrace' | 'readTrace' | 'readLeaves'>;
 type ProofPart = TraceProof['parts'][number];
@@ -100,7 +99,7 @@ async function locateTenantTrace(
 }
 
 /** Groups the spans of a TracesData message by scope. A span that was stored twice is listed once. */
-function groupSpansByScope(message: Uint8Array): ProofPart['scopes'][number][] {
+function groupSpansByScope(message: Uint8Array): ProofScope[] {
   const { spanCount, scopes, spans } = walkExportSync(message, noSpanLimits);
   const scopeGroups = scopes.map(({ resourceBytes, scopeBytes }) => ({
     resource: Buffer.from(resourceBytes),
@@ -124,11 +123,7 @@ async function findLeaf(
   reader: ProofReader,
   { file, traceId, scopes }: { readonly file: FileWithTree; readonly traceId: Uint8Array } & Pick<ProofPart, 'scopes'>,
 ): Promise<Pick<ProofPart, 'leaf' | 'path'>> {
-  const spanHashes = scopes.flatMap(({ resource, scope, spans }) => {
-    const scopeDigest = hashScope({ resourceBytes: resource, scopeBytes: scope });
-    return spans.map((span) => hashSpan(scopeDigest, span));
-  });
-  const expectedLeaf = computeTraceLeaf(traceId, spanHashes);
+  const expectedLeaf = computeTraceLeaf(traceId, scopes.flatMap(hashScopeSpans));
   const leaves = Buffer.from((await reader.readLeaves(file)) ?? []);
   for (let leafIndex = 0; merkleHashSizeBytes * leafIndex < leaves.length; leafIndex += 1)
     if (expectedLeaf.equals(leaves.subarray(merkleHashSizeBytes * leafIndex, merkleHashSizeBytes * (leafIndex + 1))))
@@ -149,10 +144,10 @@ function buildChain(
 ): Omit<TraceProof, 'traceId'> {
   const records = payloads.map(decodeArchiveRecord);
   const parts = locatedParts.map(({ source, ...part }) => {
-    const findFileIndex = (record: (typeof records)[number]): number =>
-      listProvableFiles(record).findIndex(({ tree }) => tree.root === source.tree.root);
+    const findFileIndex = (record: ArchiveRecord): number =>
+      summarizeFiles(record).findIndex(({ root }) => root === source.tree.root);
     const entryPosition = records.findIndex((record) => findFileIndex(record) >= 0);
-    const fileIndex = findFileIndex(records[entryPosition] as (typeof records)[number]);
+    const fileIndex = findFileIndex(records[entryPosition] as ArchiveRecord);
     const summary = proveSummary(payloads[entryPosition] as Uint8Array, fileIndex);
     return { ...part, entry: entryPosition, file: fileIndex, ...(summary && { summary }) };
   });

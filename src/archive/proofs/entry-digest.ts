@@ -8,9 +8,13 @@
  * The two forms are domain-separated: a payload is JSON, whereas the input of a Merkle hash starts with byte 0 or 1.
  */
 import { fullSha256 } from '../../platform/digest.ts';
-import { type ArchiveRecord, decodeArchiveRecord } from '../../store/log/archive-record.ts';
+import { type ArchivedFile, type ArchiveRecord, decodeArchiveRecord } from '../../store/log/archive-record.ts';
 import { buildInclusionPath, buildMerkleTree, computeRootFromPath, hashLeaf } from './merkle-tree.ts';
-import { listProvableFiles } from './provable-files.ts';
+
+/** A provable file: one that has a Merkle tree. */
+export type FileWithTree = ArchivedFile & { readonly tree: NonNullable<ArchivedFile['tree']> };
+
+export const hasTree = (file: ArchivedFile): file is FileWithTree => file.tree !== undefined;
 
 /** All that verification needs to know about an archive file. */
 export interface FileSummary {
@@ -30,8 +34,11 @@ export interface ProvenSummary extends FileSummary {
   readonly path: readonly Buffer[];
 }
 
-export const summarizeFiles = (record: ArchiveRecord): readonly FileSummary[] =>
-  listProvableFiles(record).map(({ tree, firstMs, lastMs }) => ({ epoch: record.epoch, ...tree, firstMs, lastMs }));
+/** Returns the summaries of the provable files that an entry adds. */
+export function summarizeFiles(record: ArchiveRecord): readonly FileSummary[] {
+  const files = 'files' in record ? record.files : 'held' in record ? record.held : [];
+  return files.filter(hasTree).map(({ tree, firstMs, lastMs }) => ({ epoch: record.epoch, ...tree, firstMs, lastMs }));
+}
 
 const hashSummary = ({ epoch, root, leaves, firstMs, lastMs }: FileSummary): Buffer =>
   hashLeaf(Buffer.from(JSON.stringify([epoch, root, leaves, firstMs, lastMs])));

@@ -30,10 +30,8 @@ export const buildMerkleTree = (leaves: Uint8Array): MerkleTreeHead => ({
 export function buildInclusionPath(leaves: Uint8Array, leafIndex: number): Uint8Array[] {
   if (leaves.length === merkleHashSizeBytes) return [];
   const leftLeafCount = countLeftLeaves(leaves.length / merkleHashSizeBytes);
-  const [leftLeaves, rightLeaves] = [
-    leaves.subarray(0, merkleHashSizeBytes * leftLeafCount),
-    leaves.subarray(merkleHashSizeBytes * leftLeafCount),
-  ];
+  const leftLeaves = leaves.subarray(0, merkleHashSizeBytes * leftLeafCount);
+  const rightLeaves = leaves.subarray(leftLeaves.length);
   return leafIndex < leftLeafCount
     ? [...buildInclusionPath(leftLeaves, leafIndex), computeRoot(rightLeaves)]
     : [...buildInclusionPath(rightLeaves, leafIndex - leftLeafCount), computeRoot(leftLeaves)];
@@ -45,11 +43,7 @@ export function buildInclusionPath(leaves: Uint8Array, leafIndex: number): Uint8
  */
 export function computeRootFromPath(
   leaf: Uint8Array,
-  {
-    leafIndex,
-    count,
-    path,
-  }: { readonly leafIndex: number; readonly count: number; readonly path: readonly Uint8Array[] },
+  { leafIndex, count, path }: Readonly<{ leafIndex: number; count: number; path: readonly Uint8Array[] }>,
 ): Uint8Array | null {
   const sibling = path.at(-1);
   if (count === 1 || sibling === undefined)
@@ -57,9 +51,8 @@ export function computeRootFromPath(
   const leftLeafCount = countLeftLeaves(count);
   const isLeft = leafIndex < leftLeafCount;
   const subtreeRoot = computeRootFromPath(leaf, {
-    ...(isLeft
-      ? { leafIndex, count: leftLeafCount }
-      : { leafIndex: leafIndex - leftLeafCount, count: count - leftLeafCount }),
+    leafIndex: isLeft ? leafIndex : leafIndex - leftLeafCount,
+    count: isLeft ? leftLeafCount : count - leftLeafCount,
     path: path.slice(0, -1),
   });
   if (subtreeRoot === null) return null;

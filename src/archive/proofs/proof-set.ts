@@ -5,7 +5,7 @@
 import { isRecordScope } from '../../otlp/logs/stored-record.ts';
 import { type Provenance, readProvenance, withoutWriter } from '../../otlp/provenance.ts';
 import type { NumberedCheckpoint } from './checkpoint.ts';
-import { hashScope, hashSpan } from './trace-leaves.ts';
+import { hashScopeSpans } from './trace-leaves.ts';
 import { decodeProof, type ProvenPart, type TraceProof, verifyProof } from './trace-proof.ts';
 
 /** Throws if any proof in the file was modified or truncated. */
@@ -39,11 +39,8 @@ export const listProvenance = (parts: readonly Pick<ProvenPart, 'scopes'>[]): Pr
  */
 export const countDistinctSpans = (parts: readonly Pick<ProvenPart, 'scopes'>[]): number =>
   new Set(
-    parts.flatMap(({ scopes }) =>
-      scopes.flatMap(({ resource, scope, spans }) => {
-        if (isRecordScope({ scopeBytes: scope })) return [];
-        const scopeDigest = hashScope({ resourceBytes: withoutWriter(resource), scopeBytes: scope });
-        return spans.map((span) => hashSpan(scopeDigest, span).toString('hex'));
-      }),
-    ),
+    parts
+      .flatMap(({ scopes }) => scopes.filter(({ scope }) => !isRecordScope({ scopeBytes: scope })))
+      .flatMap((scope) => hashScopeSpans({ ...scope, resource: Buffer.from(withoutWriter(scope.resource)) }))
+      .map((hash) => hash.toString('hex')),
   ).size;

@@ -20,6 +20,18 @@ export function hashScope({ resourceBytes, scopeBytes }: BlockScope): Buffer {
 
 export const hashSpan = (scopeDigest: Uint8Array, span: Uint8Array): Buffer => fullSha256(scopeDigest, span);
 
+/** Spans of one resource and scope, as a proof lists them. */
+export interface ProofScope {
+  readonly resource: Buffer;
+  readonly scope: Buffer;
+  readonly spans: readonly Buffer[];
+}
+
+export function hashScopeSpans({ resource, scope, spans }: ProofScope): Buffer[] {
+  const scopeDigest = hashScope({ resourceBytes: resource, scopeBytes: scope });
+  return spans.map((span) => hashSpan(scopeDigest, span));
+}
+
 /** `spanHashes` may be in any order, and may contain duplicates. */
 export function computeTraceLeaf(traceId: Uint8Array, spanHashes: readonly Uint8Array[]): Buffer {
   const sortedHashes = spanHashes.toSorted((a, b) => Buffer.compare(a, b));
@@ -38,7 +50,10 @@ interface LeafRow {
 }
 
 const tenantNumberBytes = 4;
-/** The part of a span's record that determines its leaf: the trace ID, and a number that stands for the tenant. */
+/**
+ * Each span is sorted as a fixed-size record: its leaf key, followed by its hash. The leaf key is the trace ID and a
+ * number that stands for the tenant.
+ */
 const leafKeyBytes = traceIdBytes + tenantNumberBytes;
 
 export class LeafBuilder {

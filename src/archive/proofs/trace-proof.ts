@@ -17,7 +17,7 @@ import { list, optional, type Read, type Reader, shape, ShapeError, string, whol
 import { extendChainHash, type NumberedCheckpoint } from './checkpoint.ts';
 import { type FileSummary, isSummaryInEntry, summarizeFiles } from './entry-digest.ts';
 import { merkleHashSizeBytes, computeRootFromPath } from './merkle-tree.ts';
-import { hashScope, hashSpan, computeTraceLeaf } from './trace-leaves.ts';
+import { hashScopeSpans, computeTraceLeaf, type ProofScope } from './trace-leaves.ts';
 
 const createBytesReader =
   (encoding: 'hex' | 'base64', length: number | null = null): Reader<Buffer> =>
@@ -67,7 +67,7 @@ const computeChecksum = (body: string): string => fullSha256(Buffer.from(body)).
 const encodePath = (path: readonly Buffer[]): string[] => path.map((sibling) => sibling.toString('hex'));
 
 export function encodeProof(proof: TraceProof): string {
-  const encodeScope = ({ resource, scope, spans }: TraceProof['parts'][number]['scopes'][number]) => ({
+  const encodeScope = ({ resource, scope, spans }: ProofScope) => ({
     resource: resource.toString('base64'),
     scope: scope.toString('base64'),
     spans: spans.map((span) => span.toString('base64')),
@@ -104,7 +104,7 @@ export interface ProvenPart {
   readonly epoch: string;
   /** The epochs of all clusters whose checkpoints cover the spans. */
   readonly checkpointEpochs: readonly string[];
-  readonly scopes: TraceProof['parts'][number]['scopes'];
+  readonly scopes: readonly ProofScope[];
   readonly checkpoint: NumberedCheckpoint | null;
   /** The times of the file's first and last entry, between which the spans were stored. */
   readonly firstMs: number;
@@ -117,29 +117,18 @@ export function verifyProof(
   checkpoints: readonly NumberedCheckpoint[],
 ): readonly ProvenPart[] {
   const chainHashes = [chainPrefix.hash];
-  for (const entry of chain)
-    chainHashes.push(
-      extendChainHash(
-        chainHashes.at(-1) ?? chainPrefix.hash,
-        typeof entry === 'string' ? fullSha256(Buffer.from(entry)) : entry,
-      ),
-    );
+  for (const entry of chain) {
+    const entryDigest = typeof entry === 'string' ? fullSha256(Buffer.from(entry)) : entry;
+    chainHashes.push(extendChainHash(chainHashes.at(-1) as Buffer, entryDigest));
+  }
   if (parts.length === 0) throw new Error('it contains no spans');
   const seenRoots = new Set<string>();
   return parts.map((part) => {
     const { entry, leaf: leafIndex, path, scopes } = part;
     const provenFile = findProvenFile(chain, part);
-    const spanHashes = scopes.flatMap(({ resource, scope, spans: scopeSpans }) => {
-      const scopeDigest = hashScope({ resourceBytes: resource, scopeBytes: scope });
-      return scopeSpans.map((span) => hashSpan(scopeDigest, span));
-    });
-    const root =
-      provenFile &&
-      computeRootFromPath(computeTraceLeaf(traceId, spanHashes), {
-        leafIndex,
-        count: provenFile.leaves,
-        path,
-      });
+    const spanHashes = scopes.flatMap(hashScopeSpans);
+    const leaf = computeTraceLeaf(traceId, spanHashes);
+    const root = provenFile && computeRootFromPath(leaf, { leafIndex, count: provenFile.leaves, path });
     if (!provenFile || !root || Buffer.from(root).toString('hex') !== provenFile.root)
       throw new Error('the trace does not match the archived trace');
     // A leaf covers only distinct spans, so a duplicated span or part would otherwise verify as an additional one.
@@ -163,14 +152,8 @@ export function verifyProof(
     );
     const [checkpoint = null] = coveringCheckpoints.toSorted((a, b) => a.entries - b.entries || a.timeMs - b.timeMs);
     const checkpointEpochs = [...new Set(coveringCheckpoints.map(({ epoch }) => epoch))];
-    return {
-      epoch: provenFile.epoch,
-      checkpointEpochs,
-      scopes,
-      checkpoint,
-      firstMs: provenFile.firstMs,
-      lastMs: provenFile.lastMs,
-    };
+    const { firstMs, lastMs } = provenFile;
+    return { epoch: provenFile.epoch, checkpointEpochs, scopes, checkpoint, firstMs, lastMs };
   });
 }
 

@@ -19,8 +19,9 @@ const maxDiskEntries = 20_000;
 /** Smaller files are verified with a single request, so their digests are not worth storing on disk. */
 const minBlocksForDisk = 9;
 
-interface HashedFile {
+export interface Checksum {
   readonly bytes: number;
+  /** In hex. */
   readonly sha256: string;
 }
 
@@ -33,7 +34,7 @@ export class BlockDigestCache {
     this.#directory = directory;
   }
 
-  async get(file: HashedFile): Promise<Buffer | null> {
+  async get(file: Checksum): Promise<Buffer | null> {
     const path = this.#getPath(file);
     const digests =
       this.#memoryCache.peek(file.sha256) ?? (path === null ? null : await readFile(path).catch(() => null));
@@ -42,7 +43,7 @@ export class BlockDigestCache {
     return digests;
   }
 
-  async set(file: HashedFile, digests: Buffer): Promise<void> {
+  async set(file: Checksum, digests: Buffer): Promise<void> {
     this.#memoryCache.set(file.sha256, digests);
     const path = this.#getPath(file);
     if (path === null || this.#directory === null) return;
@@ -55,13 +56,13 @@ export class BlockDigestCache {
     }
   }
 
-  async delete(file: HashedFile): Promise<void> {
+  async delete(file: Checksum): Promise<void> {
     this.#memoryCache.delete(file.sha256);
     const path = this.#getPath(file);
     if (path !== null) await rm(path, { force: true }).catch(() => undefined);
   }
 
-  #getPath({ bytes, sha256 }: HashedFile): string | null {
+  #getPath({ bytes, sha256 }: Checksum): string | null {
     return this.#directory === null || bytes < minBlocksForDisk * digestBlockSizeBytes
       ? null
       : join(this.#directory, sha256);

@@ -4,7 +4,7 @@ import { AwsClient } from 'aws4fetch';
 import { toError } from '../../../common/errors.ts';
 import { Backoff } from '../../../platform/backoff.ts';
 import { createOutboundFetch } from '../../../platform/real/outbound-fetch.ts';
-import { type AwsConfig, type Environment, loadAwsConfig } from './aws-config.ts';
+import { type Environment, loadAwsConfig } from './aws-config.ts';
 import { CredentialProvider } from './bucket-credentials.ts';
 import { isCredentialRejection, toBucketError } from './bucket-errors.ts';
 import { type BucketSettings, readCaBundle, resolveBucketSettings } from './bucket-settings.ts';
@@ -53,18 +53,14 @@ export class BucketClient {
    */
   async send(key: string, request: BucketRequest = {}): Promise<BucketResponse> {
     const { allowedStatuses = [], method, signal } = request;
+    const [location, bucket] = [this.#location, this.#bucket];
     const backoff = new Backoff(initialBackoffMs, Infinity, 4);
     for (let attempt = 1; ; attempt += 1) {
       const delayMs = backoff.nextDelayMs();
       const config = await loadAwsConfig(this.#environment);
-      const { baseUrl, region } = resolveBucketSettings(this.#bucket, config);
-      const fetch = await this.#getFetch(config);
-      const credentials = await this.#credentialProvider.getCredentials({
-        location: this.#location,
-        config,
-        region,
-        fetch,
-      });
+      const { baseUrl, region } = resolveBucketSettings(bucket, config);
+      const fetch = (this.#fetch ??= createOutboundFetch(await readCaBundle(config), this.#environment));
+      const credentials = await this.#credentialProvider.getCredentials({ location, config, region, fetch });
       const url = baseUrl + key.split('/').map(encodeURIComponent).join('/') + (request.query ?? '');
       const outcome = await this.#sendOnce(url, request, { credentials, region, fetch });
       const canRetry = attempt < maxAttempts && signal?.aborted !== true;
@@ -88,21 +84,9 @@ export class BucketClient {
         if (attempt === 1) continue;
       }
       const secrets = [credentials.secretAccessKey, credentials.sessionToken ?? ''];
-      throw toBucketError({
-        location: this.#location,
-        bucket: this.#bucket,
-        region,
-        status: outcome.status,
-        body,
-        isUpload: method === 'PUT',
-        secrets,
-      });
+      const isUpload = method === 'PUT';
+      throw toBucketError({ location, bucket, region, status: outcome.status, body, isUpload, secrets });
     }
-  }
-
-  async #getFetch(config: AwsConfig): Promise<typeof fetch> {
-    this.#fetch ??= createOutboundFetch(await readCaBundle(config), this.#environment);
-    return this.#fetch;
   }
 
   async #sendOnce(
@@ -135,12 +119,8 @@ export class BucketClient {
       );
     }
     try {
-      return {
-        ok: response.ok,
-        status: response.status,
-        headers: response.headers,
-        body: new Uint8Array(await response.arrayBuffer()),
-      };
+      const { ok, status } = response;
+      return { ok, status, headers: response.headers, body: new Uint8Array(await response.arrayBuffer()) };
     } catch (error) {
       return new ObjectStoreError(
         `the response from ${this.#location} was truncated (${toError(error).message}): retry`,

@@ -1,6 +1,6 @@
 /**
- * Provides the credentials for a bucket. The first source that is configured is the only one used: if it fails, the request fails, so
- * that a node never continues under another identity. No error contains a secret.
+ * Provides the credentials for a bucket. The first source that is configured is the only one used: if it fails, the
+ * request fails, so that a node never continues under another identity. No error contains a secret.
  */
 import type { AwsConfig } from './aws-config.ts';
 import {

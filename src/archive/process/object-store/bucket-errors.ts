@@ -43,15 +43,8 @@ function findHintByMessage(message: string): string | undefined {
     : undefined;
 }
 
-export function toBucketError({
-  location,
-  bucket,
-  region,
-  status,
-  body,
-  isUpload,
-  secrets,
-}: ErrorResponse): ObjectStoreError {
+export function toBucketError(response: ErrorResponse): ObjectStoreError {
+  const { location, bucket, region, status, body, isUpload, secrets } = response;
   const code = readElement(body, 'Code') ?? '';
   // Glacier, or an archive tier of Intelligent-Tiering.
   if (code === 'InvalidObjectState')

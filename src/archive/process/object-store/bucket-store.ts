@@ -7,6 +7,7 @@ import { createHash } from 'node:crypto';
 import { openAsBlob } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
+import { pluralize } from '../../../common/format.ts';
 import { MiB } from '../../../common/units.ts';
 import { withDiskErrors } from '../../../platform/real/system-error.ts';
 import { BucketClient, type BucketRequest, type BucketResponse } from './bucket-client.ts';
@@ -75,9 +76,8 @@ export class BucketStore implements ObjectStore {
   }
 
   async putBytes(key: string, bytes: Uint8Array): Promise<void> {
-    const [sha256, md5] = ['sha256', 'md5'].map((name) => createHash(name).update(bytes).digest('hex'));
-    const file = { bytes: bytes.length, sha256: sha256 as string, md5: md5 as string };
-    await this.#upload(key, new Blob([bytes]), file);
+    const hash = (algorithm: string): string => createHash(algorithm).update(bytes).digest('hex');
+    await this.#upload(key, new Blob([bytes]), { bytes: bytes.length, sha256: hash('sha256'), md5: hash('md5') });
   }
 
   async read(key: string, start: number, end: number, signal?: AbortSignal): Promise<Uint8Array | null> {
@@ -152,7 +152,7 @@ export class BucketStore implements ObjectStore {
       );
     if (remainingVersions.length > 0)
       throw new ObjectStoreError(
-        `failed to delete ${remainingVersions.length} old object ${remainingVersions.length === 1 ? 'version' : 'versions'} in ${this.name}: allow s3:DeleteObjectVersion. Versions under Object Lock remain until their lock expires.`,
+        `failed to delete ${pluralize(remainingVersions.length, 'old object version')} in ${this.name}: allow s3:DeleteObjectVersion. Versions under Object Lock remain until their lock expires.`,
       );
   }
 
@@ -160,12 +160,7 @@ export class BucketStore implements ObjectStore {
   async #deleteVersion({ key, versionQuery }: ObjectVersion): Promise<number | null> {
     if (versionQuery === null) return null;
     const query = `?${String(new URLSearchParams(versionQuery))}`;
-    const response = await this.#send(key, {
-      method: 'DELETE',
-      query,
-      allowedStatuses: [400, 403, 404, 405, 409, 501],
-    });
-    return response.status;
+    return (await this.#send(key, { method: 'DELETE', query, allowedStatuses: [400, 403, 404, 405, 409, 501] })).status;
   }
 
   async #findVersions({ prefix, matches, mayHaveVersions }: VersionSearch): Promise<readonly ObjectVersion[]> {
@@ -200,10 +195,8 @@ export class BucketStore implements ObjectStore {
   async #upload(key: string, body: Blob, file: Omit<LocalFile, 'path'>): Promise<void> {
     const signal = AbortSignal.timeout(uploadTimeoutMs);
     const { shouldSendChecksums, encryptionHeaders } = await this.#client.readSettings();
-    const [sha256, md5] = [file.sha256, file.md5].map((hex) => Buffer.from(hex, 'hex').toString('base64')) as [
-      string,
-      string,
-    ];
+    const toBase64 = (hex: string): string => Buffer.from(hex, 'hex').toString('base64');
+    const [sha256, md5] = [toBase64(file.sha256), toBase64(file.md5)];
     // A bucket with Object Lock requires one of these two headers.
     const checksumHeader = shouldSendChecksums ? { 'x-amz-checksum-sha256': sha256 } : { 'content-md5': md5 };
     const headers = { 'x-amz-content-sha256': file.sha256, ...checksumHeader, ...encryptionHeaders };

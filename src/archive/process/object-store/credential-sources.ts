@@ -1,6 +1,6 @@
 /**
- * The sources of temporary credentials, in the order of the AWS SDKs. The SDK's providers implement them, and are loaded on demand.
- * Only STS and SSO requests use the proxy: container and instance endpoints are local to the machine.
+ * The sources of temporary credentials, in the order of the AWS SDKs. The SDK's providers implement them, and are
+ * loaded on demand. Only STS and SSO requests use the proxy: container and instance endpoints are local to the machine.
  */
 import { readFile } from 'node:fs/promises';
 import { Readable } from 'node:stream';
@@ -90,15 +90,11 @@ async function readToken(path: string, secrets: string[]): Promise<string> {
 const loadFromProfile: CredentialLoader = async (context) => {
   const { fromIni } = await import('@aws-sdk/credential-provider-ini');
   const { profileName: profile, profilePaths } = context.config;
-  const clientConfig = buildClientConfig(context);
+  const { region, requestHandler } = buildClientConfig(context);
+  const provider = fromIni({ profile, ...profilePaths, ignoreCache: true, clientConfig: { requestHandler } });
   // SSO has its own region, so the bucket's region is only a default.
-  const callerClientConfig = { region: async () => clientConfig.region, requestHandler: clientConfig.requestHandler };
-  return fromIni({
-    profile,
-    ...profilePaths,
-    ignoreCache: true,
-    clientConfig: { requestHandler: clientConfig.requestHandler },
-  })({ callerClientConfig });
+  const callerClientConfig = { region: async () => region, requestHandler };
+  return provider({ callerClientConfig });
 };
 
 const loadFromWebIdentity: CredentialLoader = async (context, secrets) => {
@@ -149,7 +145,7 @@ interface SdkRequest {
   readonly body?: string | Uint8Array<ArrayBuffer>;
 }
 
-/** Makes the SDK's clients send their requests with the same `fetch` as the bucket, and so with its proxy and certificates. */
+/** Makes the SDK's clients use the same `fetch` as the bucket, and so the same proxy and certificates. */
 function buildClientConfig({ region, fetch }: CredentialSourceContext) {
   const handle = async ({ method, protocol, hostname, port, path, query, headers, body }: SdkRequest) => {
     const url = new URL(`${protocol}//${hostname}${port === undefined ? '' : `:${port}`}${path}`);

@@ -44,8 +44,8 @@ export interface ObjectStore {
   remove(key: string): Promise<void>;
   /**
    * Deletes all versions of the matching objects, which a versioned bucket keeps after `remove`. `recentKey` names a
-   * recent object, or is null to use the marker. If the bucket does not allow listing versions, that object is probed to
-   * determine whether the bucket is versioned.
+   * recent object, or is null to use the marker. If the bucket does not allow listing versions, that object is probed
+   * to determine whether the bucket is versioned.
    */
   removeVersions?(matches: (key: string) => Promise<boolean>, recentKey: string | null): Promise<void>;
   /** Deletes all versions of one removed file. Rejects if some may remain. */

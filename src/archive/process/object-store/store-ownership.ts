@@ -126,18 +126,14 @@ export function guardStore(store: ObjectStore, claim: OwnerClaim | null): Object
     removeTempFilesSync: () => store.removeTempFilesSync(),
     read: (...args) => store.read(...args),
     list: (prefix) => store.list(prefix),
-    checkAvailable: async () => store.checkAvailable?.(),
+    checkAvailable: () => store.checkAvailable(),
     createTempPath: withOwnershipCheck(store.createTempPath.bind(store)),
     removeStaleTempFiles: withOwnershipCheck(store.removeStaleTempFiles.bind(store)),
     putFile: withOwnershipCheck(store.putFile.bind(store)),
     putBytes: withOwnershipCheck(store.putBytes.bind(store)),
     remove: withOwnershipCheck(store.remove.bind(store)),
-    ...(store.removeVersions === undefined
-      ? {}
-      : { removeVersions: withOwnershipCheck(store.removeVersions.bind(store)) }),
-    ...(store.removeAllVersions === undefined
-      ? {}
-      : { removeAllVersions: withOwnershipCheck(store.removeAllVersions.bind(store)) }),
+    ...(store.removeVersions && { removeVersions: withOwnershipCheck(store.removeVersions.bind(store)) }),
+    ...(store.removeAllVersions && { removeAllVersions: withOwnershipCheck(store.removeAllVersions.bind(store)) }),
   };
 }
 

@@ -1,6 +1,6 @@
 /**
- * The only way to read the contents of archive files. Every byte that it returns belongs to a file with the size and the
- * SHA-256 that the log records.
+ * The only way to read the contents of archive files. Every byte that it returns belongs to a file with the size and
+ * the SHA-256 that the log records.
  *
  * The first read of a Parquet file hashes all of it, and records a digest of each block (block-digests.ts). Every later
  * read fetches whole blocks and compares them with those digests, so it also detects a file that changed afterward.
@@ -22,14 +22,8 @@ import {
   listSkippedFiles,
 } from '../../../common/archive-faults.ts';
 import { toFilterKey, toParquetKey } from '../../file-name.ts';
-import { BlockDigestCache, digestBlockSizeBytes, blockDigestSizeBytes } from './block-digests.ts';
+import { BlockDigestCache, type Checksum, digestBlockSizeBytes, blockDigestSizeBytes } from './block-digests.ts';
 import { type ObjectStore, ColdStorageError, StoreUnreachableError } from './object-store.ts';
-
-export interface Checksum {
-  readonly bytes: number;
-  /** In hex. */
-  readonly sha256: string;
-}
 
 /** A Parquet file or a filter, as the log records it. */
 export interface RecordedObject extends Checksum {
@@ -129,7 +123,7 @@ export class VerifyingReader {
       )
         return blocks.subarray(start - alignedStart, end - alignedStart);
       if (attempt > 1)
-        return this.#reportAndThrow(
+        await this.#reportAndThrow(
           object,
           createFaultError(object.key, 'corrupt', 'its contents change between reads'),
         );
@@ -161,7 +155,7 @@ export class VerifyingReader {
     this.#options.listener?.({ kind: 'checked', name: key, fault: this.#inconsistencies.get(key) ?? null });
   }
 
-  /** Passes an object to `consume` without verifying it, and returns its actual checksum, or null if it does not exist. */
+  /** Passes an object to `consume` without verifying it. Returns its actual checksum, or null if it is missing. */
   streamUnverified(key: string, consume: ChunkConsumer, maxBytes = Infinity): Promise<Checksum | null> {
     return this.#limitDownloads(async () => {
       const hash = createHash('sha256');
@@ -238,18 +232,14 @@ function describeReadError({ message, cause }: Error): string {
   return code === undefined ? message.replace(/\.$/, '') : `the read failed with ${code}`;
 }
 
-function compareChecksums(
-  { key, bytes, sha256 }: RecordedObject,
-  actualChecksum: Checksum | null,
-): ArchiveFileError | null {
-  if (actualChecksum === null) return createFaultError(key, 'missing', '');
-  if (actualChecksum.bytes < bytes)
-    return createFaultError(key, 'truncated', `it has ${actualChecksum.bytes} bytes, but the log records ${bytes}`);
-  if (actualChecksum.bytes > bytes)
+function compareChecksums({ key, bytes, sha256 }: RecordedObject, actual: Checksum | null): ArchiveFileError | null {
+  if (actual === null) return createFaultError(key, 'missing', '');
+  if (actual.bytes < bytes)
+    return createFaultError(key, 'truncated', `it has ${actual.bytes} bytes, but the log records ${bytes}`);
+  if (actual.bytes > bytes)
     return createFaultError(key, 'corrupt', `it is longer than the ${bytes} bytes that the log records`);
-  return actualChecksum.sha256 === sha256
-    ? null
-    : createFaultError(key, 'corrupt', 'its SHA-256 differs from the one in the log');
+  if (actual.sha256 !== sha256) return createFaultError(key, 'corrupt', 'its SHA-256 differs from the one in the log');
+  return null;
 }
 
 function computeBlockDigests(bytes: Uint8Array): Buffer {

@@ -127,11 +127,11 @@ async function writeRowGroups(
     return null;
   }
   const { earliestNanos, latestNanos, filterBuilder } = tableBuilder;
-  const hashes = { sha256: sha256.digest('hex'), md5: md5.digest('hex') };
   return {
     spans: tableBuilder.spanCount,
     bytes: sizeBytes,
-    ...hashes,
+    sha256: sha256.digest('hex'),
+    md5: md5.digest('hex'),
     earliestNanos,
     latestNanos,
     filter: filterBuilder.finish(),
@@ -139,6 +139,7 @@ async function writeRowGroups(
   };
 }
 
+/** Converts row groups into Arrow tables, and collects the file's filter, Merkle leaves and time range. */
 class TableBuilder {
   spanCount = 0;
   earliestNanos = 2n ** 64n;

@@ -6,12 +6,11 @@
  * neither. No such row exists below format level 9, so old and new nodes write the same bytes for the same range during
  * a rolling upgrade (rule J1 in docs/protocol.md).
  */
-import { zstdDecompressSync } from 'node:zlib';
 import { type FileMetaData, parquetMetadataAsync, parquetReadObjects } from 'hyparquet';
 import { defaultTenant } from '../../../common/tenants.ts';
 import { MiB } from '../../../common/units.ts';
 import { readProvenance, withoutProvenance } from '../../../otlp/provenance.ts';
-import type { FileBytes } from './read-trace.ts';
+import { compressors, type FileBytes } from './file-bytes.ts';
 import type { RowGroup } from './row-groups.ts';
 
 const columnNames = ['Tenant', 'Writer'];
@@ -24,8 +23,10 @@ export const defaultProvenanceSql = `'${defaultTenant}' AS Tenant, '' AS Writer`
 export const needsProvenanceColumns = ({ scopes }: RowGroup): boolean =>
   scopes.some(({ resourceBytes }) => withoutProvenance(resourceBytes) !== resourceBytes);
 
-export const hasProvenanceColumns = ({ schema }: FileMetaData): boolean =>
-  columnNames.every((column) => schema.some(({ name }) => name === column));
+const hasColumn = ({ schema }: FileMetaData, column: string): boolean => schema.some(({ name }) => name === column);
+
+export const hasProvenanceColumns = (metadata: FileMetaData): boolean =>
+  columnNames.every((column) => hasColumn(metadata, column));
 
 interface ProvenanceRow {
   readonly ResourcePart: Uint8Array;
@@ -53,14 +54,8 @@ export async function findProvenanceMismatch(file: FileBytes): Promise<string | 
 
 async function checkRows(file: FileBytes): Promise<string | null> {
   const metadata = await parquetMetadataAsync(file);
-  const options = {
-    file,
-    metadata,
-    columns: ['ResourcePart', ...columnNames.filter((column) => metadata.schema.some(({ name }) => name === column))],
-    compressors: { ZSTD: (input: Uint8Array): Uint8Array => zstdDecompressSync(input) },
-    utf8: false,
-    useOffsetIndex: true,
-  };
+  const columns = ['ResourcePart', ...columnNames.filter((column) => hasColumn(metadata, column))];
+  const options = { file, metadata, columns, compressors, utf8: false, useOffsetIndex: true };
   for (const range of splitRows(metadata)) {
     const rows = (await parquetReadObjects({ ...options, ...range })) as unknown as ProvenanceRow[];
     for (const [index, row] of rows.entries()) {

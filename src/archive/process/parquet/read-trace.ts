@@ -2,22 +2,15 @@
  * Reads one trace from an archive file, with the exact bytes that clients sent. The file's tail and each row group are
  * fetched with a single read, because reads from a bucket have high latency.
  */
-import { zstdDecompressSync } from 'node:zlib';
 import { type FileMetaData, parquetMetadataAsync, parquetReadObjects } from 'hyparquet';
 import { KiB, nsPerUs } from '../../../common/units.ts';
 import { readWriter } from '../../../otlp/provenance.ts';
 import { encodeResourceSpans } from '../../../otlp/regroup-spans.ts';
 import type { FileContentKind } from '../../file-name.ts';
 import { FilterBuilder } from '../../filter-file.ts';
-import { SpanColumns } from './span-columns.ts';
+import { type ByteRange, compressors, type FileBytes, getChunkRange, listRowRanges } from './file-bytes.ts';
+import { rawColumnNames, rebuildColumnNames, SpanColumns, stringColumns } from './span-columns.ts';
 import { SpanRebuilder } from './span-form.ts';
-import type { ArrowStringColumn } from './string-column.ts';
-
-/** Random access to the bytes of a file. */
-export interface FileBytes {
-  readonly byteLength: number;
-  slice(start: number, end?: number): Promise<ArrayBuffer>;
-}
 
 /** The tail contains the footer and the page indexes. */
 const tailBytes = 512 * KiB;
@@ -37,39 +30,12 @@ interface ParquetRow {
   readonly ScopePart: Bytes;
 }
 
-/** Maps the Parquet names of string columns to the fields of `SpanColumns`. */
-const stringColumns = {
-  TraceState: 'traceState',
-  SpanName: 'name',
-  SpanKind: 'kind',
-  StatusCode: 'statusCode',
-  StatusMessage: 'statusMessage',
-  TraceId: 'traceId',
-  SpanId: 'spanId',
-  ParentSpanId: 'parentSpanId',
-} as const;
-const stringColumnNames = Object.keys(stringColumns) as (keyof typeof stringColumns)[];
-const otherColumnNames = [
-  'Timestamp',
-  'StartNanos',
-  'Duration',
-  'SpanAttributes',
-  'Form',
-  'Exact',
-  'ResourcePart',
-  'ScopePart',
-];
-
-/** A file of log records stores the exact bytes of every row. */
-const recordColumnNames = ['SpanId', 'Exact', 'ResourcePart', 'ScopePart'];
-
 const parsers = {
   stringFromBytes: (bytes: Uint8Array) => bytes,
   timestampFromMicroseconds: (micros: bigint) => micros,
 };
-const compressors = { ZSTD: (input: Uint8Array): Uint8Array => zstdDecompressSync(input) };
 
-/** Returns a TracesData message with the trace's spans or log records in these row groups, or null if there are none. */
+/** Returns the trace's spans or log records in these row groups as a TracesData message, or null if there are none. */
 export async function readTraceFromFile(
   file: FileBytes,
   traceId: Uint8Array,
@@ -81,11 +47,9 @@ export async function readTraceFromFile(
   const metadata = disableMapDecoding(await parquetMetadataAsync(cachedFile));
   const hexTraceId = Buffer.from(Buffer.from(traceId).toString('hex'));
   const builder = new TracesDataBuilder();
+  const rowRanges = listRowRanges(metadata);
   for (const group of rowGroups) {
-    const rowStart = metadata.row_groups
-      .slice(0, group)
-      .reduce((sum, { num_rows: rowCount }) => sum + Number(rowCount), 0);
-    const rowEnd = rowStart + Number(metadata.row_groups[group]?.num_rows ?? 0);
+    const { rowStart = 0, rowEnd = 0 } = rowRanges[group] ?? {};
     await cachedFile.preload(...getRowGroupRange(metadata, group));
     const options = { file: cachedFile, metadata, compressors, parsers, utf8: false, useOffsetIndex: true };
     const ids = await parquetReadObjects({ ...options, columns: ['TraceId'], rowStart, rowEnd });
@@ -94,7 +58,7 @@ export async function readTraceFromFile(
     const firstMatch = ids.findIndex(isTraceRow);
     if (firstMatch < 0) continue;
     const range = { rowStart: rowStart + firstMatch, rowEnd: rowStart + ids.findLastIndex(isTraceRow) + 1 };
-    const columns = kind === 'records' ? recordColumnNames : [...stringColumnNames, ...otherColumnNames];
+    const columns = kind === 'records' ? ['SpanId', ...rawColumnNames] : rebuildColumnNames;
     for (const row of await parquetReadObjects({ ...options, ...range, columns }))
       builder.add(row as unknown as ParquetRow);
   }
@@ -105,14 +69,11 @@ export async function readTraceFromFile(
 export async function buildTraceFilter(file: FileBytes): Promise<Uint8Array> {
   const metadata = await parquetMetadataAsync(file);
   const filter = new FilterBuilder();
-  let rowStart = 0;
-  for (const { num_rows: rowCount } of metadata.row_groups) {
-    const rowEnd = rowStart + Number(rowCount);
-    const ids = await parquetReadObjects({ file, metadata, compressors, columns: ['TraceId'], rowStart, rowEnd });
+  for (const range of listRowRanges(metadata)) {
+    const ids = await parquetReadObjects({ file, metadata, compressors, columns: ['TraceId'], ...range });
     filter.finishRowGroup(
       ids.map(({ TraceId: hexTraceId }) => ({ raw: Buffer.from(String(hexTraceId), 'hex'), traceIdOffset: 0 })),
     );
-    rowStart = rowEnd;
   }
   return filter.finish();
 }
@@ -159,13 +120,8 @@ class TracesDataBuilder {
   #rebuild(row: ParquetRow, form: Bytes): Uint8Array {
     const columns = this.#columns;
     columns.clear();
-    const appendValue = (value: Uint8Array, column: ArrowStringColumn): void => column.addBytes(value, 0, value.length);
-    for (const name of stringColumnNames)
-      appendValue((row as unknown as Record<string, Uint8Array>)[name] as Bytes, columns[stringColumns[name]]);
-    for (const { key, value } of Object.values(row.SpanAttributes).flat()) {
-      appendValue(key, columns.attributes.keys);
-      appendValue(value, columns.attributes.values);
-    }
+    for (const [name, field] of stringColumns) columns[field].add(Reflect.get(row, name) as Bytes);
+    for (const { key, value } of Object.values(row.SpanAttributes).flat()) columns.attributes.add(key, value);
     columns.attributes.endRow();
     const startNs = BigInt.asUintN(64, row.Timestamp * nsPerUs + BigInt(row.StartNanos));
     columns.addTimes(startNs, startNs + row.Duration);
@@ -183,14 +139,11 @@ function disableMapDecoding(metadata: FileMetaData): FileMetaData {
   return { ...metadata, schema };
 }
 
-/** Returns the byte range of a row group. */
-function getRowGroupRange({ row_groups: groups }: FileMetaData, groupIndex: number): [start: number, end: number] {
-  const chunks = (groups[groupIndex]?.columns ?? []).flatMap(({ meta_data: chunk }) =>
-    chunk === undefined ? [] : [chunk],
+function getRowGroupRange({ row_groups: groups }: FileMetaData, groupIndex: number): ByteRange {
+  const offsets = (groups[groupIndex]?.columns ?? []).flatMap(({ meta_data: chunk }) =>
+    chunk === undefined ? [] : getChunkRange(chunk),
   );
-  const starts = chunks.map((chunk) => Number(chunk.dictionary_page_offset ?? chunk.data_page_offset));
-  const ends = chunks.map((chunk, i) => (starts[i] as number) + Number(chunk.total_compressed_size));
-  return [Math.min(...starts), Math.max(...ends)];
+  return [Math.min(...offsets), Math.max(...offsets)];
 }
 
 /** Serves reads from preloaded ranges where possible. */

@@ -12,8 +12,6 @@ const [bodyKeyBytes, severityKeyBytes] = [Buffer.from(bodyKey), Buffer.from(seve
 /** The highest severity that OTLP defines. */
 const maxSeverityNumber = 24;
 
-const append = (column: ArrowStringColumn, value: Uint8Array): void => column.addBytes(value, 0, value.length);
-
 export class RecordColumns {
   /** Empty for a record without a span ID. */
   readonly spanId = new ArrowStringColumn();
@@ -36,12 +34,13 @@ export class RecordColumns {
       for (const { tag, value } of readFields(raw.subarray(start, end)))
         if (tag === storedRecordTags.flags) this.traceFlags[row] = value[0] ?? 0;
         else if (tag === kindTag) {
+          // A stored record keeps its severity number in the field for the span kind.
           const severity = new WireReader(value).readUint32();
           this.severityNumber[row] = severity > maxSeverityNumber ? 0 : severity;
         }
       const spanId = spans.spanId.at(row);
       if (spanId.equals(missingSpanIdHex)) this.spanId.addEmpty();
-      else append(this.spanId, spanId);
+      else this.spanId.add(spanId);
       this.#splitAttributes(spans.eventAttributes, row);
     }
     this.attributes.makeKeysUnique();
@@ -57,12 +56,9 @@ export class RecordColumns {
     ] as const)
       if (next > first && keys.at(next - 1).equals(key)) {
         next -= 1;
-        append(column, values.at(next));
+        column.add(values.at(next));
       } else column.addEmpty();
-    for (let index = first; index < next; index += 1) {
-      append(this.attributes.keys, keys.at(index));
-      append(this.attributes.values, values.at(index));
-    }
+    for (let index = first; index < next; index += 1) this.attributes.add(keys.at(index), values.at(index));
     this.attributes.endRow();
   }
 }

@@ -17,6 +17,7 @@ const columnFields = {
   columnIndex: 6,
   columnIndexBytes: 7,
 };
+/** The offsets of a column chunk's data page, index page and dictionary page. */
 const chunkOffsetFields = [9, 10, 11];
 const pageLocationsField = 1;
 const pageOffsetField = 1;
@@ -76,14 +77,14 @@ export class RowGroupJoiner {
     const groups = footers.flatMap((inputFooter) => getStructs(inputFooter, footerFields.rowGroups));
     const columns = groups.flatMap((group, ordinal) => {
       const input = this.#inputs[ordinal] as InputFile;
-      return getStructs(group, groupFields.columns).map((column) => ({ column, part: input }));
+      return getStructs(group, groupFields.columns).map((column) => ({ column, input }));
     });
     for (const [ordinal, group] of groups.entries()) {
       setNumber(group, groupFields.ordinal, ordinal);
       shiftOffset(group, groupFields.fileOffset, this.#inputs[ordinal]?.offsetShift ?? 0);
     }
-    for (const { column, part: input } of columns) relocateColumn(column, input, append);
-    for (const { column, part: input } of columns) relocateOffsetIndex(column, input, append);
+    for (const { column, input } of columns) relocateColumn(column, input, append);
+    for (const { column, input } of columns) relocateOffsetIndex(column, input, append);
     this.rowCount = groups.reduce((sum, group) => sum + getNumber(group, groupFields.rows), 0);
     setNumber(footer, footerFields.rows, this.rowCount);
     const rowGroupsField = footer.get(footerFields.rowGroups);
@@ -97,14 +98,10 @@ export class RowGroupJoiner {
 }
 
 /** Appends a page index to the joined file, and returns its offset. */
-type AppendPageIndex = (index: Uint8Array) => number;
+type Append = (pageIndex: Uint8Array) => number;
 
 /** Shifts the offsets of a column chunk, and appends its column index. */
-function relocateColumn(
-  column: ThriftStruct,
-  { tail, tailOffset, offsetShift }: InputFile,
-  append: AppendPageIndex,
-): void {
+function relocateColumn(column: ThriftStruct, { tail, tailOffset, offsetShift }: InputFile, append: Append): void {
   shiftOffset(column, columnFields.fileOffset, offsetShift);
   const chunk = column.get(columnFields.chunk)?.value as ThriftStruct;
   for (const field of chunkOffsetFields) shiftOffset(chunk, field, offsetShift);
@@ -115,11 +112,7 @@ function relocateColumn(
 }
 
 /** Shifts the page offsets in a column chunk's offset index, and appends that index. */
-function relocateOffsetIndex(
-  column: ThriftStruct,
-  { tail, tailOffset, offsetShift }: InputFile,
-  append: AppendPageIndex,
-): void {
+function relocateOffsetIndex(column: ThriftStruct, { tail, tailOffset, offsetShift }: InputFile, append: Append): void {
   const start = getNumber(column, columnFields.offsetIndex) - tailOffset;
   if (start < 0) return;
   const index = new ThriftReader(tail, start).readStruct();

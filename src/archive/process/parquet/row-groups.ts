@@ -4,6 +4,7 @@
  * (stored-record.ts), and are grouped in the same way.
  */
 import { MiB } from '../../../common/units.ts';
+import { spanIdBytes, traceIdBytes } from '../../../otlp/constants.ts';
 import { isRecordScope } from '../../../otlp/logs/stored-record.ts';
 import { readTenant } from '../../../otlp/provenance.ts';
 import { SpanFields } from '../../../otlp/span-fields.ts';
@@ -34,19 +35,15 @@ export interface RowGroup {
   readonly scopes: readonly BlockScope[];
 }
 
-const [traceIdBytes, timeBytes, spanIdBytes] = [16, 8, 8];
+const timeBytes = 8;
 
 class RowGroupBuilder {
   readonly #lastRowByKey = new Map<string, SpanRow>();
   readonly #rows: SpanRow[] = [];
   readonly #scopes = new ScopeTable();
-  readonly #fields: SpanFields;
+  readonly #fields = new SpanFields();
   readonly #keyBuffer = Buffer.alloc(traceIdBytes + timeBytes + spanIdBytes);
   #sizeBytes = 0;
-
-  constructor(fields: SpanFields) {
-    this.#fields = fields;
-  }
 
   get rowCount(): number {
     return this.#rows.length;
@@ -108,12 +105,10 @@ const maxBatchBytes = 2 * MiB;
 /** Splits a row group into batches. A row that exceeds the byte limit gets its own batch. */
 export function* splitIntoBatches({ rows, scopes }: RowGroup): Generator<readonly SpanRow[], void, undefined> {
   // Each row stores its scope twice: as raw bytes, and decoded.
-  const scopeBytes = scopes.map(
-    ({ resourceBytes, scopeBytes: encodedScope }) => 2 * (resourceBytes.length + encodedScope.length),
-  );
+  const scopeSizes = scopes.map(({ resourceBytes, scopeBytes }) => 2 * (resourceBytes.length + scopeBytes.length));
   let [batchStart, batchBytes] = [0, 0];
   for (const [i, { start, end, scope }] of rows.entries()) {
-    const rowBytes = end - start + (scopeBytes[scope] as number);
+    const rowBytes = end - start + (scopeSizes[scope] as number);
     if (i > batchStart && (i - batchStart === maxBatchSpans || batchBytes + rowBytes > maxBatchBytes)) {
       yield rows.slice(batchStart, i);
       [batchStart, batchBytes] = [i, 0];
@@ -146,8 +141,7 @@ export async function* buildRowGroups(
   batches: AsyncIterable<SpanBatch>,
   { maxGroupSpans, maxGroupBytes }: RowGroupOptions,
 ): AsyncGenerator<RowGroup, void, undefined> {
-  const fields = new SpanFields();
-  let group = new RowGroupBuilder(fields);
+  let group = new RowGroupBuilder();
   for await (const batch of batches) {
     let scopeIndexes: number[] = [];
     for (const { raw, start, end, scope, scopes } of batch) {
@@ -155,7 +149,7 @@ export async function* buildRowGroups(
       group.add(raw, start, end, scopeIndexes[scope]);
       if (group.rowCount < maxGroupSpans && group.sizeBytes < maxGroupBytes) continue;
       yield group.finish();
-      group = new RowGroupBuilder(fields);
+      group = new RowGroupBuilder();
       scopeIndexes = [];
     }
   }

@@ -8,7 +8,7 @@ import { AttributeColumn, ArrowStringColumn } from './string-column.ts';
 type Attribute = readonly [key: Buffer, value: Buffer];
 
 /** A scope and its resource, in the representation that the columns use. */
-export interface ScopeValues {
+export interface ScopeValues extends BlockScope {
   readonly service: Buffer;
   readonly resource: readonly Attribute[];
   readonly name: Buffer;
@@ -17,9 +17,6 @@ export interface ScopeValues {
   readonly tenant: Buffer;
   /** Empty if no writer was recorded. */
   readonly writer: Buffer;
-  /** The raw bytes of all ResourceSpans and ScopeSpans fields other than the spans, exactly as they were stored. */
-  readonly resourceBytes: Uint8Array;
-  readonly scopeBytes: Uint8Array;
 }
 
 export function toScopeValues(encodedScope: BlockScope): ScopeValues {
@@ -50,11 +47,8 @@ export class ScopeColumns {
 
   add(scope: ScopeValues): void {
     for (const name of ['service', 'name', 'version', 'resourceBytes', 'scopeBytes', 'tenant', 'writer'] as const)
-      this[name].addBytes(scope[name], 0, scope[name].length);
-    for (const [key, value] of scope.resource) {
-      this.resource.keys.addBytes(key, 0, key.length);
-      this.resource.values.addBytes(value, 0, value.length);
-    }
+      this[name].add(scope[name]);
+    for (const [key, value] of scope.resource) this.resource.add(key, value);
     this.resource.endRow();
   }
 

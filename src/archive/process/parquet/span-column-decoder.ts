@@ -28,8 +28,9 @@ import {
 } from '../../../otlp/span-tags.ts';
 import { formatAttributeValue } from '../../../otlp/format-value.ts';
 import { makeTag, WireReader, wireTypes } from '../../../otlp/wire.ts';
-import { kindNames, type SpanColumns, statusNames } from './span-columns.ts';
-import { typeLetters, valueFirstOffset } from './span-form.ts';
+import { kindNames, statusNames } from '../../span-sql.ts';
+import type { SpanColumns } from './span-columns.ts';
+import { statusLetters, typeLetters, valueFirstOffset } from './span-form.ts';
 import type { AttributeColumn, ArrowStringColumn } from './string-column.ts';
 
 const flagsTag = makeTag(16, wireTypes.fixed32);
@@ -161,10 +162,10 @@ export class SpanColumnDecoder {
     let statusCode = previousStatusCode;
     this.#readMessage((tag) => {
       if (tag === statusMessageTag) {
-        this.#appendFormLetter(0x6d);
+        this.#appendFormLetter(statusLetters.message);
         this.#statusMessage.capture(reader);
       } else if (tag === statusCodeTag) {
-        this.#appendFormLetter(0x63);
+        this.#appendFormLetter(statusLetters.code);
         statusCode = reader.readUint32();
       } else {
         this.#canRebuild = false;
@@ -267,6 +268,7 @@ export class SpanColumnDecoder {
     return typeLetters.double;
   }
 
+  /** Starts a token of the form: a space, and the field number in decimal. */
   #appendFormField(field: number): void {
     if (this.#formLength >= maxFormBytes) this.#canRebuild = false;
     if (!this.#canRebuild) return;

@@ -1,13 +1,30 @@
 /**
  * The queryable columns for a batch of spans, as stored in an archive file. They are filled from encoded spans
- * (span-column-decoder.ts) or from a file (stored-spans.ts). `SpanRebuilder` (span-form.ts) reconstructs the encoded spans from
- * them.
+ * (span-column-decoder.ts) or from a file (stored-spans.ts). `SpanRebuilder` (span-form.ts) reconstructs the encoded
+ * spans from them.
  */
 import { nsPerUs } from '../../../common/units.ts';
 import { AttributeColumn, ListOffsets, ArrowStringColumn } from './string-column.ts';
 
-export const kindNames = ['Unspecified', 'Internal', 'Server', 'Client', 'Producer', 'Consumer'];
-export const statusNames = ['Unset', 'Ok', 'Error'];
+/** The Parquet names of the string columns, with their fields in `SpanColumns`. */
+export const stringColumns = Object.entries({
+  TraceId: 'traceId',
+  SpanId: 'spanId',
+  ParentSpanId: 'parentSpanId',
+  TraceState: 'traceState',
+  SpanName: 'name',
+  SpanKind: 'kind',
+  StatusCode: 'statusCode',
+  StatusMessage: 'statusMessage',
+} as const);
+
+/** The columns that hold encoded bytes. They are all that is needed to restore a log record. */
+export const rawColumnNames = ['Exact', 'ResourcePart', 'ScopePart'];
+
+/** The columns that are needed to rebuild an encoded span. */
+export const rebuildColumnNames = stringColumns
+  .map(([name]) => name)
+  .concat('Timestamp', 'StartNanos', 'Duration', 'SpanAttributes', 'Form', rawColumnNames);
 
 /** The longest duration that fits in a signed 64-bit integer. */
 const maxDurationNs = 2n ** 63n - 1n;
@@ -83,8 +100,8 @@ export class SpanColumns {
 
   /** Replaces invalid UTF-8 in all client-supplied strings. */
   sanitizeUtf8(): void {
-    const stringColumns = [this.traceState, this.name, this.statusMessage, this.eventName, this.linkTraceState];
-    for (const column of [...stringColumns, this.attributes, this.eventAttributes, this.linkAttributes])
+    const textColumns = [this.traceState, this.name, this.statusMessage, this.eventName, this.linkTraceState];
+    for (const column of [...textColumns, this.attributes, this.eventAttributes, this.linkAttributes])
       column.sanitizeUtf8();
   }
 }

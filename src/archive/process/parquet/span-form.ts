@@ -11,12 +11,14 @@
  * no column follows `=`.
  */
 import { putFieldHeader, putVarint, bytesFieldSize, varintSize } from '../../../otlp/wire.ts';
+import { kindNames, statusNames } from '../../span-sql.ts';
 import type { SpanColumns } from './span-columns.ts';
-import { kindNames, statusNames } from './span-columns.ts';
 import type { ArrowStringColumn } from './string-column.ts';
 
 /** The character codes of the letters for attribute types. */
 export const typeLetters = { string: 0x73, integer: 0x69, double: 0x64, bool: 0x62 } as const;
+/** The character codes of the letters for the fields of a status. */
+export const statusLetters = { message: 0x6d, code: 0x63 } as const;
 /** Added to a letter, making it uppercase, if the value precedes the key. */
 export const valueFirstOffset = -0x20;
 
@@ -80,11 +82,8 @@ export class SpanRebuilder {
     return this.#offset + bytes <= this.#buffer.length;
   }
 
-  #writeField(
-    { field: fieldNumber, letters: statusLetters, value }: FormField,
-    columns: SpanColumns,
-    row: number,
-  ): void {
+  /** Writes a field other than the attributes. The numbers are those of the OTLP `Span` message. */
+  #writeField({ field: fieldNumber, letters, value }: FormField, columns: SpanColumns, row: number): void {
     switch (fieldNumber) {
       case 1:
         return this.#writeId(fieldNumber, columns.traceId, row);
@@ -106,7 +105,7 @@ export class SpanRebuilder {
           (columns.start.valuesNs[row] as bigint) + (columns.duration.valuesNs[row] as bigint),
         );
       case 15:
-        return this.#writeStatus(statusLetters, columns, row);
+        return this.#writeStatus(letters, columns, row);
       case 16:
         this.#offset = putVarint(this.#buffer, this.#offset, 8 * fieldNumber + 5);
         if (this.#hasRoom(4)) this.#buffer.writeUInt32LE(value, this.#offset);
@@ -117,20 +116,21 @@ export class SpanRebuilder {
     }
   }
 
-  #writeStatus(statusLetters: Uint8Array, columns: SpanColumns, row: number): void {
-    const code = parseEnum(statusNames, columns.statusCode, row);
+  #writeStatus(letters: Uint8Array, { statusCode, statusMessage }: SpanColumns, row: number): void {
+    const code = parseEnum(statusNames, statusCode, row);
     let length = 0;
-    for (const letter of statusLetters)
+    for (const letter of letters)
       length +=
-        letter === messageLetter ? bytesFieldSize(2, getValueLength(columns.statusMessage, row)) : 1 + varintSize(code);
+        letter === statusLetters.message ? bytesFieldSize(2, getValueLength(statusMessage, row)) : 1 + varintSize(code);
     this.#offset = putFieldHeader(this.#buffer, this.#offset, 15, length);
-    for (const letter of statusLetters) {
-      if (letter === messageLetter) this.#writeString(2, columns.statusMessage, row);
+    for (const letter of letters) {
+      if (letter === statusLetters.message) this.#writeString(2, statusMessage, row);
       else this.#writeVarint(3, code);
     }
   }
 
   #writeAttribute({ attributes: { keys, values } }: SpanColumns, attributeIndex: number, letter: number): void {
+    // Uppercase letters precede `b`, the lowest of the type letters.
     const isValueFirst = letter < typeLetters.bool;
     const type = isValueFirst ? letter - valueFirstOffset : letter;
     const integer = type === typeLetters.integer ? parseInteger(values, attributeIndex) : 0;
@@ -215,8 +215,6 @@ export class SpanRebuilder {
     this.#view = new DataView(this.#buffer.buffer);
   }
 }
-
-const messageLetter = 0x6d;
 
 const getValueLength = ({ offsets }: ArrowStringColumn, row: number): number =>
   (offsets[row + 1] as number) - (offsets[row] as number);

@@ -7,9 +7,7 @@ import { type FileMetaData, parquetMetadataAsync } from 'hyparquet';
 import { MiB } from '../../../common/units.ts';
 import { withDiskErrors } from '../../../platform/real/system-error.ts';
 import { digestBlockSizeBytes } from '../object-store/block-digests.ts';
-import type { FileBytes } from './read-trace.ts';
-
-type ByteRange = readonly [start: number, end: number];
+import { type ByteRange, type FileBytes, getChunkRange } from './file-bytes.ts';
 
 /** Ranges with a smaller gap are coalesced, because each read has high latency. */
 const maxGapBytes = digestBlockSizeBytes;
@@ -29,16 +27,9 @@ export async function copySparsely(
   { isColumnNeeded, signal }: SparseCopyOptions,
 ): Promise<FileMetaData> {
   const metadata = await parquetMetadataAsync(source);
-  const chunks = metadata.row_groups.flatMap(({ columns }) =>
-    columns.flatMap(({ meta_data: chunk }) => {
-      if (chunk === undefined) return [];
-      const start = Number(chunk.dictionary_page_offset ?? chunk.data_page_offset);
-      const range: ByteRange = [start, start + Number(chunk.total_compressed_size)];
-      return [{ column: chunk.path_in_schema[0] ?? '', range }];
-    }),
-  );
-  const dataEnd = Math.max(...chunks.map(({ range: [, end] }) => end));
-  const neededRanges = chunks.filter(({ column }) => isColumnNeeded(column)).map(({ range }) => range);
+  const chunks = metadata.row_groups.flatMap(({ columns }) => columns.flatMap(({ meta_data: chunk }) => chunk ?? []));
+  const dataEnd = Math.max(...chunks.map((chunk) => getChunkRange(chunk)[1]));
+  const neededRanges = chunks.filter((chunk) => isColumnNeeded(chunk.path_in_schema[0] ?? '')).map(getChunkRange);
   // Only local writes are wrapped, so that read errors of the source are not reported as errors of this node's disk.
   const file = await withDiskErrors(path, () => open(path, 'wx'));
   try {

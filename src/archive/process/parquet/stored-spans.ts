@@ -12,36 +12,12 @@ import type { TraceSet } from '../../../store/blocks/trace-removal.ts';
 import type { FileContentKind } from '../../file-name.ts';
 import { getParquetLibrary } from './parquet.ts';
 import type { SpanBatch, RawSpan } from './row-groups.ts';
-import { SpanColumns } from './span-columns.ts';
+import { rawColumnNames, rebuildColumnNames, SpanColumns, stringColumns } from './span-columns.ts';
 import { SpanRebuilder } from './span-form.ts';
 import { ArrowStringColumn } from './string-column.ts';
 
 /** Number of rows decoded at a time, in addition to those of the row group being built. */
 const rowsPerBatch = 1024;
-
-/** Maps the Parquet names of string columns to the fields of `SpanColumns`. */
-const stringColumns = {
-  TraceId: 'traceId',
-  SpanId: 'spanId',
-  ParentSpanId: 'parentSpanId',
-  TraceState: 'traceState',
-  SpanName: 'name',
-  SpanKind: 'kind',
-  StatusCode: 'statusCode',
-  StatusMessage: 'statusMessage',
-} as const;
-const otherColumnNames = [
-  'Timestamp',
-  'StartNanos',
-  'Duration',
-  'SpanAttributes',
-  'Form',
-  'Exact',
-  'ResourcePart',
-  'ScopePart',
-];
-
-const recordColumnNames = ['TraceId', 'Exact', 'ResourcePart', 'ScopePart'];
 
 type ExcludedTraces = Pick<TraceSet, 'has'>;
 
@@ -53,7 +29,7 @@ export async function* readStoredSpans(
 ): AsyncGenerator<SpanBatch, void, undefined> {
   const { ParquetFile } = await getParquetLibrary();
   const parquet = await ParquetFile.fromFile(file);
-  const columns = kind === 'records' ? recordColumnNames : [...Object.keys(stringColumns), ...otherColumnNames];
+  const columns = kind === 'records' ? ['TraceId', ...rawColumnNames] : rebuildColumnNames;
   const batches = (await parquet.stream({ batchSize: rowsPerBatch, concurrency: 1, columns })) as unknown;
   for await (const batch of batches as AsyncIterable<ParquetWasm.RecordBatch>)
     for (const rows of tableFromIPC(batch.intoIPCStream()).batches)
@@ -71,17 +47,14 @@ class StoredBatch {
   /** Returns a function that returns the encoded span in a row. */
   #createSpanReader(): (row: number) => Uint8Array {
     const columns = new SpanColumns();
-    for (const [name, field] of Object.entries(stringColumns))
-      columns[field].wrap(...getStringBuffers(this.#getColumn(name)));
+    for (const [name, field] of stringColumns) wrapStrings(columns[field], this.#getColumn(name));
     const attributes = this.#getColumn('SpanAttributes');
     const [keys, values] = (attributes.children[0] as Data).children as [Data, Data];
     columns.attributes.lists.offsets = attributes.valueOffsets as Int32Array<ArrayBuffer>;
-    columns.attributes.keys.wrap(...getStringBuffers(keys));
-    columns.attributes.values.wrap(...getStringBuffers(values));
-    const [micros, nanos] = [this.#getColumn('Timestamp').values, this.#getColumn('StartNanos').values] as [
-      BigInt64Array,
-      Int32Array,
-    ];
+    wrapStrings(columns.attributes.keys, keys);
+    wrapStrings(columns.attributes.values, values);
+    const micros = this.#getColumn('Timestamp').values as BigInt64Array;
+    const nanos = this.#getColumn('StartNanos').values as Int32Array;
     columns.start.valuesNs = BigUint64Array.from(micros, (us, row) =>
       BigInt.asUintN(64, us * nsPerUs + BigInt(nanos[row] ?? 0)),
     );
@@ -103,14 +76,13 @@ class StoredBatch {
 
   #getStringColumn(name: string): ArrowStringColumn {
     const column = new ArrowStringColumn();
-    column.wrap(...getStringBuffers(this.#getColumn(name)));
+    wrapStrings(column, this.#getColumn(name));
     return column;
   }
 
   *readRows(excludedTraces: ExcludedTraces, kind: FileContentKind): Generator<RawSpan, void, undefined> {
-    const [traceIds, rawBytesColumn, resource, scope] = recordColumnNames.map((name) =>
-      this.#getStringColumn(name),
-    ) as [ArrowStringColumn, ArrowStringColumn, ArrowStringColumn, ArrowStringColumn];
+    const [traceIds, rawBytesColumn] = [this.#getStringColumn('TraceId'), this.#getStringColumn('Exact')];
+    const [resource, scope] = [this.#getStringColumn('ResourcePart'), this.#getStringColumn('ScopePart')];
     const readRow = kind === 'records' ? (row: number) => rawBytesColumn.at(row) : this.#createSpanReader();
     const scopeTable = new ScopeTable();
     const traceId = Buffer.alloc(16);
@@ -123,19 +95,11 @@ class StoredBatch {
       if (isRecordScope(rowScope) !== (kind === 'records'))
         throw new Error(`the file contains rows that are not ${kind === 'records' ? 'log records' : 'spans'}`);
       const raw = readRow(row);
-      yield {
-        raw,
-        start: 0,
-        end: raw.length,
-        scope: existingIndex === noId ? scopeTable.add(rowScope) : existingIndex,
-        scopes: scopeTable.scopes,
-      };
+      const scopeIndex = existingIndex === noId ? scopeTable.add(rowScope) : existingIndex;
+      yield { raw, start: 0, end: raw.length, scope: scopeIndex, scopes: scopeTable.scopes };
     }
   }
 }
 
-const getStringBuffers = ({ values, valueOffsets, length }: Data): [Uint8Array, Int32Array, number] => [
-  values as Uint8Array,
-  valueOffsets as Int32Array,
-  length,
-];
+const wrapStrings = (column: ArrowStringColumn, { values, valueOffsets, length }: Data): void =>
+  column.wrap(values as Uint8Array, valueOffsets as Int32Array, length);

@@ -47,6 +47,10 @@ export class ArrowStringColumn {
     this.length = length;
   }
 
+  add(value: Uint8Array): void {
+    this.addBytes(value, 0, value.length);
+  }
+
   addBytes(source: Uint8Array, start: number, end: number): void {
     const offset = this.#reserve(end - start);
     const { data } = this;
@@ -130,6 +134,11 @@ export class AttributeColumn {
   readonly keys = new ArrowStringColumn();
   readonly values = new ArrowStringColumn();
 
+  add(key: Uint8Array, value: Uint8Array): void {
+    this.keys.add(key);
+    this.values.add(value);
+  }
+
   endRow(): void {
     this.lists.endList(this.keys.length);
   }
@@ -144,8 +153,8 @@ export class AttributeColumn {
   }
 
   /**
-   * Renames the repeated keys of a row to `KEY#2`, `KEY#3` and so on, because query engines reject a map with duplicates. Dropping them
-   * would hide their values from searches and deletions; span-sql.ts matches the new names.
+   * Renames the repeated keys of a row to `KEY#2`, `KEY#3` and so on, because query engines reject a map with
+   * duplicates. Dropping them would hide their values from searches and deletions; span-sql.ts matches the new names.
    */
   makeKeysUnique(): void {
     if (!this.#hasRepeatedKey()) return;
