@@ -45,22 +45,21 @@ export interface ArchiveSearchContext {
   readonly skipped: Map<string, FileFault>;
 }
 
-export const createArchiveFinder =
-  (archive: ArchiveSearchContext, signal: AbortSignal, initialLimit = defaultCandidateLimit): TraceFinder =>
-  (spans, time) =>
-    findCandidates(archive, { spans, time, signal, initialLimit });
+const minNs = (a: bigint, b: bigint): bigint => (a < b ? a : b);
+const maxNs = (a: bigint, b: bigint): bigint => (a > b ? a : b);
 
-interface CandidateQuery {
-  readonly spans: SpanCondition;
-  readonly time: TimeRangeNs;
-  readonly signal: AbortSignal;
-  readonly initialLimit: number;
-}
+export const createArchiveFinder = (
+  archive: ArchiveSearchContext,
+  signal: AbortSignal,
+  initialLimit = defaultCandidateLimit,
+): TraceFinder => findCandidates.bind(null, { ...archive, signal, initialLimit });
 
 async function* findCandidates(
-  { files, kind = 'spans', tenants, reader, skipped }: ArchiveSearchContext,
-  { spans, time, signal, initialLimit }: CandidateQuery,
+  context: ArchiveSearchContext & { readonly signal: AbortSignal; readonly initialLimit: number },
+  spans: SpanCondition,
+  time: TimeRangeNs,
 ): AsyncGenerator<TraceIdPage, void, void> {
+  const { files, kind = 'spans', tenants, reader, skipped, signal, initialLimit } = context;
   const ranges = splitTimeRanges(selectFiles(files, kind), time);
   const buildSql = kind === 'records' ? buildRecordSql : buildSpanSql;
   // Report only the upper bound at first. The log may have newer traces, so no file is read until the search reaches
@@ -70,22 +69,15 @@ async function* findCandidates(
     const batch = selectBatch(ranges, index);
     index += batch.length;
     const nextRangeEndNs = ranges[index]?.toNs ?? null;
-    const fromNs = batch.reduce(
-      (earliestNs, range) => (range.fromNs < earliestNs ? range.fromNs : earliestNs),
-      time.toNs,
-    );
+    const fromNs = batch.reduce((earliestNs, range) => minNs(earliestNs, range.fromNs), time.toNs);
     const batchFiles = [...new Set(batch.map(({ file }) => file))];
     let limit = initialLimit;
     let toNs = batch[0]?.toNs ?? null;
     while (toNs !== null) {
       const readableFiles = batchFiles.filter(({ name }) => !skipped.has(toParquetKey(name)));
-      const result = await reader.findCandidates({
-        files: readableFiles,
-        where: restrictSqlToTenants(buildSql(spans, { fromNs, toNs }), tenants),
-        limit,
-        signal,
-      });
-      for (const error of result.skipped) skipped.set(error.name, error);
+      const where = restrictSqlToTenants(buildSql(spans, { fromNs, toNs }), tenants);
+      const result = await reader.findCandidates({ files: readableFiles, where, limit, signal });
+      for (const fault of result.skipped) skipped.set(fault.name, fault);
       const candidates = result.traces;
       const resumeNs: bigint | null = candidates.length < limit ? null : (candidates.at(-1)?.latestStartNs ?? null);
       if (resumeNs !== null && resumeNs >= toNs) {
@@ -97,7 +89,7 @@ async function* findCandidates(
       yield {
         traces: candidates.map(({ traceId, latestStartNs }) => ({
           id: Buffer.from(traceId, 'hex').toString('latin1'),
-          newestNs: latestStartNs < endNs ? latestStartNs : endNs,
+          newestNs: minNs(latestStartNs, endNs),
         })),
         searchedToNs:
           resumeNs === null || (nextRangeEndNs !== null && nextRangeEndNs > resumeNs) ? nextRangeEndNs : resumeNs,
@@ -108,17 +100,10 @@ async function* findCandidates(
 }
 
 function selectBatch(ranges: readonly FileTimeRange[], startIndex: number): readonly FileTimeRange[] {
+  const candidates = ranges.slice(startIndex, startIndex + maxBatchRanges);
   let bytes = 0;
-  let endIndex = startIndex;
-  while (
-    endIndex < ranges.length &&
-    endIndex - startIndex < maxBatchRanges &&
-    (endIndex === startIndex || bytes < targetBatchBytes)
-  ) {
-    bytes += ranges[endIndex]?.bytes ?? 0;
-    endIndex += 1;
-  }
-  return ranges.slice(startIndex, endIndex);
+  const lastIndex = candidates.findIndex((range) => (bytes += range.bytes) >= targetBatchBytes);
+  return lastIndex < 0 ? candidates : candidates.slice(0, lastIndex + 1);
 }
 
 /**
@@ -133,21 +118,12 @@ function splitTimeRanges(files: readonly ArchivedFile[], { fromNs, toNs }: TimeR
     const outlierBytes = file.bytes * outlierFraction;
     return [
       { file, fromNs: typicalToNs + 1n, toNs: latestNs, bytes: outlierBytes },
-      {
-        file,
-        fromNs: earliestNs > typicalFromNs ? earliestNs : typicalFromNs,
-        toNs: latestNs < typicalToNs ? latestNs : typicalToNs,
-        bytes: file.bytes,
-      },
+      { file, fromNs: maxNs(earliestNs, typicalFromNs), toNs: minNs(latestNs, typicalToNs), bytes: file.bytes },
       { file, fromNs: earliestNs, toNs: typicalFromNs - 1n, bytes: outlierBytes },
     ];
   });
   return ranges
-    .map((range) => ({
-      ...range,
-      fromNs: range.fromNs > fromNs ? range.fromNs : fromNs,
-      toNs: range.toNs < toNs ? range.toNs : toNs,
-    }))
+    .map((range) => ({ ...range, fromNs: maxNs(range.fromNs, fromNs), toNs: minNs(range.toNs, toNs) }))
     .filter((range) => range.fromNs <= range.toNs)
     .toSorted((a, b) => (a.toNs > b.toNs ? -1 : a.toNs < b.toNs ? 1 : 0));
 }

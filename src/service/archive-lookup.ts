@@ -1,6 +1,6 @@
 /**
  * Extends a trace lookup to the archive. For recently expired entries, the log index still records whether they held
- * the trace. For earlier ones, the node consults its local table of archived traces. The archive itself is read only if
+ * the trace. For earlier ones, the node consults its local index of archived traces. The archive itself is read only if
  * a file may contain the trace. Archived spans come first, followed by those from the log, without duplicates.
  *
  * Spans and log records are in separate files. Files of a kind that the lookup does not select are neither read nor
@@ -102,7 +102,10 @@ const selectCandidateFiles = (
 const coversAny = ({ first, last }: ArchivedFile, blocks: readonly LogIndex[]): boolean =>
   blocks.some((block) => first <= block && block <= last);
 
-/** A file does not record the entry of each span, so the spans that follow a snapshot cannot be filtered out. */
+/**
+ * A lookup as of an earlier log index needs a file that also covers later entries. A file does not record the entry of
+ * each span, so the later spans cannot be filtered out.
+ */
 class SnapshotExpiredError extends QuorateError {
   constructor() {
     super(
@@ -132,9 +135,8 @@ export async function addArchivedSpans<Page extends TraceLookupPage>(
     const liveFiles = await archive.files();
     const files = liveFiles.filter(({ first }) => first <= page.base);
     if (files.length === 0) return page;
-    const hasExpiredBlocks = (page.expiredBlocks ?? []).some(
-      (block) => !files.some(({ first, last }) => first <= block && block <= last),
-    );
+    // A block that has expired from the log counts as expired only if no file has it.
+    const expired = (page.expiredBlocks ?? []).some((block) => !files.some((file) => coversAny(file, [block])));
     const candidateFiles = selectCandidateFiles(files, page, lookup);
     // Skip the held copies of other tenants: a fault in one would reveal that they hold a trace with this ID.
     const isSelected = ({ name }: ArchivedFile): boolean =>
@@ -151,18 +153,14 @@ export async function addArchivedSpans<Page extends TraceLookupPage>(
     };
     const { locations } = traceLocations;
     if (locations.length === 0 && after === null)
-      return {
-        ...page,
-        expired: hasExpiredBlocks,
-        ...describeGaps(page.trace, { traceLocations, skipped: [], lookup }),
-      };
+      return { ...page, expired, ...describeGaps(page.trace, { traceLocations, skipped: [], lookup }) };
     uncheckedFiles = null;
     // The cursor must not depend on the kind of content, because a client can change that between pages.
     const cursorFiles = allLocations.locations
       .map(({ file }) => file)
       .filter(({ name }) => !isHeldByOtherTenant(name, visibility.tenants));
     const archivePage = await withArchiveTimeout(
-      readPage(lookup, { locations, cursorFiles }, { archive, clock, executor }),
+      readPage(lookup, locations, cursorFiles, { archive, clock, executor }),
       clock,
     );
     await requireStillArchived(archive, files, archivePage.skipped);
@@ -172,10 +170,8 @@ export async function addArchivedSpans<Page extends TraceLookupPage>(
     const bytes = slices.reduce((sum, { length }) => sum + length, 0);
     if (bytes > limits.largeLookupBytes) {
       page.release();
-      releasePermit = await largeLookupSemaphore.acquire(
-        clock.monotonicMs() + limits.readDeadlineMs,
-        visibility.tenants,
-      );
+      const deadlineMs = clock.monotonicMs() + limits.readDeadlineMs;
+      releasePermit = await largeLookupSemaphore.acquire(deadlineMs, visibility.tenants);
     }
     const trace = await executor.run(mergeTrace(slices, traceId, visibility.allowsScope));
     const next = archivePage.next ?? page.next;
@@ -186,7 +182,7 @@ export async function addArchivedSpans<Page extends TraceLookupPage>(
       next,
       isArchived: archivePage.slices.length > 0,
       ...describeGaps(pageTrace, { traceLocations, skipped: archivePage.skipped, lookup }),
-      expired: hasExpiredBlocks,
+      expired,
       release: () => {
         releasePermit();
         page.release();
@@ -232,7 +228,7 @@ async function catchUnindexedFiles(promise: Promise<readonly TraceLocation[]>): 
 
 interface GapInputs {
   readonly traceLocations: TraceLocations;
-  /** Files that contain the trace according to their Bloom filters, but could not be read. */
+  /** Files that contain the trace according to the archive trace index, but could not be read. */
   readonly skipped: readonly FileFault[];
   readonly lookup: ArchiveLookupRequest;
 }
@@ -249,13 +245,11 @@ function describeGaps(
     if (trace === null) throw error;
     return { lacksArchive: true };
   }
-  const fileErrors = deduplicateFaults([
-    ...skipped,
-    ...(error?.faults ?? []).filter(({ name }) => relevantFileNames.has(name)),
-  ]);
-  if (fileErrors.length === 0) return {};
-  if (trace === null) throw new ArchiveFileError(fileErrors);
-  return { lacksArchive: true, skippedFiles: lookup.visibility.maskFaults(fileErrors) };
+  const indexFaults = (error?.faults ?? []).filter(({ name }) => relevantFileNames.has(name));
+  const faults = deduplicateFaults([...skipped, ...indexFaults]);
+  if (faults.length === 0) return {};
+  if (trace === null) throw new ArchiveFileError(faults);
+  return { lacksArchive: true, skippedFiles: lookup.visibility.maskFaults(faults) };
 }
 
 /** The assumed maximum clock skew between clients and nodes. */
@@ -292,10 +286,8 @@ interface ArchivePage {
 /** Reads row groups in log order until the page is full. */
 async function readPage(
   { traceId, visibility, after }: ArchiveLookupRequest,
-  {
-    locations,
-    cursorFiles,
-  }: { readonly locations: readonly TraceLocation[]; readonly cursorFiles: readonly ArchivedFile[] },
+  locations: readonly TraceLocation[],
+  cursorFiles: readonly ArchivedFile[],
   { archive: { reader }, clock, executor }: Omit<ArchiveLookupDeps, 'largeLookupSemaphore'>,
 ): Promise<ArchivePage> {
   // Reading a trace that is spread over many files can exceed the time limit of one response, so the page ends early.
@@ -311,7 +303,7 @@ async function readPage(
   const skipped: FileFault[] = [];
   let bytes = 0;
   for (let readCount = 0; readCount < remainingGroups.length;) {
-    // Files written under different archive rules can share a position, so they must be on the same page.
+    // The files of one range with different retention periods share positions, so they must be on the same page.
     const lastPosition =
       remainingGroups[Math.min(readCount + readConcurrency, remainingGroups.length) - 1]?.position ?? asIndex(0);
     const batch = remainingGroups.slice(readCount).filter(({ position }) => position <= lastPosition);
@@ -346,18 +338,20 @@ async function readSkippingFailedFiles(
   try {
     return await reader.readTrace(traceId, readableLocations);
   } catch (error) {
-    const fileErrors = listSkippedFiles(error).filter(({ name }) =>
+    const faults = listSkippedFiles(error).filter(({ name }) =>
       readableLocations.some(({ file }) => toParquetKey(file.name) === name),
     );
-    if (fileErrors.length === 0) throw error;
-    skippedFiles.push(...fileErrors);
+    if (faults.length === 0) throw error;
+    skippedFiles.push(...faults);
     return readSkippingFailedFiles(reader, traceId, readableLocations, skippedFiles);
   }
 }
 
+/** Orders row groups by the first log index of their file, and then by their number within it. */
 const toCursorPosition = ({ first }: { readonly first: LogIndex }, group: number): LogIndex =>
   asIndex(first * maxRowGroups + group + 1);
 
+/** Returns the first log index of the file at a position. */
 const toFileFirst = (position: LogIndex): number => Math.floor((position - 1) / maxRowGroups);
 
 /**
@@ -384,9 +378,5 @@ const findResumePosition = ({ index, filesHash = 0 }: PageCursor, files: readonl
   filesHash === hashFileNames(index, files) ? index : toFileFirst(index) * maxRowGroups;
 
 /** Treats a hung archive like an unreachable one. */
-function withArchiveTimeout<Result>(promise: Promise<Result>, clock: Clock): Promise<Result> {
-  return withTimeout(clock, promise, {
-    timeoutMs: limits.archiveReadMs,
-    createError: () => new Error('read timed out'),
-  });
-}
+const withArchiveTimeout = <Result>(promise: Promise<Result>, clock: Clock): Promise<Result> =>
+  withTimeout(clock, promise, { timeoutMs: limits.archiveReadMs, createError: () => new Error('read timed out') });

@@ -59,7 +59,7 @@ export interface BlockTraceCounts {
   readonly traces: ReadonlyMap<string, readonly ServiceSpanCounts[]>;
 }
 
-/** Counts the spans of a block by trace, tenant and service. Yields periodically. Throws `CorruptionError` or `WireError`. */
+/** Counts spans by trace, tenant and service. Yields periodically. Throws `CorruptionError` or `WireError`. */
 export function* readTraceCounts(
   { index, timeMs }: Entry,
   block: BlockReader,
@@ -152,8 +152,8 @@ function computeTotals({ traces }: BlockTraceCounts, { visibility, onlyErrors }:
 }
 
 /**
- * Builds the unfiltered event of a block, or returns null if it has only log records or deleted spans. The counts come from the
- * block's summary, so only the first span of each trace is read, for its ID. Yields periodically. Throws
+ * Builds the unfiltered event of a block, or returns null if it has only log records or deleted spans. The counts come
+ * from the block's summary, so only the first span of each trace is read, for its ID. Yields periodically. Throws
  * `CorruptionError` or `WireError`.
  */
 export function* readBlockEvent(

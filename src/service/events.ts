@@ -5,7 +5,7 @@
  *
  * Invariant: a subscriber that resumes after an index receives every later block, or an error if some have expired.
  */
-import { QuorateError } from '../common/errors.ts';
+import { badRequest, QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
 import { defaultTenant } from '../common/tenants.ts';
 import type { QueryThrottle } from '../query/scan/throttle.ts';
@@ -71,12 +71,10 @@ class RecentBlockCache<Value> {
 
 /** Reads events from the log. All subscribers of a node share one instance. */
 export class EventReader {
-  readonly #log: NodeContext['log'];
-  readonly #filteredLog: NodeContext['filteredLog'];
+  readonly #context: NodeContext;
   /** Limits the disk reads of lagging subscribers, so that lookups and writes do not queue behind them. */
   readonly #diskReadSemaphore: DiskReadSemaphore;
   readonly #throttle: QueryThrottle;
-  readonly #platform: NodeContext['platform'];
   /** Most subscribers use no filter, so their finished events are cached separately. */
   readonly #getCaches: () => {
     readonly unfilteredEvents: RecentBlockCache<SpansEvent | null>;
@@ -85,15 +83,12 @@ export class EventReader {
 
   /** `throttle` applies to lagging subscribers. */
   constructor({ context }: RaftNode, throttle: QueryThrottle) {
-    const { platform, log, filteredLog } = context;
-    this.#platform = platform;
-    this.#log = log;
-    this.#filteredLog = filteredLog;
-    this.#getCaches = filteredLog.memoizeUntilDeletion(() => ({
+    this.#context = context;
+    this.#getCaches = context.filteredLog.memoizeUntilDeletion(() => ({
       unfilteredEvents: new RecentBlockCache(),
       traceCounts: new RecentBlockCache(),
     }));
-    this.#diskReadSemaphore = new DiskReadSemaphore(platform.clock, limits.concurrentEventReadsMax);
+    this.#diskReadSemaphore = new DiskReadSemaphore(context.platform.clock, limits.concurrentEventReadsMax);
     this.#throttle = throttle;
   }
 
@@ -107,12 +102,13 @@ export class EventReader {
     filter: VisibleEventFilter & { readonly withChanges: boolean },
     getIdentity: (index: LogIndex) => EventIdentity,
   ): Promise<EventPage> {
-    const { clock, executor, codec } = this.#platform;
+    const { platform, log, filteredLog } = this.#context;
+    const { clock, executor, codec } = platform;
     const deadlineMs = clock.monotonicMs() + limits.readDeadlineMs;
     const read = (): Promise<Entry[]> =>
-      this.#filteredLog.readRange(firstIndex, lastIndex, limits.appendBytesMax, deadlineMs);
+      filteredLog.readRange(firstIndex, lastIndex, limits.appendBytesMax, deadlineMs);
     const { unfilteredEvents, traceCounts } = this.#getCaches();
-    const isRecent = this.#log.getCachedEntries(firstIndex, lastIndex) !== null;
+    const isRecent = log.getCachedEntries(firstIndex, lastIndex) !== null;
     const entries = await (isRecent
       ? read()
       : this.#diskReadSemaphore.createLimiter(deadlineMs, filter.visibility.tenants)(read));
@@ -122,10 +118,11 @@ export class EventReader {
       .filter(({ kind }) => kind === 'block' || (kind === 'notice' && filter.withChanges))
       .map(async (entry) => {
         const { index } = entry;
+        // A `notice` entry holds a change event.
         if (entry.kind === 'notice') {
           const change = decodeChange(entry);
           // A change event from before a deletion in its tenant may mention deleted data.
-          const isStale = index <= this.#filteredLog.getTombstoneIndex([change.tenant ?? defaultTenant]);
+          const isStale = index <= filteredLog.getTombstoneIndex([change.tenant ?? defaultTenant]);
           return isStale ? null : createChangeEvent(change, filter, getIdentity(index));
         }
         const block = new BlockReader(entry.payload, codec);
@@ -133,14 +130,11 @@ export class EventReader {
           const event = await unfilteredEvents.getOrLoad(index, block, () =>
             runner.run(readBlockEvent(entry, block, getIdentity(index))),
           );
-          // A node without tenants can still have their spans, which its clients must not see.
+          // A node that is configured without tenants can still store spans of tenants, which its clients must not see.
           if (event === null || event.hasOnlyDefaultTenant || filter.visibility.tenants === null) return event;
         }
-        return createFilteredEvent(
-          await traceCounts.getOrLoad(index, block, () => runner.run(readTraceCounts(entry, block))),
-          filter,
-          getIdentity(index),
-        );
+        const counts = await traceCounts.getOrLoad(index, block, () => runner.run(readTraceCounts(entry, block)));
+        return createFilteredEvent(counts, filter, getIdentity(index));
       });
     return {
       events: (await Promise.all(events)).filter((event) => event !== null),
@@ -183,8 +177,7 @@ export class EventFeed {
    */
   resolveId(id: string): LogIndex {
     if (!idPattern.test(id))
-      throw new QuorateError(
-        'bad-request',
+      throw badRequest(
         `invalid event ID ${JSON.stringify(id.slice(0, 64))}: use the ID of the last event you received, or 0 for all retained events`,
       );
     const index = this.parseId(id);
@@ -212,11 +205,9 @@ export class EventFeed {
     const lastSharedIndexes = new Map<string, LogIndex>();
     let index = this.#node.requireGroup().replica.status.configuration.index;
     while (index > this.baseIndex) {
-      const { previous: previousIndex, recovery } = decodeConfiguration(
-        (await filteredLog.read(index, deadlineMs)).payload,
-      );
+      const { previous, recovery } = decodeConfiguration((await filteredLog.read(index, deadlineMs)).payload);
       if (recovery !== null) lastSharedIndexes.set(getClusterEpoch(recovery.clusterId), asIndex(index - 1));
-      index = previousIndex;
+      index = previous;
     }
     return lastSharedIndexes;
   }

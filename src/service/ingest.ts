@@ -4,10 +4,10 @@
  * one fills, and is proposed when it is full or soon after the earlier one completes. A small block first waits briefly
  * for the clients that were just acknowledged, so that their next exports can join it. A single client never waits.
  *
- * If commits are slow, as they are between regions, waiting for the earlier block would double the latency. A block that
- * has been open for `limits.blockDelayMsMax` is therefore overdue, and is pipelined behind the earlier ones.
+ * If commits are slow, as they are between regions, waiting for the earlier block would double the latency. A block
+ * that has been open for `limits.blockDelayMsMax` is therefore overdue, and is pipelined behind the earlier ones.
  */
-import { QuorateError } from '../common/errors.ts';
+import { badRequest, QuorateError } from '../common/errors.ts';
 import type { LogPolicy } from '../common/log-policy.ts';
 import { type Limits, limits } from '../common/limits.ts';
 import { isRecordScope } from '../otlp/logs/stored-record.ts';
@@ -179,10 +179,7 @@ export class IngestBatcher {
       translated = logs.length <= maxSyncWalkBytes ? runSync(job) : await executor.run(job);
     } catch (error) {
       if (!(error instanceof WireError)) throw error;
-      throw new QuorateError(
-        'bad-request',
-        `the request is malformed, or contains traces or metrics instead of logs: ${error.message}`,
-      );
+      throw badRequest(`the request is malformed, or contains traces or metrics instead of logs: ${error.message}`);
     }
     if (translated.walked.spanCount > 0 && getFormatLevel() < minFormatLevelForLogRecords)
       throw new QuorateError(
@@ -225,7 +222,7 @@ export class IngestBatcher {
     return writableServices === undefined ? this.#options.limits : { ...this.#options.limits, writableServices };
   }
 
-  /** Records the tenant and writer (rule C9). Below the format level for tenants, only `default` can write. */
+  /** Records the tenant and writer in each resource (rule C9). Older format levels allow only the default tenant. */
   #addProvenance(
     { request, walked }: ExportWithSpans,
     { tenant = defaultTenant, writer }: ExportSource,
@@ -327,18 +324,11 @@ export class IngestBatcher {
           ? walkExportSync(request, spanLimits, tombstones)
           : await this.#options.executor.run(walkExport(request, spanLimits, tombstones));
       if (walked.scopes.some(isRecordScope))
-        throw new QuorateError(
-          'bad-request',
-          'the trace export contains log records in the internal storage format: send logs to /v1/logs',
-        );
+        throw badRequest('the trace export contains log records in the internal storage format: send logs to /v1/logs');
       return { request, walked };
     } catch (error) {
-      if (error instanceof WireError)
-        throw new QuorateError(
-          'bad-request',
-          `the request is malformed, or contains logs or metrics instead of traces: ${error.message}`,
-        );
-      throw error;
+      if (!(error instanceof WireError)) throw error;
+      throw badRequest(`the request is malformed, or contains logs or metrics instead of traces: ${error.message}`);
     }
   }
 
@@ -390,14 +380,9 @@ export class IngestBatcher {
   }
 
   #addToBlock(pendingExport: PendingExport): void {
-    const previousSpanCount = pendingExport.addedSpanCount;
+    const { request, walked, origin, addedSpanCount: previousSpanCount } = pendingExport;
     const previousBytes = this.#builder.rawBytes;
-    pendingExport.addedSpanCount = this.#builder.add(
-      pendingExport.request,
-      pendingExport.walked,
-      previousSpanCount,
-      pendingExport.origin,
-    );
+    pendingExport.addedSpanCount = this.#builder.add(request, walked, previousSpanCount, origin);
     const addedBytes = this.#builder.rawBytes - previousBytes;
     pendingExport.storedBytes += addedBytes;
     this.#queue.charge(pendingExport.tenant, addedBytes);
@@ -445,7 +430,7 @@ export class IngestBatcher {
 
   #recordOutcome(pendingExport: PendingExport, outcome: ProposalOutcome): void {
     pendingExport.pendingBlockCount -= 1;
-    // The outcome of an export is the weakest outcome of its blocks.
+    // An export has the weakest outcome of its blocks: `unknown`, then `alone` (local log only), then `committed`.
     if (outcome === 'unknown' || pendingExport.outcome === 'committed') pendingExport.outcome = outcome;
     if (pendingExport.pendingBlockCount > 0 || pendingExport.addedSpanCount < pendingExport.walked.spanCount) return;
     const finalOutcome = pendingExport.outcome === 'alone' ? this.#options.confirmLocalAck() : pendingExport.outcome;

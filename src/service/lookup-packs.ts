@@ -1,5 +1,5 @@
 /**
- * Opens packs for lookups. A lookup decodes about a megabyte of a pack that is rarely needed again. On the heap, that
+ * Opens packs for lookups. A lookup decodes about a megabyte of data, which is rarely needed again. On the heap, that
  * would cause a full garbage collection every few lookups, so lookups borrow arenas from a pool, and fall back to the
  * heap when it is empty.
  */

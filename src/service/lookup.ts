@@ -158,7 +158,7 @@ export async function lookUpTrace(request: LookupRequest, options: LookupOptions
   }
 }
 
-/** True if the read failed because the base of the log advanced from `previousBase` to `base`, past the block. */
+/** True if a read failed because its block was trimmed when the log's base advanced from `previousBase` to `base`. */
 function isTrimmed(error: unknown, previousBase: LogIndex, base: LogIndex): boolean {
   if (error instanceof CorruptEntryError) return error.index > previousBase && error.index <= base;
   return error instanceof NotInLogError && base > previousBase;
@@ -178,10 +178,9 @@ async function lookUpAfterBase(
       localSource === null
         ? []
         : await findCandidateBlocks(localSource, fingerprint, { after, afterIndex: localSource.replicatedIndex });
-    const raftBlocks = await findCandidateBlocks({ ...options, origin: null }, fingerprint, {
-      after,
-      afterIndex: emptyLog.index,
-    });
+    const raftSource = { ...options, origin: null };
+    const raftBlocks = await findCandidateBlocks(raftSource, fingerprint, { after, afterIndex: emptyLog.index });
+    // The snapshot covers the Raft log up to `maxIndex`, and its local blocks wherever they are now (read-snapshot.ts).
     const coveredBlocks = raftBlocks.filter(({ index }) => index <= (request.maxIndex ?? index));
     if (localEnds?.length === 0) localBlocks = [];
     else if (localEnds !== null) {
@@ -348,8 +347,8 @@ class TraceLookup {
   }
 
   /**
-   * Collects the spans in the next block that the client may read, and returns whether there were any. Hidden spans use no
-   * budget.
+   * Collects the spans in the next block that the client may read, and returns whether there were any. Hidden spans use
+   * no budget.
    */
   *#collectSpans(source: Entry | Pack): Generator<void, boolean, void> {
     const { request, options, blocks } = this.#plan;
@@ -358,7 +357,7 @@ class TraceLookup {
     const { index } = blocks[this.#visitedBlockCount] as LookupBlock;
     const block =
       source instanceof Pack ? PackedBlock.open(source, index) : new BlockReader(source.payload, options.codec);
-    if (block === null) throw new CorruptionError(`entry ${index}`, 'the index lists it as a block');
+    if (block === null) throw new CorruptionError(`entry ${index}`, 'the index lists it as a block, but it is not one');
     yield* visitTraceSpans(block, request, ({ scope, bytes, fields }) => collected.addCopy(scope, bytes, fields));
     return collected.length > countBefore;
   }

@@ -1,5 +1,5 @@
-/** The `after` and `next` tokens of a paginated search. They hold all of its state, so any node can serve the next page. */
-import { QuorateError } from '../common/errors.ts';
+/** The `after` and `next` tokens of a search. They hold all of its state, so any node can serve the next page. */
+import { badRequest, type QuorateError } from '../common/errors.ts';
 import { crc32 } from '../platform/digest.ts';
 import { formatQuery } from '../query/language/format-query.ts';
 import type { Query } from '../query/language/query.ts';
@@ -24,17 +24,8 @@ const hashQuery = (query: Query): number => crc32(Buffer.from(formatQuery({ ...q
 export function encodePageToken(query: Query, { snapshot, time, position }: SearchContinuation): string {
   const { lastIndex, localEnds } = snapshot;
   const { rankNs, traceId, scanToNs, operandIndexes } = position;
-  const fields = [
-    tokenVersion,
-    hashQuery(query),
-    lastIndex,
-    time.fromNs,
-    time.toNs,
-    rankNs,
-    traceId,
-    scanToNs,
-    operandIndexes.join('.'),
-  ];
+  const positionFields = [rankNs, traceId, scanToNs, operandIndexes.join('.')];
+  const fields = [tokenVersion, hashQuery(query), lastIndex, time.fromNs, time.toNs, ...positionFields];
   const token = Buffer.from(fields.join(' ')).toString('base64url');
   if (localEnds === null) return token;
   const suffix = localEnds.map(({ origin, start, number }) => `${origin}.${start}.${number}`).join('=');
@@ -56,30 +47,16 @@ function decodeLocalEnds(token: string): LocalBlockId[] | null {
 }
 
 /** Returns null for the first page. Throws `bad-request` if the token is malformed or belongs to another query. */
-export function decodePageToken({
-  query,
-  after,
-}: {
-  readonly query: Query;
-  readonly after: string | null;
-}): SearchContinuation | null {
+export function decodePageToken({ query, after }: { query: Query; after: string | null }): SearchContinuation | null {
   if (after === null) return null;
   const text = Buffer.from(after, 'base64url').toString('latin1');
-  const [, hash, lastIndex, fromNs, toNs, rankNs, traceId = '', scanToNs, operands = ''] =
+  const [, hash, lastIndex, fromNs = '', toNs = '', rankNs = '', traceId = '', scanToNs = '', operands = ''] =
     /^1 (\d{1,10}) (\d{1,15}) (\d{1,20}) (\d{1,20}) (\d{1,20}) ([\da-f]{32})? (\d{1,20}) ((?:\d{1,4}(?:\.\d{1,4})*)?)$/.exec(
       text,
     ) ?? [];
-  if (
-    hash === undefined ||
-    fromNs === undefined ||
-    toNs === undefined ||
-    rankNs === undefined ||
-    scanToNs === undefined
-  )
-    throw createInvalidTokenError();
+  if (hash === undefined) throw createInvalidTokenError();
   if (Number(hash) !== hashQuery(query))
-    throw new QuorateError(
-      'bad-request',
+    throw badRequest(
       'the `after` cursor belongs to a different query: omit it, or repeat the query from the previous page',
     );
   const operandIndexes = operands === '' ? [] : operands.split('.').map(Number);
@@ -87,14 +64,9 @@ export function decodePageToken({
   return {
     snapshot: { lastIndex: asIndex(Number(lastIndex)), localEnds: decodeLocalEnds(after) },
     time: { fromNs: BigInt(fromNs), toNs: BigInt(toNs) },
-    position: {
-      rankNs: BigInt(rankNs),
-      traceId,
-      scanToNs: BigInt(scanToNs),
-      operandIndexes,
-    },
+    position: { rankNs: BigInt(rankNs), traceId, scanToNs: BigInt(scanToNs), operandIndexes },
   };
 }
 
 export const createInvalidTokenError = (): QuorateError =>
-  new QuorateError('bad-request', 'invalid `after` cursor: use the `next` value from the previous page');
+  badRequest('invalid `after` cursor: use the `next` value from the previous page');

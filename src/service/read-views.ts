@@ -134,17 +134,10 @@ export class ReadViewFactory {
     try {
       const localEnds = snapshot?.localEnds ?? [];
       if (localEnds.length > 0) await waitForLocalBlocks(nodeContext, context, localEnds);
-      if (!isAggregation)
-        releaseCallbacks.push(
-          await (kind === 'search' ? resources.searchSemaphore : resources.archiveSearchSemaphore).acquire(
-            context.deadlineMs,
-            visibility.tenants,
-          ),
-        );
-      const limiter = (isAggregation ? resources.lookupReadSemaphore : resources.searchReadSemaphore).createLimiter(
-        context.deadlineMs,
-        visibility.tenants,
-      );
+      const semaphore = kind === 'search' ? resources.searchSemaphore : resources.archiveSearchSemaphore;
+      if (!isAggregation) releaseCallbacks.push(await semaphore.acquire(context.deadlineMs, visibility.tenants));
+      const diskSemaphore = isAggregation ? resources.lookupReadSemaphore : resources.searchReadSemaphore;
+      const limiter = diskSemaphore.createLimiter(context.deadlineMs, visibility.tenants);
       // List the unpurged blocks before pinning. Otherwise a purge in between would make a stale window appear to be
       // purged.
       const unpurgedBlocks = isAggregation ? await listUnpurgedBlocks(context.group) : null;
@@ -176,7 +169,10 @@ export class ReadViewFactory {
   }
 }
 
-/** Implements `ReadView.isDeleted` for a view that was opened after the deletion at `knownDeletionIndex`. */
+/**
+ * Implements `ReadView.isDeleted`. A trace is omitted if all of the client's tenants have deleted it, or if one of them
+ * did so after `knownDeletionIndex`, the newest deletion when the view was opened.
+ */
 const createDeletionCheck =
   (
     filteredLog: NodeContext['filteredLog'],

@@ -7,7 +7,7 @@
 import { type ReadableArchive, requireStillArchived } from '../archive/archive-reader.ts';
 import { type FileContentKind, selectFiles } from '../archive/file-name.ts';
 import { type FileFault, deduplicateFaults } from '../common/archive-faults.ts';
-import { QuorateError } from '../common/errors.ts';
+import { badRequest, QuorateError } from '../common/errors.ts';
 import type { ArchiveScanEstimate } from '../common/api-types.ts';
 import { limits } from '../common/limits.ts';
 import { nsPerMsNumber } from '../common/units.ts';
@@ -79,7 +79,7 @@ export interface CombinedTrace {
 
 export interface CombinedTraceOptions {
   readonly snapshot: ReadSnapshot;
-  /** See `ArchiveLookupRequest`. */
+  /** Whether every unreadable file is reported, however old it is. See `ArchiveLookupRequest`. */
   readonly requiresAllFiles: boolean;
 }
 
@@ -138,12 +138,7 @@ export class SearchService {
       const results = this.#search(request, continuation, context);
       return { results: prependResult(await results.next(), results) };
     };
-    return this.#read(
-      request,
-      consistency,
-      read,
-      ({ results }) => void results.return({ ...finalPageEnd, hasExpired: false }),
-    );
+    return this.#read(request, consistency, read, ({ results }) => void results.return(finalPageEnd));
   }
 
   /** Starts a live tail of matching traces. Throws `bad-request` if the query has an invalid pattern. */
@@ -216,7 +211,7 @@ export class SearchService {
     // Files mix tenants, so their sizes and time ranges would reveal the activity of the others.
     if (archive !== null && this.#views.visibility.hasSelectedTenants)
       return { hasArchive: true, files: 0, bytes: 0, sizeHidden: true };
-    return { hasArchive: archive !== null, ...estimateArchiveScan(await this.#listExpiredFiles(), time) };
+    return { hasArchive: archive !== null, ...estimateArchiveScan(await this.#listFilesBeforeLog(), time) };
   }
 
   /**
@@ -224,7 +219,7 @@ export class SearchService {
    * result must not be sent to a client.
    */
   async needsArchive({ query, time }: Pick<SearchPageRequest, 'query' | 'time'>): Promise<boolean> {
-    const files = await this.#listExpiredFiles();
+    const files = await this.#listFilesBeforeLog();
     if (files.length === 0) return false;
     if (dependsOnWholeTrace(query.traces) || estimateArchiveScan(files, time).files > 0) return true;
     // Without its span, which may be archived and start before `time`, a log record could match through a placeholder.
@@ -236,8 +231,8 @@ export class SearchService {
     ].some(({ times }) => getStartUpperBound(times, toRecordTimeRange(time), 'records') !== null);
   }
 
-  /** Returns the archive files with entries that have expired from the log, oldest first. */
-  async #listExpiredFiles(): Promise<readonly ArchivedFile[]> {
+  /** Returns the live archive files that cover entries which have expired from the log, oldest first. */
+  async #listFilesBeforeLog(): Promise<readonly ArchivedFile[]> {
     const files = (await this.#archiveDeps.archive?.files()) ?? [];
     return files.filter(({ first }) => first <= this.#baseIndex);
   }
@@ -249,7 +244,7 @@ export class SearchService {
   /** Rejects if spans in `time` have moved from the log to files other than `searchedFiles`. */
   async #requireNoNewFiles(searchedFiles: readonly ArchivedFile[], time: TimeRangeNs): Promise<void> {
     const searchedNames = new Set(searchedFiles.map(({ name }) => name));
-    const newFiles = (await this.#listExpiredFiles()).filter(({ name }) => !searchedNames.has(name));
+    const newFiles = (await this.#listFilesBeforeLog()).filter(({ name }) => !searchedNames.has(name));
     if (estimateArchiveScan(newFiles, time).files > 0)
       throw new QuorateError('unavailable', 'part of the log expired during the search: retry');
   }
@@ -277,7 +272,8 @@ export class SearchService {
     onLateResult?: (result: Result) => void,
   ): Promise<Result & Freshness> {
     if (archive === undefined) return readWithConsistency(this.#views.node, consistency, read, onLateResult);
-    if (this.#archiveDeps.archive === null) throw createNoArchiveError();
+    if (this.#archiveDeps.archive === null)
+      throw badRequest('this node has no archive: search without archive=true, or start all nodes with --archive');
     const { context, ...freshness } = await readWithConsistency(this.#views.node, consistency, async (readContext) => ({
       context: readContext,
     }));
@@ -298,7 +294,7 @@ export class SearchService {
     const read = async (traceId: Uint8Array): Promise<readonly Uint8Array[]> => {
       const { slices, isArchived, skippedFiles } = await readCombinedTrace(traceId, options);
       if (isArchived) archivedIds.add(Buffer.from(traceId).toString('hex'));
-      for (const fileError of skippedFiles) skipped.set(fileError.name, fileError);
+      for (const fault of skippedFiles) skipped.set(fault.name, fault);
       return skippedFiles.length === 0 || canMatchPartialTrace(query.traces, slices, skippedFiles) ? slices : [];
     };
     const { tenants } = this.#views.visibility;
@@ -324,7 +320,7 @@ export class SearchService {
       const { deadlineMs } = context;
       const time = continuation?.time ?? request.time;
       const startMs = view.clock.monotonicMs();
-      const files = request.archive === undefined ? [] : await this.#listExpiredFiles();
+      const files = request.archive === undefined ? [] : await this.#listFilesBeforeLog();
       const archiveState: ArchivePageState = { archivedIds: new Set(), skipped: new Map() };
       const results = search(
         { traces: request.query.traces, time, limit: request.limit, after: continuation?.position ?? null },
@@ -381,13 +377,7 @@ export async function sampleHistogram(
   return { steps, histogram: aggregator.result(1), sample };
 }
 
-const createNoArchiveError = (): QuorateError =>
-  new QuorateError(
-    'bad-request',
-    'this node has no archive: search without archive=true, or start all nodes with --archive',
-  );
-
-const finalPageEnd = { next: null, searchedToNs: null, isTruncated: false } as const;
+const finalPageEnd: SearchPageEnd = { next: null, searchedToNs: null, isTruncated: false, hasExpired: false };
 
 /**
  * Pushes the first result back onto the generator. A wrapping generator would not work: `return` skips the body of a

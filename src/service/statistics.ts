@@ -30,6 +30,16 @@ import type { ReadViewFactory } from './read-views.ts';
 import type { SearchService } from './searches.ts';
 import { readServiceMap } from './service-map.ts';
 
+interface OperationList extends RollupCoverage {
+  readonly operations: readonly { readonly name: string; readonly kind: string | undefined }[];
+}
+
+/** `summarisedFrom` is the time from which the result is complete, or null if all of it is. */
+const describeCoverage = (uncountedWindows: Parameters<typeof computeCompleteFromMs>[0], hasMore: boolean) => ({
+  summarisedFrom: computeCompleteFromMs(uncountedWindows),
+  ...toMoreFlag(hasMore),
+});
+
 export class StatisticsService {
   readonly #views: ReadViewFactory;
   readonly #searchService: Pick<SearchService, 'withSearchView'>;
@@ -48,14 +58,7 @@ export class StatisticsService {
     return this.#read(consistency, async (view) => {
       const { series, hasMore, counted, uncountedWindows } = await countCalls(view, steps, grouping);
       const { fromMs, stepMs } = steps;
-      return {
-        fromMs,
-        stepMs,
-        series,
-        counted,
-        summarisedFrom: computeCompleteFromMs(uncountedWindows),
-        ...toMoreFlag(hasMore),
-      };
+      return { fromMs, stepMs, series, counted, ...describeCoverage(uncountedWindows, hasMore) };
     });
   }
 
@@ -63,22 +66,13 @@ export class StatisticsService {
     consistency: Consistency | null,
     time: TimeRangeMs,
     service: string,
-  ): Promise<
-    AggregationResult<
-      RollupCoverage & {
-        readonly operations: readonly { readonly name: string; readonly kind: string | undefined }[];
-      }
-    >
-  > {
+  ): Promise<AggregationResult<OperationList>> {
     return this.#read(consistency, async (view) => {
       // Only names are needed, so the range can be rounded to whole minutes.
-      const { series, hasMore, uncountedWindows } = await countCalls(
-        view,
-        createSingleStep(time.fromMs, time.toMs),
-        createOperationGrouping(service),
-      );
+      const step = createSingleStep(time.fromMs, time.toMs);
+      const { series, hasMore, uncountedWindows } = await countCalls(view, step, createOperationGrouping(service));
       const operations = series.map(({ name, kind }) => ({ name, kind }));
-      return { operations, summarisedFrom: computeCompleteFromMs(uncountedWindows), ...toMoreFlag(hasMore) };
+      return { operations, ...describeCoverage(uncountedWindows, hasMore) };
     });
   }
 
@@ -121,18 +115,14 @@ export class StatisticsService {
     neighborhood: Neighborhood,
   ): Promise<AggregationResult<ServiceMapResult>> {
     const { resources, visibility } = this.#views;
-    const sources = {
-      statistics: this,
-      searches: this.#searchService,
-      calleeResolver: resources.getCaches().calleeResolver,
-      visibility,
-    };
+    const { calleeResolver } = resources.getCaches();
+    const sources = { statistics: this, searches: this.#searchService, calleeResolver, visibility };
     return readServiceMap(sources, consistency, time, neighborhood);
   }
 
   /**
-   * Finds the calls whose client spans have no peer address, and the services behind each address. If there are too many
-   * spans for the deadline, uses a deterministic sample.
+   * Finds the calls whose client spans have no peer address, and the services behind each address. If there are too
+   * many spans for the deadline, uses a deterministic sample.
    */
   findUnaddressedCalls(
     consistency: Consistency | null,
@@ -177,19 +167,9 @@ export class StatisticsService {
     query: TraceCondition,
   ): Promise<AggregationResult<SpanGroupsResult>> {
     return this.#read(consistency, async (view) => {
-      const { counted, uncountedWindows, groups, others, without, hasMore } = await groupSpans(
-        this.#withThrottle(view),
-        query,
-        request,
-      );
-      return {
-        groups,
-        others,
-        without,
-        counted,
-        summarisedFrom: computeCompleteFromMs(uncountedWindows),
-        ...toMoreFlag(hasMore),
-      };
+      const result = await groupSpans(this.#withThrottle(view), query, request);
+      const { groups, others, without, counted, uncountedWindows, hasMore } = result;
+      return { groups, others, without, counted, ...describeCoverage(uncountedWindows, hasMore) };
     });
   }
 

@@ -11,15 +11,14 @@ import type { LogPolicy } from '../common/log-policy.ts';
 import type { Redactor } from '../otlp/redaction/redactor.ts';
 import type { ReadAccess } from '../otlp/services.ts';
 import type { Executor } from '../platform/executor.ts';
-import type { Semaphore } from '../platform/semaphore.ts';
+import type { Limiter, Semaphore } from '../platform/semaphore.ts';
 import { type TraceContents, Visibility } from '../query/visibility.ts';
 import { supportedFormatLevels } from '../raft/format-level.ts';
-import { emptyLog, type LogIndex, type NodeId, toNodeId } from '../raft/types.ts';
+import { emptyLog, type NodeId, toNodeId } from '../raft/types.ts';
 import { ClusterAdmin } from '../replication/cluster-admin.ts';
 import type { LogGroup } from '../replication/log-group.ts';
 import { RaftNode, type RaftNodeOptions } from '../replication/raft-node.ts';
-import type { Limiter } from '../platform/semaphore.ts';
-import { isArchiveCursor, needsArchiveLookup, addArchivedSpans } from './archive-lookup.ts';
+import { type ArchiveLookupRequest, isArchiveCursor, needsArchiveLookup, addArchivedSpans } from './archive-lookup.ts';
 import { ChangeService } from './changes/change-service.ts';
 import { ChangePublisher } from './changes/change-publisher.ts';
 import { type Consistency, type Freshness, type ReadContext, readWithConsistency } from './consistency.ts';
@@ -51,21 +50,16 @@ export interface TraceStoreOptions extends RaftNodeOptions {
   readonly archiveReader?: ArchiveReader | null;
 }
 
-export interface ReadOptions {
-  /** The `next` cursor of the previous page. */
-  readonly after?: PageCursor | null;
+export interface ReadOptions
+  extends
+    Partial<Pick<LookupRequest, 'after' | 'maxIndex' | 'localEnds'>>,
+    Pick<ArchiveLookupRequest, 'requiresAllFiles'> {
   /** The spans that the client may see. The default is all spans. */
   readonly visibility?: Visibility;
   /** The default is `spans`. Log records are returned in their stored form (see `RecordJoiner` and `restoreLogs`). */
   readonly contents?: TraceContents;
-  /** If set, later blocks of the Raft log are ignored. */
-  readonly maxIndex?: LogIndex | null;
-  /** See `LookupRequest`. */
-  readonly localEnds?: LookupRequest['localEnds'];
   /** If true, only the logs are read, even if the archive has more spans of the trace. */
   readonly skipsArchive?: boolean;
-  /** See `ArchiveLookupRequest`. */
-  readonly requiresAllFiles?: boolean;
 }
 
 /** A page of a trace, with its freshness. */
@@ -73,16 +67,7 @@ export type TraceReadResult = TraceLookupPage & Freshness;
 
 /** The read operations behind the trace APIs. A gateway implements them across several clusters. */
 export interface TraceReadApi extends Pick<TraceStore, 'read' | 'executor'> {
-  readonly searches: Pick<
-    SearchService,
-    | 'readPage'
-    | 'streamPage'
-    | 'estimateArchiveSearch'
-    | 'findDifferences'
-    | 'computeHistogram'
-    | 'aggregateUsage'
-    | 'withSearchView'
-  >;
+  readonly searches: Omit<SearchService, 'startTail' | 'withContinuationView' | 'needsArchive'>;
   readonly statistics: Omit<StatisticsService, 'aggregateRollups'>;
 }
 
@@ -206,13 +191,13 @@ export class TraceStore {
   }
 
   /**
-   * Returns the error with which to reject a tenant's new export before reading it: `no-space`, `overloaded`, or `unavailable` if there
-   * is no leader. Null if the node can accept it. Conditions can change before the spans reach the log, so they are
-   * checked again:
+   * Returns the error with which to reject a tenant's new export before reading it: `no-space`, `overloaded`, or
+   * `unavailable` if there is no leader. Null if the node can accept it. Conditions can change before the spans reach
+   * the log, so they are checked again:
    *
    * 1. by `write`, once the request has been read: this node has a log and disk space
    * 2. by `Replica.propose`, for each block: there is a leader
-   * 3. by `LeaderHealthMonitor.canAcceptBlocks`, on the leader: a majority has space, and the entry would get a correct time
+   * 3. by `LeaderHealthMonitor.canAcceptBlocks`: a majority has space, and the leader's clock is correct
    * 4. by `DiskSpaceMonitor`, on each follower: there is space for the entry
    */
   getAdmissionError(tenant = defaultTenant): QuorateError | null {
@@ -281,7 +266,7 @@ export class TraceStore {
         skippedFiles.push(...listSkippedFiles(error));
         return null;
       });
-      // Discard the earlier pages: the trace also lacks all later pages, so `skippedFiles` understates what is missing.
+      // All later pages are missing too, not only `skippedFiles`, so the earlier pages must not be used for matching.
       if (page === null) return { slices: [], isArchived, skippedFiles };
       page.release();
       if (page.lacksArchive === true && page.skippedFiles === undefined)

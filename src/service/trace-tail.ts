@@ -70,7 +70,7 @@ export class TraceTail {
     const { clock } = nodeContext.platform;
     const group = this.#views.node.requireGroup();
     const deadlineMs = clock.monotonicMs() + limits.readDeadlineMs;
-    // Exclude the local log. In mode ap, local blocks are reported once they reach the Raft log.
+    // `linearizable` only serves to exclude the local log. Its blocks are reported once they reach the Raft log.
     const context = { group, consistency: 'linearizable', applied: group.index.applied, deadlineMs } as const;
     const { view, snapshot, limiter, release } = await this.#views.open(context, { kind: 'search' });
     try {

@@ -34,20 +34,14 @@ export function findAlternatives({ primary, related }: ChangeGroup): ChangeAlter
       ? calls * minOverlap > primaryCounts.calls || rate * minOverlap > primaryCounts.rate
       : rate >= minOverlap * primaryCounts.rate;
   const candidates = related
-    .filter((relatedChange) => relatedChange.kind === kind)
-    .flatMap((relatedChange) => {
-      const isCaller = relatedChange.operation.callee === operation.service && relatedChange.attribute === null;
-      const isSameCall =
-        relatedChange.operation === operation &&
-        relatedChange.attribute !== null &&
-        relatedChange.attribute !== attribute;
-      return isCaller || isSameCall ? [{ other: relatedChange, isCaller, ...countInRange(relatedChange) }] : [];
+    .filter((other) => other.kind === kind)
+    .flatMap((other) => {
+      const isCaller = other.operation.callee === operation.service && other.attribute === null;
+      const isSameCall = other.operation === operation && other.attribute !== null && other.attribute !== attribute;
+      return isCaller || isSameCall ? [{ other, isCaller, ...countInRange(other) }] : [];
     })
-    .filter(
-      (candidate) =>
-        candidate.affectedCalls >= minOverlap * primaryCounts.affectedCalls &&
-        isInformative(candidate, candidate.isCaller),
-    )
+    .filter(({ affectedCalls }) => affectedCalls >= minOverlap * primaryCounts.affectedCalls)
+    .filter((candidate) => isInformative(candidate, candidate.isCaller))
     .toSorted((a, b) => b.affectedCalls - a.affectedCalls);
   // Keep one of several alternatives with identical counts, such as a pod and its host.
   const distinctCandidates = new Map(
@@ -58,14 +52,11 @@ export function findAlternatives({ primary, related }: ChangeGroup): ChangeAlter
   return [...distinctCandidates.values()]
     .toReversed()
     .slice(0, maxAlternatives)
-    .map(({ other: relatedChange, isCaller, affectedCalls, calls }) => ({
-      caller: isCaller ? relatedChange.operation.service : null,
-      attribute:
-        relatedChange.attribute === null
-          ? null
-          : { key: relatedChange.attribute.key, value: relatedChange.attribute.value },
+    .map(({ other, isCaller, affectedCalls, calls }) => ({
+      caller: isCaller ? other.operation.service : null,
+      attribute: other.attribute && { key: other.attribute.key, value: other.attribute.value },
       spans: affectedCalls,
       of: calls,
-      tookMs: relatedChange.durationMs,
+      tookMs: other.durationMs,
     }));
 }

@@ -6,7 +6,7 @@
  * Each tenant has its own counter, so that its call graph and grouping attributes depend only on its own spans.
  */
 import { minuteMs } from '../../common/units.ts';
-import { CallTable, type CallObservation, type WatchedOperation } from './call-table.ts';
+import { CallTable, type WatchedOperation } from './call-table.ts';
 import { ResourceKeySelector } from './resource-keys.ts';
 import { RequestKeySelector } from './request-keys.ts';
 import { type CallAttribute, isOutgoingCall, isRequest, type WatchedSpan } from './watched-span.ts';
@@ -58,17 +58,11 @@ export class CallCounter {
         hasFailed: span.hasFailed && ((descendantFlags[index] as number) & failedDescendantFlag) === 0,
         isSlow: isSlow[index] === true && ((descendantFlags[index] as number) & slowDescendantFlag) === 0,
       };
-      this.#countCall(
-        operation,
-        [...this.#resourceKeys.getAttributes(span.resource, nowMinute), ...this.#getRequestAttributes(trace, index)],
-        call,
-      );
+      const resourceAttributes = this.#resourceKeys.getAttributes(span.resource, nowMinute);
+      const attributes = [...resourceAttributes, ...this.#getRequestAttributes(trace, index)];
+      if (operation.serviceTotal !== null) this.table.add(operation.serviceTotal, attributes, call);
+      this.table.add(operation, attributes, call);
     }
-  }
-
-  #countCall(operation: WatchedOperation, attributes: readonly CallAttribute[], call: CallObservation): void {
-    if (operation.serviceTotal !== null) this.table.add(operation.serviceTotal, attributes, call);
-    this.table.add(operation, attributes, call);
   }
 
   /**

@@ -113,11 +113,8 @@ async function readDurations(
 ): Promise<DurationHistogram> {
   requireTimeLeft(context);
   const steps = createStepsWithin(toTimeRange(range), minuteMs);
-  const { result } = await context.reads.statistics.groupSpans(
-    null,
-    { key: { field: 'service' }, steps, limit: 1 },
-    query,
-  );
+  const request = { key: { field: 'service' }, steps, limit: 1 } as const;
+  const { result } = await context.reads.statistics.groupSpans(null, request, query);
   const { groups, others, without, counted, summarisedFrom } = result;
   if (!isSampled(counted) && (summarisedFrom === null || summarisedFrom <= steps.fromMs))
     return mergeDurations([...groups, others, without].map((group) => group?.fineDurations ?? null));
@@ -148,7 +145,8 @@ async function loadFromTraces(query: TraceCondition, range: MinuteRange, context
     visitedTraceIds.add(traceId);
     return feeder.add(spans);
   };
-  // Among equally selective conditions, a search scans for the first. The request's attribute is the rarer one.
+  // Of two conditions that look equally selective, a search scans for the first. Reversing them puts the condition on
+  // the request's attribute first, which matches fewer spans.
   const traces = query.kind === 'and' ? { ...query, operands: query.operands.toReversed() } : query;
   let after: string | null = null;
   do {

@@ -1,5 +1,5 @@
 /**
- * Per-minute counts of calls, failures and slow calls, and sums of log durations, in a ring buffer. Each operation has
+ * Per-minute counts of calls, failures and slow calls, and sums of log2(duration), in a ring buffer. Each operation has
  * one row for all its calls and one for each attribute value. Memory is fixed: when the table is full, the rows with
  * the fewest calls are evicted. All tenants share the table, and those with the most rows lose rows first.
  */
@@ -75,6 +75,7 @@ export interface PrefixSums {
   readonly logDuration: Float64Array;
 }
 
+/** Calls, failed calls and slow calls. */
 const columnCount = 3;
 
 export class CallTable {
@@ -108,11 +109,8 @@ export class CallTable {
   /** Advances the ring buffer, clearing the minutes that expire. */
   advanceTo(minute: number): void {
     if (minute <= this.#lastMinute) return;
-    for (
-      let clearedMinute = Math.max(this.#lastMinute + 1, minute - retainedMinutes + 1);
-      clearedMinute <= minute;
-      clearedMinute += 1
-    ) {
+    const firstNewMinute = Math.max(this.#lastMinute + 1, minute - retainedMinutes + 1);
+    for (let clearedMinute = firstNewMinute; clearedMinute <= minute; clearedMinute += 1) {
       const index = clearedMinute % retainedMinutes;
       this.#counts.fill(0, index * columnCount * maxRows, (index + 1) * columnCount * maxRows);
       this.#logDurations.fill(0, index * maxRows, (index + 1) * maxRows);
@@ -134,15 +132,8 @@ export class CallTable {
     const serviceTotal = isNamedRequest
       ? this.getOperation({ tenant, service, name: null, kind: 0, peer: null, isRequest })
       : null;
-    const initialState = {
-      baseline: new LatencyBaseline(),
-      callee: null,
-      serviceTotal,
-      rows: new Map(),
-      callCount: 0,
-      isEvicted: false,
-    };
-    const operation: WatchedOperation = { ...labels, id, ...initialState };
+    const initialState = { baseline: new LatencyBaseline(), callee: null, rows: new Map(), callCount: 0 };
+    const operation: WatchedOperation = { ...labels, id, serviceTotal, ...initialState, isEvicted: false };
     this.operations.set(id, operation);
     return operation;
   }
@@ -198,23 +189,20 @@ export class CallTable {
       .sort((a, b) => b.rank - a.rank);
     for (const { operation, key, row } of rankedRows.slice(0, Math.ceil(maxRows * evictionFraction))) {
       operation.rows.delete(key);
-      this.#clearRow(row);
-      this.#freeSlots.push(row.slot);
+      this.#freeRow(row);
     }
     for (const operation of this.operations.values()) if (!operation.rows.has('')) this.#evictOperation(operation);
   }
 
   #evictOperation(operation: WatchedOperation): void {
-    for (const row of operation.rows.values()) {
-      this.#clearRow(row);
-      this.#freeSlots.push(row.slot);
-    }
+    for (const row of operation.rows.values()) this.#freeRow(row);
     operation.rows.clear();
     operation.isEvicted = true;
     this.operations.delete(operation.id);
   }
 
-  #clearRow({ slot }: SeriesRow): void {
+  #freeRow({ slot }: SeriesRow): void {
+    this.#freeSlots.push(slot);
     for (let index = 0; index < retainedMinutes * columnCount; index += 1) this.#counts[index * maxRows + slot] = 0;
     for (let index = 0; index < retainedMinutes; index += 1) this.#logDurations[index * maxRows + slot] = 0;
   }

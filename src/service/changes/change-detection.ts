@@ -49,20 +49,10 @@ export interface CallChange extends MinuteRange {
   readonly operationSums: PrefixSums;
 }
 
-const thresholds: Readonly<
-  Record<
-    RateChangeKind,
-    {
-      readonly minScore: number;
-      readonly minScoreVsOtherValues: number;
-      readonly minCount: number;
-      readonly minRateIncrease: number;
-    }
-  >
-> = {
+const thresholds = {
   failed: { minScore: 5.5, minScoreVsOtherValues: 3, minCount: 5, minRateIncrease: 0.02 },
   slow: { minScore: 6, minScoreVsOtherValues: 4.5, minCount: 5, minRateIncrease: 0.1 },
-};
+} as const;
 const rateChangeKinds = ['failed', 'slow'] as const;
 /** Minimum score of a row's calls in the range, when compared with the same row's calls outside the range. */
 const minScoreVsHistory = 3;
@@ -116,12 +106,8 @@ export interface DetectionRequest extends MinuteRange {
  * Returns the most significant change of each row and kind, highest score first. The minutes of a change are relative
  * to `start`. Yields after each row.
  */
-export function* detectChanges({
-  table,
-  visibility,
-  start,
-  end,
-}: DetectionRequest): Generator<void, CallChange[], void> {
+export function* detectChanges(request: DetectionRequest): Generator<void, CallChange[], void> {
+  const { table, visibility, start, end } = request;
   const ranges = listCandidateRanges(end - start);
   const changes: CallChange[] = [];
   // Reuse one buffer, because thousands of rows are tested and few have changed.
@@ -157,7 +143,6 @@ class OperationChangeDetector {
   readonly #operationSums: PrefixSums;
   readonly #ranges: readonly MinuteRange[];
   readonly #hasInstrumentedCallee: boolean;
-  readonly #minuteCount: number;
   readonly #dispersionScale: number;
 
   constructor(
@@ -170,22 +155,19 @@ class OperationChangeDetector {
     this.#operationSums = operationSums;
     this.#ranges = ranges;
     this.#hasInstrumentedCallee = hasInstrumentedCallee(operation, visibility);
-    this.#minuteCount = operationSums.calls.length - 1;
     this.#dispersionScale = Math.sqrt(estimateOverdispersion(operationSums, this.#findLargestSlowdown()));
   }
 
   /** Returns the range in which all calls of the operation most clearly slowed down, or null if there is none. */
   #findLargestSlowdown(): MinuteRange | null {
     const sums = this.#operationSums;
-    const [allSlowCalls, allCalls] = [sums.slow[this.#minuteCount] as number, sums.calls[this.#minuteCount] as number];
+    const [allSlowCalls, allCalls] = [sumAll(sums.slow), sumAll(sums.calls)];
     if (allSlowCalls < thresholds.slow.minCount) return null;
     let best: { readonly range: MinuteRange | null; readonly score: number } = { range: null, score: 0 };
     for (const range of this.#ranges) {
       if (!this.#isSubstantiallySlower(sums, range, minSlowdown)) continue;
-      const [slowCalls, calls] = [
-        sumRange(sums.slow, range.start, range.end),
-        sumRange(sums.calls, range.start, range.end),
-      ];
+      const slowCalls = sumRange(sums.slow, range.start, range.end);
+      const calls = sumRange(sums.calls, range.start, range.end);
       const score = computeSignedLikelihoodRoot(slowCalls, calls, allSlowCalls - slowCalls, allCalls - calls);
       if (score > best.score) best = { range, score };
     }
@@ -193,14 +175,13 @@ class OperationChangeDetector {
   }
 
   detectRateChanges(attribute: CallAttribute | null, sums: PrefixSums): CallChange[] {
-    const calls = sums.calls[this.#minuteCount] as number;
-    const isOnlyValue =
-      attribute !== null && (this.#operationSums.calls[this.#minuteCount] as number) - calls <= minCallsForBreakdown;
+    const calls = sumAll(sums.calls);
+    const isOnlyValue = attribute !== null && sumAll(this.#operationSums.calls) - calls <= minCallsForBreakdown;
     if (calls < minCalls || isOnlyValue) return [];
     return rateChangeKinds.flatMap((kind) => {
       // Skip latency for the total of a service, because it mixes operations with different latencies.
       if (kind === 'slow' && this.#operation.name === null) return [];
-      if ((sums[kind][this.#minuteCount] as number) < thresholds[kind].minCount) return [];
+      if (sumAll(sums[kind]) < thresholds[kind].minCount) return [];
       let bestCandidate: { readonly range: MinuteRange; readonly score: number } | null = null;
       for (const range of this.#ranges) {
         const score = this.#computeScore(kind, attribute === null, sums, range, bestCandidate?.score ?? 0);
@@ -222,17 +203,14 @@ class OperationChangeDetector {
   ): number {
     const { start, end } = range;
     const threshold = thresholds[kind];
-    const [rowCounts, operationCounts, minuteCount] = [sums[kind], this.#operationSums[kind], this.#minuteCount];
+    const [rowCounts, operationCounts] = [sums[kind], this.#operationSums[kind]];
     const calls = sumRange(sums.calls, start, end);
     const affectedCalls = sumRange(rowCounts, start, end);
     if (calls < minCalls || affectedCalls < threshold.minCount) return 0;
-    const baselineCalls = (this.#operationSums.calls[minuteCount] as number) - calls;
-    const baselineAffectedCalls = (operationCounts[minuteCount] as number) - affectedCalls;
-    if (
-      baselineCalls < minBaselineCalls ||
-      affectedCalls / calls - baselineAffectedCalls / baselineCalls < threshold.minRateIncrease
-    )
-      return 0;
+    const baselineCalls = sumAll(this.#operationSums.calls) - calls;
+    const baselineAffectedCalls = sumAll(operationCounts) - affectedCalls;
+    if (baselineCalls < minBaselineCalls) return 0;
+    if (affectedCalls / calls - baselineAffectedCalls / baselineCalls < threshold.minRateIncrease) return 0;
     // Correct for overdispersion only in latency: a fluctuating error rate is itself worth reporting.
     const dispersionScale = kind === 'failed' ? 1 : this.#dispersionScale;
     // Overdispersion affects all attribute values alike, so only the total row is scaled here.
@@ -241,19 +219,11 @@ class OperationChangeDetector {
       (isTotalRow ? dispersionScale : 1);
     if (score <= threshold.minScore || score <= bestScore) return 0;
     if (kind === 'slow' && !this.#isSubstantiallySlower(sums, range)) return 0;
-    const historicalCalls = (sums.calls[minuteCount] as number) - calls;
-    if (
-      historicalCalls >= minComparisonCalls &&
-      computeSignedLikelihoodRoot(
-        affectedCalls,
-        calls,
-        (rowCounts[minuteCount] as number) - affectedCalls,
-        historicalCalls,
-      ) /
-        dispersionScale <
-        minScoreVsHistory
-    )
-      return 0;
+    const [pastAffectedCalls, pastCalls] = [sumAll(rowCounts) - affectedCalls, sumAll(sums.calls) - calls];
+    if (pastCalls >= minComparisonCalls) {
+      const scoreVsHistory = computeSignedLikelihoodRoot(affectedCalls, calls, pastAffectedCalls, pastCalls);
+      if (scoreVsHistory / dispersionScale < minScoreVsHistory) return 0;
+    }
     if (kind === 'slow' && score < minScoreWithInstrumentedCallee && this.#hasInstrumentedCallee) return 0;
     const otherValueCalls = sumRange(this.#operationSums.calls, start, end) - calls;
     const otherValueAffectedCalls = sumRange(operationCounts, start, end) - affectedCalls;
@@ -275,12 +245,11 @@ class OperationChangeDetector {
   }
 
   #computeMeanDurations(sums: PrefixSums, { start, end }: MinuteRange): Pick<CallChange, 'baselineMs' | 'durationMs'> {
-    const minuteCount = this.#minuteCount;
     const logDuration = sumRange(sums.logDuration, start, end);
     const calls = sumRange(sums.calls, start, end);
-    const baselineCalls = (this.#operationSums.calls[minuteCount] as number) - calls;
+    const baselineCalls = sumAll(this.#operationSums.calls) - calls;
     return {
-      baselineMs: 2 ** (((this.#operationSums.logDuration[minuteCount] as number) - logDuration) / baselineCalls),
+      baselineMs: 2 ** ((sumAll(this.#operationSums.logDuration) - logDuration) / baselineCalls),
       durationMs: 2 ** (logDuration / calls),
     };
   }
@@ -293,10 +262,10 @@ class OperationChangeDetector {
     score: number,
   ): CallChange {
     const { start, end } = range;
-    const [rowCounts, operationCounts, minuteCount] = [sums[kind], this.#operationSums[kind], this.#minuteCount];
+    const rowCounts = sums[kind];
     const getBaselineCounts = (candidateStart: number): readonly [number, number] => [
-      (operationCounts[minuteCount] as number) - sumRange(rowCounts, candidateStart, end),
-      (this.#operationSums.calls[minuteCount] as number) - sumRange(sums.calls, candidateStart, end),
+      sumAll(this.#operationSums[kind]) - sumRange(rowCounts, candidateStart, end),
+      sumAll(this.#operationSums.calls) - sumRange(sums.calls, candidateStart, end),
     ];
     const changePointRange: [number, number] = [start, start];
     for (
@@ -333,15 +302,12 @@ class OperationChangeDetector {
   /** Detects a rise in outgoing calls per request that the service handled. */
   detectVolumeIncrease({ calls: requests }: PrefixSums): CallChange | null {
     const { calls } = this.#operationSums;
-    const minuteCount = this.#minuteCount;
+    const minuteCount = calls.length - 1;
     let bestChange: CallChange | null = null;
     for (const { start, end } of this.#ranges) {
       const callCount = sumRange(calls, start, end);
       const requestCount = sumRange(requests, start, end);
-      const [baselineCalls, baselineRequests] = [
-        (calls[minuteCount] as number) - callCount,
-        (requests[minuteCount] as number) - requestCount,
-      ];
+      const [baselineCalls, baselineRequests] = [sumAll(calls) - callCount, sumAll(requests) - requestCount];
       if (callCount < minBaselineCalls || requestCount === 0 || baselineCalls <= 0 || baselineRequests <= 0) continue;
       const [baseline, observed] = [baselineCalls / baselineRequests, callCount / requestCount];
       // The ratio must also exceed that of the preceding minutes, or a later drop would look like a rise.
@@ -377,6 +343,8 @@ export const hasInstrumentedCallee = ({ tenant, callee }: WatchedOperation, visi
 export const sumRange = (sums: Float64Array, start: number, end: number): number =>
   (sums[end] as number) - (sums[start] as number);
 
+const sumAll = (sums: Float64Array): number => sums[sums.length - 1] as number;
+
 const rangeLengths = [2, 3, 4, 6, 8, 10, 12, 15, 20, 25, 30, 40, 50, 60, 80, 100, 120, 160];
 /** The spacing of candidate start minutes is their distance from the end divided by this number. */
 const startResolution = 32;
@@ -400,21 +368,18 @@ function listCandidateRanges(minuteCount: number): MinuteRange[] {
 /**
  * Estimates the overdispersion of slow calls: the ratio of their variance over time to the binomial variance, and never
  * less than one. Caches, noisy neighbors and garbage collection all raise it. The estimate uses the upper quartile of
- * the squared Pearson residuals rather than their mean, so that a brief change does not inflate it. A
- * long or severe slowdown would shift every residual and so hide itself, which is why `excluded` is left out.
+ * the squared Pearson residuals rather than their mean, so that a brief change does not inflate it. A long or severe
+ * slowdown would shift every residual and so hide itself, which is why the caller passes its range as `excluded`.
  */
 function estimateOverdispersion({ calls, slow }: PrefixSums, excluded: MinuteRange | null): number {
   const minuteCount = calls.length - 1;
-  const totalCalls = calls[minuteCount] as number;
+  const callsPerMinute = sumAll(calls) / minuteCount;
   const sumIncluded = (sums: Float64Array): number =>
-    (sums[minuteCount] as number) - (excluded === null ? 0 : sumRange(sums, excluded.start, excluded.end));
+    sumAll(sums) - (excluded === null ? 0 : sumRange(sums, excluded.start, excluded.end));
   const slowRate = sumIncluded(slow) / sumIncluded(calls);
   if (!(slowRate > 0 && slowRate < 1)) return 1;
   let bucketMinutes = 2;
-  while (
-    bucketMinutes < minuteCount / 6 &&
-    (totalCalls / minuteCount) * bucketMinutes * slowRate < minExpectedSlowCalls
-  )
+  while (bucketMinutes < minuteCount / 6 && callsPerMinute * bucketMinutes * slowRate < minExpectedSlowCalls)
     bucketMinutes += 1;
   const squaredResiduals: number[] = [];
   for (let start = 0; start + bucketMinutes <= minuteCount; start += bucketMinutes) {

@@ -87,10 +87,8 @@ function isSignificantWithout({ kind, start, end, sums, operationSums }: CallCha
     const overlapSum = overlap.start < overlap.end ? sumRange(column, overlap.start, overlap.end) : 0;
     return sumRange(column, range.start, range.end) - overlapSum;
   };
-  const [affectedCalls, calls] = [
-    sumExcludingOther(sums[kind], { start, end }),
-    sumExcludingOther(sums.calls, { start, end }),
-  ];
+  const affectedCalls = sumExcludingOther(sums[kind], { start, end });
+  const calls = sumExcludingOther(sums.calls, { start, end });
   const fullRange = { start: 0, end: minuteCount };
   return isSignificant(
     kind,
@@ -110,14 +108,10 @@ function createDownstreamLookup(
   return (service) => {
     const cached = cache.get(service);
     if (cached !== undefined) return cached;
-    const reachable = new Set<string>();
-    const queue = [service];
-    for (let next = queue.pop(); next !== undefined; next = queue.pop())
-      for (const callee of callees.get(next) ?? [])
-        if (isVisible(callee) && !reachable.has(callee)) {
-          reachable.add(callee);
-          queue.push(callee);
-        }
+    const reachable = new Set(callees.get(service)?.values().filter(isVisible));
+    // The loop also visits the services that it adds.
+    for (const caller of reachable)
+      for (const callee of callees.get(caller) ?? []) if (isVisible(callee)) reachable.add(callee);
     cache.set(service, reachable);
     return reachable;
   };

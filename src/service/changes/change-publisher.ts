@@ -38,7 +38,8 @@ export class ChangePublisher {
     const { replica } = this.#node.requireGroup();
     const { role, term } = replica.status;
     if (role !== 'leader' || detectedChanges.length === 0) return;
-    const { filteredLog } = this.#node.context;
+    const { filteredLog, platform } = this.#node.context;
+    const { clock } = platform;
     const { tombstoneIndex } = filteredLog;
     await replica.linearize();
     const previouslyPublished = await this.#changeService.listPublished();
@@ -50,7 +51,6 @@ export class ChangePublisher {
       if (filteredLog.tombstoneIndex !== tombstoneIndex) return;
       if (replica.controlProposer.proposeChangeEvent(encodeChange(change), term) !== 'appended') return;
       const { last: index } = replica.status;
-      const { clock } = this.#node.context.platform;
       const isDone = (): boolean => replica.status.applied >= index || this.#node.stoppingError !== null;
       await waitUntil(clock, isDone, { deadlineMs: Infinity, pollIntervalMs });
       if (this.#node.stoppingError !== null) return;
@@ -58,10 +58,8 @@ export class ChangePublisher {
       // Another leader has overwritten the entry.
       if (entry.term !== term) return;
       publishedChanges.push(change);
-      const event = createChangeEvent(change, allEventsFilter, {
-        id: this.#eventFeed.formatId(index),
-        source: this.#eventFeed.source,
-      });
+      const identity = { id: this.#eventFeed.formatId(index), source: this.#eventFeed.source };
+      const event = createChangeEvent(change, allEventsFilter, identity);
       if (event !== null) yield event;
     }
   }

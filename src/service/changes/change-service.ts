@@ -170,7 +170,8 @@ export class ChangeService {
   async #detect(state: WatchState, clientVisibility: Visibility, analyzedRange: MinuteRange): Promise<Suspicions[]> {
     const { table } = state;
     const { end } = analyzedRange;
-    // Published changes, which cover all tenants, are delivered to the clients of single tenants.
+    // Only a client that selects several tenants needs a tenant condition in its queries. The unrestricted result has
+    // none, because it is published as events, which go to the clients of single tenants.
     const includesTenant = (clientVisibility.tenants?.size ?? 1) > 1;
     const suspicions: Suspicions[] = [];
     for (const tenant of table.listTenants(clientVisibility)) {

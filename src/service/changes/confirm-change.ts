@@ -142,8 +142,9 @@ async function measureCalls(
 }
 
 interface Measurements {
+  /** The calls with the suspect's attribute value. */
   readonly own: Measurement;
-  /** The same for all values of the attribute. */
+  /** All calls of the operation, whatever their value of that attribute. */
   readonly operation: Measurement;
   readonly countedRange: MinuteRange;
 }
@@ -165,12 +166,9 @@ async function describeEpisodes(
   const result = findEpisodes(request);
   if (result === null) return [];
   const episodes = result.episodes.filter((episode) => !isSharedByOtherValues(request, episode));
-  if (episodes.length === 0)
-    return describeEpisodes(
-      { ...suspect, attribute: null, alternatives: [] },
-      { ...measurements, own: operation },
-      context,
-    );
+  // If the other attribute values fared just as badly, attribute the change to the whole operation.
+  const widenedSuspect = { ...suspect, attribute: null, alternatives: [] };
+  if (episodes.length === 0) return describeEpisodes(widenedSuspect, { ...measurements, own: operation }, context);
   const select = (measurement: Measurement, { start, end }: MinuteRange): Period => ({
     ...measurement,
     ratio: measurement.series.sum(start, end),

@@ -75,7 +75,7 @@ export async function confirmGroups(
   return { changes: changes.toSorted(compareOngoingFirst).slice(0, maxChanges), unconfirmed };
 }
 
-/** Whether the counts have widened a suspect to its whole operation, which is a suspect of its own. */
+/** Whether confirmation attributed the change to the whole operation, for which a separate suspect already exists. */
 const isCoveredByBroaderSuspect = (
   { kind, operation, attribute }: CallChange,
   changes: readonly DetectedChange[],
@@ -96,7 +96,7 @@ function toSuspectedChange(
     service: operation.service,
     operation: operation.name,
     to: operation.peer?.value ?? null,
-    attribute: attribute === null ? null : { key: attribute.key, value: attribute.value },
+    attribute: attribute && { key: attribute.key, value: attribute.value },
     tookMs: durationMs,
     usualMs: baselineMs,
     alternatives: findAlternatives(group),

@@ -58,7 +58,7 @@ export interface Episode extends MinuteRange {
   readonly startRange: readonly [number, number];
   /** The same for `end`, or null if no recovery is proven. `end` then follows the last minute that has calls. */
   readonly endRange: readonly [number, number] | null;
-  /** Follows the last minute whose counts show the change. The calls from here to `end` are inconclusive. */
+  /** The minute after the last one that shows the change. The calls from here to `end` are inconclusive. */
   readonly evidenceEnd: number;
 }
 
@@ -84,7 +84,7 @@ const minComparisonCalls = 10;
 const minScore = 4.5;
 /** For comparisons with the calls' own history and with the other values of the attribute. */
 const minSecondaryScore = 3;
-/** For a further episode, which the detector has not vouched for. */
+/** For a later episode, which the detector did not suspect. */
 const minUnsuspectedScore = 5.5;
 /** Strict, because every refresh is another chance to mistake a lucky streak for a recovery. */
 const minRecoveryScore = 5;
@@ -108,7 +108,7 @@ export const isSubstantial = (kind: ChangeKind, observed: Ratio, baseline: Ratio
   toRate(observed) - toRate(baseline) > minEffects[kind].increase &&
   toRate(observed) >= minEffects[kind].factor * toRate(baseline);
 
-/** Returns the minutes that a headline may claim. They reach the present only if recent calls show the change. */
+/** Returns the minutes for which an episode is reported. They reach the present only if recent calls show it. */
 export function getReportedRange({ series }: EpisodeRequest, episode: Episode): MinuteRange {
   const { start, end, endRange, evidenceEnd } = episode;
   return { start, end: endRange === null && series.length - evidenceEnd > maxUnseenMinutes ? evidenceEnd : end };

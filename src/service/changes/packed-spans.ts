@@ -114,7 +114,8 @@ export class PackedSpanBuffer {
       } else hasLongAddress ||= isOutgoingCall({ kind });
     }
     if (!hasLongAddress) return length;
-    // `to:` matches only the best address. If that one is too long to keep, a query for another would find no calls.
+    // The `to:` query condition matches only a span's preferred address. If that one is too long to keep, keep none,
+    // because a query for another would find no calls.
     const offset = readPeerAddress(bytes, fields).byteOffset - bytes.byteOffset;
     const containsAddress = (index: number): boolean =>
       (start[index] as number) <= offset && offset < (end[index] as number);
@@ -161,11 +162,8 @@ export class PackedSpanBuffer {
     const kind = chunk.readInt32LE(start + recordLayout.kind);
     const flags = chunk.readInt32LE(start + recordLayout.flags);
     const attributesOffset = start + recordLayout.name + chunk.readInt32LE(start + recordLayout.nameLength);
-    const attributes = decodeAttributes(
-      chunk,
-      attributesOffset,
-      start + chunk.readInt32LE(start + recordLayout.length),
-    );
+    const end = start + chunk.readInt32LE(start + recordLayout.length);
+    const attributes = decodeAttributes(chunk, attributesOffset, end);
     return {
       resource,
       name: chunk.toString('utf8', start + recordLayout.name, attributesOffset),
@@ -195,11 +193,8 @@ export class PackedSpanBuffer {
 
   /** Releases the chunks that lie entirely before `address`. */
   releaseBefore(address: number): void {
-    for (
-      const firstRetainedChunk = Math.floor(address / chunkBytes);
-      this.#firstChunkNumber < firstRetainedChunk;
-      this.#firstChunkNumber += 1
-    ) {
+    const firstRetainedChunk = Math.floor(address / chunkBytes);
+    for (; this.#firstChunkNumber < firstRetainedChunk; this.#firstChunkNumber += 1) {
       const chunk = this.#chunks.shift() as Buffer;
       this.#allocatedBytes -= chunk.length;
       const hasRoom = this.#allocatedBytes + this.#freeChunks.length * chunkBytes < maxAllocatedBytes;

@@ -1,4 +1,5 @@
 /** The fields of a span that change detection needs. */
+import { spanKind } from '../../otlp/constants.ts';
 
 /** A service name and the other resource attributes. All spans of a resource share this object. */
 export interface WatchedResource {
@@ -44,13 +45,11 @@ export interface WatchedSpan {
 export const noParent = -1;
 export const unknownParent = -2;
 
-const spanKindCodes = { server: 2, client: 3, producer: 4, consumer: 5 } as const;
-
 export const isOutgoingCall = ({ kind }: Pick<WatchedSpan, 'kind'>): boolean =>
-  kind === spanKindCodes.client || kind === spanKindCodes.producer;
+  kind === spanKind.client || kind === spanKind.producer;
 
 export const isIncomingCall = ({ kind }: Pick<WatchedSpan, 'kind'>): boolean =>
-  kind === spanKindCodes.server || kind === spanKindCodes.consumer;
+  kind === spanKind.server || kind === spanKind.consumer;
 
 /** Whether the span is an entry point of its service: an incoming call, or a root span such as a background job. */
 export const isRequest = (span: Pick<WatchedSpan, 'kind' | 'parent'>): boolean =>

@@ -60,7 +60,7 @@ export class WatchState {
   readonly table = new CallTable();
   /** The log's time up to which all entries have been read. */
   timeMs: number;
-  /** The latest log time that this run has seen. Reading began a little over three hours before the first. */
+  /** The latest current time of the log that this run has seen. Used to detect that the time has moved back. */
   latestLogTimeMs: number;
   readonly lastDeletionIndex: LogIndex;
   /** The last entry read. */
@@ -95,7 +95,7 @@ export class WatchState {
     return this.#assembler.lateSpans.taken;
   }
 
-  /** Whether a result that includes this many late spans lacks enough others to be misleading. */
+  /** Whether so many late spans have arrived since `countedLateSpans` was read that a result from then is outdated. */
   isMissingLateSpans(countedLateSpans: number): boolean {
     const spanCount = sumCounts(Array.from(this.#minutes.values(), (minute) => minute.spanCount));
     return this.#assembler.lateSpans.added - countedLateSpans > maxLateFraction * spanCount;
@@ -129,18 +129,15 @@ export class WatchState {
       const block = new BlockReader(entry.payload, codec);
       const lastSpanMs = Number(block.header.maxEndUnixNano / nsPerMs);
       this.isInBackfill = lastSpanMs < timeMs - lateAfterMs;
-      const { samplingFraction, frames } = this.#sampler.sample(entry, {
-        spanCount,
-        frames: block.frameCount,
-        lastSpanMs,
-      });
+      const sampledBlock = { spanCount, frames: block.frameCount, lastSpanMs };
+      const { samplingFraction, frames } = this.#sampler.sample(entry, sampledBlock);
       const minute = Math.floor(timeMs / minuteMs);
       const totals = this.#minutes.get(minute) ?? { samplingFraction, spanCount: 0 };
       this.#minutes.set(minute, totals);
       totals.samplingFraction = Math.min(totals.samplingFraction, samplingFraction);
       yield* visitFrameSpans(block, frames, (span) => {
         totals.spanCount += 1;
-        // Entries that a lagging node applies after the watcher has passed their time are like a backfill.
+        // A lagging node can apply an entry after the watcher has moved past its time. Its spans then count as late.
         this.#assembler.add(span, Math.max(timeMs, this.#caughtUpAtMs));
       });
     }

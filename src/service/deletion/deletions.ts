@@ -6,11 +6,13 @@
  * chain. The parts of two deletions therefore never interleave, and a part is appended only once, even if it is resent
  * after a lost response.
  */
+import { memoizeByJournal } from '../../archive/journal-memo.ts';
 import { traceIdBytes } from '../../otlp/constants.ts';
 import { toError, QuorateError } from '../../common/errors.ts';
 import type { RaftNode } from '../../replication/raft-node.ts';
 import type { LogGroup } from '../../replication/log-group.ts';
 import { limits } from '../../common/limits.ts';
+import { createMutex } from '../../platform/semaphore.ts';
 import { Sleeper, waitUntil } from '../../platform/timers.ts';
 import { listReplicas } from '../../raft/configuration.ts';
 import { minFormatLevelForDeletion } from '../../raft/format-level.ts';
@@ -32,31 +34,18 @@ import { awaitSearchBarrier, type SearchBarrier } from './search-barrier.ts';
 
 export type { SearchBarrier };
 
-export interface DeletionCommand {
-  /** The tenant whose traces are deleted. The default is `default`. */
-  readonly tenant?: string | undefined;
+export interface DeletionCommand extends Pick<TombstoneRecord, 'tenant' | 'spans' | 'ticket' | 'by'> {
   /** Distinct 16-byte IDs, concatenated in any order. */
   readonly traceIds: Uint8Array;
-  /** The total number of spans in these traces when they were counted. */
-  readonly spans: number;
-  /** The ticket that records why the operator deleted the traces. */
-  readonly ticket: string | null;
-  /** The user who requested the deletion. */
-  readonly by: string | null;
 }
 
-export interface CompletedDeletion {
-  /** The sequence number of the deletion, starting at 1. All tenants share the sequence. */
-  readonly deletion: number;
+/** `deletion` is its sequence number. All tenants share the sequence. */
+export interface CompletedDeletion extends Pick<TombstoneRecord, 'deletion' | 'spans' | 'ticket' | 'by' | 'atMs'> {
   /** Absent for the default tenant. */
   readonly tenant?: string;
   /** The index of its last tombstone entry, at which it took effect. */
   readonly index: LogIndex;
   readonly traces: number;
-  readonly spans: number;
-  readonly ticket: string | null;
-  readonly by: string | null;
-  readonly atMs: number;
 }
 
 export interface NodeDeletionStatus {
@@ -70,13 +59,6 @@ export interface NodeDeletionStatus {
   readonly sinceMs: number | null;
 }
 
-/** The completed deletions in one version of the tombstone journal. */
-interface IndexedDeletions {
-  readonly parts: readonly TombstonePart[];
-  readonly deletions: readonly CompletedDeletion[];
-  readonly indexByNumber: ReadonlyMap<number, LogIndex>;
-}
-
 type UnlinkedRecord = Omit<TombstoneRecord, 'previous' | 'deletion'>;
 
 const pollIntervalMs = 20;
@@ -85,8 +67,7 @@ const busyResult: TombstoneResult = { outcome: 'busy' };
 export class DeletionService {
   readonly #node: RaftNode;
   /** Serializes deletions, because a concurrent one would only have to restart. */
-  #queueTail: Promise<unknown> = Promise.resolve();
-  #listCache = indexDeletions([]);
+  readonly #mutex = createMutex();
 
   constructor(node: RaftNode) {
     this.#node = node;
@@ -103,9 +84,7 @@ export class DeletionService {
    * been deleted.
    */
   deleteTraces(command: DeletionCommand): Promise<number> {
-    const deletionPromise = this.#queueTail.then(() => this.#deleteTraces(command));
-    this.#queueTail = deletionPromise.catch(() => undefined);
-    return deletionPromise;
+    return this.#mutex(() => this.#deleteTraces(command));
   }
 
   async #deleteTraces(command: DeletionCommand): Promise<number> {
@@ -238,8 +217,8 @@ export class DeletionService {
   }
 
   /**
-   * Returns the current holds, or null while this node is still loading them. `proposeTombstone` waits for pending
-   * changes to the holds.
+   * Returns the applied holds, or null while this node is still loading them. They are current, because
+   * `proposeTombstone` returns `busy` while a change to the holds is pending.
    */
   #getHolds(group: LogGroup): readonly Hold[] | null {
     const { archiveJournal, log } = this.#node.context;
@@ -277,7 +256,7 @@ export class DeletionService {
     });
   }
 
-  /** See `awaitSearchBarrier`. */
+  /** Waits until a search on this node sees every acknowledged span. See `awaitSearchBarrier`. */
   prepareSearch(): Promise<SearchBarrier> {
     return awaitSearchBarrier(this.#node);
   }
@@ -288,18 +267,12 @@ export class DeletionService {
 
   /** The completed deletions known to this node, oldest first. */
   get completedDeletions(): readonly CompletedDeletion[] {
-    return this.#indexedDeletions.deletions;
-  }
-
-  get #indexedDeletions(): IndexedDeletions {
-    const parts = this.#node.context.tombstoneJournal.entries;
-    if (this.#listCache.parts !== parts) this.#listCache = indexDeletions(parts);
-    return this.#listCache;
+    return listCompletedDeletions(this.#node.context.tombstoneJournal.entries);
   }
 
   /** Returns the purge progress of each member. Throws `not-found` if the deletion is unknown to this node. */
   getNodeStatuses(deletionNumber: number): readonly NodeDeletionStatus[] {
-    const index = this.#indexedDeletions.indexByNumber.get(deletionNumber);
+    const index = getIndexesByNumber(this.completedDeletions).get(deletionNumber);
     if (index === undefined) throw new QuorateError('not-found', `deletion ${deletionNumber} not found`);
     const group = this.#node.requireGroup();
     const { peers, self } = this.#node.context;
@@ -326,10 +299,8 @@ const isSameRecord = (a: UnlinkedRecord, b: UnlinkedRecord): boolean =>
 
 function formatHeldMessage(blockingHolds: readonly Hold[]): string {
   const holdDescriptions = blockingHolds.slice(0, 3).map(({ traceId, ticket }) => `${traceId} is held for ${ticket}`);
-  const suffix =
-    blockingHolds.length > holdDescriptions.length
-      ? `, and ${blockingHolds.length - holdDescriptions.length} more`
-      : '';
+  const omittedCount = blockingHolds.length - holdDescriptions.length;
+  const suffix = omittedCount > 0 ? `, and ${omittedCount} more` : '';
   return `nothing was deleted because of legal holds: ${holdDescriptions.join(', ')}${suffix}. Release the holds with \`quorate trace release\`, or exclude these traces`;
 }
 
@@ -341,15 +312,8 @@ function* splitIntoParts(
   const maxPartBytes = limits.erasedTracesMax * traceIdBytes;
   for (let offset = 0; offset < traceIds.length; offset += maxPartBytes) {
     const isLast = offset + maxPartBytes >= traceIds.length;
-    yield {
-      tenant,
-      traceIds: sortTraceIds(traceIds.subarray(offset, offset + maxPartBytes)),
-      isLast,
-      ticket,
-      by,
-      spans,
-      atMs,
-    };
+    const sortedIds = sortTraceIds(traceIds.subarray(offset, offset + maxPartBytes));
+    yield { tenant, traceIds: sortedIds, isLast, ticket, by, spans, atMs };
   }
 }
 
@@ -375,29 +339,19 @@ function sortTraceIds(traceIds: Uint8Array): Uint8Array {
   return Buffer.concat(ids.toSorted((a, b) => Buffer.compare(a, b)));
 }
 
-function indexDeletions(parts: readonly TombstonePart[]): IndexedDeletions {
-  const deletions = listCompletedDeletions(parts);
-  return { parts, deletions, indexByNumber: new Map(deletions.map(({ deletion, index }) => [deletion, index])) };
-}
+const getIndexesByNumber = memoizeByJournal(
+  (deletions: readonly CompletedDeletion[]) => new Map(deletions.map(({ deletion, index }) => [deletion, index])),
+);
 
 /** Omits abandoned deletions, which lack their last part. */
-function listCompletedDeletions(parts: readonly TombstonePart[]): CompletedDeletion[] {
+const listCompletedDeletions = memoizeByJournal((parts: readonly TombstonePart[]): readonly CompletedDeletion[] => {
   const traceCounts = new Map<number, number>();
   const deletions: CompletedDeletion[] = [];
   for (const { deletion, tenant, traceIds, isLast, index, spans, ticket, by, atMs } of parts) {
-    const traceCount = (traceCounts.get(deletion) ?? 0) + traceIds.length / traceIdBytes;
-    traceCounts.set(deletion, traceCount);
+    const traces = (traceCounts.get(deletion) ?? 0) + traceIds.length / traceIdBytes;
+    traceCounts.set(deletion, traces);
     if (isLast)
-      deletions.push({
-        deletion,
-        ...(tenant !== undefined && { tenant }),
-        index,
-        traces: traceCount,
-        spans,
-        ticket,
-        by,
-        atMs,
-      });
+      deletions.push({ deletion, ...(tenant !== undefined && { tenant }), index, traces, spans, ticket, by, atMs });
   }
   return deletions;
-}
+});

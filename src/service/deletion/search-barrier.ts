@@ -70,8 +70,8 @@ function createDrainCheck(node: RaftNode, group: LogGroup, id: NodeId): () => bo
 }
 
 /**
- * Whether all unreplicated spans are younger than `ageMs`. This is sufficient, and a busy node always has some
- * unreplicated spans. A backlog age of 0 means that the age is unknown.
+ * Whether all unreplicated spans are younger than `ageMs`, and so arrived after the barrier started. Waiting for an
+ * empty backlog would never end on a busy node. A backlog age of 0 means that the age is unknown.
  */
 const hasOnlyRecentSpans = (backlog: UnreplicatedSpans, ageMs: number): boolean =>
   backlog.blocks === 0 || (backlog.ageMs > 0 && backlog.ageMs < ageMs);

@@ -105,6 +105,7 @@ async function measureScanCost(
   return (await searchService.withContinuationView(continuation, limits.searchWorkMs, estimate)).result;
 }
 
+/** The state with which the set search continues a ranked search. */
 interface Handover {
   readonly query: Query;
   readonly setSearch: TraceSetSearch;
@@ -155,23 +156,17 @@ async function* readRankedPages(
   let skippedFiles: readonly FileFault[] = [];
   for (;;) {
     signal.throwIfAborted();
-    const matchCollector = new MatchingSpanCollector(query.traces, {
-      order: 'newest',
-      maxSpansPerTrace: 0,
-      columns: [],
-    });
+    const collector = new MatchingSpanCollector(query.traces, { order: 'newest', maxSpansPerTrace: 0, columns: [] });
     const pageRequest: SearchPageRequest = {
       query,
       time,
       limit: tracesPerPage,
       after: pageToken,
-      visit: matchCollector.visit,
-      ...getSearchBudget(null),
+      visit: collector.visit,
+      timeBudgetMs: shouldSearchArchive ? limits.archiveSearchMs / 2 : limits.searchStreamMs,
+      ...(shouldSearchArchive && { archive: signal }),
     };
-    const { traces, end } = await searchService.readPage(
-      shouldSearchArchive ? { ...pageRequest, ...getSearchBudget(signal) } : pageRequest,
-      null,
-    );
+    const { traces, end } = await searchService.readPage(pageRequest, null);
     if (!shouldSearchArchive && (await searchService.needsArchive({ query, time }))) {
       // Traces may have expired from the log before this page reached them, so repeat it with the archive.
       shouldSearchArchive = true;
@@ -181,7 +176,7 @@ async function* readRankedPages(
     const page = {
       traceIds: traces.map(({ traceId }) => traceId),
       spans: traces.reduce((sum, { spans }) => sum + spans, 0),
-      matching: traces.reduce((sum, { traceId }) => sum + matchCollector.takeMatches(traceId).matches, 0),
+      matching: traces.reduce((sum, { traceId }) => sum + collector.takeMatches(traceId).matches, 0),
       searchedToNs: end.searchedToNs,
       skippedFiles,
       hasExpired: end.hasExpired,
@@ -191,9 +186,3 @@ async function* readRankedPages(
     if (pageToken === null) return;
   }
 }
-
-/** `archiveSignal` is null if only the log is searched. */
-const getSearchBudget = (archiveSignal: AbortSignal | null): Pick<SearchPageRequest, 'archive' | 'timeBudgetMs'> =>
-  archiveSignal === null
-    ? { timeBudgetMs: limits.searchStreamMs }
-    : { archive: archiveSignal, timeBudgetMs: limits.archiveSearchMs / 2 };
