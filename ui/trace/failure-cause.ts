@@ -63,7 +63,8 @@ const maxReasonLength = 120;
 /** Returns `in quotes Quote: no rate for currency XTS`. */
 export function describeFailureCause(trace: Trace, { span, reason }: FailureCause): string {
   const spanLabel = formatSpanLabel(trace, span);
-  const firstLine = reason.split('\n', 1)[0]?.replace(/[\s.]+$/, '') ?? '';
+  // The lookbehind matches each run of spaces and dots only from its start, which avoids quadratic time.
+  const firstLine = reason.split('\n', 1)[0]?.replace(/(?<![\s.])[\s.]+$/, '') ?? '';
   const shortReason = truncateMiddle(firstLine, maxReasonLength);
   return `in ${spanLabel}${shortReason === '' ? ' (no error message)' : `: ${shortReason}`}`;
 }

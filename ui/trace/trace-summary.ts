@@ -28,7 +28,7 @@ export function summarizeBottleneck(trace: Trace, { root, selfNs }: CriticalPath
     callCounts[operationId] = (callCounts[operationId] as number) + 1;
     if (firstSpans[operationId] === noIndex) firstSpans[operationId] = span;
   }
-  const topOperation = selfNsByOperation.indexOf(Math.max(...selfNsByOperation));
+  const topOperation = selfNsByOperation.indexOf(selfNsByOperation.reduce((max, ns) => Math.max(max, ns)));
   const [ns, callCount, span] = [
     selfNsByOperation[topOperation] as number,
     callCounts[topOperation] as number,

@@ -44,6 +44,13 @@ test('distinguishes a failed call within a successful trace from a failed trace'
   );
 });
 
+// An algorithm that is quadratic in the number of dots would not finish.
+test('summarizes a message with a million consecutive dots', () => {
+  expect(summarize({ ...root, failed: `waiting${'.'.repeat(1_000_000)}gave up. ` })).toMatch(
+    /: waiting\.+…\.+gave up\.$/,
+  );
+});
+
 test('states which of two compared traces failed', () => {
   const good = analyze({ ...root, failed: false });
   const bad = analyze(root);

@@ -84,3 +84,8 @@ test('states whether the trace is complete', () => {
   });
   expect(summarizeCompleteness(complete, source, false, 'utc').text).toBe('1 span loaded so far.');
 });
+
+test('summarizes a trace with more operations than a function call can take arguments', () => {
+  const trace = { ...createTrace({ id: 1, from: 0, to: 100 }), operationCount: 500_000 };
+  expect(summarizeBottleneck(trace, computeCriticalPath(trace)).text).toMatch(/^100% /);
+});
