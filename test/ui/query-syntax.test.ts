@@ -39,6 +39,8 @@ test.each([
   ['error -ser', 10, { from: 7, text: 'ser' }],
   ['{service:cart} {err', 19, { from: 16, text: 'err' }],
   ['operation:"GET /c', 17, { from: 0, text: 'operation:"GET /c' }],
+  ['operation:"GET /cart" serv', 26, { from: 22, text: 'serv' }],
+  ['a="x" b="y" ', 12, { from: 12, text: '' }],
   ['error root', 5, { from: 0, text: 'error' }],
   ['error ', 6, { from: 6, text: '' }],
 ])('finds the word before the caret in %j', (query, caret, word) => {

@@ -20,8 +20,9 @@ export interface PartialWord {
 
 /** A quoted string can contain spaces. Parentheses and braces start a new word. */
 export function getWordBeforeCaret(query: string, caret: number): PartialWord {
-  const textBeforeCaret = query.slice(0, caret);
-  const text = /(?:"(?:\\.|[^"\\])*"?|[^\s"(){}])*$/.exec(textBeforeCaret)?.[0] ?? '';
+  // Scan from the start, because only that distinguishes opening quotes from closing ones.
+  const tokens = query.slice(0, caret).matchAll(/((?:"(?:\\.|[^"\\])*"?|[^\s"(){}])+)|[\s(){}]/g);
+  const text = [...tokens].at(-1)?.[1] ?? '';
   const negationLength = /^[-!]/.test(text) ? 1 : 0;
   return { from: caret - text.length + negationLength, text: text.slice(negationLength) };
 }
