@@ -26,7 +26,9 @@ export const formatQueryValue = (value: string): string =>
   /^[\w.-]+(?:[/][\w.-]+)*$/.test(value) ? value : quoteQueryString(value);
 
 export const formatQueryKey = (key: string): string =>
-  /^[A-Za-z_][\w.-]*$/.test(key) && !reservedWords.has(key.toLowerCase()) ? key : quoteQueryString(key);
+  /^[A-Za-z_][\w.-]*$/.test(key) && !reservedWords.has(key.toLowerCase()) && !isKeyAlias(key)
+    ? key
+    : quoteQueryString(key);
 
 /** Converts a key in query syntax to a group key, in which `version` and `to` are fields unless they are quoted. */
 export const toGroupKey = (queryKey: string): string => queryKey.replace(/^(?:version|to)$/, '"$&"');
@@ -42,8 +44,7 @@ const isKeyAlias = (key: string): boolean =>
 /** Returns `key=value`. If `isString` is set, a value that resembles a number or a boolean is quoted. */
 export function formatAttributeCondition(key: string, value: string, isString: boolean): string {
   const isNumberOrBoolean = /^[-+.\d]/.test(value) || /^(?:true|false)$/.test(value);
-  const queryKey = isKeyAlias(key) ? quoteQueryString(key) : formatQueryKey(key);
-  return `${queryKey}=${isString && isNumberOrBoolean ? quoteQueryString(value) : formatQueryValue(value)}`;
+  return `${formatQueryKey(key)}=${isString && isNumberOrBoolean ? quoteQueryString(value) : formatQueryValue(value)}`;
 }
 
 const escapes: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t' };

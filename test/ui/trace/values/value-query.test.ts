@@ -34,3 +34,13 @@ test('searches for part of a JSON string by regular expression, and for part of 
     expect(text).toMatch(new RegExp(pattern));
   }
 });
+
+test.each(['span.name', 'event.kind', 'resource.id', 'service_name'])(
+  'matches only the attribute %s by prefix and by pattern, although its key is an alias',
+  (key) => {
+    const value = '{"a":1}';
+    const patternQuery = buildJsonNodeQuery({ key, value, isString: true }, JsonIndex.parse(value) as JsonIndex, 1, 0);
+    for (const query of [buildValueQuery(key, 'x'.repeat(1_000), true), patternQuery])
+      expect(parseQuery(query).traces).toMatchObject({ spans: { kind: 'attribute', key } });
+  },
+);
