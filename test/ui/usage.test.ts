@@ -3,6 +3,8 @@ import { expect, test } from 'vitest';
 import type { ModelUsage } from '../../src/common/api-types.ts';
 import { parseQuery } from '../../src/query/language/parse-query.ts';
 import { formatCompact, formatDollars } from '../../ui/format.ts';
+import { buildAgentsQuery } from '../../ui/views/usage/conversation-rows.ts';
+import { addBraces } from '../../ui/views/usage/query-groups.ts';
 import {
   groupingLabels,
   buildUsageQuery,
@@ -95,4 +97,15 @@ test.each([
   ['service:a or service:b', '{conversation:c} {model:* (service:a or service:b) error}'],
 ])("keeps the meaning of the filter %s in a row's link", (q, expected) => {
   expect(buildUsageQuery({ kind: 'conversation', value: 'c', q, isFailed: true })).toBe(expected);
+});
+
+test.each(['agent:a or service:b', 'agent:a or(service:b)', 'agent:a OR(service:b or error)'])(
+  'keeps the alternatives of %s in one group',
+  (q) => expect(addBraces(q)).toBe(`{${q}}`),
+);
+
+test('restricts every alternative of a search to agent traces', () => {
+  expect(parseQuery(buildAgentsQuery('{service:a} or {service:b}', false))).toEqual(
+    parseQuery('{model:*} ({service:a} or {service:b})'),
+  );
 });

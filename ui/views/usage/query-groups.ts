@@ -1,5 +1,5 @@
 /** Converts a query to groups in braces, so that it can be combined with other groups. */
-import { splitQuery } from '../../search-box/query-syntax.ts';
+import { hasAlternatives, splitQuery } from '../../search-box/query-syntax.ts';
 
 /**
  * Gives `agent:`, `conversation:` and `said:` their own groups, as the server does for a query without braces. A query
@@ -7,8 +7,8 @@ import { splitQuery } from '../../search-box/query-syntax.ts';
  */
 export function addBraces(q: string): string {
   const terms = splitQuery(q).filter((token) => token.trim() !== '');
-  if (terms.some((term) => /^\(*!?\{/.test(term))) return q;
-  if (terms.some((term) => /^or$|^-?\(|^[^"']*[:=]\/.*\/$/i.test(term))) return `{${q}}`;
+  if (terms.some((term) => /^\(*!?\{/.test(term))) return hasAlternatives(q) ? `(${q})` : q;
+  if (hasAlternatives(q) || terms.some((term) => /^-?\(|^[^"']*[:=]\/.*\/$/.test(term))) return `{${q}}`;
   const spanTerms: string[] = [];
   const traceGroups: string[] = [];
   for (const term of terms)
