@@ -15,7 +15,7 @@ import { spanKindNames } from './span-columns.ts';
 import type { TraceState } from './trace-state.ts';
 import {
   formatCall,
-  getSpanName,
+  getSpanOperation,
   noIndex,
   getReportedStartNs,
   getServiceName,
@@ -154,20 +154,13 @@ function SingleSpanDetails({ span, state, loaded, spanFeatures }: DetailsPanelPr
   const criticalNs = path.selfNs[span] ?? 0;
   const reportedStartNs = getReportedStartNs(trace, span);
   const startMs = Number(reportedStartNs / nsPerMs);
-  const logFields = {
-    traceId: state.traceId,
-    spanId: getSpanId(trace, span),
-    service: getServiceName(trace, span),
-    startMs,
-    endMs: startMs + Math.ceil(durationNs / 1e6),
-  };
+  const { traceId } = state;
+  const spanId = getSpanId(trace, span);
+  const { service, name: operation } = getSpanOperation(trace, span);
+  const kind = spanKindNames[trace.kind[span] ?? 0] ?? '';
+  const logFields = { traceId, spanId, service, startMs, endMs: startMs + Math.ceil(durationNs / 1e6) };
   const startsBeforeParent = trace.isPlaceholder[parent] === 0 && startNs < (trace.startNs[parent] ?? 0);
-  const identity = {
-    service: getServiceName(trace, span),
-    operation: getSpanName(trace, span),
-    kind: spanKindNames[trace.kind[span] ?? 0] ?? '',
-  };
-  const attributeLinks = spanFeatures?.createAttributeLinks({ ...identity, startMs });
+  const attributeLinks = spanFeatures?.createAttributeLinks({ service, operation, kind, startMs });
   const pattern = useMemo(() => compileFilter(filterText), [filterText]);
   const isPlaceholder = trace.isPlaceholder[span] === 1;
   const formatEventTitle = ({ name, timeNs, attributes }: SpanEvent): string => {
@@ -238,8 +231,8 @@ function SingleSpanDetails({ span, state, loaded, spanFeatures }: DetailsPanelPr
         )}
         {hasSpanId(trace, span) ? (
           <DetailRow name="Span ID">
-            <code>{getSpanId(trace, span)}</code>
-            <CopyButton text={getSpanId(trace, span)} label="span ID" />
+            <code>{spanId}</code>
+            <CopyButton text={spanId} label="span ID" />
             {hasHandler('copyLink') ? (
               <button class="bare" title="Copy a link to this span (y)" onClick={() => triggerAction('copyLink')}>
                 Copy link
@@ -251,13 +244,7 @@ function SingleSpanDetails({ span, state, loaded, spanFeatures }: DetailsPanelPr
         {renderProvenance('Writer', 'writer')}
         {LogLink === undefined ? null : <LogLink {...logFields} />}
         {trace.isOrphan[span] === 1 ? <DetailRow name="Parent">Missing</DetailRow> : null}
-        {details === null || Links === undefined ? null : (
-          <Links
-            traceId={state.traceId}
-            spanId={getSpanId(trace, span)}
-            {...{ startMs, kind: identity.kind, details }}
-          />
-        )}
+        {details === null || Links === undefined ? null : <Links {...{ traceId, spanId, startMs, kind, details }} />}
       </dl>
       {Logs === undefined ? null : <Logs {...logFields} />}
       {details === null ? null : (

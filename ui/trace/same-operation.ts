@@ -3,7 +3,7 @@
  */
 import { getJson } from '../api.ts';
 import { formatQueryValue } from '../search-box/query-syntax.ts';
-import { getSpanName, getReportedStartNs, getServiceName, type Trace } from './trace.ts';
+import { getReportedStartNs, getSpanOperation, type Trace } from './trace.ts';
 
 export interface RootOperation {
   readonly service: string;
@@ -13,8 +13,7 @@ export interface RootOperation {
 }
 
 export const getRootOperation = (trace: Trace, span: number): RootOperation => ({
-  service: getServiceName(trace, span),
-  name: getSpanName(trace, span),
+  ...getSpanOperation(trace, span),
   startNs: getReportedStartNs(trace, span),
 });
 
@@ -56,12 +55,14 @@ const createSearch =
       limit,
     });
 
-/** Returns the ID of the latest trace that started before `root`, or null. */
+/** Returns the ID of the latest trace that started before `root`, or null. Rejects if the search times out. */
 export async function findPreviousTrace(
   root: RootOperation,
   search: SearchFunction = createSearch(root),
 ): Promise<string | null> {
-  const { traces } = await search({ from: 0n, to: root.startNs - 1n, limit: 1 });
+  const { traces, next: nextCursor } = await search({ from: 0n, to: root.startNs - 1n, limit: 1 });
+  if (traces.length === 0 && nextCursor !== null)
+    throw new Error('The search for an earlier trace timed out. Search for the operation in the trace list.');
   return traces[0]?.traceId ?? null;
 }
 

@@ -4,7 +4,7 @@ import { useRequest } from '../shared/use-request.ts';
 import type { SpanDetails } from './span-details.ts';
 import { spanKindNames } from './span-columns.ts';
 import type { TraceState } from './trace-state.ts';
-import { getSpanName, getReportedStartNs, getServiceName, type Trace } from './trace.ts';
+import { getReportedStartNs, getSpanOperation, type Trace } from './trace.ts';
 
 /** Avoids requests while the user steps quickly through spans. */
 const debounceMs = 200;
@@ -21,8 +21,7 @@ export function SpanLatencyRank({ state, trace, span, details }: SpanLatencyRank
     await new Promise((resolve) => setTimeout(resolve, debounceMs));
     signal.throwIfAborted();
     const call = {
-      service: getServiceName(trace, span),
-      name: getSpanName(trace, span),
+      ...getSpanOperation(trace, span),
       kind: spanKindNames[trace.kind[span] ?? 0] ?? '',
       atNs: getReportedStartNs(trace, span),
       durationNs: trace.durationNs[span] ?? 0,

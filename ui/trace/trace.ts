@@ -274,6 +274,13 @@ function assignPairIds(a: Uint32Array, b: Uint32Array): Uint32Array {
   });
 }
 
+/** Returns the names as they are stored, for use in queries. Either can be empty. */
+export const getSpanOperation = ({ strings, service, name }: Trace, span: number) => ({
+  service: strings[service[span] as number] as string,
+  name: strings[name[span] as number] as string,
+});
+
+/** Returns the name for display, which is never empty. The same holds for `getSpanName`. */
 export const getServiceName = ({ strings, service }: Trace, span: number): string =>
   strings[service[span] as number] || 'unknown service';
 export const getSpanName = ({ strings, name }: Trace, span: number): string =>

@@ -1,6 +1,13 @@
 /** Tests finding the previous and next trace of an operation, using only searches that return the newest first. */
 import { expect, test } from 'vitest';
-import { type SearchFunction, findNextTrace, findPreviousTrace } from '../../../ui/trace/same-operation.ts';
+import {
+  type SearchFunction,
+  findNextTrace,
+  findPreviousTrace,
+  getRootOperation,
+  getSurroundingHourParameters,
+} from '../../../ui/trace/same-operation.ts';
+import { createTrace } from './fixtures.ts';
 
 const root = { service: 'shop', name: 'Order', startNs: 1_800_000_000_000_000_000n };
 
@@ -41,4 +48,13 @@ test.each([
 test('terminates when many traces share a start time', async () => {
   const { search } = createFakeNode(Array<bigint>(200).fill(root.startNs + 5n));
   expect(await findNextTrace(root, root.startNs + hourNs, search)).toBe(String(root.startNs + 5n));
+});
+
+test('does not report that there is no earlier trace if the search timed out', async () => {
+  await expect(findPreviousTrace(root, async () => ({ traces: [], next: 'more' }))).rejects.toThrow('timed out');
+});
+
+test('searches for the stored names of an unnamed span, not for their labels', () => {
+  const trace = createTrace({ id: 1, from: 0, to: 1, service: '', name: '' });
+  expect(getSurroundingHourParameters(getRootOperation(trace, 0)).q).toBe('root service:"" operation:""');
 });
