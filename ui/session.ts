@@ -5,6 +5,7 @@
 import { signal } from '@preact/signals';
 import { currentLocation, formatUrl } from './router.ts';
 import { getJson, sendRequest } from './api.ts';
+import { clearRecentSearches } from './search-box/saved-searches.ts';
 import { showToast } from './shell/clipboard.ts';
 import { clearStoredToken } from './token.ts';
 
@@ -52,6 +53,8 @@ export async function signOut(): Promise<void> {
     return;
   }
   clearStoredToken();
+  // Queries often contain customer IDs, which the search box would suggest to the next user.
+  clearRecentSearches();
   // Leave or reload the page, so that none of the user's data stays on screen.
   if (signOutUrl.value === null) location.reload();
   else location.assign(signOutUrl.value);

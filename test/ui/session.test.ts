@@ -10,3 +10,13 @@ test('reports that the user is still signed in if the request fails', async () =
   await signOut();
   expect(toastMessage.value).toContain('still signed in');
 });
+
+test("removes the user's recent searches, but keeps the named ones", async () => {
+  vi.stubGlobal('fetch', async () => new Response(null, { status: 204 }));
+  vi.stubGlobal('location', { reload: () => undefined });
+  const namedSearch = { q: 'error', name: 'Errors' };
+  let stored = JSON.stringify([namedSearch, { q: 'customer.id=4711', name: null }]);
+  vi.stubGlobal('localStorage', { getItem: () => stored, setItem: (_: string, value: string) => (stored = value) });
+  await signOut();
+  expect(JSON.parse(stored)).toEqual([namedSearch]);
+});

@@ -26,6 +26,9 @@ export const saveNamedSearch = (q: string, name: string): void =>
   updateSearches((searches) => withSearch(searches, { q, name }));
 export const removeSearch = (q: string): void =>
   updateSearches((searches) => searches.filter((search) => search.q !== q));
+export const clearRecentSearches = (): void => updateSearches((searches) => searches.filter(isNamed));
+
+const isNamed = (search: SavedSearch): boolean => search.name !== null;
 
 /**
  * Adds the search, or moves it to the front of the named or recent searches. An existing search keeps its name unless a
@@ -37,7 +40,6 @@ export function withSearch(searches: readonly SavedSearch[], { q, name }: SavedS
     { q, name: name ?? existingSearch?.name ?? null },
     ...searches.filter((search) => search !== existingSearch),
   ];
-  const isNamed = (search: SavedSearch): boolean => search.name !== null;
   return [
     ...reorderedSearches.filter(isNamed),
     ...reorderedSearches.filter((search) => !isNamed(search)).slice(0, maxRecentSearches),
