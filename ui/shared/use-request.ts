@@ -2,7 +2,7 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
 
 export interface RequestState<Value> {
-  /** The latest result, which is kept while the next request is in flight. Null until the first result arrives. */
+  /** The latest result for the current key, which is kept during a poll or a retry. Null until one arrives. */
   readonly value: Value | null;
   readonly error: unknown;
   readonly isLoading: boolean;
@@ -14,6 +14,14 @@ interface PollOptions<Value> {
   readonly pollIntervalMs?: number;
   /** Whether the result lacks data that may arrive soon. If so, the request is repeated after a short delay. */
   readonly isIncomplete?: (value: Value) => boolean;
+}
+
+interface RequestOptions<Value> extends PollOptions<Value> {
+  /**
+   * Keeps the previous key's result until a new one arrives, even if the new request fails. The view must then label
+   * the result by what it was requested for, and not by the current parameters.
+   */
+  readonly keepsPrevious?: boolean;
 }
 
 const minRetryDelayMs = 2_000;
@@ -46,30 +54,37 @@ const maxBackoffMs = 30_000;
 export function useRequest<Value>(
   key: string | null,
   load: (signal: AbortSignal, onPartial: (partialValue: Value) => void) => Promise<Value>,
-  options: PollOptions<Value> = {},
+  options: RequestOptions<Value> = {},
 ): RequestState<Value> {
-  const [state, setState] = useState<Omit<RequestState<Value>, 'retry'>>({ value: null, error: null, isLoading: true });
+  type KeyedState = Omit<RequestState<Value>, 'retry'> & { readonly key: string | null };
+  const toLoading = (previous: KeyedState): KeyedState => {
+    const value = previous.key === key || options.keepsPrevious === true ? previous.value : null;
+    return { key, value, error: null, isLoading: true };
+  };
+  const [storedState, setState] = useState<KeyedState>({ key, value: null, error: null, isLoading: true });
+  // The first render with a new key precedes the effect that starts its request.
+  const state = storedState.key === key ? storedState : toLoading(storedState);
   const [attempt, setAttempt] = useState(0);
   const elapsedMs = useRef(0);
   const errorCount = useRef(0);
   useEffect(() => {
-    setState(({ value }) => ({ value, error: null, isLoading: true }));
+    setState(toLoading);
     if (key === null) return undefined;
     const controller = new AbortController();
     const startedMs = Date.now();
     const onPartial = (value: Value): void =>
-      void (controller.signal.aborted || setState({ value, error: null, isLoading: true }));
+      void (controller.signal.aborted || setState({ key, value, error: null, isLoading: true }));
     load(controller.signal, onPartial).then(
       (value) => {
         if (controller.signal.aborted) return;
         elapsedMs.current = Date.now() - startedMs;
         errorCount.current = 0;
-        setState({ value, error: null, isLoading: false });
+        setState({ key, value, error: null, isLoading: false });
       },
       (error: unknown) => {
         if (controller.signal.aborted) return;
         errorCount.current += 1;
-        setState(({ value }) => ({ value, error, isLoading: false }));
+        setState(({ value }) => ({ key, value, error, isLoading: false }));
       },
     );
     return () => controller.abort();
@@ -85,5 +100,5 @@ export function useRequest<Value>(
     const timer = setInterval(() => document.hidden || isLoading.current || retry(), intervalMs);
     return () => clearInterval(timer);
   }, [intervalMs]);
-  return { ...state, retry };
+  return { value: state.value, error: state.error, isLoading: state.isLoading, retry };
 }

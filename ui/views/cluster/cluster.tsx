@@ -49,9 +49,7 @@ export function ClusterView() {
   const history = useRequest(
     leaderKey,
     (signal) => getJson<ClusterHistoryResponse>('/api/v1/cluster/history', {}, signal),
-    {
-      pollIntervalMs: 1_000,
-    },
+    { pollIntervalMs: 1_000, keepsPrevious: true },
   );
   const [pausedSnapshot, setPausedSnapshot] = useState<ClusterSnapshot | null>(null);
   const liveSnapshot: ClusterSnapshot | null =

@@ -47,7 +47,7 @@ export function ExceptionsView() {
   const { value, error, retry } = useRequest(
     JSON.stringify([service, period.key]),
     async (signal) => ({ service, ...(await fetchExceptions(service, period, signal)) }),
-    { isIncomplete: ({ groups }) => groups.length === 0 && period.last !== null },
+    { keepsPrevious: true, isIncomplete: ({ groups }) => groups.length === 0 && period.last !== null },
   );
   const rows = filterExceptions(value?.groups ?? [], searchText).toSorted(comparators[order]);
   const tableBodyRef = useRef<HTMLTableSectionElement>(null);

@@ -53,7 +53,10 @@ export function GroupsView() {
       period,
       response: await getJson<GroupsResponse>('/api/v1/groups', { ...parameters, ...period.getParameters() }, signal),
     }),
-    { isIncomplete: ({ response }) => buildRows(response, 'calls').length === 0 && period.last !== null },
+    {
+      keepsPrevious: true,
+      isIncomplete: ({ response }) => buildRows(response, 'calls').length === 0 && period.last !== null,
+    },
   );
   const rows = useMemo(() => (value === null ? [] : buildRows(value.response, order)), [value, order]);
   const attributesRequest = useRequest('names', (signal) =>

@@ -61,16 +61,14 @@ export function MapView() {
   const fullMapRequest = useRequest<TimedServiceMap>(
     period.key,
     (abortSignal, onPartial) => fetchUntilComplete(() => fetchMap(period, {}, abortSignal), onPartial),
-    {
-      isIncomplete: ({ nodes }) => nodes.length === 0 && period.last !== null,
-    },
+    { keepsPrevious: true, isIncomplete: ({ nodes }) => nodes.length === 0 && period.last !== null },
   );
   // Only a map too large for one response needs another request when the center changes.
   const isTruncated = fullMapRequest.value?.more === true && centerName !== undefined;
-  const neighborhoodRequest = useRequest<TimedServiceMap | null>(
-    `${period.key} ${isTruncated ? `${hops} ${centerName}` : ''}`,
-    async (abortSignal, onPartial) =>
-      isTruncated ? fetchUntilComplete(() => fetchMap(period, { at: centerName, hops }, abortSignal), onPartial) : null,
+  const neighborhoodRequest = useRequest<TimedServiceMap>(
+    isTruncated ? `${period.key} ${hops} ${centerName}` : null,
+    (abortSignal, onPartial) =>
+      fetchUntilComplete(() => fetchMap(period, { at: centerName, hops }, abortSignal), onPartial),
   );
   const { value, error, retry } = isTruncated ? neighborhoodRequest : fullMapRequest;
   const subgraph = useMemo(

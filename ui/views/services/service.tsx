@@ -6,7 +6,6 @@ import { useSignal } from '@preact/signals';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { minuteMs } from '../../../src/common/units.ts';
 import { replaceParameters, navigate, currentLocation, type ViewProps } from '../../router.ts';
-import { getJson } from '../../api.ts';
 import { useSearchBox } from '../../search-box/search-box.tsx';
 import { formatQueryValue } from '../../search-box/query-syntax.ts';
 import { type ChartCursor, toStepRange } from '../../charts/time-chart.tsx';
@@ -28,7 +27,6 @@ import { fetchServiceRates, toOperationParameters, findSelectedRow, buildOperati
 import { RateCharts } from './rate-charts.tsx';
 import { RateTableHead, RateRow } from './rate-row.tsx';
 import {
-  type CallRates,
   formatOperationLabel,
   minCallsForRate,
   type SeriesOrder,
@@ -46,7 +44,7 @@ import {
 } from './rates.ts';
 import { buildServicesLink, buildServiceLink } from './service-link.ts';
 import { type CallFilter, buildCallQuery, buildStepTracesLink } from './call-query.ts';
-import { findDeployments, getVersionLifetimes } from './versions.ts';
+import { fetchVersionRates, findDeployments, getVersionLifetimes } from './versions.ts';
 
 const pollIntervalMs = 30_000;
 /** A busy node may time out on the first requests for the map. */
@@ -63,6 +61,7 @@ export function ServiceView({ path }: ViewProps) {
   const pollOptions = { pollIntervalMs: period.last === null ? 0 : pollIntervalMs };
   const { value, error, retry } = useRequest(period.key, (signal) => fetchServiceRates(name, period, signal), {
     ...pollOptions,
+    keepsPrevious: true,
     isIncomplete: ({ rates: latestRates }) => latestRates.series.length === 0 && period.last !== null,
   });
   // The map and the versions are optional: their errors are not shown, and a later poll may succeed.
@@ -74,16 +73,9 @@ export function ServiceView({ path }: ViewProps) {
     hasMap ? pollOptions : { pollIntervalMs: mapRetryMs },
   );
   useEffect(() => setHasMap(mapRequest.value !== null), [mapRequest.value]);
-  const versionsRequest = useRequest(
+  const { value: versions } = useRequest(
     period.key,
-    async (signal) => ({
-      ...(await getJson<CallRates>(
-        `/api/v1/services/${encodeURIComponent(name)}/red`,
-        { ...period.getParameters(), by: 'version' },
-        signal,
-      )),
-      periodKey: period.key,
-    }),
+    (signal) => fetchVersionRates(name, period.getParameters(), signal),
     pollOptions,
   );
   const cursor = useSignal<ChartCursor | null>(null);
@@ -162,6 +154,7 @@ export function ServiceView({ path }: ViewProps) {
           }
           actions={<PeriodButtons />}
         />
+        {error === null ? null : <ErrorMessage error={error} retry={retry} />}
         <Card>
           <EmptyState title="No spans in this time range">
             <p>Choose a longer time range, or check the name of the service.</p>
@@ -172,7 +165,6 @@ export function ServiceView({ path }: ViewProps) {
         </Card>
       </div>
     );
-  const versions = versionsRequest.value?.periodKey === period.key ? versionsRequest.value : null;
   const marks = versions === null ? [] : findDeployments(getVersionLifetimes(versions), versions.stepMs);
   const latestDeployment = marks.at(-1);
   const failingVersion = versions === null || !isComplete(versions) ? null : findFailingVersion(versions.series);

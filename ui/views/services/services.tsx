@@ -51,7 +51,11 @@ export function ServicesView() {
     period.key,
     async (abortSignal) =>
       trimRates(await fetchRates('/api/v1/services', period.getParameters(), abortSignal), Date.now(), period),
-    period.last === null ? {} : { pollIntervalMs, isIncomplete: ({ series }) => series.length === 0 },
+    {
+      keepsPrevious: true,
+      pollIntervalMs: period.last === null ? 0 : pollIntervalMs,
+      isIncomplete: ({ series }) => series.length === 0 && period.last !== null,
+    },
   );
   const { summaries, periodLabel } = useMemo(
     () => ({

@@ -1,7 +1,11 @@
 /** Detects deployments and rollbacks from changes in a service's `service.version`. */
+import { getJson, type QueryParameters } from '../../api.ts';
 import type { ChartMark } from '../../charts/time-ticks.ts';
 import { truncateMiddle } from '../../format.ts';
 import type { CallRates } from './rates.ts';
+
+export const fetchVersionRates = (service: string, period: QueryParameters, signal: AbortSignal): Promise<CallRates> =>
+  getJson(`/api/v1/services/${encodeURIComponent(service)}/red`, { ...period, by: 'version' }, signal);
 
 /** The times between which each version was running. */
 export interface VersionLifetimes {
@@ -15,9 +19,9 @@ const sumSteps = (counts: readonly number[], from: number, to?: number): number 
   counts.slice(from, to).reduce((sum, count) => sum + count, 0);
 
 /**
- * Derives the lifetimes from the response of `GET /api/v1/services/:service/red?by=version`. A version with little
- * traffic can send no spans for a long time, so it is assumed to be running unless its absence is significant. Returns
- * no lifetimes if the counts are incomplete.
+ * Derives the lifetimes from the result of `fetchVersionRates`. A version with little traffic can send no spans for a
+ * long time, so it is assumed to be running unless its absence is significant. Returns no lifetimes if the counts are
+ * incomplete.
  */
 export function getVersionLifetimes({ series, fromMs, stepMs, summarisedFrom, more }: CallRates): VersionLifetimes {
   if (summarisedFrom !== null || more === true) return { values: [] };

@@ -54,10 +54,14 @@ function Story({ parameters }: StoryProps) {
     cursor: null,
     earlierTraces: [],
   });
-  const { value, error, isLoading, retry } = useRequest(page.cursor ?? '', async (signal): Promise<TurnsResponse> => {
-    const response = await getJson<TurnsResponse>('/api/v1/turns', { ...search, after: page.cursor }, signal);
-    return { ...response, turns: [...page.earlierTraces, ...response.turns] };
-  });
+  const { value, error, isLoading, retry } = useRequest(
+    page.cursor ?? '',
+    async (signal): Promise<TurnsResponse> => {
+      const response = await getJson<TurnsResponse>('/api/v1/turns', { ...search, after: page.cursor }, signal);
+      return { ...response, turns: [...page.earlierTraces, ...response.turns] };
+    },
+    { keepsPrevious: true },
+  );
   const traces = value?.turns ?? [];
   const listRef = useRef<HTMLOListElement>(null);
   const [selectedRow, select] = useRowSelection(listRef, traces.length);

@@ -51,31 +51,24 @@ export const isExplanationOpen = (): boolean => getOpenGroupId() !== undefined;
 const getOpenGroupId = (): string | undefined => currentLocation.value.parameters['why'];
 
 /** Explains the selected group, or else the first. Returns null if there is no group, or while loading. */
-export function useExplanation(
-  { q, from, to: address }: SearchCriteria,
-  groups: readonly TraceGroup[],
-): Explanation | null {
+export function useExplanation({ q, from, to }: SearchCriteria, groups: readonly TraceGroup[]): Explanation | null {
   const group = groups.find(({ id }) => id === getOpenGroupId()) ?? groups[0];
   useShortcuts(group === undefined ? {} : { why: () => toggleExplanation(group) });
-  const parameters = { q: ensureSpanCondition(q), from, to: address, ...group?.parameters };
-  const key = group === undefined ? '' : JSON.stringify(parameters);
-  const { value } = useRequest(
-    key,
-    async (signal) => {
-      if (group === undefined) return null;
-      const comparison = await fetchUntilConclusive(async () => {
+  const parameters = { q: ensureSpanCondition(q), from, to, ...group?.parameters };
+  const { value: comparison } = useRequest(
+    group === undefined ? null : JSON.stringify(parameters),
+    (signal) =>
+      fetchUntilConclusive(async () => {
         const response = await getJson<Differences>('/api/v1/traces/differences', parameters, signal);
         const differences = response.differences.filter(
-          (difference) => group.hasFailed !== true || isMoreCommonInGroup(difference, response),
+          (difference) => group?.hasFailed !== true || isMoreCommonInGroup(difference, response),
         );
         return { ...response, differences };
-      });
-      return { key, comparison };
-    },
+      }),
     // Retry, because a busy node may return a larger sample later.
-    { isIncomplete: (result) => result !== null && isSampleTooSmall(result.comparison) },
+    { isIncomplete: isSampleTooSmall },
   );
-  return group === undefined || value?.key !== key ? null : { comparison: value.comparison, parameters, group, groups };
+  return group === undefined || comparison === null ? null : { comparison, parameters, group, groups };
 }
 
 const toggleExplanation = ({ id }: TraceGroup): void =>

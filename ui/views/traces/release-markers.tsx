@@ -1,11 +1,9 @@
 /** Marks deployments and rollbacks on the chart of a search for one service. */
 import './release-markers.css';
-import { getJson } from '../../api.ts';
 import { formatClock, toNs } from '../../format.ts';
 import { useRequest } from '../../shared/use-request.ts';
 import { settings } from '../../settings.ts';
-import type { CallRates } from '../services/rates.ts';
-import { findDeployments, getVersionLifetimes } from '../services/versions.ts';
+import { fetchVersionRates, findDeployments, getVersionLifetimes } from '../services/versions.ts';
 
 interface ReleaseMarkersProps {
   readonly service: string;
@@ -20,10 +18,9 @@ const rightEdgeFraction = 0.85;
 const labelLineCount = 3;
 
 export function ReleaseMarkers({ service, fromMs, toMs }: ReleaseMarkersProps) {
-  const { value } = useRequest(`${service} ${fromMs} ${toMs}`, (signal) => {
-    const parameters = { by: 'version', from: toNs(fromMs), to: toNs(toMs) };
-    return getJson<CallRates>(`/api/v1/services/${encodeURIComponent(service)}/red`, parameters, signal);
-  });
+  const { value } = useRequest(`${service} ${fromMs} ${toMs}`, (signal) =>
+    fetchVersionRates(service, { from: toNs(fromMs), to: toNs(toMs) }, signal),
+  );
   const marks = value === null ? [] : findDeployments(getVersionLifetimes(value), value.stepMs);
   if (marks.length === 0) return null;
   const toFraction = (ms: number): number => Math.min(1, Math.max(0, (ms - fromMs) / (toMs - fromMs)));

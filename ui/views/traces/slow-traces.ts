@@ -19,8 +19,10 @@ const maxOperations = 20;
 export function useSlowTraces(search: SearchState | null): ReadonlyMap<string, string> {
   // Wait for each page of the list to complete, and then request the baselines once.
   const { traces = [], trailer = null, requestedAtMs = 0 } = search ?? {};
-  const { value } = useRequest(trailer === null ? '' : `${requestedAtMs} ${trailer.next}`, (signal) =>
-    findSlowTraces(trailer === null ? [] : traces, signal),
+  const { value } = useRequest(
+    trailer === null ? '' : `${requestedAtMs} ${trailer.next}`,
+    (signal) => findSlowTraces(trailer === null ? [] : traces, signal),
+    { keepsPrevious: true },
   );
   return value ?? new Map<string, string>();
 }

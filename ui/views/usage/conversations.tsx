@@ -71,6 +71,7 @@ function ConversationList({ q, isFailed, isSortedByCost }: ConversationListProps
       if (isRanked) while (loaded.next !== null) loaded = await fetchConversations(query, loaded, search, onPartial);
       return loaded;
     },
+    { keepsPrevious: true },
   );
   const conversations = groupConversations(value?.traces ?? [], usageRows).filter(
     (row) => !isFailed || row.failure !== null,
@@ -190,7 +191,7 @@ function useExcerpts(
     return fetchExcerpts({ traceIds, terms, period, known: known.current }, signal, onPartial);
   });
   known.current = value ?? known.current;
-  return (row) => value?.get(findFirstMatch(row) ?? '');
+  return (row) => known.current.get(findFirstMatch(row) ?? '');
 }
 
 interface ConversationItemProps {

@@ -22,11 +22,16 @@ import { useRowSelection } from '../../shared/use-row-selection.ts';
 export function UsageView({ kind }: { readonly kind: UsageGrouping }) {
   const { q = '', sort } = currentLocation.value.parameters;
   const period = getPeriod(currentLocation.value);
-  const { value, error, retry } = useRequest(JSON.stringify([q, kind, period.key]), async (signal) => ({
-    q,
-    kind,
-    response: await getJson<UsageResponse>('/api/v1/usage', { q, by: kind, ...period.getParameters() }, signal),
-  }));
+  const { value, error, retry } = useRequest(
+    JSON.stringify([q, kind, period.key]),
+    async (signal) => ({
+      q,
+      kind,
+      period,
+      response: await getJson<UsageResponse>('/api/v1/usage', { q, by: kind, ...period.getParameters() }, signal),
+    }),
+    { keepsPrevious: true },
+  );
   const rows = useMemo(
     () => (value === null ? [] : sortUsageRows(buildUsageRows(value.response.usage), value.kind, sort)),
     [value, sort],
@@ -49,7 +54,9 @@ export function UsageView({ kind }: { readonly kind: UsageGrouping }) {
   });
   const searchedTo = value?.response.searchedTo ?? null;
   const periodLabel =
-    searchedTo === null ? period.label : `since ${formatClock(toMs(searchedTo), settings.value.zone)}`;
+    searchedTo === null
+      ? (value?.period ?? period).label
+      : `since ${formatClock(toMs(searchedTo), settings.value.zone)}`;
   return (
     <div class="page">
       <AgentsHeader
