@@ -9,6 +9,7 @@ import {
   ensureSearch,
   retrySearch,
   currentSearch,
+  isStoreEmpty,
   loadNextPage,
   startSearch,
   type SearchCriteria,
@@ -109,4 +110,19 @@ test('links to the same page on the other connected nodes', () => {
   expect(getPeerLinks(status, { path: '/ui/', parameters: { q: 'error' } })).toEqual([
     { node: 'n2', url: 'http://n2:4318/ui/?q=error' },
   ]);
+});
+
+test.each([
+  [{}, lastPage, true],
+  [{}, { ...lastPage, expired: true }, false],
+  [{}, { ...lastPage, truncated: true }, false],
+  [{ q: 'error' }, lastPage, false],
+  // These orders cover only the last hour.
+  [{ order: 'oldest' as const }, lastPage, false],
+  [{ order: 'longest' as const }, lastPage, false],
+])('an empty search for %j that ends with %j proves that there are no spans: %s', async (changes, trailer, isEmpty) => {
+  pages = { '': [trailer] };
+  startSearch({ ...baseQuery, ...changes });
+  await waitForSearch();
+  expect(currentSearch.value && isStoreEmpty(currentSearch.value)).toBe(isEmpty);
 });

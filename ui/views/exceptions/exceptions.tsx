@@ -127,7 +127,7 @@ export function ExceptionsView() {
           )}
         </Card>
       )}
-      {value === null || value.groups.length === 0 ? null : (
+      {value === null || (value.groups.length === 0 && !value.isPartial) ? null : (
         <p class="footnote">
           Each span is counted once, under its first exception. First seen and last seen refer to this time range, and
           are accurate to {formatDuration(value.stepMs * 1e6)}.
@@ -194,7 +194,9 @@ function Headline({ report, service }: { readonly report: ExceptionReport; reado
   const spanCount = groups.reduce((sum, { total }) => sum + total, 0);
   return (
     <>
-      {spanCount === 0 ? 'No spans' : `${isPartial ? 'At least ' : ''}${pluralize(spanCount, 'span')}`}
+      {spanCount === 0
+        ? `No ${isPartial ? 'counted ' : ''}spans`
+        : `${isPartial ? 'At least ' : ''}${pluralize(spanCount, 'span')}`}
       {service === null ? null : (
         <>
           {' '}

@@ -13,7 +13,12 @@ export function MapHeadline({ map, subgraph }: { readonly map: TimedServiceMap; 
   const atLeast = isComplete(map) ? '' : 'at least ';
   if (center === null) {
     const serviceCount = map.nodes.filter(({ kind }) => kind === 'service').length;
-    if (map.nodes.length === 0) return <>No service sent spans {periodLabel}.</>;
+    if (map.nodes.length === 0)
+      return (
+        <>
+          {isComplete(map) ? 'No service sent spans' : 'No spans have been counted'} {periodLabel}.
+        </>
+      );
     return (
       <>
         {atLeast && 'At least '}
@@ -25,7 +30,7 @@ export function MapHeadline({ map, subgraph }: { readonly map: TimedServiceMap; 
   if (subgraph.nodes.length === 0)
     return (
       <>
-        {name} was not seen {periodLabel}.
+        {name} {isComplete(map) ? 'was not seen' : 'has no counted spans'} {periodLabel}.
       </>
     );
   const callerCount = map.edges.filter(({ to }) => to === center).length;

@@ -11,7 +11,7 @@ import { EmptyState, PageHeader } from '../../shared/layout.tsx';
 import { useRequest } from '../../shared/use-request.ts';
 import { fetchTracesUsage, describeCost } from '../../trace/agents/cost.tsx';
 import { describeTokens } from '../../trace/agents/run-summary.ts';
-import { summarizeStory, getTimeRange, isTurn, sumStoryTokens, type StoryTrace } from './turn-summary.ts';
+import { summarizeStory, getTimeRange, isTurn, sumStoryTokens } from './turn-summary.ts';
 import { buildTraceLink, TurnRow } from './turn-row.tsx';
 import { useRowSelection } from '../../shared/use-row-selection.ts';
 
@@ -49,16 +49,14 @@ interface StoryProps {
 function Story({ parameters }: StoryProps) {
   // Only the trace list can search the archive, because archive searches return the newest traces first.
   const { archive, ...search } = parameters;
-  /** The cursor of the page to load, and the traces of earlier pages. */
-  const [page, setPage] = useState<{ readonly cursor: string | null; readonly earlierTraces: readonly StoryTrace[] }>({
-    cursor: null,
-    earlierTraces: [],
-  });
+  /** The earlier pages, merged into one response. Null while the first page is requested. */
+  const [earlier, setEarlier] = useState<TurnsResponse | null>(null);
   const { value, error, isLoading, retry } = useRequest(
-    page.cursor ?? '',
+    earlier?.next ?? '',
     async (signal): Promise<TurnsResponse> => {
-      const response = await getJson<TurnsResponse>('/api/v1/turns', { ...search, after: page.cursor }, signal);
-      return { ...response, turns: [...page.earlierTraces, ...response.turns] };
+      const response = await getJson<TurnsResponse>('/api/v1/turns', { ...search, after: earlier?.next }, signal);
+      const truncated = response.truncated || earlier?.truncated === true;
+      return { ...response, truncated, turns: [...(earlier?.turns ?? []), ...response.turns] };
     },
     { keepsPrevious: true },
   );
@@ -136,7 +134,7 @@ function Story({ parameters }: StoryProps) {
       </ol>
       {nextCursor === null ? null : (
         <p>
-          <button disabled={isLoading} onClick={() => setPage({ cursor: nextCursor, earlierTraces: traces })}>
+          <button disabled={isLoading} onClick={() => setEarlier(value)}>
             {isLoading ? 'Loading…' : 'Load later traces'}
           </button>
         </p>

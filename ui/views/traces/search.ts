@@ -98,6 +98,15 @@ const isSameCriteria = (a: SearchCriteria, b: SearchCriteria): boolean => JSON.s
 export const isCappedList = (order: TraceOrder, traces: readonly unknown[]): boolean =>
   order !== 'newest' && traces.length >= pageSize;
 
+export const isUnfiltered = ({ q, from, to, over, upTo }: SearchCriteria): boolean =>
+  [q, from, to, over, upTo].every((value) => value === null || value === '');
+
+/** Whether the search proves that no spans have been stored. Only the newest-first order covers all times. */
+export function isStoreEmpty({ criteria, traces, trailer, error }: SearchState): boolean {
+  const isComplete = error === null && trailer?.next === null && trailer.truncated !== true && trailer.expired !== true;
+  return isComplete && traces.length === 0 && isUnfiltered(criteria) && criteria.order === 'newest';
+}
+
 /** Starts a search, unless fresh results for it already exist. */
 export function ensureSearch(criteria: SearchCriteria): void {
   if (searchContext !== getRequestContext()) clearSearch();

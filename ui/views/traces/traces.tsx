@@ -36,6 +36,8 @@ import { describeSearchCoverage } from './list-footer.ts';
 import {
   parseColumns,
   getCountQuery,
+  isStoreEmpty,
+  isUnfiltered,
   selectedListRow,
   sortTraces,
   retrySearch,
@@ -101,7 +103,7 @@ const buildRowLink = ({ trace, listedSpan }: Row): string =>
 
 export function TracesView() {
   const criteria = getCriteriaFromUrl();
-  const { q, from, to, isSpanList = false } = criteria;
+  const { q, to, isSpanList = false } = criteria;
   const search = useSearch(criteria);
   useSearchBox({
     label: 'Search traces, such as service:checkout error >200ms',
@@ -188,10 +190,7 @@ export function TracesView() {
         <QueryErrorMessage query={q} error={error} />
       </div>
     );
-  const hasExpired = search?.trailer?.expired === true;
-  const isUnfiltered = [q, from, to, criteria.over, criteria.upTo].every((value) => value === null || value === '');
-  if (isUnfiltered && error === null && search?.traces.length === 0 && search.trailer?.next === null && !hasExpired)
-    return <FirstRun />;
+  if (search !== null && isStoreEmpty(search)) return <FirstRun />;
   const previewedTrace = isPreviewOpen.value ? currentRow?.trace : undefined;
   return (
     <div class="page traces">
@@ -202,7 +201,7 @@ export function TracesView() {
         search={search}
         hasFailed={chart.error !== null || error !== null}
       >
-        {isUnfiltered ? <RecentChanges /> : null}
+        {isUnfiltered(criteria) ? <RecentChanges /> : null}
       </Overview>
       {chart.error === null || error !== null ? null : <ErrorMessage error={chart.error} retry={chart.retry} />}
       {markedTraceIds.value.length === 0 ? null : (
@@ -387,6 +386,7 @@ function useChart(criteria: SearchCriteria, requestedAtMs: number | undefined): 
         throw new ApiError('no-answer', 'The response was interrupted. Try again.');
       return { queryKey, histogram: latestHistogram };
     },
+    { keepsPrevious: true },
   );
   return { ...state, histogram: value?.histogram ?? null, isStale: value !== null && value.queryKey !== queryKey };
 }
