@@ -1,4 +1,5 @@
 /** Tests how the live tail merges incoming traces into its list. */
+import { h } from 'preact';
 import { expect, test } from 'vitest';
 import {
   emptyTail,
@@ -8,6 +9,8 @@ import {
   addNote,
 } from '../../ui/views/tail/tail-stream.ts';
 import type { TraceOverview } from '../../src/common/api-types.ts';
+import { TailView } from '../../ui/views/tail/tail.tsx';
+import { createPage } from './render.ts';
 
 const createFoundTrace = (traceId: string, spans = 1, startNs = '1'): TraceOverview => ({
   traceId,
@@ -40,4 +43,10 @@ test('orders traces by start time, although short traces arrive first', () => {
   });
   const all = applyTailMessage(first, { traces: [createFoundTrace('long', 1, '6')], skipped: 0 });
   expect(formatLines(all.lines)).toEqual(['next1', 'long1', 'short1']);
+});
+
+test('does not show the tail as live while the stream cannot be opened', async () => {
+  const text = await createPage(() => null).show(h(TailView, {}));
+  expect(text).toContain('Disconnected');
+  expect(text).not.toContain('Live');
 });

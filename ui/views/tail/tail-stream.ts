@@ -75,6 +75,9 @@ export function getSamplingRatio({ recentCounts }: TailState): number {
 /** The last log position received. Any node can resume the stream from it. */
 export const resumeCursor = signal<string | null>(null);
 
+/** Whether the stream has been lost or rejected, and is being retried. */
+export const isReconnecting = signal(false);
+
 const retryDelayMs = 1_000;
 /** Errors that a retry cannot fix. */
 const permanentErrorCodes = ['bad-request', 'forbidden', 'unauthenticated', 'no-such-path'];
@@ -89,6 +92,7 @@ export async function followTail(
   abortSignal: AbortSignal,
 ): Promise<void> {
   let disconnectedAtMs: number | null = null;
+  isReconnecting.value = false;
   while (!abortSignal.aborted) {
     const isResuming = resumeCursor.peek() !== null;
     try {
@@ -103,6 +107,7 @@ export async function followTail(
           const outcome = isResuming ? 'The stream resumed where it stopped.' : 'Traces from that time are not shown.';
           onUpdate((tail) => addNote(tail, `Reconnected after ${seconds} s. ${outcome}`, Date.now()));
           disconnectedAtMs = null;
+          isReconnecting.value = false;
         }
         if (data !== null) onUpdate((tail) => applyTailMessage(tail, JSON.parse(data) as TailMessage));
       }
@@ -115,6 +120,7 @@ export async function followTail(
       }
     }
     disconnectedAtMs ??= Date.now();
+    if (!abortSignal.aborted) isReconnecting.value = true;
     await new Promise((resolve) => setTimeout(resolve, retryDelayMs));
   }
 }

@@ -18,6 +18,7 @@ import { ColumnHeaders, ServiceLegend, TraceRow } from '../traces/trace-row.tsx'
 import {
   emptyTail,
   followTail,
+  isReconnecting,
   maxLines,
   type TailLine,
   resumeCursor,
@@ -94,7 +95,7 @@ export function TailView() {
           <>
             <span role="status">
               {pausedTail === null ? (
-                isNodeDown || error !== null ? (
+                isNodeDown || isReconnecting.value || error !== null ? (
                   <span class="badge warn">Disconnected</span>
                 ) : (
                   <span class="badge good">Live</span>
