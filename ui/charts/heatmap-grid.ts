@@ -65,6 +65,12 @@ export interface DurationRange {
   readonly upTo: number | null;
 }
 
+/** Converts the URL parameters `over` and `upTo`. */
+export const parseDurationRange = ({ over, upTo }: Record<keyof DurationRange, string | null>): DurationRange => ({
+  over: over === null ? null : Number(over),
+  upTo: upTo === null ? null : Number(upTo),
+});
+
 /** Returns `over 134 ms` or `134 ms to 268 ms`, or an empty string for an unlimited range. */
 export function formatDurationRange({ over, upTo }: DurationRange): string {
   if (over === null) return upTo === null ? '' : `up to ${formatDuration(upTo)}`;

@@ -9,6 +9,7 @@ import type { GroupStatistics, GroupsResponse } from '../../../src/common/api-ty
 import { replaceParameters, navigate, pushParameters, currentLocation } from '../../router.ts';
 import { getJson } from '../../api.ts';
 import { useSearchBox } from '../../search-box/search-box.tsx';
+import { formatDurationRange, parseDurationRange } from '../../charts/heatmap-grid.ts';
 import { Sparkline } from '../../charts/sparkline.tsx';
 import { formatClock, pluralize, formatCount, formatDuration } from '../../format.ts';
 import { useRowShortcuts } from '../../shortcuts.ts';
@@ -51,6 +52,7 @@ export function GroupsView() {
     async (signal) => ({
       by,
       period,
+      durationLabel: formatDurationRange(parseDurationRange({ over, upTo })),
       response: await getJson<GroupsResponse>('/api/v1/groups', { ...parameters, ...period.getParameters() }, signal),
     }),
     {
@@ -94,6 +96,9 @@ export function GroupsView() {
         }
         actions={<PeriodButtons />}
       >
+        {value === null || value.durationLabel === '' ? null : (
+          <p class="sentence">Only spans with these durations are counted: {value.durationLabel}.</p>
+        )}
         {value === null ? null : <SlowGroupFinding response={value.response} />}
       </PageHeader>
       {error === null ? null : <ErrorMessage error={error} retry={retry} />}

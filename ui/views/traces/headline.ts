@@ -1,6 +1,6 @@
 /** The headline of the traces view: how many traces match, and how many of them failed. */
 import {
-  type DurationRange,
+  parseDurationRange,
   formatDurationRange,
   type TraceHistogram,
   sumHistogram,
@@ -21,11 +21,6 @@ export interface HeadlineInput {
   readonly firstMs: number | null;
   readonly zone: TimeZone;
 }
-
-export const getDurationRange = ({ over, upTo }: SearchCriteria): DurationRange => ({
-  over: over === null ? null : Number(over),
-  upTo: upTo === null ? null : Number(upTo),
-});
 
 /** Counts of the listed traces that fall within the chart's time range. */
 interface ListCounts {
@@ -69,12 +64,9 @@ export function buildTraceHeadline({
   const pendingMessage = hasFailed ? 'The traces could not be counted.' : 'Searching for traces…';
   if (histogram === null || search === null) return pendingMessage;
   const { q } = criteria;
-  const durationRange = getDurationRange(criteria);
-  const rangeDescription = [formatDurationRange(durationRange), describeSearchPeriod(criteria, zone)]
-    .filter((text) => text !== '')
-    .join(' ');
+  const rangeDescription = describeSearchRange(criteria, zone);
   const firstSeenClause = firstMs === null ? '' : `, none before ${formatClock(firstMs, zone)}`;
-  const [count, failedCount] = sumHistogram(histogram, durationRange);
+  const [count, failedCount] = sumHistogram(histogram, parseDurationRange(criteria));
   const { sample } = histogram;
   const listCounts = countListedTraces(search, criteria, histogram.fromMs);
   const countQualifier = getCountQualifier(histogram);
@@ -137,6 +129,10 @@ const describeErrorCount = ({ failedCount, count }: ListCounts): string =>
     : failedCount === count && count > 1
       ? 'all with errors'
       : `${formatCount(failedCount)} with errors`;
+
+/** Returns the duration filter and the period, such as `over 134 ms in the last hour`. */
+export const describeSearchRange = (criteria: SearchCriteria, zone: TimeZone): string =>
+  `${formatDurationRange(parseDurationRange(criteria))} ${describeSearchPeriod(criteria, zone)}`.trim();
 
 export function describeSearchPeriod({ q, from, to }: SearchCriteria, zone: TimeZone): string {
   const [fromNs = null, endNs = null] = [from, to].map((time) => parseTimestampNs(time ?? ''));

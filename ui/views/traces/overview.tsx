@@ -2,7 +2,13 @@
 import type { ComponentChildren } from 'preact';
 import { useMemo } from 'preact/hooks';
 import { replaceParameters, navigate, pushParameters } from '../../router.ts';
-import { formatDurationRange, type TraceHistogram, sumHistogram, trimEmptySteps } from '../../charts/heatmap-grid.ts';
+import {
+  formatDurationRange,
+  parseDurationRange,
+  type TraceHistogram,
+  sumHistogram,
+  trimEmptySteps,
+} from '../../charts/heatmap-grid.ts';
 import { type HeatmapArea, Heatmap, type HeatmapDot } from '../../charts/heatmap.tsx';
 import { toMs, toNs } from '../../format.ts';
 import { hasAlternatives } from '../../search-box/query-syntax.ts';
@@ -13,7 +19,7 @@ import { TimeRangePicker } from '../../shared/time-range-picker.tsx';
 import { periodOptions, periodPresets, parseDurationMs, defaultPreset } from '../../shared/period.ts';
 import { settings } from '../../settings.ts';
 import { showToast } from '../../shell/clipboard.ts';
-import { getDurationRange, buildTraceHeadline } from './headline.ts';
+import { buildTraceHeadline } from './headline.ts';
 import { isRootOnlyQuery, parseLastCondition, getListPeriod, setLastCondition } from './search-period.ts';
 import type { RankedTrace } from '../../../src/common/api-types.ts';
 import { getJson } from '../../api.ts';
@@ -48,7 +54,7 @@ export interface OverviewProps {
 
 export function Overview({ histogram, isStale, criteria, search, hasFailed, children }: OverviewProps) {
   const { q, from, to, isSpanList = false } = criteria;
-  const durationRange = getDurationRange(criteria);
+  const durationRange = parseDurationRange(criteria);
   const durationLabel = formatDurationRange(durationRange);
   const lastCondition = parseLastCondition(q);
   const clearedRange = { from: null, to: null };
@@ -211,7 +217,7 @@ function buildDots(histogram: TraceHistogram, { traces }: SearchState): HeatmapD
 
 /** Returns the query for the failed traces in the headline, or null if none or all of them failed. */
 function buildFailedQuery(histogram: TraceHistogram, criteria: SearchCriteria): string | null {
-  const [count, failedCount] = sumHistogram(histogram, getDurationRange(criteria));
+  const [count, failedCount] = sumHistogram(histogram, parseDurationRange(criteria));
   const q = getCountQuery(criteria);
   // With braces, `error` would have to go inside the first group, so it cannot simply be appended.
   const canAppendError = (criteria.isSpanList === true ? !hasAlternatives(q) : isRootOnlyQuery(q)) && !q.includes('{');
@@ -221,7 +227,7 @@ function buildFailedQuery(histogram: TraceHistogram, criteria: SearchCriteria): 
 /** Returns the groups of traces that are worth explaining, most relevant first. */
 function getComparableGroups(histogram: TraceHistogram, criteria: SearchCriteria): TraceGroup[] {
   const groups: TraceGroup[] = [];
-  const durationRange = getDurationRange(criteria);
+  const durationRange = parseDurationRange(criteria);
   const [count, failedCount] = sumHistogram(histogram, { over: null, upTo: null });
   if (formatDurationRange(durationRange) !== '')
     groups.push({

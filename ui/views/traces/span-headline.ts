@@ -1,25 +1,21 @@
 /** Returns the headline of the span list. The chart counts the same spans. */
-import { formatDurationRange, sumHistogram } from '../../charts/heatmap-grid.ts';
+import { parseDurationRange, sumHistogram } from '../../charts/heatmap-grid.ts';
 import { pluralize } from '../../format.ts';
 import {
   getCountQualifier,
-  getDurationRange,
   describeEstimatedFailures,
   describeFailedCount,
   type HeadlineInput,
   roundEstimate,
-  describeSearchPeriod,
+  describeSearchRange,
 } from './headline.ts';
 import { setLastCondition } from './search-period.ts';
 
 export function buildSpanHeadline({ criteria, histogram, search, hasFailed = false, zone }: HeadlineInput): string {
   const pendingMessage = hasFailed ? 'The spans could not be counted.' : 'Searching for spans…';
   if (histogram === null || search === null) return pendingMessage;
-  const durationRange = getDurationRange(criteria);
-  const rangeDescription = [formatDurationRange(durationRange), describeSearchPeriod(criteria, zone)]
-    .filter((text) => text !== '')
-    .join(' ');
-  const [count, failedCount] = sumHistogram(histogram, durationRange);
+  const rangeDescription = describeSearchRange(criteria, zone);
+  const [count, failedCount] = sumHistogram(histogram, parseDurationRange(criteria));
   const unit = setLastCondition(criteria.q, null) === '' ? 'span' : 'matching span';
   const listedSpanCount = search.traces.reduce((sum, { matches = 0 }) => sum + matches, 0);
   // A sample can miss rare spans, and a sample of whole traces gives only a lower bound.
