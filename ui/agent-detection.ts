@@ -2,16 +2,16 @@
  * Whether spans from the last hour have AI token counts, or this browser has seen such spans before. The navigation bar
  * links to the agents view only if this is true. The result is persisted because agents can be idle for long periods.
  */
-import { effect, signal } from '@preact/signals';
+import { signal } from '@preact/signals';
 import { genAiKeys } from '../src/otlp/agents/genai-keys.ts';
-import { getJson, getTenant } from './api.ts';
+import { fetchAttributeKeys, getTenant } from './api.ts';
 import { proxyPath } from './proxy-path.ts';
 import { tokenVersion } from './token.ts';
 
 export const hasAgents = signal(false);
 
 const getStorageKey = (): string => `quorate-agents${proxyPath}${getTenant() === null ? '' : `?${getTenant()}`}`;
-const tokenAttributes: ReadonlySet<string> = new Set([...genAiKeys.read, ...genAiKeys.written]);
+const tokenCountKeys: ReadonlySet<string> = new Set([...genAiKeys.read, ...genAiKeys.written]);
 
 /** Checks at startup and after every change of the auth token, until agents are detected. */
 export function detectAgents(): void {
@@ -20,15 +20,12 @@ export function detectAgents(): void {
   } catch {
     // Without local storage, the check runs on every page load.
   }
-  effect(() => {
-    if (tokenVersion.value >= 0 && !hasAgents.peek()) void checkForAgents();
-  });
+  tokenVersion.subscribe(() => void checkForAgents());
 }
 
 async function checkForAgents(): Promise<void> {
   try {
-    const { attributes } = await getJson<{ attributes: readonly { name: string }[] }>('/api/v1/attributes');
-    if (!attributes.some((attribute) => tokenAttributes.has(attribute.name))) return;
+    if (hasAgents.peek() || !(await fetchAttributeKeys()).some((key) => tokenCountKeys.has(key))) return;
     hasAgents.value = true;
     localStorage.setItem(getStorageKey(), '');
   } catch {

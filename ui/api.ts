@@ -27,6 +27,8 @@ export class ApiError extends Error {
   }
 }
 
+export const getErrorMessage = (error: unknown): string => (error instanceof Error ? error.message : String(error));
+
 export type QueryParameters = Readonly<Record<string, string | number | null | undefined>>;
 
 let getDefaultParameters = (): QueryParameters => ({});
@@ -62,9 +64,7 @@ export function setTenant(newTenant: string | null): void {
 /** Returns the selected tenant, or several that are separated by `|`. Null leaves the choice to the node. */
 export const getTenant = (): string | null => tenant;
 
-/**
- * Registers the listener for error responses. Errors are dropped if the token has changed since the request was sent.
- */
+/** Registers the listener for error responses. */
 export function setErrorListener(listener: (error: ApiError) => void): void {
   errorListener = listener;
 }
@@ -131,6 +131,15 @@ export async function getJson<Body>(
 ): Promise<Body> {
   const response = await sendRequest(buildRequestPath(path, parameters), signal === undefined ? {} : { signal });
   return (await response.json()) as Body;
+}
+
+export const postJson = (path: string, body: object): Promise<Response> =>
+  sendRequest(path, { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) });
+
+/** Returns the attribute keys of the spans in the last hour. */
+export async function fetchAttributeKeys(signal?: AbortSignal): Promise<string[]> {
+  const { attributes } = await getJson<{ attributes: readonly { name: string }[] }>('/api/v1/attributes', {}, signal);
+  return attributes.map(({ name }) => name);
 }
 
 /** Sends a GET request and yields each value of the newline-delimited JSON response as it arrives. */

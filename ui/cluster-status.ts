@@ -1,5 +1,5 @@
 /** Cluster status as reported by the node that served this page, polled every 2 s while the page is visible. */
-import { effect, signal } from '@preact/signals';
+import { signal } from '@preact/signals';
 import { ApiError, getJson } from './api.ts';
 import { tokenVersion } from './token.ts';
 
@@ -25,6 +25,7 @@ export interface ClusterMember {
   readonly appliedIndex: number | null;
   readonly ready: boolean;
   readonly recovering: boolean | null;
+  /** The ID of the member whose place this learner takes once it has caught up. */
   readonly replaces: string | null;
   /** Spans that the member has acknowledged locally but not yet replicated (AP mode). */
   readonly uncopied: { readonly spans: number; readonly bytes: number; readonly ageMs: number } | null;
@@ -54,6 +55,7 @@ export interface ClusterInfo {
   readonly commitIndex: number;
   readonly lastIndex: number;
   readonly leaderSinceMs: number | null;
+  /** How long commits have been stalled, or null if they are not. */
   readonly stalledMs: number | null;
   readonly acks: AckStats | null;
   readonly lastWrite: {
@@ -84,13 +86,8 @@ async function fetchCluster(): Promise<void> {
     clusterStatus.value = await getJson<ClusterInfo>('/api/v1/cluster', {}, AbortSignal.timeout(timeoutMs));
     clusterError.value = null;
   } catch (error) {
-    clusterError.value =
-      error instanceof ApiError
-        ? error
-        : new ApiError(
-            'no-answer',
-            `This node has not responded for ${timeoutMs / 1_000} s. Check that it is running.`,
-          );
+    const timeoutMessage = `This node has not responded for ${timeoutMs / 1_000} s. Check that it is running.`;
+    clusterError.value = error instanceof ApiError ? error : new ApiError('no-answer', timeoutMessage);
   }
 }
 
@@ -110,9 +107,7 @@ export function startFastPolling(intervalMs: number): () => void {
 
 export function startClusterPolling(): void {
   // Poll immediately, and again whenever the token changes.
-  effect(() => {
-    if (tokenVersion.value >= 0) void pollCluster();
-  });
+  tokenVersion.subscribe(() => void pollCluster());
   setInterval(() => void pollCluster(), pollIntervalMs);
   document.addEventListener('visibilitychange', () => void pollCluster());
 }

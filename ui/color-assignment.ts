@@ -2,7 +2,6 @@
  * Assigns distinct colors to the services that were active in the last hour. The assignment depends only on the set of
  * names, so every browser and every view shows the same colors. Other services are colored by a hash of their name.
  */
-import { effect } from '@preact/signals';
 import { hourMs } from '../src/common/units.ts';
 import { getJson } from './api.ts';
 import { assignedColors, hashServiceName, paletteSize } from './colors.ts';
@@ -45,8 +44,6 @@ async function refreshColors(): Promise<void> {
 }
 
 export function startColorAssignment(): void {
-  effect(() => {
-    if (tokenVersion.value >= 0) void refreshColors();
-  });
+  tokenVersion.subscribe(() => void refreshColors());
   setInterval(() => document.hidden || void refreshColors(), pollIntervalMs);
 }

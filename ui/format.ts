@@ -9,6 +9,8 @@ export const formatCount = (count: number): string => `${Math.round(count)}`.rep
 export const pluralize = (count: number, singular: string, plural = `${singular}s`): string =>
   `${formatCount(count)} ${count === 1 ? singular : plural}`;
 
+export const capitalize = (text: string): string => text.charAt(0).toUpperCase() + text.slice(1);
+
 /** Formats three significant digits and a unit: `86 ns`, `5.24 ms`, `812 ms`, `9.20 s`, `3 min 20 s`. */
 export function formatDuration(ns: number): string {
   if (ns < 0) return `-${formatDuration(-ns)}`;

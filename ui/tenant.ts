@@ -2,7 +2,7 @@
  * The tenants that the user may select. The selection is the `tenant` parameter of the URL, and is fixed for the life
  * of the page. Switching loads a new page, so no cache, stream or worker of the previous tenant survives.
  */
-import { effect, signal } from '@preact/signals';
+import { signal } from '@preact/signals';
 import { type TenantList, tenantHeader } from '../src/common/tenants.ts';
 import { ApiError, sendRequest, setTenant } from './api.ts';
 import { proxyPath } from './proxy-path.ts';
@@ -22,16 +22,16 @@ const buildTenantUrl = (tenant: string | null): string =>
 
 export const switchTenant = (tenant: string | null): void => location.assign(buildTenantUrl(tenant));
 
-/** Applies the URL's tenant to all requests, and loads the user's tenants, again after every change of the token. */
+/** Applies the URL's tenant to all requests. Loads the user's tenants now, and whenever the token changes. */
 export function startTenantSelection(): void {
   setTenant(currentLocation.peek().parameters['tenant'] || null);
-  effect(() => void loadTenants(tokenVersion.value));
+  tokenVersion.subscribe((version) => void loadTenants(version));
 }
 
 async function loadTenants(version: number): Promise<void> {
   const isCurrent = (): boolean => version === tokenVersion.peek();
   try {
-    // An empty header overrides the selection, which the node rejects if a link names a tenant of someone else.
+    // An empty header overrides the selection, which the node would reject if the user may not read that tenant.
     const response = await sendRequest('/api/v1/tenants', { headers: { [tenantHeader]: '' } });
     const list = (await response.json()) as TenantList;
     if (!isCurrent()) return;

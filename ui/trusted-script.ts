@@ -9,7 +9,7 @@ declare global {
 
 const policy = globalThis.trustedTypes?.createPolicy('quorate', {
   createScriptURL: (url) => {
-    if (new URL(url, location.href).origin !== location.origin) throw new Error(`${url} is not of this node`);
+    if (new URL(url, location.href).origin !== location.origin) throw new Error(`${url} is not served by this node`);
     return url;
   },
 });

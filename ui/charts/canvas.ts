@@ -1,4 +1,6 @@
 /** Canvas helpers for high-DPI rendering and frame scheduling. */
+import type { RefObject } from 'preact';
+import { useEffect, useMemo, useRef } from 'preact/hooks';
 
 /** Resizes the canvas to its CSS size and clears it. The returned context is scaled to CSS pixels. */
 export function prepareCanvas(canvas: HTMLCanvasElement): {
@@ -35,4 +37,21 @@ export function createFrameScheduler(draw: () => void): { request: () => void; c
     },
     cancel: () => cancelAnimationFrame(frameId),
   };
+}
+
+/** Calls `draw` in the frame after each render and each resize of `element`. The result requests another frame. */
+export function useRedraw(element: RefObject<Element | null>, draw: () => void): () => void {
+  const latestDraw = useRef(draw);
+  latestDraw.current = draw;
+  const { request, cancel } = useMemo(() => createFrameScheduler(() => latestDraw.current()), []);
+  useEffect(request);
+  useEffect(() => {
+    const observer = new ResizeObserver(request);
+    if (element.current !== null) observer.observe(element.current);
+    return () => {
+      observer.disconnect();
+      cancel();
+    };
+  }, []);
+  return request;
 }

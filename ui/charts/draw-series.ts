@@ -23,12 +23,12 @@ export function drawBars(
 /** Draws a heatmap: the more calls in a cell, the stronger its color. */
 export function drawHeatmapCells(
   { ctx, height, stepWidth, colors }: PlotArea,
-  { cells, rowCount, maxCount: maxValue }: HeatmapGrid,
+  { cells, rowCount, maxCount }: HeatmapGrid,
 ): void {
   const rowHeight = height / rowCount;
   ctx.fillStyle = colors.bar;
   for (const { column, row, count } of cells) {
-    ctx.globalAlpha = 0.15 + 0.6 * (Math.log1p(count) / Math.log1p(maxValue));
+    ctx.globalAlpha = 0.15 + 0.6 * (Math.log1p(count) / Math.log1p(maxCount));
     const left = Math.round(column * stepWidth);
     const right = Math.max(left + 1, Math.round((column + 1) * stepWidth) - (stepWidth > 4 ? 1 : 0));
     const top = Math.round(height - (row + 1) * rowHeight);

@@ -2,13 +2,8 @@
  * Data model of the duration heatmap. Columns are time steps. Rows are duration buckets on a logarithmic scale: each
  * row's upper bound is twice its lower bound, or a higher power of two if there would otherwise be too many rows.
  */
+import type { CountAccuracy } from '../../src/common/api-types.ts';
 import { formatDuration, toMs } from '../format.ts';
-
-/**
- * Accuracy of a count: exact (`all`), bounded, or estimated from a sample that covers the fraction `share` of the
- * spans.
- */
-export type CountAccuracy = 'all' | { readonly atLeast: number; readonly atMost: number } | { readonly share: number };
 
 /** Response of `GET /api/v1/traces/histogram` (docs/http.md). */
 export interface TraceHistogram {
@@ -17,6 +12,7 @@ export interface TraceHistogram {
   /** Number of matches in each step. */
   readonly counts: readonly number[];
   readonly errors: readonly number[];
+  /** `durations[step][k]` counts the matches with a duration in (2^(k-1), 2^k] ns. */
   readonly durations: readonly (readonly number[])[];
   readonly errorDurations: readonly (readonly number[])[];
   /** Counts are incomplete for spans that started before this time, in ns. Null if all spans were counted. */
@@ -157,8 +153,8 @@ export const getRowStartNs = ({ minExponent, bucketsPerRow }: HeatmapGrid, row: 
 export const toRelativeHeight = ({ minExponent, bucketsPerRow, rowCount }: HeatmapGrid, ns: number): number =>
   (Math.log2(ns) - minExponent) / (bucketsPerRow * rowCount);
 
-/** Label positions in ns: powers of ten up to 10 s, then round numbers of minutes and hours. */
 const [minuteNs, hourNs] = [60e9, 3_600e9];
+/** Label positions in ns: powers of ten up to 10 s, then round numbers of minutes and hours. */
 const labelDurationsNs = [
   ...[1, 10, 100].flatMap((count) => [count, count * 1e3, count * 1e6]),
   ...[1e9, 1e10, minuteNs, 10 * minuteNs, hourNs, 10 * hourNs, 100 * hourNs],

@@ -65,14 +65,8 @@ const isSameCell = (a: CellPosition, b: CellPosition): boolean => a.column === b
 
 export function Heatmap({ histogram, dots, unit, label, selectedRange, onOpen, onSelect, children }: HeatmapProps) {
   const { fromMs, stepMs } = histogram;
-  const grid = useMemo(
-    () =>
-      buildHeatmapGrid(
-        histogram,
-        dots.map(({ durationNs }) => durationNs),
-      ),
-    [histogram, dots],
-  );
+  const dotDurationsNs = dots.map(({ durationNs }) => durationNs);
+  const grid = useMemo(() => buildHeatmapGrid(histogram, dotDurationsNs), [histogram, dots]);
   const { cells, columnCount, rowCount, maxCount } = grid;
   const incompleteColumnCount = countIncompleteColumns(histogram);
   const { zone } = settings.value;
@@ -92,12 +86,9 @@ export function Heatmap({ histogram, dots, unit, label, selectedRange, onOpen, o
   const toArea = ({ from, to }: Drag): HeatmapArea => {
     const [top, bottom] = [Math.max(from.row, to.row), Math.min(from.row, to.row)];
     const [left, right] = [Math.min(from.column, to.column), Math.max(from.column, to.column)];
-    const durationRange = {
+    return {
       over: bottom === 0 ? null : getRowStartNs(grid, bottom),
       upTo: top === rowCount - 1 ? null : getRowStartNs(grid, top + 1),
-    };
-    return {
-      ...durationRange,
       fromMs: fromMs + left * stepMs,
       toMs: fromMs + (right + 1) * stepMs,
     };

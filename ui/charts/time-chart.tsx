@@ -53,7 +53,7 @@ export interface TimeChartProps {
   /** Events to annotate, such as deployments. */
   readonly marks?: readonly ChartMark[];
   readonly cursor: Signal<ChartCursor | null>;
-  /** Returns the caption for a range of steps, or for the whole chart if `steps` is null. */
+  /** Returns the caption for a range of steps, or for the whole chart if `range` is null. */
   readonly describe: (range: AxisRange | null) => string;
   readonly draw: (area: PlotArea) => void;
   /**
@@ -90,9 +90,9 @@ export function TimeChart(props: TimeChartProps) {
     const stepWidth = width / steps;
     ctx.fillStyle = colors.line;
     for (const tick of axis) ctx.fillRect(0, Math.round((1 - tick.height) * height), width, 1);
-    props.draw({ ctx, width, height, stepWidth, colors });
-    const range = { from: fromMs, to: fromMs + steps * stepMs };
-    drawTimeAxis(ctx, { width, base: height, range, zone, colors });
+    const area = { ctx, width, height, stepWidth, colors };
+    props.draw(area);
+    drawTimeAxis(area, { from: fromMs, to: fromMs + steps * stepMs }, zone);
     ctx.font = chartFont;
     ctx.textBaseline = 'middle';
     const labelEndsPx = Array<number>(maxLabelLines).fill(0);
@@ -198,27 +198,18 @@ export function TimeChart(props: TimeChartProps) {
 
 const axisHeightPx = 17;
 
-/** Draws the time axis below the y coordinate `base`. `range` is in ms since the epoch. */
-function drawTimeAxis(
-  ctx: CanvasRenderingContext2D,
-  {
-    width,
-    base,
-    range,
-    zone,
-    colors,
-  }: { width: number; base: number; range: AxisRange; zone: TimeZone; colors: Palette },
-): void {
+/** Draws the time axis below the plot area. `range` is in ms since the epoch. */
+function drawTimeAxis({ ctx, width, height: top, colors }: PlotArea, range: AxisRange, zone: TimeZone): void {
   ctx.fillStyle = colors.line;
-  ctx.fillRect(0, base, width, 1);
+  ctx.fillRect(0, top, width, 1);
   ctx.font = chartFont;
   ctx.textBaseline = 'middle';
   for (const { atMs, text } of computeTimeTicks(range, width / 90, zone)) {
     const left = ((atMs - range.from) / getRangeLength(range)) * width;
     ctx.fillStyle = colors.line;
-    ctx.fillRect(Math.round(left), base, 1, 5);
+    ctx.fillRect(Math.round(left), top, 1, 5);
     ctx.fillStyle = colors.quiet;
     const textWidth = ctx.measureText(text).width;
-    ctx.fillText(text, Math.min(Math.max(0, left - textWidth / 2), width - textWidth), base + 11);
+    ctx.fillText(text, Math.min(Math.max(0, left - textWidth / 2), width - textWidth), top + 11);
   }
 }

@@ -1,14 +1,10 @@
 /** Computes round wall-clock times for the ticks of a time axis. */
-import type { TimeZone } from '../format.ts';
-import { formatTime } from '../format.ts';
+import { dayMs, hourMs, minuteMs } from '../../src/common/units.ts';
+import { formatTime, type TimeZone } from '../format.ts';
 import { getRangeLength, type AxisRange } from './range.ts';
 
-const secondMs = 1_000;
-const minuteMs = 60 * secondMs;
-const hourMs = 60 * minuteMs;
-const dayMs = 24 * hourMs;
 const tickIntervalsMs = [
-  ...[1, 2, 5, 10, 15, 30].map((count) => count * secondMs),
+  ...[1, 2, 5, 10, 15, 30].map((count) => count * 1_000),
   ...[1, 2, 5, 10, 15, 30].map((count) => count * minuteMs),
   ...[1, 2, 3, 6, 12].map((count) => count * hourMs),
   ...[1, 2, 7, 14, 28, 56, 112].map((count) => count * dayMs),

@@ -8,7 +8,7 @@ import { build, type InlineConfig, type Plugin } from 'vite';
 import { tracePlaceholder } from './saved-trace.ts';
 
 const pageImportSuffix = '?page';
-/** Functions in src/otlp/schema.ts. Declaring them pure lets the bundler drop the messages that the viewer never reads. */
+/** Functions in src/otlp/schema.ts. Declaring them pure lets the bundler drop the unused message schemas. */
 const schemaBuilders = ['defineMessage', 'scalarField', 'messageField', 'repeatedMessageField'];
 
 /** The classic JSX transform passes children as arguments, which takes fewer bytes than the automatic one. */

@@ -2,7 +2,7 @@
 import type { TenantList } from '../../src/common/tenants.ts';
 import { genAiKeys } from '../../src/otlp/agents/genai-keys.ts';
 import { getCachedJson } from './request-cache.ts';
-import { formatQueryKey, formatQueryValue } from './query-syntax.ts';
+import { formatQueryKey, formatQueryValue, spanKinds } from './query-syntax.ts';
 import { fetchMatchingConditions } from './query-correction.ts';
 import { type SavedSearch, savedSearches } from './saved-searches.ts';
 
@@ -56,7 +56,6 @@ export const suggestionsByKind: Readonly<Record<string, Suggestion | null>> = {
 const fieldSuggestions: readonly Suggestion[] = Object.values(suggestionsByKind).filter(
   (suggestion) => suggestion !== null,
 );
-const spanKinds = ['server', 'client', 'producer', 'consumer', 'internal'];
 
 const fetchServices = async (): Promise<string[]> =>
   (await getCachedJson<{ series: readonly { name: string }[] }>('/api/v1/services')).series.map(({ name }) => name);
@@ -125,6 +124,28 @@ export async function getSuggestions(query: string, word: PartialWord): Promise<
   return [...savedMatches, ...conditions];
 }
 
+/** Suggests fields, services, attribute keys and values for a word that has no operator yet. */
+async function suggestForBareWord(word: string): Promise<Suggestion[]> {
+  const { attributes } = await getCachedJson<{ attributes: readonly { name: string }[] }>('/api/v1/attributes');
+  const keys = attributes.map(({ name }) => name);
+  const serviceConditions = (await fetchServices()).map((name) => `service:${formatQueryValue(name)}`);
+  const term = word.toLowerCase();
+  if (term === '') return [...fieldSuggestions];
+  const anyAttribute = {
+    text: `*=${formatQueryValue(word.replaceAll('"', ''))} `,
+    description: 'Value in any attribute',
+  };
+  return [
+    ...fieldSuggestions.filter(({ text }) => text.startsWith(term) || text.startsWith(`quorate.${term}`)),
+    ...rankMatches(serviceConditions, term)
+      .filter((text) => text.slice('service:'.length).includes(term))
+      .map((text) => ({ text: `${text} `, description: 'Service' })),
+    ...rankMatches(keys, term).map((key) => ({ text: `${formatQueryKey(key)}=`, description: 'Attribute' })),
+    ...(await suggestStoredValues(term)),
+    ...(/\w/.test(term) ? [anyAttribute] : []),
+  ];
+}
+
 async function suggestConditions(query: string, word: PartialWord): Promise<Suggestion[]> {
   const [, field = '', operator = '', typedText = ''] =
     /^("(?:\\.|[^"\\])*"|[^\s:=<>"]+)(:|=)(.*)$/s.exec(word.text) ?? [];
@@ -135,32 +156,8 @@ async function suggestConditions(query: string, word: PartialWord): Promise<Sugg
     }));
   const service = /(?:^|[\s({])service[:=]("?)([^\s"]+)\1/.exec(query)?.[2] ?? null;
   let suggestions: Suggestion[];
-  if (field === '') {
-    const { attributes } = await getCachedJson<{ attributes: readonly { name: string }[] }>('/api/v1/attributes');
-    const serviceConditions = (await fetchServices()).map((name) => `service:${formatQueryValue(name)}`);
-    const typedWord = word.text.toLowerCase();
-    suggestions = [
-      ...fieldSuggestions.filter(({ text }) => text.startsWith(typedWord) || text.startsWith(`quorate.${typedWord}`)),
-      ...(typedWord === ''
-        ? []
-        : rankMatches(serviceConditions, typedWord).filter((text) => text.slice(8).includes(typedWord))
-      ).map((text) => ({ text: `${text} `, description: 'Service' })),
-      ...(typedWord === ''
-        ? []
-        : rankMatches(
-            attributes.map(({ name }) => name),
-            typedWord,
-          )
-      ).map((name) => ({
-        text: `${formatQueryKey(name)}=`,
-        description: 'Attribute',
-      })),
-      ...(typedWord === '' ? [] : await suggestStoredValues(typedWord)),
-      ...(/\w/.test(typedWord)
-        ? [{ text: `*=${formatQueryValue(word.text.replaceAll('"', ''))} `, description: 'Value in any attribute' }]
-        : []),
-    ];
-  } else if (field === 'service') suggestions = suggestValues(await fetchServices(), 'Service');
+  if (field === '') suggestions = await suggestForBareWord(word.text);
+  else if (field === 'service') suggestions = suggestValues(await fetchServices(), 'Service');
   else if (field === 'kind') suggestions = suggestValues(spanKinds, '');
   else if (field === 'quorate.tenant' && operator === ':')
     suggestions = suggestValues((await getCachedJson<TenantList>('/api/v1/tenants')).selected, 'Tenant');

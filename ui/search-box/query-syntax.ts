@@ -14,6 +14,9 @@ export const reservedWords: ReadonlySet<string> = new Set([
   'or',
 ]);
 
+/** The values of `kind:`, other than `unspecified`. */
+export const spanKinds = ['server', 'client', 'producer', 'consumer', 'internal'];
+
 export const quoteQueryString = (text: string): string =>
   `"${text
     .replaceAll(/["\\]/g, String.raw`\$&`)

@@ -1,7 +1,8 @@
 /** Shows an error and the ways to recover from it. Retries automatically when the node recovers. */
 import { useEffect, useRef } from 'preact/hooks';
 import { replaceParameters, currentLocation } from '../router.ts';
-import { ApiError } from '../api.ts';
+import { ApiError, getErrorMessage } from '../api.ts';
+import { capitalize } from '../format.ts';
 import { type ClusterInfo, clusterStatus } from '../cluster-status.ts';
 import { getSignInLink } from '../session.ts';
 import { getPeerLinks, PeerLinks } from './peer-links.tsx';
@@ -13,7 +14,6 @@ const permanentErrorCodes = ['bad-request', 'not-found', 'conflict', 'forbidden'
 const noQuorumCodes = ['unavailable', 'not-ready'];
 
 export function ErrorMessage({ error, retry }: { readonly error: unknown; readonly retry?: () => void }) {
-  const message = error instanceof Error ? error.message : String(error);
   const code = error instanceof ApiError ? error.code : '';
   useRetryOnRecovery(code, retry);
   // The shell prompts for credentials (shell/auth-banner.tsx).
@@ -28,7 +28,7 @@ export function ErrorMessage({ error, retry }: { readonly error: unknown; readon
       : [];
   return (
     <p class={`notice ${severity}`} role="alert">
-      <InlineCodeText text={message.charAt(0).toUpperCase() + message.slice(1)} />{' '}
+      <InlineCodeText text={capitalize(getErrorMessage(error))} />{' '}
       {links.length === 0 ? null : (
         <>
           You can also continue on <PeerLinks links={links} />.{' '}

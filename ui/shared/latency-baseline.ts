@@ -53,7 +53,7 @@ export interface ObservedCall extends ServiceOperation {
   readonly attributes: readonly { readonly value: string }[];
 }
 
-/** Returns `slower than 98% of 4,987 similar calls in that hour`, or null if there are too few calls to compare with. */
+/** Returns `slower than 98% of 4,987 similar calls in that hour`, or null if the baseline has too few calls. */
 export async function fetchLatencyRank(call: ObservedCall, signal: AbortSignal): Promise<string | null> {
   const baseline = findBaseline(await fetchBaselines([call], call.atNs, signal), call.kind, call.attributes);
   return baseline === null || baseline.calls < minBaselineCalls ? null : formatLatencyRank(baseline, call.durationNs);

@@ -3,14 +3,7 @@ import './menu.css';
 import type { ComponentChildren } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
 
-interface MenuProps {
-  readonly label: string;
-  /** The edge of the button that the popup is aligned with. Use `start` near the left edge of the page. */
-  readonly align?: 'start' | 'end';
-  readonly children: ComponentChildren;
-}
-
-export function Menu({ label, align = 'end', children }: MenuProps) {
+export function Menu({ label, children }: { readonly label: string; readonly children: ComponentChildren }) {
   const menu = useRef<HTMLDetailsElement>(null);
   useEffect(() => {
     const controller = new AbortController();
@@ -34,7 +27,7 @@ export function Menu({ label, align = 'end', children }: MenuProps) {
     return () => controller.abort();
   }, []);
   return (
-    <details ref={menu} class={`menu ${align}`}>
+    <details ref={menu} class="menu">
       <summary class="button">{label}</summary>
       <div>{children}</div>
     </details>

@@ -7,14 +7,14 @@ import { formatClock, parseTimestampNs, toMs, toNs } from '../format.ts';
 import { getNodeUrl } from '../proxy-path.ts';
 import { settings } from '../settings.ts';
 import { copyToClipboard } from '../shell/clipboard.ts';
-import { minuteMs } from '../../src/common/units.ts';
+import { dayMs, hourMs, minuteMs } from '../../src/common/units.ts';
 
 export const periodPresets = {
   '15m': { ms: 15 * minuteMs, label: '15 minutes' },
-  '1h': { ms: 60 * minuteMs, label: 'hour' },
-  '6h': { ms: 360 * minuteMs, label: '6 hours' },
-  '1d': { ms: 1_440 * minuteMs, label: 'day' },
-  '7d': { ms: 7 * 1_440 * minuteMs, label: '7 days' },
+  '1h': { ms: hourMs, label: 'hour' },
+  '6h': { ms: 6 * hourMs, label: '6 hours' },
+  '1d': { ms: dayMs, label: 'day' },
+  '7d': { ms: 7 * dayMs, label: '7 days' },
 } as const;
 export type PeriodPreset = keyof typeof periodPresets;
 export const defaultPreset: PeriodPreset = '1h';
@@ -25,7 +25,7 @@ export const periodOptions = Object.entries(periodPresets).map(([preset, { label
   title: `Last ${label}`,
 }));
 
-const unitMs = { s: 1_000, m: minuteMs, h: 60 * minuteMs, d: 1_440 * minuteMs, w: 10_080 * minuteMs } as const;
+const unitMs = { s: 1_000, m: minuteMs, h: hourMs, d: dayMs, w: 7 * dayMs } as const;
 
 /** Parses a duration such as `6h`, `1.5h` or `1h30m`. Returns null if it is invalid. */
 export function parseDurationMs(durationText: string): number | null {

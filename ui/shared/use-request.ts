@@ -41,6 +41,12 @@ export function getPollIntervalMs<Value>(
   return pollIntervalMs === 0 ? null : pollIntervalMs;
 }
 
+/** Delays a request, so that none is sent while the user steps quickly through spans. Rejects if it is aborted. */
+export async function debounce(signal: AbortSignal, delayMs = 200): Promise<void> {
+  await new Promise((resolve) => setTimeout(resolve, delayMs));
+  signal.throwIfAborted();
+}
+
 /** Exponential backoff: doubles the interval for each consecutive error. */
 export const applyBackoff = (pollIntervalMs: number, errorCount: number): number =>
   Math.min(Math.max(pollIntervalMs, maxBackoffMs), pollIntervalMs * 2 ** errorCount);

@@ -1,11 +1,9 @@
 /** Finds the target of a call or the source of a message, by the same rules as search, charts and the service map. */
 import { rankAddress, isAddressKeyLength } from '../../src/otlp/address-keys.ts';
-import { attributesTag, valueTag } from '../../src/otlp/span-tags.ts';
-import { makeTag, WireReader, wireTypes } from '../../src/otlp/wire.ts';
+import { attributesTag, keyTag, textTag, valueTag } from '../../src/otlp/span-tags.ts';
+import { WireReader } from '../../src/otlp/wire.ts';
 import { findLastField, scanFields } from './protobuf-fields.ts';
 
-/** The tag of both `KeyValue.key` and `AnyValue.string_value`. */
-const firstFieldTag = makeTag(1, wireTypes.bytes);
 const decoder = new TextDecoder();
 
 /** Returns the byte range of the address, which is empty if the span has none. */
@@ -15,14 +13,12 @@ export function findCalledAddress(spanReader: WireReader, kind: number): readonl
   let bestRange: readonly [number, number] = [0, 0];
   let bestRank = Infinity;
   for (const [start, end] of scanFields(spanReader, attributesTag)) {
-    if (bytes[start] === firstFieldTag && !isAddressKeyLength(bytes[start + 1] as number)) continue;
+    // Fast path: the key is the first field, and its length rules out most attributes.
+    if (bytes[start] === keyTag && !isAddressKeyLength(bytes[start + 1] as number)) continue;
     const valueRange = findLastField(new WireReader(bytes, start, end), valueTag);
-    const stringRange = findLastField(new WireReader(bytes, ...valueRange), firstFieldTag);
-    const rank = rankAddress(
-      kind,
-      decodeRange(findLastField(new WireReader(bytes, start, end), firstFieldTag)),
-      decodeRange(stringRange),
-    );
+    const stringRange = findLastField(new WireReader(bytes, ...valueRange), textTag);
+    const keyRange = findLastField(new WireReader(bytes, start, end), keyTag);
+    const rank = rankAddress(kind, decodeRange(keyRange), decodeRange(stringRange));
     // On a tie, the last attribute wins.
     if (rank !== null && rank <= bestRank) [bestRange, bestRank] = [stringRange, rank];
   }

@@ -11,6 +11,7 @@ import { computeSelfTimeNs } from './critical-path.ts';
 import type { SpanDetails, SpanEvent } from './span-details.ts';
 import type { LiveSpanFeatures } from './live-features.ts';
 import type { AnalyzedTrace } from './worker-protocol.ts';
+import { getRowSpans } from './rows.ts';
 import { spanKindNames } from './span-columns.ts';
 import type { TraceState } from './trace-state.ts';
 import {
@@ -42,8 +43,6 @@ export function DetailsPanel({ state, loaded, spanFeatures }: DetailsPanelProps)
   const row = state.cursor.value;
   const rows = state.rows.value;
   if (span === noIndex || rows === null) return null;
-  const groupSize = rows.size[row] ?? 1;
-  const firstMember = rows.firstMember[row] ?? 0;
   const { trace } = loaded;
   const kind = spanKindNames[trace.kind[span] ?? 0] ?? '';
   // Until the user sets a width, the panel scales with the window.
@@ -79,12 +78,8 @@ export function DetailsPanel({ state, loaded, spanFeatures }: DetailsPanelProps)
             ×
           </button>
         </header>
-        {groupSize > 1 ? (
-          <GroupDetails
-            trace={trace}
-            members={rows.members.slice(firstMember, firstMember + groupSize)}
-            state={state}
-          />
+        {(rows.size[row] ?? 1) > 1 ? (
+          <GroupDetails trace={trace} members={getRowSpans(rows, row)} state={state} />
         ) : (
           <SingleSpanDetails key={span} span={span} state={state} loaded={loaded} spanFeatures={spanFeatures} />
         )}
@@ -93,15 +88,13 @@ export function DetailsPanel({ state, loaded, spanFeatures }: DetailsPanelProps)
   );
 }
 
-function GroupDetails({
-  trace,
-  members,
-  state,
-}: {
+interface GroupDetailsProps {
   readonly trace: Trace;
   readonly members: readonly number[];
   readonly state: TraceState;
-}) {
+}
+
+function GroupDetails({ trace, members, state }: GroupDetailsProps) {
   const spansByDuration = members.toSorted((a, b) => (trace.durationNs[a] ?? 0) - (trace.durationNs[b] ?? 0));
   const getQuantileNs = (quantile: number): number =>
     trace.durationNs[spansByDuration[Math.ceil(quantile * members.length) - 1] ?? 0] ?? 0;
@@ -109,28 +102,26 @@ function GroupDetails({
   const failedSpans = members.filter((span) => trace.isError[span] === 1);
   const [slowestSpan = noIndex, firstFailedSpan = noIndex] = [spansByDuration.at(-1), failedSpans[0]];
   return (
-    <>
-      <dl>
-        <DetailRow name="Calls">{formatCount(members.length)}</DetailRow>
-        <DetailRow name="Total">{formatDuration(sumNs)}</DetailRow>
-        <DetailRow name="p50">{formatDuration(getQuantileNs(0.5))}</DetailRow>
-        <DetailRow name="p99">{formatDuration(getQuantileNs(0.99))}</DetailRow>
-        <DetailRow name="Max">
-          <button class="bare" onClick={() => state.select(slowestSpan)}>
-            {formatDuration(getQuantileNs(1))}
+    <dl>
+      <DetailRow name="Calls">{formatCount(members.length)}</DetailRow>
+      <DetailRow name="Total">{formatDuration(sumNs)}</DetailRow>
+      <DetailRow name="p50">{formatDuration(getQuantileNs(0.5))}</DetailRow>
+      <DetailRow name="p99">{formatDuration(getQuantileNs(0.99))}</DetailRow>
+      <DetailRow name="Max">
+        <button class="bare" onClick={() => state.select(slowestSpan)}>
+          {formatDuration(getQuantileNs(1))}
+        </button>
+      </DetailRow>
+      <DetailRow name="Errors">
+        {failedSpans.length === 0 ? (
+          0
+        ) : (
+          <button class="bare danger" onClick={() => state.select(firstFailedSpan)}>
+            ✕ {failedSpans.length}
           </button>
-        </DetailRow>
-        <DetailRow name="Errors">
-          {failedSpans.length === 0 ? (
-            0
-          ) : (
-            <button class="bare danger" onClick={() => state.select(firstFailedSpan)}>
-              ✕ {failedSpans.length}
-            </button>
-          )}
-        </DetailRow>
-      </dl>
-    </>
+        )}
+      </DetailRow>
+    </dl>
   );
 }
 

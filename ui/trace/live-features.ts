@@ -2,7 +2,7 @@
 import type { ComponentType } from 'preact';
 import type { RecordedProvenance } from '../../src/otlp/provenance.ts';
 import type { SpanLinksProps } from './links/span-links.tsx';
-import type { buildLogLink } from './log-link.ts';
+import type { LogLinkFields } from './log-link.ts';
 import type { MinimapViewProps } from './minimap-view.tsx';
 import type { VisualizationProps } from './waterfall-view.tsx';
 import type { createAttributeLinks } from './values/attribute-links.ts';
@@ -15,13 +15,11 @@ export interface LiveFeatures {
   readonly buildConversationLink: (conversation: string) => string;
 }
 
-type LogFields = Parameters<typeof buildLogLink>[1];
-
 /** Features of the details panel. */
 export interface LiveSpanFeatures {
   /** The link to the span's logs, and the lines that it returns. Both need the log URL template in the settings. */
-  readonly LogLink: ComponentType<LogFields>;
-  readonly Logs: ComponentType<LogFields>;
+  readonly LogLink: ComponentType<LogLinkFields>;
+  readonly Logs: ComponentType<LogLinkFields>;
   /** Links to the traces of a tenant or a writer. */
   readonly ProvenanceLink: ComponentType<{ readonly field: keyof RecordedProvenance; readonly name: string }>;
   readonly createAttributeLinks: typeof createAttributeLinks;

@@ -2,8 +2,7 @@
  * The minimap: the whole trace as a strip of time by depth, colored by service, with error markers below. Drag to zoom.
  */
 import { prepareCanvas } from '../charts/canvas.ts';
-import type { AxisRange } from '../charts/range.ts';
-import type { Palette } from '../colors.ts';
+import type { Scene } from './scene.ts';
 import { getEndNs, type Trace } from './trace.ts';
 
 const emptyCell = 0;
@@ -65,11 +64,6 @@ export function getMinimapHeight(trace: Pick<Trace, 'depth'> | undefined): numbe
   return Math.min(62, 18 + 6 * maxDepth);
 }
 
-interface MinimapTheme {
-  readonly colors: readonly string[];
-  readonly palette: Palette;
-}
-
 const errorMarkerHeightPx = 4;
 
 export class Minimap {
@@ -83,9 +77,10 @@ export class Minimap {
     this.#canvas = canvas;
   }
 
-  draw(trace: Trace, range: AxisRange, theme: MinimapTheme): void {
+  draw(scene: Scene): void {
+    const { trace, range, palette } = scene;
     const { clientWidth: width, clientHeight: height } = this.#canvas;
-    const offscreenInputs = [trace, theme.palette, width, height, devicePixelRatio];
+    const offscreenInputs = [trace, palette, width, height, devicePixelRatio];
     const drawnInputs = [...offscreenInputs, range];
     if (width === 0 || isEqual(drawnInputs, this.#drawnInputs)) return;
     this.#drawnInputs = drawnInputs;
@@ -96,28 +91,15 @@ export class Minimap {
       this.#offscreen.height = this.#canvas.height;
       const offscreenCtx = this.#offscreen.getContext('2d');
       offscreenCtx?.scale(devicePixelRatio, devicePixelRatio);
-      if (offscreenCtx !== null)
-        drawCells(
-          offscreenCtx,
-          rasterizeTrace(trace, width, Math.floor((height - errorMarkerHeightPx - 6) / 2)),
-          height,
-          theme,
-        );
+      const maxLevels = Math.floor((height - errorMarkerHeightPx - 6) / 2);
+      if (offscreenCtx !== null) drawCells(offscreenCtx, rasterizeTrace(trace, width, maxLevels), height, scene);
     }
     ctx.drawImage(this.#offscreen, 0, 0, width, height);
-    this.#drawRange(ctx, { width, height, range, trace, palette: theme.palette });
+    this.#drawRange(ctx, width, height, scene);
   }
 
-  #drawRange(
-    ctx: CanvasRenderingContext2D,
-    {
-      width,
-      height,
-      range,
-      trace,
-      palette,
-    }: { width: number; height: number; range: AxisRange; trace: Trace; palette: Palette },
-  ): void {
+  /** Dims everything outside the zoomed range. */
+  #drawRange(ctx: CanvasRenderingContext2D, width: number, height: number, { range, trace, palette }: Scene): void {
     if (range.from <= 0 && range.to >= trace.extentNs) return;
     const left = (range.from / trace.extentNs) * width;
     const right = Math.max(left + 2, (range.to / trace.extentNs) * width);
@@ -139,7 +121,7 @@ function drawCells(
   ctx: CanvasRenderingContext2D,
   cells: MinimapCells,
   height: number,
-  { colors, palette }: MinimapTheme,
+  { colors, palette }: Scene,
 ): void {
   const { width, levelCount, service, errors } = cells;
   const levelHeight = Math.min(6, (height - errorMarkerHeightPx - 6) / levelCount);

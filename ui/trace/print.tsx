@@ -6,10 +6,10 @@ import { render } from 'preact';
 import { useEffect } from 'preact/hooks';
 import { type AxisRange, getRangeLength } from '../charts/range.ts';
 import { formatCount, pluralize } from '../format.ts';
-import { assignServiceColors } from './scene.ts';
+import { assignServiceColors, type Scene } from './scene.ts';
 import type { TraceState } from './trace-state.ts';
 import { formatCall, formatSpanDuration, getEndNs, getServiceName, type Trace } from './trace.ts';
-import type { TraceRows } from './rows.ts';
+import { getRowSpans } from './rows.ts';
 import { describeGap } from './trace-summary.ts';
 
 /** About 20 pages. */
@@ -40,21 +40,12 @@ export function usePrintLayout(state: TraceState): void {
   }, [state]);
 }
 
-function PrintedRows({
-  trace,
-  rows,
-  range,
-}: {
-  readonly trace: Trace;
-  readonly rows: TraceRows;
-  readonly range: AxisRange;
-}) {
+function PrintedRows({ trace, rows, range }: Pick<Scene, 'trace' | 'rows' | 'range'>) {
   const colors = assignServiceColors(trace);
   return (
     <>
       {rows.span.slice(0, maxPrintedRows).map((span, row) => {
-        const firstMember = rows.firstMember[row] ?? 0;
-        const members = rows.members.slice(firstMember, firstMember + (rows.size[row] ?? 1));
+        const members = getRowSpans(rows, row);
         const sumNs = members.reduce((sum, member) => sum + (trace.durationNs[member] ?? 0), 0);
         const gap = rows.gaps.get(row);
         const errorCount = members.filter((member) => trace.isError[member] === 1).length;

@@ -1,6 +1,6 @@
 /** Hides the rows that have no bar in the zoomed time range, so that the user need not scroll past empty rows. */
 import type { AxisRange } from '../charts/range.ts';
-import { type TraceRows, pickRows } from './rows.ts';
+import { getRowSpans, type TraceRows, pickRows } from './rows.ts';
 import { getEndNs, noIndex, type Trace } from './trace.ts';
 
 /** The earliest start and latest end in each span's subtree, including collapsed descendants. */
@@ -30,11 +30,9 @@ export function filterRowsByRange(rows: TraceRows, extents: SubtreeExtents, rang
   const visibleRows: number[] = [];
   for (let row = 0; row < rows.count; row += 1) {
     const gap = rows.gaps.get(row);
-    const firstMember = rows.firstMember[row] as number;
-    const members = rows.members.slice(firstMember, firstMember + (rows.size[row] as number));
     const isShown =
       gap === undefined
-        ? members.some((span) => overlapsRange(extents, span, range))
+        ? getRowSpans(rows, row).some((span) => overlapsRange(extents, span, range))
         : gap.fromNs <= range.to && gap.untilNs >= range.from;
     if (isShown) visibleRows.push(row);
   }

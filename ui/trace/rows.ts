@@ -43,6 +43,10 @@ export interface TraceRows {
   readonly gaps: ReadonlyMap<number, UntracedGap>;
 }
 
+/** Returns the spans of a row in start order: one span, the members of a group, or none for a gap. */
+export const getRowSpans = ({ members, firstMember, size }: TraceRows, row: number): number[] =>
+  members.slice(firstMember[row], (firstMember[row] as number) + (size[row] as number));
+
 /** The spans of one row: `size` elements of `members`, starting at `firstMember`. */
 interface RowEntry {
   readonly firstMember: number;
@@ -218,13 +222,11 @@ export function pickRows(rows: TraceRows, selectedRows: readonly number[]): Trac
   return {
     count: selectedRows.length,
     members: rows.members,
-    ...{
-      span: pickColumn(rows.span),
-      depth: pickColumn(rows.depth),
-      firstMember: pickColumn(rows.firstMember),
-      size: pickColumn(rows.size),
-      isOpen: pickColumn(rows.isOpen),
-    },
+    span: pickColumn(rows.span),
+    depth: pickColumn(rows.depth),
+    firstMember: pickColumn(rows.firstMember),
+    size: pickColumn(rows.size),
+    isOpen: pickColumn(rows.isOpen),
     parent: pickColumn(rows.parent).map((row) => newRowByOldRow.get(row) ?? noIndex),
     gaps: new Map(
       [...rows.gaps].flatMap(([row, gap]) => {

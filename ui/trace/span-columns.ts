@@ -6,7 +6,17 @@
  */
 import { canHavePeerAddress } from '../../src/otlp/address-keys.ts';
 import { placeholderKeyValue } from '../../src/otlp/logs/record-joiner.ts';
-import { attributesTag, kindTag, nameTag, statusCodeTag, statusTag } from '../../src/otlp/span-tags.ts';
+import {
+  attributesTag,
+  endTimeTag,
+  kindTag,
+  nameTag,
+  parentSpanIdTag,
+  spanIdTag,
+  startTimeTag,
+  statusCodeTag,
+  statusTag,
+} from '../../src/otlp/span-tags.ts';
 import { makeTag, WireReader, wireTypes } from '../../src/otlp/wire.ts';
 import { findCalledAddress } from './called-address.ts';
 import { findLastField, scanFields } from './protobuf-fields.ts';
@@ -18,14 +28,8 @@ const makeBytesTag = (field: number): number => makeTag(field, wireTypes.bytes);
  * Resource, and `key` of KeyValue.
  */
 const field1Tag = makeBytesTag(1);
-/**
- * The tag shared by `scope_spans` of ResourceSpans, `spans` of ScopeSpans, `value` of KeyValue, `span_id` of Span, and
- * `message` of Status.
- */
+/** The tag shared by `scope_spans` of ResourceSpans, `spans` of ScopeSpans, and `value` of KeyValue. */
 const field2Tag = makeBytesTag(2);
-const parentTag = makeBytesTag(4);
-const startTag = makeTag(7, wireTypes.fixed64);
-const endTag = makeTag(8, wireTypes.fixed64);
 /** The field number that SDKs from 2022 and earlier use for `scope_spans`. */
 const legacyScopeSpansTag = makeBytesTag(1000);
 
@@ -48,6 +52,7 @@ const serviceNameKey = new TextEncoder().encode('service.name');
 /** Each column has one element per span. Elements from `count` on are unused capacity. */
 const columnNames = [
   'envelope',
+  // The byte range of the encoded span within its page.
   'start',
   'end',
   'name',
@@ -173,14 +178,14 @@ export class SpanColumnTable {
         if (length === placeholderKeyValue.length)
           isPlaceholder ||= bytesEqual(placeholderKeyValue, page, reader.offset, reader.offset + length);
         reader.advance(length);
-      } else if (tag === field2Tag) {
+      } else if (tag === spanIdTag) {
         const length = reader.readLength();
         if (length === spanIdSizeBytes) {
           idHigh = readUint32BigEndian(page, reader.offset);
           idLow = readUint32BigEndian(page, reader.offset + 4);
         }
         reader.advance(length);
-      } else if (tag === parentTag) {
+      } else if (tag === parentSpanIdTag) {
         const length = reader.readLength();
         if (length === spanIdSizeBytes) {
           parentHigh = readUint32BigEndian(page, reader.offset);
@@ -193,11 +198,11 @@ export class SpanColumnTable {
         reader.advance(length);
         nameEnd = reader.offset;
       } else if (tag === kindTag) kind = reader.readUint32();
-      else if (tag === startTag) {
+      else if (tag === startTimeTag) {
         reader.readFixed64();
         startHigh = reader.high;
         startLow = reader.low;
-      } else if (tag === endTag) {
+      } else if (tag === endTimeTag) {
         reader.readFixed64();
         endHigh = reader.high;
         endLow = reader.low;

@@ -39,7 +39,6 @@ export interface SpanDetails {
   readonly events: readonly SpanEvent[];
   readonly links: readonly SpanLink[];
   readonly statusMessage: string;
-  readonly traceState: string;
   /** Total number of attributes, events and links that the sender dropped. */
   readonly droppedCount: number;
 }
@@ -63,7 +62,6 @@ export function decodeSpanDetails(columns: SpanColumnTable, span: number): SpanD
       attributes: decodeAttributes(link),
     })),
     statusMessage: getString((spanMessage['status'] as DecodedMessage | undefined) ?? {}, 'message'),
-    traceState: getString(spanMessage, 'traceState'),
     droppedCount: ['droppedAttributesCount', 'droppedEventsCount', 'droppedLinksCount'].reduce(
       (sum, name) => sum + Number(spanMessage[name] ?? 0),
       0,

@@ -1,13 +1,10 @@
 /** Shows how the duration of the selected span ranks among similar calls. */
 import { fetchLatencyRank } from '../shared/latency-baseline.ts';
-import { useRequest } from '../shared/use-request.ts';
+import { debounce, useRequest } from '../shared/use-request.ts';
 import type { SpanDetails } from './span-details.ts';
 import { spanKindNames } from './span-columns.ts';
 import type { TraceState } from './trace-state.ts';
 import { getReportedStartNs, getSpanOperation, type Trace } from './trace.ts';
-
-/** Avoids requests while the user steps quickly through spans. */
-const debounceMs = 200;
 
 export interface SpanLatencyRankProps {
   readonly state: TraceState;
@@ -18,8 +15,7 @@ export interface SpanLatencyRankProps {
 
 export function SpanLatencyRank({ state, trace, span, details }: SpanLatencyRankProps) {
   const { value: rankText } = useRequest(`${state.traceId} ${span}`, async (signal) => {
-    await new Promise((resolve) => setTimeout(resolve, debounceMs));
-    signal.throwIfAborted();
+    await debounce(signal);
     const call = {
       ...getSpanOperation(trace, span),
       kind: spanKindNames[trace.kind[span] ?? 0] ?? '',

@@ -1,5 +1,6 @@
 /** Actions on a whole trace: move to neighboring traces of the same operation, compare, download and delete. */
 import { useState } from 'preact/hooks';
+import { getErrorMessage } from '../api.ts';
 import { navigate } from '../router.ts';
 import { useShortcuts } from '../shortcuts.ts';
 import { lazy } from '../shared/lazy.tsx';
@@ -25,11 +26,11 @@ export function TraceActions({ id, loaded, reader }: TraceActionsProps) {
   const root = findMainRoot(trace);
   const canDelete = useCanDelete();
   const [isDeleting, setIsDeleting] = useState(false);
-  const openRelatedTrace = async (relation: 'before' | 'after' | 'typical'): Promise<void> => {
+  const openRelatedTrace = async (relation: 'earlier' | 'later' | 'median'): Promise<void> => {
     if (root === noIndex || trace.isOrphan[root] === 1)
       return showToast('Cannot find related traces, because the root span is missing.');
     const rootOperation = getRootOperation(trace, root);
-    if (relation === 'typical') {
+    if (relation === 'median') {
       const durationNs = trace.isError[root] === 1 ? null : (trace.durationNs[root] as number);
       const { findMedianTrace } = await import('./median-trace.ts');
       const median = await findMedianTrace(rootOperation, { traceId: id, durationNs });
@@ -37,11 +38,10 @@ export function TraceActions({ id, loaded, reader }: TraceActionsProps) {
       return navigate(`/ui/compare/${id}/${median.traceId}?like=${median.count}`);
     }
     const nowNs = BigInt(Date.now()) * nsPerMs;
-    const traceId = await (relation === 'before'
+    const traceId = await (relation === 'earlier'
       ? findPreviousTrace(rootOperation)
       : findNextTrace(rootOperation, nowNs));
-    if (traceId === null)
-      return showToast(`No ${relation === 'before' ? 'earlier' : 'later'} trace of this operation was found.`);
+    if (traceId === null) return showToast(`No ${relation} trace of this operation was found.`);
     return navigate(`/ui/trace/${traceId}`);
   };
   const save = async (): Promise<void> => {
@@ -50,12 +50,10 @@ export function TraceActions({ id, loaded, reader }: TraceActionsProps) {
     return saveTrace(id, loaded, reader);
   };
   const withErrorToast = (action: () => Promise<void>) => (): void =>
-    void action().catch((error: unknown) => showToast(error instanceof Error ? error.message : String(error)));
-  const [openPrevious, openNext, compare] = [
-    withErrorToast(() => openRelatedTrace('before')),
-    withErrorToast(() => openRelatedTrace('after')),
-    withErrorToast(() => openRelatedTrace('typical')),
-  ];
+    void action().catch((error: unknown) => showToast(getErrorMessage(error)));
+  const openPrevious = withErrorToast(() => openRelatedTrace('earlier'));
+  const openNext = withErrorToast(() => openRelatedTrace('later'));
+  const compare = withErrorToast(() => openRelatedTrace('median'));
   useShortcuts({ previousTrace: openPrevious, nextTrace: openNext, compare });
   return (
     <div class="toolbar">

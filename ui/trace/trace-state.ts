@@ -17,19 +17,20 @@ import {
   type ExpansionState,
   expandToSpan,
   findRowForSpan,
+  getRowSpans,
   type TraceRows,
   buildRows,
   withAncestors,
 } from './rows.ts';
 import { type SubtreeExtents, computeSubtreeExtents, overlapsRange, filterRowsByRange } from './range-filter.ts';
-import { getEndNs, noIndex, getSpanId, findSpanById, type Trace } from './trace.ts';
+import { getEndNs, noIndex, getSpanId, findSpanById } from './trace.ts';
 import { computeCriticalPath } from './critical-path.ts';
 
 /**
  * Which spans to show: those on the critical path, those that failed, or search matches, each with their ancestors; or
  * all spans, fully expanded. Without a filter, `computeInitialExpansion` decides.
  */
-export const spanFilters = ['path', 'errors', 'matches', 'all'] as const;
+const spanFilters = ['path', 'errors', 'matches', 'all'] as const;
 export type SpanFilter = (typeof spanFilters)[number];
 
 const minRangeNs = 100;
@@ -59,6 +60,7 @@ export class TraceState {
   readonly skew = computed(() =>
     this.#adjustedTrace.value === null ? null : summarizeSkew(this.#adjustedTrace.value.trace),
   );
+  /** `times=sent` in the URL shows the timestamps as the senders reported them. */
   readonly isSkewAdjusted = computed(() => getParameter('times') !== 'sent');
   /** The trace as displayed, with or without the skew adjustment. */
   readonly loaded = computed((): AnalyzedTrace | null => {
@@ -145,18 +147,17 @@ export class TraceState {
     this.#disposers.push(
       effect(() => {
         const text = this.searchText.value;
-        const { loaded } = this;
-        if (loaded.value === null) return undefined;
+        if (this.loaded.value === null) return undefined;
         const timer = setTimeout(() => void this.#search(text), 80);
         return () => clearTimeout(timer);
       }),
       effect(() => {
-        const trace = this.loaded.value?.trace;
-        if (trace === undefined) return;
+        const loaded = this.loaded.value;
+        if (loaded === null) return;
         const filter = this.filter.value;
         const isGrouped = this.isGrouped.value;
         const matches = filter === 'matches' ? this.matches.value : null;
-        this.#expansion.value = this.#computeExpansion(trace, filter, isGrouped, matches);
+        this.#expansion.value = this.#computeExpansion(loaded, filter, isGrouped, matches);
         this.#revealSelection();
       }),
     );
@@ -337,8 +338,7 @@ export class TraceState {
       showToast('Select a span first.');
       return;
     }
-    const firstMember = rows.firstMember[cursor] as number;
-    const members = rows.members.slice(firstMember, firstMember + (rows.size[cursor] as number));
+    const members = getRowSpans(rows, cursor);
     const startNs = members.reduce((min, span) => Math.min(min, trace.startNs[span] as number), Infinity);
     const endNs = members.reduce((max, span) => Math.max(max, getEndNs(trace, span)), 0);
     const paddingNs = Math.max((endNs - startNs) * 0.08, minRangeNs / 2);
@@ -363,13 +363,11 @@ export class TraceState {
   }
 
   #computeExpansion(
-    trace: Trace,
+    { trace, path }: AnalyzedTrace,
     filter: SpanFilter | null,
     isGrouped: boolean,
     matches: Uint8Array | null,
   ): ExpansionState {
-    const path = this.loaded.peek()?.path;
-    if (path === undefined) throw new Error('the trace has not been loaded');
     // Gaps are misleading when only some of the spans are shown.
     const gaps = filter === 'errors' || filter === 'matches' ? [] : findGaps(trace, path);
     if (filter === null) return { ...computeInitialExpansion(trace, path, isGrouped), gaps };

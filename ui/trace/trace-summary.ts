@@ -28,12 +28,10 @@ export function summarizeBottleneck(trace: Trace, { root, selfNs }: CriticalPath
     callCounts[operationId] = (callCounts[operationId] as number) + 1;
     if (firstSpans[operationId] === noIndex) firstSpans[operationId] = span;
   }
-  const topOperation = selfNsByOperation.indexOf(selfNsByOperation.reduce((max, ns) => Math.max(max, ns)));
-  const [ns, callCount, span] = [
-    selfNsByOperation[topOperation] as number,
-    callCounts[topOperation] as number,
-    firstSpans[topOperation] as number,
-  ];
+  const topOperation = selfNsByOperation.indexOf(selfNsByOperation.reduce((a, b) => Math.max(a, b)));
+  const ns = selfNsByOperation[topOperation] as number;
+  const callCount = callCounts[topOperation] as number;
+  const span = firstSpans[topOperation] as number;
   const basis = isRootMissing(trace) ? 'the longest subtree' : 'the time';
   // Rounding must not claim all of the time, or none of it.
   const percent = Math.min(ns < totalNs ? 99 : 100, Math.round((100 * ns) / totalNs)) || '<1';
@@ -86,34 +84,25 @@ export function summarizeCompleteness(
   zone: TimeZone,
 ): CompletenessSummary {
   if (!isComplete) return { severity: 'warn', text: `${pluralize(trace.spanCount, 'span')} loaded so far.` };
-  const {
-    node,
-    isLinearizable,
-    askedMs: requestedAtMs,
-    unsettled: undrainedMembers,
-    lacksArchive: isArchiveUnavailable = false,
-  } = source;
-  const hasExpired = source.hasExpired || isArchiveUnavailable;
+  const { node, isLinearizable, askedMs: requestedAtMs, unsettled: undrainedMembers } = source;
+  const isArchiveUnavailable = source.lacksArchive === true;
+  const mayLackOlderSpans = source.hasExpired || isArchiveUnavailable;
   const { orphanCount } = trace;
   const placeholderCount = countMissingLeaves(trace);
   const time = formatTime(requestedAtMs, zone, { fraction: false });
   const isFullyComplete =
-    isLinearizable &&
-    !hasExpired &&
-    !isArchiveUnavailable &&
-    undrainedMembers === '' &&
-    orphanCount + placeholderCount === 0;
+    isLinearizable && !mayLackOlderSpans && undrainedMembers === '' && orphanCount + placeholderCount === 0;
   const sentences: string[] = [];
   if (!isLinearizable) sentences.push(`Stale read from ${node} at ${time}. Other nodes may have more spans.`);
-  else if (!hasExpired && !isArchiveUnavailable)
+  else if (!mayLackOlderSpans)
     sentences.push(isFullyComplete ? `Complete as of ${time}` : `Includes all spans received by ${time}.`);
   if (isArchiveUnavailable) sentences.push('Older spans may be in the archive, which is unavailable.');
-  else if (hasExpired) sentences.push('Older spans may have expired.');
+  else if (source.hasExpired) sentences.push('Older spans may have expired.');
   if (undrainedMembers !== '') sentences.push(`${undrainedMembers} may have spans that are not replicated yet.`);
   if (orphanCount > 0) {
     const missingText = `${pluralize(orphanCount, 'parent span is', 'parent spans are')} missing`;
     sentences.push(
-      isLinearizable && !hasExpired ? `${missingText} (dropped, or not exported yet).` : `${missingText}.`,
+      isLinearizable && !mayLackOlderSpans ? `${missingText} (dropped, or not exported yet).` : `${missingText}.`,
     );
   }
   if (placeholderCount > 0)

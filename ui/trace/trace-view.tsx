@@ -1,7 +1,6 @@
 /** The route `/ui/trace/:id`: loads a trace from the node and displays it. */
 import { useEffect, useMemo } from 'preact/hooks';
 import { replaceParameters, navigate, type ViewProps } from '../router.ts';
-import { buildRequestPath } from '../api.ts';
 import { useSearchBox } from '../search-box/search-box.tsx';
 import { triggerAction } from '../shortcuts.ts';
 import { ErrorMessage } from '../shared/error-message.tsx';
@@ -26,8 +25,7 @@ const liveFeatures: LiveFeatures = {
 export function TraceView({ path }: ViewProps) {
   const traceId = path['id'] ?? '';
   const [state, reader] = useMemo(() => {
-    const apiPath = buildRequestPath(`/api/v1/traces/${encodeURIComponent(traceId)}`);
-    const traceReader = new TraceReader(apiPath, {
+    const traceReader = new TraceReader(traceId, {
       onTrace: (loaded) => traceState.setTrace(loaded),
       onError: (error) => (traceState.error.value = error),
     });

@@ -1,6 +1,6 @@
 /** A hook that loads a complete trace, for the comparison view and the list preview. */
 import { useEffect, useState } from 'preact/hooks';
-import { type ApiError, buildRequestPath } from '../api.ts';
+import type { ApiError } from '../api.ts';
 import type { AnalyzedTrace } from './worker-protocol.ts';
 import { TraceReader } from './trace-reader.ts';
 
@@ -21,13 +21,12 @@ export function useTrace(traceId: string, { delayMs = 0 } = {}): TraceLoadState 
     setState(initialState);
     let reader: TraceReader | null = null;
     const timer = setTimeout(() => {
-      const traceReader = new TraceReader(buildRequestPath(`/api/v1/traces/${encodeURIComponent(traceId)}`), {
+      reader = new TraceReader(traceId, {
         onTrace: (loaded) => {
-          if (loaded.isComplete) setState({ loaded, reader: traceReader, error: null });
+          if (loaded.isComplete) setState({ loaded, reader, error: null });
         },
         onError: (error) => setState({ ...initialState, error }),
       });
-      reader = traceReader;
     }, delayMs);
     return () => {
       clearTimeout(timer);

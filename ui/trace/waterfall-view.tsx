@@ -9,7 +9,7 @@ import type { MinimapViewProps } from './minimap-view.tsx';
 import { noIndex } from './trace.ts';
 import { useTraceShortcuts } from './use-trace-shortcuts.ts';
 import { useScene } from './use-scene.ts';
-import { type WaterfallElements, WaterfallRenderer } from './waterfall.ts';
+import { useWaterfall } from './use-waterfall.ts';
 import { ResizeHandle } from './resize-handle.tsx';
 
 export const noVisibleSpansMessage = 'No spans match the filter. Press Esc to clear it.';
@@ -23,26 +23,14 @@ export interface VisualizationProps {
 }
 
 export function WaterfallView({ state, onLeave, Minimap }: VisualizationProps) {
-  const scroller = useRef<HTMLDivElement>(null);
-  const spacer = useRef<HTMLDivElement>(null);
-  const names = useRef<HTMLDivElement>(null);
-  const bars = useRef<HTMLCanvasElement>(null);
-  const ruler = useRef<HTMLCanvasElement>(null);
+  const { refs, waterfall } = useWaterfall();
+  const { scroller, spacer, names, bars, ruler } = refs;
   const minimap = useRef<HTMLCanvasElement>(null);
-  const waterfall = useRef<WaterfallRenderer | null>(null);
-
-  // These are layout effects, so that the rows are drawn in the same frame as the rest of the page.
-  useLayoutEffect(() => {
-    const refs = { scroller, spacer, names, bars, ruler };
-    const elements = Object.fromEntries(Object.entries(refs).map(([name, { current }]) => [name, current]));
-    const instance = new WaterfallRenderer(elements as unknown as WaterfallElements);
-    waterfall.current = instance;
-    scroller.current?.focus({ preventScroll: true });
-    return () => instance.close();
-  }, []);
+  useLayoutEffect(() => scroller.current?.focus({ preventScroll: true }), []);
 
   const scene = useScene(state);
   const { rows = null, cursor = noIndex } = scene ?? {};
+  // These are layout effects, so that the rows are drawn in the same frame as the rest of the page.
   useLayoutEffect(() => {
     if (scene !== null) waterfall.current?.show(scene);
   });
@@ -50,11 +38,7 @@ export function WaterfallView({ state, onLeave, Minimap }: VisualizationProps) {
     if (cursor !== noIndex) waterfall.current?.revealRow(cursor);
   }, [cursor, rows]);
 
-  usePointer(
-    { scroller, names, bars, ruler, minimap },
-    state,
-    ({ clientY }) => waterfall.current?.findRow(clientY) ?? noIndex,
-  );
+  usePointer({ ...refs, minimap }, state, ({ clientY }) => waterfall.current?.findRow(clientY) ?? noIndex);
   useTraceShortcuts(state, { onLeave, getRowsPerPage: () => waterfall.current?.rowsPerPage ?? 1 });
   return (
     <div class="waterfall" style={{ '--names': `min(${settings.value.namesWidth}px, 60%)` }}>
@@ -78,7 +62,7 @@ export function WaterfallView({ state, onLeave, Minimap }: VisualizationProps) {
         role="tree"
         aria-label="Spans"
         tabIndex={0}
-        {...(cursor === noIndex ? {} : { 'aria-activedescendant': getRowElementId(cursor) })}
+        aria-activedescendant={cursor === noIndex ? undefined : getRowElementId(cursor)}
       >
         <div ref={spacer} class="tall">
           <div class="screen">

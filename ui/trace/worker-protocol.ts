@@ -10,7 +10,7 @@ export interface TraceSource {
   readonly node: string;
   readonly mode: string;
   readonly isLinearizable: boolean;
-  /** When the first page was requested. */
+  /** When the first page was requested, in ms since the epoch. */
   readonly askedMs: number;
   readonly hasExpired: boolean;
   /** Whether the archive was unavailable, and may hold more spans. */
@@ -19,12 +19,24 @@ export interface TraceSource {
   readonly unsettled: string;
 }
 
+/** A request for data of the loaded trace. */
+export type WorkerQuery =
+  | { readonly kind: 'details'; readonly span: number }
+  | { readonly kind: 'find'; readonly text: string }
+  | { readonly kind: 'agents'; readonly maxBytes: number }
+  | { readonly kind: 'bytes' };
+
+/** The result of each kind of query. */
+export interface WorkerResults {
+  readonly details: SpanDetails;
+  readonly find: Uint8Array;
+  readonly agents: AgentRun | null;
+  readonly bytes: Blob;
+}
+
 export type WorkerRequest =
   | { readonly kind: 'open'; readonly path: string; readonly token: string | null; readonly tenant: string | null }
-  | { readonly kind: 'details'; readonly requestId: number; readonly span: number }
-  | { readonly kind: 'find'; readonly requestId: number; readonly text: string }
-  | { readonly kind: 'agents'; readonly requestId: number; readonly maxBytes: number }
-  | { readonly kind: 'bytes'; readonly requestId: number };
+  | (WorkerQuery & { readonly requestId: number });
 
 export interface AnalyzedTrace {
   readonly kind: 'trace';
@@ -40,7 +52,4 @@ export interface AnalyzedTrace {
 export type WorkerResponse =
   | AnalyzedTrace
   | { readonly kind: 'failed'; readonly code: string; readonly message: string }
-  | { readonly kind: 'details'; readonly requestId: number; readonly details: SpanDetails }
-  | { readonly kind: 'found'; readonly requestId: number; readonly matches: Uint8Array }
-  | { readonly kind: 'agents'; readonly requestId: number; readonly run: AgentRun | null }
-  | { readonly kind: 'bytes'; readonly requestId: number; readonly bytes: Blob };
+  | { readonly kind: 'result'; readonly requestId: number; readonly result: WorkerResults[keyof WorkerResults] };

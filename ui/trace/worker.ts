@@ -8,17 +8,17 @@
 import { listPartialReasons } from '../../src/common/partial-reasons.ts';
 import { joinRecords } from '../../src/otlp/logs/record-joiner.ts';
 import { mayHaveRecords, storedRecordsHeader } from '../../src/otlp/logs/stored-record.ts';
-import { sendRequest, setAuthToken, setTenant } from '../api.ts';
-import { buildAgentRun } from './agents/build-run.ts';
+import { getErrorMessage, sendRequest, setAuthToken, setTenant } from '../api.ts';
+import { buildAgentRun, runToCompletion } from './agents/build-run.ts';
 import { decodeSpanDetails } from './span-details.ts';
 import { findSpans } from './find-spans.ts';
-import type { WorkerRequest, WorkerResponse, TraceSource } from './worker-protocol.ts';
+import type { WorkerQuery, WorkerRequest, WorkerResponse, WorkerResults, TraceSource } from './worker-protocol.ts';
 import { analyzeTrace } from './analyze-trace.ts';
 import { SpanColumnTable } from './span-columns.ts';
 
 interface WorkerGlobal {
   addEventListener(type: 'message', listener: (event: MessageEvent<WorkerRequest>) => void): void;
-  postMessage(response: WorkerResponse, transfer: readonly Transferable[]): void;
+  postMessage(response: WorkerResponse, transfer?: readonly Transferable[]): void;
 }
 const workerGlobal = globalThis as unknown as WorkerGlobal;
 let columns = new SpanColumnTable();
@@ -32,20 +32,14 @@ workerGlobal.addEventListener('message', ({ data }) => {
     setAuthToken(data.token);
     setTenant(data.tenant);
     void loadTrace(data.path);
-  } else if (data.kind === 'details')
-    workerGlobal.postMessage(
-      { kind: 'details', requestId: data.requestId, details: decodeSpanDetails(columns, data.span) },
-      [],
-    );
-  else if (data.kind === 'find')
-    workerGlobal.postMessage({ kind: 'found', requestId: data.requestId, matches: findSpans(columns, data.text) }, []);
-  else if (data.kind === 'agents')
-    workerGlobal.postMessage(
-      { kind: 'agents', requestId: data.requestId, run: buildAgentRun(columns, data.maxBytes) },
-      [],
-    );
-  else workerGlobal.postMessage({ kind: 'bytes', requestId: data.requestId, bytes: new Blob(pages) }, []);
+  } else workerGlobal.postMessage({ kind: 'result', requestId: data.requestId, result: runQuery(data) });
 });
+
+function runQuery(query: WorkerQuery): WorkerResults[keyof WorkerResults] {
+  if (query.kind === 'details') return decodeSpanDetails(columns, query.span);
+  if (query.kind === 'find') return findSpans(columns, query.text);
+  return query.kind === 'agents' ? buildAgentRun(columns, query.maxBytes) : new Blob(pages);
+}
 
 async function loadTrace(firstPath: string): Promise<void> {
   const requestedAtMs = Date.now();
@@ -77,7 +71,7 @@ async function loadTrace(firstPath: string): Promise<void> {
       if (!hasRecords) decodePage(bytes, source);
       if (pendingPage !== null) continue;
       if (hasRecords) {
-        pages = joinPages(pages);
+        pages = runToCompletion(joinRecords(pages)) as Uint8Array<ArrayBuffer>[];
         columns = new SpanColumnTable();
         for (const page of pages) decodePage(page, source);
       }
@@ -85,18 +79,7 @@ async function loadTrace(firstPath: string): Promise<void> {
     }
   } catch (error) {
     const code = error instanceof Error && 'code' in error ? String(error.code) : 'unknown';
-    workerGlobal.postMessage(
-      { kind: 'failed', code, message: error instanceof Error ? error.message : String(error) },
-      [],
-    );
-  }
-}
-
-function joinPages(storedPages: readonly Uint8Array[]): Uint8Array<ArrayBuffer>[] {
-  const job = joinRecords(storedPages);
-  for (;;) {
-    const step = job.next();
-    if (step.done === true) return step.value as Uint8Array<ArrayBuffer>[];
+    workerGlobal.postMessage({ kind: 'failed', code, message: getErrorMessage(error) });
   }
 }
 

@@ -2,7 +2,8 @@
 import { genAiKeys, callKindKeys } from '../../../src/otlp/agents/genai-keys.ts';
 import type { TurnSpan } from '../../../src/otlp/agents/turn.ts';
 import { anyValue, span as spanSchema } from '../../../src/otlp/schema.ts';
-import { makeTag, WireReader, wireTypes } from '../../../src/otlp/wire.ts';
+import { attributesTag, eventAttributesTag, eventsTag, keyTag, valueTag } from '../../../src/otlp/span-tags.ts';
+import { WireReader } from '../../../src/otlp/wire.ts';
 import { findLastField, scanFields } from '../protobuf-fields.ts';
 import { getMessages, type DecodedMessage, readMessage, getString } from '../protobuf-message.ts';
 import type { SpanEnvelope, SpanColumnTable } from '../span-columns.ts';
@@ -10,12 +11,9 @@ import { bytesEqual } from '../string-table.ts';
 
 type AttributeValue = TurnSpan['attributes'][number][1];
 
-const attributesTag = makeTag(9, wireTypes.bytes);
-const eventsTag = makeTag(11, wireTypes.bytes);
-const eventAttributesTag = makeTag(3, wireTypes.bytes);
-const keyTag = makeTag(1, wireTypes.bytes);
-const valueTag = makeTag(2, wireTypes.bytes);
+const encodeUtf8 = (text: string): Uint8Array => new TextEncoder().encode(text);
 
+/** An attribute whose presence marks a span or an event as a model or tool call. */
 interface CallMarker {
   readonly key: Uint8Array;
   /** The attribute values that identify a model or tool call. Null if the key alone identifies one. */
@@ -41,10 +39,6 @@ const indexMarkers = (otherKeys: readonly string[]): CallMarkers =>
 const spanMarkers = indexMarkers([]);
 /** Log records can hold a conversation that no span attribute reveals. */
 const eventMarkers = indexMarkers([...genAiKeys.provider, 'prompt', 'response']);
-
-function encodeUtf8(text: string): Uint8Array {
-  return new TextEncoder().encode(text);
-}
 
 /**
  * Whether the trace contains a model or tool call. This runs for every trace, so it decodes an attribute's value only

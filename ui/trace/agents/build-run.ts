@@ -63,7 +63,8 @@ export function buildAgentRun(columns: SpanColumnTable, maxBytes: number): Agent
 const isCall = ({ model, tool, said }: ConversationStep): boolean =>
   model !== null || tool !== null || said.length === 0 || said.some(({ role }) => role === 'assistant');
 
-function runToCompletion<Result>(generator: Generator<void, Result, void>): Result {
+/** Runs a job that yields between time slices. A worker has no other work to yield to. */
+export function runToCompletion<Result>(generator: Generator<void, Result, void>): Result {
   for (;;) {
     const { done, value } = generator.next();
     if (done === true) return value;

@@ -108,12 +108,7 @@ function StepList({ state, onLeave, header, features, run, trace }: StepListProp
         const startNs = trace.startNs[findSpanById(trace, spanId)] ?? 0;
         const childCount = stepsByParent.get(stepIndex)?.length ?? 0;
         return (
-          <li
-            key={stepIndex}
-            class="step"
-            data-span={spanId}
-            {...(stepIndex === currentStep ? { 'aria-current': 'true' } : {})}
-          >
+          <li key={stepIndex} class="step" data-span={spanId} aria-current={stepIndex === currentStep || undefined}>
             <button class="bare when" title="Show span details" onClick={() => selectSpanId(spanId)}>
               +{startNs === 0 ? '0 s' : formatDuration(startNs)}
             </button>

@@ -50,33 +50,21 @@ export function CostSummary(props: TraceSelection) {
   return <>{value === null ? null : describeCost(value.usage, value.isPartial) || null}</>;
 }
 
-const hasNoTokens = ({ read, written }: PricedUsage['unpriced']): boolean => read === 0 && written === 0;
+const hasNoTokens = ({ unpriced: { read, written } }: PricedUsage): boolean => read === 0 && written === 0;
 
-/**
- * Returns a sentence such as `Estimated cost: $0.0071.` With `isPartial`, the cost is stated as a lower bound.
- */
+/** Returns a sentence such as `Estimated cost: $0.0071.` With `isPartial`, the cost is stated as a lower bound. */
 export function describeCost(usage: readonly PricedUsage[], isPartial = false): string {
   const costs = usage.flatMap(({ cost }) => cost ?? []);
-  const unpricedModels = [
-    ...new Set(
-      usage.flatMap(({ model, unpriced: unpricedUsage }) =>
-        unpricedUsage.calls > 0 && !hasNoTokens(unpricedUsage) ? (model ?? 'an unnamed model') : [],
-      ),
-    ),
-  ];
-  const hasCallsWithoutTokens = usage.some(
-    ({ unpriced: unpricedUsage }) => unpricedUsage.calls > 0 && hasNoTokens(unpricedUsage),
-  );
   const cost = costs.reduce((sum, amount) => sum + amount, 0);
-  return [
-    ...(costs.length === 0
-      ? []
-      : [
-          `Estimated cost: ${unpricedModels.length === 0 && !isPartial && !hasCallsWithoutTokens ? '' : 'at least '}${formatDollars(cost)}.`,
-        ]),
-    ...(unpricedModels.length === 0
-      ? []
-      : [`No price is known for ${unpricedModels.join(', ')}. Add prices with --prices.`]),
-    ...(hasCallsWithoutTokens ? ['Some calls reported no token counts.'] : []),
-  ].join(' ');
+  const unpricedUsage = usage.filter(({ unpriced }) => unpriced.calls > 0);
+  const unpricedModels = new Set(
+    unpricedUsage.filter((entry) => !hasNoTokens(entry)).map(({ model }) => model ?? 'an unnamed model'),
+  );
+  const qualifier = isPartial || unpricedUsage.length > 0 ? 'at least ' : '';
+  const sentences: string[] = [];
+  if (costs.length > 0) sentences.push(`Estimated cost: ${qualifier}${formatDollars(cost)}.`);
+  if (unpricedModels.size > 0)
+    sentences.push(`No price is known for ${[...unpricedModels].join(', ')}. Add prices with --prices.`);
+  if (unpricedUsage.some(hasNoTokens)) sentences.push('Some calls reported no token counts.');
+  return sentences.join(' ');
 }

@@ -1,6 +1,6 @@
 /**
- * The conversation view, extended with the features that saved traces lack: Markdown, the cost, and loading the rest of a large
- * trace.
+ * The conversation view, extended with the features that saved traces lack: Markdown, the cost, and loading the rest of
+ * a large trace.
  */
 import { pluralize } from '../../format.ts';
 import { quoteQueryString } from '../../search-box/query-syntax.ts';

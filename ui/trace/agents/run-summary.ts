@@ -6,27 +6,20 @@ import { pluralize, formatCount, truncateMiddle } from '../../format.ts';
 const maxNames = 3;
 const maxNameLength = 40;
 
-/**
- * Returns
- * `Agent support made 4 calls to opal-4 and used pay_credit. Usage: 1,323 input tokens (87% cached) and 86 output tokens.`
- */
+/** Returns `Agent support made 4 calls to opal-4 and used pay_credit.`, followed by the token usage. */
 export function summarizeRun(
   steps: readonly Pick<ConversationStep, 'agents' | 'model' | 'tool'>[],
   tokens: TokenCounts,
 ): string {
-  const modelCalls = steps.filter(({ tool }) => tool === null);
-  const activities = [
-    ...(modelCalls.length === 0
-      ? []
-      : [
-          `made ${pluralize(modelCalls.length, 'call')} to ${formatNames(modelCalls.map(({ model }) => model ?? 'a model'))}`,
-        ]),
-    ...(modelCalls.length === steps.length
-      ? []
-      : [`used ${formatNames(steps.flatMap(({ tool }) => tool?.name ?? []))}`]),
-  ];
+  const models = steps.filter(({ tool }) => tool === null).map(({ model }) => model ?? 'a model');
+  const tools = steps.flatMap(({ tool }) => tool?.name ?? []);
+  const activities: string[] = [];
+  if (models.length > 0) activities.push(`made ${pluralize(models.length, 'call')} to ${formatNames(models)}`);
+  if (tools.length > 0) activities.push(`used ${formatNames(tools)}`);
   const agent = steps[0]?.agents[0];
-  return `${agent === undefined ? 'An agent' : `Agent ${truncateMiddle(agent, maxNameLength)}`} ${activities.join(' and ') || 'received a prompt'}. ${summarizeTokens(tokens)}`.trim();
+  const subject = agent === undefined ? 'An agent' : `Agent ${truncateMiddle(agent, maxNameLength)}`;
+  const usage = tokens.read + tokens.written === 0 ? '' : ` Usage: ${describeTokens(tokens)}.`;
+  return `${subject} ${activities.join(' and ') || 'received a prompt'}.${usage}`;
 }
 
 function formatNames(allNames: readonly string[]): string {
@@ -38,18 +31,9 @@ function formatNames(allNames: readonly string[]): string {
 }
 
 /** Describes how much of the message history survived a rewrite: `only the first 3 of 17 messages were resent`. */
-export function describeRewrite({
-  kept: keptCount,
-  of: totalCount,
-}: NonNullable<ConversationStep['rewritten']>): string {
-  const keptLabel =
-    keptCount === 0 ? 'none' : keptCount === 1 ? 'only the first' : `only the first ${formatCount(keptCount)}`;
-  return `${keptLabel} of ${pluralize(totalCount, 'message')} ${keptCount === 1 ? 'was' : 'were'} resent`;
-}
-
-/** Returns an empty string if no tokens were reported. */
-function summarizeTokens(tokens: TokenCounts): string {
-  return tokens.read + tokens.written === 0 ? '' : `Usage: ${describeTokens(tokens)}.`;
+export function describeRewrite({ kept, of: total }: NonNullable<ConversationStep['rewritten']>): string {
+  const keptLabel = kept === 0 ? 'none' : kept === 1 ? 'only the first' : `only the first ${formatCount(kept)}`;
+  return `${keptLabel} of ${pluralize(total, 'message')} ${kept === 1 ? 'was' : 'were'} resent`;
 }
 
 /** Returns `1,323 input tokens (87% cached) and 86 output tokens`. */

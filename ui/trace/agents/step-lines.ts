@@ -1,7 +1,7 @@
 /** Builds the transcript lines of a step: its new input, its output, its duration and its token counts. */
 import type { Evaluation } from '../../../src/otlp/agents/evaluations.ts';
 import type { TurnStep } from '../../../src/otlp/agents/turn.ts';
-import { formatBytes, pluralize, formatDuration } from '../../format.ts';
+import { capitalize, formatBytes, pluralize, formatDuration } from '../../format.ts';
 import { JsonIndex, rootNode } from '../values/json-index.ts';
 import { formatJsonPreview } from '../values/preview.ts';
 import type { TranscriptLine, LineContent } from './agent-run.ts';
@@ -41,10 +41,10 @@ function buildModelLines(step: TurnStep, { history, handoffTo, executedCallIds }
     .map(({ role, parts }): TranscriptLine =>
       role === 'system'
         ? createLine('System', [createFold('Instructions', parts.flatMap(toContent))])
-        : createLine(formatRole(role), parts.flatMap(role === 'tool' ? toContent : toMessageContent)),
+        : createLine(capitalize(role), parts.flatMap(role === 'tool' ? toContent : toMessageContent)),
     );
   const output: LineContent[] = [
-    ...(error === null ? [] : [{ kind: 'error' as const, text: `✕ ${error}` }]),
+    ...createErrorContent(error),
     ...remainingParts.flatMap(toMessageContent),
     ...(isOnlyToolCalls ? [createNote(`Requested ${requestedTools.join(', ')}`)] : []),
     ...evaluations.map((evaluation) => createNote(formatEvaluation(evaluation))),
@@ -54,16 +54,7 @@ function buildModelLines(step: TurnStep, { history, handoffTo, executedCallIds }
   return [
     ...(handoffTo === null ? [] : [createLine('', [createNote(`Handed off to ${handoffTo}`)])]),
     ...(history.length === 0 ? [] : [createLine('', [createHistoryFold(history)])]),
-    ...(historyRewrite === null
-      ? []
-      : [
-          createLine('', [
-            {
-              kind: 'warn' as const,
-              text: `⚠ The history was rewritten: ${describeRewrite(historyRewrite)}. This invalidates the prompt cache from that point.`,
-            },
-          ]),
-        ]),
+    ...(historyRewrite === null ? [] : [createLine('', [createRewriteWarning(historyRewrite)])]),
     ...inputLines,
     ...(isInputOnly ? [] : [createLine('Assistant', output, formatStepStats(step))]),
   ];
@@ -73,26 +64,14 @@ function buildToolLine(step: TurnStep, { name, args, result }: NonNullable<TurnS
   const { error, failedBelow: failedChild } = step;
   const call = toCallContent(name, args);
   const output = result === error ? [] : toValueContent(result);
-  return createLine(
-    'Tool',
-    [
-      ...call,
-      ...(error === null ? [] : [{ kind: 'error' as const, text: `✕ ${error}` }]),
-      ...(failedChild === null
-        ? []
-        : [
-            {
-              kind: 'span' as const,
-              spanId: failedChild.spanId,
-              text: `Failed in ${failedChild.service} ${failedChild.name}${failedChild.error === error ? '' : `: ${failedChild.error}`}`,
-            },
-          ]),
-      // Separate the result from multi-line arguments.
-      ...(call.length > 1 && output.length > 0 ? [createNote('Result')] : []),
-      ...output,
-    ],
-    formatDuration(Number(step.durationNs)),
-  );
+  const content = [...call, ...createErrorContent(error)];
+  if (failedChild !== null) {
+    const text = `Failed in ${failedChild.service} ${failedChild.name}${failedChild.error === error ? '' : `: ${failedChild.error}`}`;
+    content.push({ kind: 'span', spanId: failedChild.spanId, text });
+  }
+  // Separate the result from multi-line arguments.
+  if (call.length > 1 && output.length > 0) content.push(createNote('Result'));
+  return createLine('Tool', [...content, ...output], formatDuration(Number(step.durationNs)));
 }
 
 /** Short arguments are shown inline, next to the tool name. */
@@ -109,7 +88,13 @@ const createLine = (speaker: string, content: readonly LineContent[], stats = ''
 });
 const createNote = (text: string): LineContent => ({ kind: 'quiet', text });
 
-const formatRole = (role: string): string => role.charAt(0).toUpperCase() + role.slice(1);
+const createErrorContent = (error: string | null): LineContent[] =>
+  error === null ? [] : [{ kind: 'error', text: `✕ ${error}` }];
+
+const createRewriteWarning = (rewrite: NonNullable<TurnStep['rewritten']>): LineContent => ({
+  kind: 'warn',
+  text: `⚠ The history was rewritten: ${describeRewrite(rewrite)}. This invalidates the prompt cache from that point.`,
+});
 
 const toMessageContent = (part: MessagePart): LineContent[] =>
   part.kind === 'text' ? [{ kind: 'markdown', text: part.text }] : toContent(part);
@@ -147,8 +132,8 @@ function toHistoryContent({ role, parts }: StepMessage): LineContent[] {
   const content = parts.flatMap(toContent);
   if (content.some(({ kind }) => kind === 'tool')) return content;
   const firstText = content.find(({ kind }) => kind === 'text');
-  if (firstText === undefined) return [createNote(formatRole(role)), ...content];
-  return content.map((item) => (item === firstText ? { kind: 'tool', name: formatRole(role), text: item.text } : item));
+  if (firstText === undefined) return [createNote(capitalize(role)), ...content];
+  return content.map((item) => (item === firstText ? { kind: 'tool', name: capitalize(role), text: item.text } : item));
 }
 
 /** While collapsed, the section previews the user's earlier messages. */

@@ -3,7 +3,7 @@ import './deletion.css';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { DeletionResult } from '../../../src/common/api-types.ts';
 import { navigate } from '../../router.ts';
-import { sendRequest, getTenant } from '../../api.ts';
+import { getTenant, postJson } from '../../api.ts';
 import { pluralize } from '../../format.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
 import { showToast } from '../../shell/clipboard.ts';
@@ -27,9 +27,7 @@ export function DeleteDialog({ traceId, spanCount, close }: DeleteDialogProps) {
     setIsSubmitting(true);
     setError(null);
     try {
-      const body = JSON.stringify({ traceId, ...(ticket.trim() === '' ? {} : { ticket }) });
-      const headers = { 'content-type': 'application/json' };
-      const response = await sendRequest('/api/v1/deletions', { method: 'POST', headers, body });
+      const response = await postJson('/api/v1/deletions', { traceId, ...(ticket.trim() === '' ? {} : { ticket }) });
       const { gaps = [] } = (await response.json()) as DeletionResult;
       const warnings = gaps.filter((gap) => gap.mayRemainReadable).map(({ message }) => message);
       if (warnings.length > 0) throw new Error(`The deletion was recorded, but is incomplete. ${warnings.join(' ')}`);

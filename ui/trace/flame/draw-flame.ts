@@ -2,6 +2,7 @@
 import { chartFont } from '../../charts/canvas.ts';
 import { getRangeLength } from '../../charts/range.ts';
 import { formatDuration } from '../../format.ts';
+import { getRowSpans } from '../rows.ts';
 import type { Scene } from '../scene.ts';
 import { getEndNs, noIndex, formatSpanLabel } from '../trace.ts';
 import { boxHeightPx, type FlameLayout } from './flame-layout.ts';
@@ -72,12 +73,8 @@ export function drawFlame(ctx: CanvasRenderingContext2D, scene: FlameScene, { wi
 }
 
 /** Returns a row's spans from back to front. Grouped calls can overlap, so failed calls come last. */
-function getPaintOrder({ trace, rows }: Pick<Scene, 'trace' | 'rows'>, row: number): number[] {
-  const firstMember = rows.firstMember[row] as number;
-  return rows.members
-    .slice(firstMember, firstMember + (rows.size[row] as number))
-    .sort((a, b) => (trace.isError[a] as number) - (trace.isError[b] as number));
-}
+const getPaintOrder = ({ trace, rows }: Pick<Scene, 'trace' | 'rows'>, row: number): number[] =>
+  getRowSpans(rows, row).sort((a, b) => (trace.isError[a] as number) - (trace.isError[b] as number));
 
 /** Returns the vertical line that connects a concurrent call to its caller, or null if their boxes already touch. */
 export function getConnector(

@@ -1,6 +1,6 @@
 /** Shows the rows of a trace as a full-width flame graph. */
 import { useEffect, useMemo, useRef } from 'preact/hooks';
-import { prepareCanvas, createFrameScheduler } from '../../charts/canvas.ts';
+import { prepareCanvas, useRedraw } from '../../charts/canvas.ts';
 import { getRangeLength } from '../../charts/range.ts';
 import { MinimapView } from '../minimap-view.tsx';
 import { usePointer } from '../use-pointer.ts';
@@ -31,27 +31,13 @@ export function FlameGraph({ state, onLeave }: VisualizationProps) {
   const scene = useRef<FlameScene | null>(null);
   scene.current = baseScene === null || layout === null ? null : { ...baseScene, layout };
 
-  const frameScheduler = useMemo(
-    () =>
-      createFrameScheduler(() => {
-        const [canvas, rulerCanvas] = [bars.current, ruler.current];
-        if (scene.current === null || canvas === null || rulerCanvas === null) return;
-        drawRuler(rulerCanvas, scene.current);
-        const { ctx, width, height } = prepareCanvas(canvas);
-        drawFlame(ctx, scene.current, { width, height, top: scroller.current?.scrollTop ?? 0 });
-      }),
-    [],
-  );
-  useEffect(() => frameScheduler.request());
-  useEffect(() => {
-    const observer = new ResizeObserver(() => frameScheduler.request());
-    if (scroller.current !== null) observer.observe(scroller.current);
-    scroller.current?.focus({ preventScroll: true });
-    return () => {
-      observer.disconnect();
-      frameScheduler.cancel();
-    };
-  }, []);
+  const redraw = useRedraw(scroller, () => {
+    if (scene.current === null || bars.current === null || ruler.current === null) return;
+    drawRuler(ruler.current, scene.current);
+    const { ctx, width, height } = prepareCanvas(bars.current);
+    drawFlame(ctx, scene.current, { width, height, top: scroller.current?.scrollTop ?? 0 });
+  });
+  useEffect(() => scroller.current?.focus({ preventScroll: true }), []);
 
   const cursor = baseScene?.cursor ?? noIndex;
   const selectedTop = layout?.top[cursor] ?? noIndex;
@@ -62,10 +48,7 @@ export function FlameGraph({ state, onLeave }: VisualizationProps) {
     if (selectedTop < top || selectedTop + boxHeightPx > top + height) element.scrollTop = selectedTop - height / 3;
   }, [selectedTop]);
 
-  const findBoxUnderPointer = ({
-    clientX,
-    clientY,
-  }: Pick<MouseEvent, 'clientX' | 'clientY'>): ReturnType<typeof hitTest> => {
+  const findBoxUnderPointer = ({ clientX, clientY }: Pick<MouseEvent, 'clientX' | 'clientY'>) => {
     const area = bars.current?.getBoundingClientRect();
     if (scene.current === null || area === undefined) return null;
     const { range } = scene.current;
@@ -96,8 +79,8 @@ export function FlameGraph({ state, onLeave }: VisualizationProps) {
         role="tree"
         aria-label="Flame graph"
         tabIndex={0}
-        {...(cursor === noIndex ? {} : { 'aria-activedescendant': getRowElementId(cursor) })}
-        onScroll={frameScheduler.request}
+        aria-activedescendant={cursor === noIndex ? undefined : getRowElementId(cursor)}
+        onScroll={redraw}
       >
         {baseScene === null ? null : <ScreenReaderRow scene={baseScene} />}
         <div class="tall" style={{ height: `${(layout?.height ?? 0) + 12}px` }}>

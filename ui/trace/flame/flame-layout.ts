@@ -5,7 +5,7 @@
  * Invariant: boxes that overlap vertically never overlap in time.
  */
 import type { AxisRange } from '../../charts/range.ts';
-import type { TraceRows } from '../rows.ts';
+import { getRowSpans, type TraceRows } from '../rows.ts';
 import { getEndNs, noIndex, type Trace } from '../trace.ts';
 
 export interface FlameLayout {
@@ -33,7 +33,7 @@ export function computeFlameLayout(trace: Trace, rows: TraceRows): FlameLayout {
   const childBoxes: SubtreeBox[][] = Array.from({ length: rows.count + 1 }, () => []);
   /** Each row's distance from the top of its parent row, in steps. */
   const offsetSteps = new Int32Array(rows.count);
-  const isDrawn = (row: number): boolean => (rows.size[row] === 1 ? true : rows.isOpen[row] === false);
+  const isDrawn = (row: number): boolean => rows.size[row] === 1 || rows.isOpen[row] === false;
   // Children follow their parent, so a reverse scan lays out each subtree before its parent.
   for (let row = rows.count - 1; row >= 0; row -= 1) {
     if (rows.size[row] === 0) continue;
@@ -50,15 +50,11 @@ export function computeFlameLayout(trace: Trace, rows: TraceRows): FlameLayout {
   const absoluteTop = new Int32Array(rows.count);
   for (let row = 0; row < rows.count; row += 1)
     absoluteTop[row] = (offsetSteps[row] as number) * stepPx + (absoluteTop[rows.parent[row] ?? noIndex] ?? 0);
-  return { top: absoluteTop.map((px, row) => (rows.size[row] !== 0 && isDrawn(row) ? px : noIndex)), height };
+  return { top: absoluteTop.map((px, row) => (isDrawn(row) ? px : noIndex)), height };
 }
 
-const getRowIntervals = (trace: Trace, rows: TraceRows, row: number): AxisRange[] => {
-  const firstMember = rows.firstMember[row] as number;
-  return rows.members
-    .slice(firstMember, firstMember + (rows.size[row] as number))
-    .map((span) => ({ from: trace.startNs[span] as number, to: getEndNs(trace, span) }));
-};
+const getRowIntervals = (trace: Trace, rows: TraceRows, row: number): AxisRange[] =>
+  getRowSpans(rows, row).map((span) => ({ from: trace.startNs[span] as number, to: getEndNs(trace, span) }));
 
 /**
  * First-fit packing: places each box at the highest free position from `firstStep` on. Returns the number of steps

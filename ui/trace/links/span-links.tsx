@@ -3,8 +3,9 @@ import { useState } from 'preact/hooks';
 import { formatUrl } from '../../router.ts';
 import { formatTime } from '../../format.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
-import { useRequest } from '../../shared/use-request.ts';
+import { debounce, useRequest } from '../../shared/use-request.ts';
 import { settings } from '../../settings.ts';
+import { DetailRow } from '../detail-row.tsx';
 import type { SpanDetails } from '../span-details.ts';
 import { type LinkedSpan, resolveLink, fetchIncomingLinks } from './linked-spans.ts';
 import { minuteMs } from '../../../src/common/units.ts';
@@ -22,8 +23,6 @@ const isProducer = (kind: string, { attributes }: SpanDetails): boolean =>
   kind === 'producer' ||
   attributes.some(({ key, value }) => key.startsWith('messaging.operation') && /^(?:send|create|publish)$/.test(value));
 
-/** Avoids requests while the user steps quickly through spans. */
-const debounceMs = 200;
 /** Most messages are consumed quickly, and a longer range is slower to search. */
 const shortSearchMs = 10 * minuteMs;
 const longSearchMs = 24 * 60 * minuteMs;
@@ -39,8 +38,7 @@ export function SpanLinks({ traceId, spanId, startMs, kind, details }: SpanLinks
     await debounce(signal);
     return Promise.all(links.slice(0, maxResolvedLinks).map((link) => resolveLink(link, signal)));
   });
-  const incomingRequest = useRequest(`${traceId} ${spanId} ${searchRangeMs} ${shouldSearch}`, async (signal) => {
-    if (!shouldSearch) return null;
+  const incomingRequest = useRequest(shouldSearch ? `${traceId} ${spanId} ${searchRangeMs}` : null, async (signal) => {
     await debounce(signal);
     // Start a minute early to allow for clock skew.
     return fetchIncomingLinks({ traceId, spanId, fromMs: startMs - minuteMs, toMs: startMs + searchRangeMs }, signal);
@@ -48,49 +46,38 @@ export function SpanLinks({ traceId, spanId, startMs, kind, details }: SpanLinks
   return (
     <>
       {outgoingRequest.value === null || outgoingRequest.value.length === 0 ? null : (
-        <div>
-          <dt>Links to</dt>
-          <dd>
-            <LinkedSpanList spans={outgoingRequest.value} />
-          </dd>
-        </div>
+        <DetailRow name="Links to">
+          <LinkedSpanList spans={outgoingRequest.value} />
+        </DetailRow>
       )}
-      <div>
-        <dt>Linked from</dt>
-        <dd>
-          {!shouldSearch ? (
-            <button class="bare" onClick={() => setShouldSearch(true)}>
-              Find linking spans
-            </button>
-          ) : incomingRequest.error !== null ? (
-            <ErrorMessage error={incomingRequest.error} retry={incomingRequest.retry} />
-          ) : incomingRequest.value === null || incomingRequest.isLoading ? (
-            <span class="quiet">Searching…</span>
-          ) : incomingRequest.value.spans.length > 0 ? (
-            <>
-              <LinkedSpanList spans={incomingRequest.value.spans} />
-              {incomingRequest.value.isPartial ? <span class="quiet">This list may be incomplete.</span> : null}
-            </>
-          ) : (
-            <>
-              No spans found within {searchRangeMs === shortSearchMs ? '10 minutes' : '24 hours'}
-              {incomingRequest.value.isPartial ? ', but the search was incomplete' : ''}.{' '}
-              {searchRangeMs === shortSearchMs ? (
-                <button class="bare" onClick={() => setSearchRangeMs(longSearchMs)}>
-                  Search 24 hours
-                </button>
-              ) : null}
-            </>
-          )}
-        </dd>
-      </div>
+      <DetailRow name="Linked from">
+        {!shouldSearch ? (
+          <button class="bare" onClick={() => setShouldSearch(true)}>
+            Find linking spans
+          </button>
+        ) : incomingRequest.error !== null ? (
+          <ErrorMessage error={incomingRequest.error} retry={incomingRequest.retry} />
+        ) : incomingRequest.value === null ? (
+          <span class="quiet">Searching…</span>
+        ) : incomingRequest.value.spans.length > 0 ? (
+          <>
+            <LinkedSpanList spans={incomingRequest.value.spans} />
+            {incomingRequest.value.isPartial ? <span class="quiet">This list may be incomplete.</span> : null}
+          </>
+        ) : (
+          <>
+            No spans found within {searchRangeMs === shortSearchMs ? '10 minutes' : '24 hours'}
+            {incomingRequest.value.isPartial ? ', but the search was incomplete' : ''}.{' '}
+            {searchRangeMs === shortSearchMs ? (
+              <button class="bare" onClick={() => setSearchRangeMs(longSearchMs)}>
+                Search 24 hours
+              </button>
+            ) : null}
+          </>
+        )}
+      </DetailRow>
     </>
   );
-}
-
-async function debounce(signal: AbortSignal): Promise<void> {
-  await new Promise((resolve) => setTimeout(resolve, debounceMs));
-  signal.throwIfAborted();
 }
 
 const LinkedSpanList = ({ spans }: { readonly spans: readonly LinkedSpan[] }) => (

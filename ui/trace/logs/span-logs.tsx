@@ -1,7 +1,7 @@
 /** Shows the logs of the selected span, fetched from the server configured in the settings. */
 import { useState } from 'preact/hooks';
 import { pluralize, formatTime } from '../../format.ts';
-import { useRequest } from '../../shared/use-request.ts';
+import { debounce, useRequest } from '../../shared/use-request.ts';
 import { settings } from '../../settings.ts';
 import { toTrustedScriptUrl } from '../../trusted-script.ts';
 import { TextValue } from '../values/text-value.tsx';
@@ -11,18 +11,10 @@ import type { LogResult } from './fetch-logs.ts';
 import script from './log-worker.ts?worker&url';
 import { nsPerMs } from '../../../src/common/units.ts';
 
-/** Avoids requests while the user steps quickly through spans. */
-const debounceMs = 300;
-
-export interface SpanLogsProps {
-  /** The URL built by log-link.ts. */
-  readonly url: string;
-}
-
-export function SpanLogs({ url }: SpanLogsProps) {
+/** `url` is the result of `buildLogLink`. */
+export function SpanLogs({ url }: { readonly url: string }) {
   const { value, error } = useRequest(url, async (signal) => {
-    await new Promise((resolve) => setTimeout(resolve, debounceMs));
-    signal.throwIfAborted();
+    await debounce(signal, 300);
     return fetchLogsInWorker(url, signal);
   });
   const [visibleCount, setVisibleCount] = useState(itemsPerPage);
@@ -52,13 +44,9 @@ export function SpanLogs({ url }: SpanLogsProps) {
 }
 
 function fetchLogsInWorker(url: string, signal: AbortSignal): Promise<LogResult> {
-  const encodedOrigin = encodeURIComponent(new URL(url).origin);
-  const worker = new Worker(
-    toTrustedScriptUrl(`${script}${script.includes('?') ? '&' : '?'}connect=${encodedOrigin}`),
-    {
-      type: 'module',
-    },
-  );
+  // The node derives the worker's content security policy from `connect`.
+  const workerUrl = `${script}${script.includes('?') ? '&' : '?'}connect=${encodeURIComponent(new URL(url).origin)}`;
+  const worker = new Worker(toTrustedScriptUrl(workerUrl), { type: 'module' });
   const result = new Promise<LogResult>((resolve, reject) => {
     worker.addEventListener('message', ({ data }: MessageEvent<LogResult>) => resolve(data));
     worker.addEventListener('error', ({ message }) => reject(new Error(message)));

@@ -18,6 +18,7 @@ export class JsonIndex {
   readonly text: string;
   /** Whether the JSON ends prematurely. SDKs truncate long attribute values. */
   readonly isTruncated: boolean;
+  /** The offsets of each node's source text. */
   readonly #start: readonly number[];
   readonly #end: readonly number[];
   /** The first node after each node's descendants. */

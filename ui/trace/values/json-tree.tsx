@@ -15,9 +15,7 @@ export interface JsonTreeProps {
    * the pattern changes, to reset the expansion state.
    */
   readonly pattern: RegExp | null;
-  /**
-   * Returns a link to spans with the same value. `depth` is the number of JSON strings that this JSON is nested in.
-   */
+  /** Returns a link to spans with the same value. `depth` is the number of JSON strings that this JSON is nested in. */
   readonly buildLink: ((json: JsonIndex, node: number, depth: number) => string) | undefined;
   readonly depth?: number;
 }

@@ -8,6 +8,7 @@ export interface ClusterHistoryResponse {
   readonly sinceMs: number;
   readonly toMs: number;
   readonly stepMs: number;
+  /** The number of spans committed in each step. */
   readonly spans: readonly number[];
   readonly leaders: readonly LeaderChange[];
   readonly changes: readonly ClusterChange[];
@@ -19,6 +20,7 @@ export interface LeaderChange {
   readonly leader: string;
   /** The previous leader, or null if there was none. */
   readonly before: string | null;
+  /** How long there was no leader before this one. */
   readonly gapMs: number | null;
   /** The reason for a leadership transfer, or null for an ordinary election. */
   readonly why: 'asked' | 'stopping' | 'slow disk' | 'low space' | null;
@@ -79,14 +81,8 @@ export function getConnectedIntervals(
 ): TimeInterval[] {
   const connectionChanges = changes.filter((change) => change.about === 'connection' && change.node === nodeId);
   const intervals: TimeInterval[] = [];
-  let upSinceMs =
-    connectionChanges[0] === undefined
-      ? isConnected
-        ? sinceMs
-        : null
-      : connectionChanges[0].from === 'up'
-        ? sinceMs
-        : null;
+  const wasConnected = connectionChanges[0] === undefined ? isConnected : connectionChanges[0].from === 'up';
+  let upSinceMs = wasConnected ? sinceMs : null;
   for (const { atMs, to: newState } of connectionChanges) {
     if (upSinceMs !== null && newState !== 'up') intervals.push({ fromMs: upSinceMs, toMs: atMs });
     upSinceMs = newState === 'up' ? (upSinceMs ?? atMs) : null;
@@ -160,12 +156,8 @@ export function listClusterEvents(
   return [...elections, ...otherEvents].toSorted((a, b) => b.atMs - a.atMs);
 }
 
-function describeChange({
-  about: changeKind,
-  node: nodeId,
-  from: oldState,
-  to: newState,
-}: ClusterChange): Omit<ClusterEvent, 'atMs'> {
+function describeChange(change: ClusterChange): Omit<ClusterEvent, 'atMs'> {
+  const { about: changeKind, node: nodeId, from: oldState, to: newState } = change;
   switch (changeKind) {
     case 'connection':
       return newState === 'up'

@@ -1,6 +1,6 @@
 /** The headline of the cluster view, and the status text of each member. */
 import type { ClusterInfo, ClusterMember } from '../../cluster-status.ts';
-import { formatBytes, pluralize } from '../../format.ts';
+import { capitalize, formatBytes, pluralize } from '../../format.ts';
 import { formatMs } from './cluster-history.ts';
 import {
   joinNames,
@@ -37,7 +37,7 @@ export interface ClusterSummary {
   readonly isHealthy: boolean;
 }
 
-/** Describes the cluster as the reporting node sees it. `leaderSinceLabel` is the formatted time of the last election. */
+/** Describes the cluster as the reporting node sees it. `leaderSinceLabel` is the time of the last election. */
 export function describeCluster(cluster: ClusterInfo, leaderSinceLabel: string | null): ClusterSummary {
   const { mode, id, voterSets, members } = cluster;
   const voterCount = new Set(voterSets.flat()).size;
@@ -131,17 +131,8 @@ const electionGraceMs = 3_000;
 
 /** Returns warnings and required actions for the operator, with commands in backticks. */
 export function getClusterNotes(cluster: ClusterInfo): string[] {
-  const {
-    voterSets,
-    ready,
-    waiting: notReadyReason,
-    leader,
-    stalledMs,
-    applicants,
-    unsettled: undrainedMembers,
-    clockAlarm,
-    members,
-  } = cluster;
+  const { voterSets, ready, leader, stalledMs, applicants, clockAlarm, members } = cluster;
+  const { waiting: notReadyReason, unsettled: undrainedMembers } = cluster;
   // Most elections finish before a note could be read.
   const isBriefElection = leader === null && (stalledMs ?? 0) < electionGraceMs;
   return [
@@ -163,9 +154,7 @@ export function getClusterNotes(cluster: ClusterInfo): string[] {
           : `${id} is out of disk space, and stores no new spans.`,
       ),
     ...(clockAlarm === null ? [] : [clockAlarm]),
-    ...(ready || notReadyReason === null || isBriefElection
-      ? []
-      : [`${notReadyReason.charAt(0).toUpperCase()}${notReadyReason.slice(1)}.`]),
+    ...(ready || notReadyReason === null || isBriefElection ? [] : [`${capitalize(notReadyReason)}.`]),
   ];
 }
 

@@ -1,6 +1,4 @@
-/**
- * The cluster view: the leader, the current durability guarantee, recent events, and a what-if tool for node failures.
- */
+/** The cluster view: the leader, the current durability guarantee, recent events, and a failure simulator. */
 import './cluster.css';
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { dayMs } from '../../../src/common/units.ts';
@@ -18,7 +16,7 @@ import { showToast } from '../../shell/clipboard.ts';
 import { NodeDownBanner } from './node-down-banner.tsx';
 import { MemberList } from './member-list.tsx';
 import { formatMs, listClusterEvents, type ClusterHistoryResponse } from './cluster-history.ts';
-import { HistoryChart } from './history-chart.tsx';
+import { HistoryChart, type HistoryProps } from './history-chart.tsx';
 import { describeFailureImpact, evaluateQuorum } from './failure-impact.ts';
 import {
   getUnavailableNodes,
@@ -185,15 +183,7 @@ function ClusterStats({ status }: { readonly status: ClusterInfo }) {
   );
 }
 
-function EventList({
-  history,
-  status,
-  formatTimestamp,
-}: {
-  readonly history: ClusterHistoryResponse;
-  readonly status: ClusterInfo;
-  readonly formatTimestamp: (ms: number) => string;
-}) {
+function EventList({ history, status, formatTimestamp }: HistoryProps & { formatTimestamp: (ms: number) => string }) {
   const [isExpanded, setIsExpanded] = useState(false);
   const events = listClusterEvents(history, status.id, status.mode);
   const visibleEvents = isExpanded ? events : events.slice(0, initialEventCount);

@@ -31,10 +31,9 @@ export function evaluateQuorum(voterSets: ClusterInfo['voterSets'], downNodes: R
   };
 }
 
-export const joinNames = (failedNames: readonly string[], conjunction = 'and'): string =>
-  failedNames.length < 2
-    ? failedNames.join('')
-    : `${failedNames.slice(0, -1).join(', ')} ${conjunction} ${failedNames.at(-1)}`;
+/** Returns `n1, n2 and n3`. */
+export const joinNames = (names: readonly string[], conjunction = 'and'): string =>
+  names.length < 2 ? names.join('') : `${names.slice(0, -1).join(', ')} ${conjunction} ${names.at(-1)}`;
 
 /**
  * Returns a sentence such as `The cluster can tolerate two failures.` A cluster has at most seven voters, so
@@ -71,11 +70,7 @@ export function describeFailureImpact(
       remedy: 'The quorum is not affected, so no action is required.',
     };
   const stoppedVoters = failedVoters.filter((id) => !impairedNodes.has(id));
-  const remedy = describeRemedy(
-    quorum,
-    stoppedVoters,
-    failedVoters.filter((id) => impairedNodes.has(id)),
-  );
+  const remedy = describeRemedy(quorum, stoppedVoters);
   if (liveVoters.length === 0 && stoppedVoters.length === failedVoters.length)
     return {
       hasQuorum: false,
@@ -107,13 +102,9 @@ export function describeFailureImpact(
   };
 }
 
-function describeRemedy(
-  { hasQuorum, shortfall }: QuorumState,
-  stoppedVoters: readonly string[],
-  impairedVoters: readonly string[],
-): string {
+function describeRemedy({ hasQuorum, shortfall, failedVoters }: QuorumState, stoppedVoters: readonly string[]): string {
   if (stoppedVoters.length === 0)
-    return `Check the disk on ${joinNames(impairedVoters)}: a voter needs free space and a complete log.`;
+    return `Check the disk on ${joinNames(failedVoters)}: a voter needs free space and a complete log.`;
   if (hasQuorum)
     return `Restart ${joinNames(stoppedVoters)}, with an empty disk if the data is lost. To replace a node permanently, run \`quorate cluster replace ${stoppedVoters[0]} NEW\`.`;
   const nodesToStart =

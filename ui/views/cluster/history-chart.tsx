@@ -29,13 +29,12 @@ const legendItems = [
   { label: 'No leader', color: 'var(--warn)' },
 ];
 
-export function HistoryChart({
-  history,
-  status,
-}: {
+export interface HistoryProps {
   readonly history: ClusterHistoryResponse;
   readonly status: ClusterInfo;
-}) {
+}
+
+export function HistoryChart({ history, status }: HistoryProps) {
   const { stepMs, toMs, sinceMs } = history;
   const minutes = windowMinutes.find((count) => count * 60_000 >= toMs - sinceMs) ?? 10;
   const windowMs = minutes * 60_000;

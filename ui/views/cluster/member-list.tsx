@@ -1,6 +1,6 @@
 /** One row per member, with its log, replication lag and disk. Leadership can be transferred to the selected member. */
 import { useLayoutEffect, useRef } from 'preact/hooks';
-import { sendRequest } from '../../api.ts';
+import { getErrorMessage, postJson } from '../../api.ts';
 import type { ClusterInfo, ClusterMember } from '../../cluster-status.ts';
 import { formatBytes, formatCount } from '../../format.ts';
 import { Card } from '../../shared/layout.tsx';
@@ -10,7 +10,7 @@ import { describeLag, countMissingEntries, describeRole, getTransferBlocker } fr
 
 export interface MemberListProps {
   readonly status: ClusterInfo;
-  /** Nodes marked as failed in the what-if tool. */
+  /** Nodes marked as failed in the failure simulator. */
   readonly simulatedDown: ReadonlySet<string>;
   readonly selectedRow: number;
   readonly onSelect: (row: number) => void;
@@ -28,7 +28,6 @@ export function MemberList({
   onConfirmingChange,
 }: MemberListProps) {
   const { members, commitIndex, mode } = status;
-  const oldestIndex = Math.min(...members.map(({ firstIndex }) => firstIndex ?? Infinity));
   const selectedMember = members[selectedRow];
   return (
     <Card title="Members" isFlush>
@@ -66,7 +65,7 @@ export function MemberList({
               <tr
                 key={id}
                 class={`${connected ? '' : 'unreachable'} ${simulatedDown.has(id) ? 'simulated' : ''} ${role === 'leader' ? 'leader' : ''}`}
-                {...(row === selectedRow ? { 'aria-current': 'true' as const } : {})}
+                aria-current={row === selectedRow || undefined}
               >
                 <th scope="row" class="node">
                   <button class="bare" title={id} onClick={() => onSelect(row)}>
@@ -77,11 +76,7 @@ export function MemberList({
                   <span class={`badge ${tone}`}>{label}</span>
                 </td>
                 <td class="log">
-                  <LogBar
-                    member={member}
-                    oldestIndex={oldestIndex}
-                    missingCount={countMissingEntries(member, commitIndex)}
-                  />
+                  <LogBar status={status} member={member} />
                 </td>
                 <td class="number index">{lastIndex === null ? '–' : formatCount(lastIndex)}</td>
                 <td class={`number lag ${(member.behind ?? 0) > 0 ? '' : 'quiet'}`}>{lag || '–'}</td>
@@ -131,16 +126,13 @@ export function MemberList({
   );
 }
 
-/**
- * Shows how long the last write took to reach this member's disk. The marker, aligned across rows, is the commit time.
- */
-function LastWrite({
-  status: { lastWrite },
-  member,
-}: {
+interface MemberCellProps {
   readonly status: ClusterInfo;
   readonly member: ClusterMember;
-}) {
+}
+
+/** Shows how long the last write took to reach this member's disk. The marker is the commit time. */
+function LastWrite({ status: { lastWrite }, member }: MemberCellProps) {
   if (lastWrite === null) return <span class="quiet">–</span>;
   const { committedMicros, onDiskMicros } = lastWrite;
   const writeLatencyMicros = onDiskMicros[member.id];
@@ -164,13 +156,7 @@ function LastWrite({
 }
 
 /** In AP mode, shows the acknowledged spans that exist only on this member's disk. */
-function LocalLogBacklog({
-  status: { members },
-  member: { uncopied: backlog, connected },
-}: {
-  readonly status: ClusterInfo;
-  readonly member: ClusterMember;
-}) {
+function LocalLogBacklog({ status: { members }, member: { uncopied: backlog, connected } }: MemberCellProps) {
   const { bytes = 0, ageMs = 0 } = backlog ?? {};
   const scaleBytes = Math.max(1_000_000, ...members.map((peer) => peer.uncopied?.bytes ?? 0));
   return (
@@ -186,15 +172,10 @@ function LocalLogBacklog({
 }
 
 /** Shows the member's log on a scale from the oldest entry on any node to the newest. */
-function LogBar({
-  member: { firstIndex, lastIndex },
-  oldestIndex,
-  missingCount,
-}: {
-  readonly member: ClusterMember;
-  readonly oldestIndex: number;
-  readonly missingCount: number | null;
-}) {
+function LogBar({ status: { members, commitIndex }, member }: MemberCellProps) {
+  const { firstIndex, lastIndex } = member;
+  const oldestIndex = Math.min(...members.map((peer) => peer.firstIndex ?? Infinity));
+  const missingCount = countMissingEntries(member, commitIndex);
   if (firstIndex === null || lastIndex === null || missingCount === null) return <span class="log-bar" />;
   const totalEntryCount = Math.max(1, lastIndex + missingCount - oldestIndex + 1);
   return (
@@ -216,11 +197,9 @@ function TransferConfirmation({ id, onClose }: { readonly id: string; readonly o
   useLayoutEffect(() => confirmButton.current?.focus(), []);
   const transfer = async (): Promise<void> => {
     onClose();
-    const headers = { 'content-type': 'application/json' };
-    const body = JSON.stringify({ to: id });
-    await sendRequest('/api/v1/cluster/leader', { method: 'POST', headers, body }).then(
+    await postJson('/api/v1/cluster/leader', { to: id }).then(
       () => showToast(`${id} is now the leader`),
-      (error: unknown) => showToast(error instanceof Error ? error.message : String(error)),
+      (error: unknown) => showToast(getErrorMessage(error)),
     );
   };
   return (

@@ -1,11 +1,11 @@
 /** Shows the same call in both traces, one above the other, on a common time scale. */
 import '../../trace/trace.css';
-import { useEffect, useMemo, useRef } from 'preact/hooks';
+import { useEffect, useMemo } from 'preact/hooks';
 import { navigate, formatUrl } from '../../router.ts';
 import { palette } from '../../colors.ts';
 import { assignServiceColors, rowHeightPx } from '../../trace/scene.ts';
 import { noIndex, getSpanId } from '../../trace/trace.ts';
-import { WaterfallRenderer } from '../../trace/waterfall.ts';
+import { useWaterfall } from '../../trace/use-waterfall.ts';
 import type { BreakdownLine, ComparedTrace } from './latency-breakdown.ts';
 import { computeCommonExtentNs, type CallContext, buildCallContext } from './call-context.ts';
 
@@ -39,49 +39,16 @@ interface ContextWaterfallProps {
 const maxVisibleRows = 12;
 
 function ContextWaterfall({ letter, id, span, context, extentNs }: ContextWaterfallProps) {
-  const scroller = useRef<HTMLDivElement>(null);
-  const spacer = useRef<HTMLDivElement>(null);
-  const names = useRef<HTMLDivElement>(null);
-  const bars = useRef<HTMLCanvasElement>(null);
-  const ruler = useRef<HTMLCanvasElement>(null);
-  const waterfall = useRef<WaterfallRenderer | null>(null);
-  useEffect(() => {
-    const elements = [scroller.current, spacer.current, names.current, bars.current, ruler.current] as const;
-    const [scrollerElement, spacerElement, namesElement, barsElement, rulerElement] = elements;
-    if (
-      scrollerElement === null ||
-      spacerElement === null ||
-      namesElement === null ||
-      barsElement === null ||
-      rulerElement === null
-    )
-      return undefined;
-    const instance = new WaterfallRenderer({
-      scroller: scrollerElement,
-      spacer: spacerElement,
-      names: namesElement,
-      bars: barsElement,
-      ruler: rulerElement,
-    });
-    waterfall.current = instance;
-    return () => instance.close();
-  }, []);
+  const { refs, waterfall } = useWaterfall();
+  const { scroller, spacer, names, bars, ruler } = refs;
   const { trace, path, rows, cursor } = context;
   const buildSpanLink = (targetSpan: number, size = 1): string =>
     formatUrl({ path: `/ui/trace/${id}`, parameters: { [size > 1 ? 'group' : 'span']: getSpanId(trace, targetSpan) } });
   const themePalette = palette.value;
   useEffect(() => {
     const range = { from: -extentNs * 0.01, to: extentNs * 1.12 };
-    waterfall.current?.show({
-      trace,
-      path,
-      rows,
-      range,
-      cursor,
-      matches: null,
-      colors: assignServiceColors(trace),
-      palette: themePalette,
-    });
+    const colors = assignServiceColors(trace);
+    waterfall.current?.show({ trace, path, rows, range, cursor, matches: null, colors, palette: themePalette });
     if (cursor !== noIndex) waterfall.current?.revealRow(cursor);
   }, [context, extentNs, themePalette]);
   // Clicking a row opens its span. Keyboard users can follow the link above the waterfall instead.

@@ -2,7 +2,7 @@
 import './compare.css';
 import { type ComponentChildren, Fragment } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
-import { replaceParameters, navigate, currentLocation, formatUrl, type ViewProps } from '../../router.ts';
+import { replaceParameters, navigate, currentLocation, type ViewProps } from '../../router.ts';
 import { getServiceColor } from '../../colors.ts';
 import { formatCount, formatDuration, formatTime, pluralize } from '../../format.ts';
 import { useRowShortcuts } from '../../shortcuts.ts';
@@ -104,7 +104,7 @@ function Comparison({ ids, a, b, children }: ComparisonProps) {
   const maxDeltaNs = Math.max(1, Math.abs(lines[0]?.deltaNs ?? 0));
   const getRowProps = (index: number) => ({
     onClick: () => activateRow(index),
-    ...(index === selectedRow ? { 'aria-current': 'true' as const } : {}),
+    'aria-current': index === selectedRow || undefined,
   });
   const hiddenDeltaNs = hiddenLines.reduce((sum, { deltaNs }) => sum + deltaNs, 0);
   return (
@@ -180,7 +180,7 @@ function TraceCard({ letter, id, side: { trace, path, source, isComplete } }: Tr
   return (
     <section class="card compared-trace" aria-label={`Trace ${letter}`}>
       <span class="badge accent">{letter}</span>
-      <a class="plain truncate" href={formatUrl({ path: `/ui/trace/${id}`, parameters: {} })}>
+      <a class="plain truncate" href={`/ui/trace/${id}`}>
         <bdi>
           {getServiceName(trace, path.root)} {getSpanName(trace, path.root)}
         </bdi>

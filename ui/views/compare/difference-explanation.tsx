@@ -141,10 +141,10 @@ function AttributeDiffTable({ diffs }: { readonly diffs: readonly AttributeDiff[
           </tr>
         </thead>
         <tbody>
-          {diffs.map(({ key: requestKey, a, b }) => (
-            <tr key={requestKey}>
+          {diffs.map(({ key, a, b }) => (
+            <tr key={key}>
               <th scope="row">
-                <bdi>{requestKey}</bdi>
+                <bdi>{key}</bdi>
               </th>
               {renderCell(a)}
               {renderCell(b)}

@@ -58,6 +58,7 @@ interface CallPath {
 
 /** Statistics by path ID, stored as columns because large traces have very many paths. */
 interface PathTotals {
+  /** These three columns correspond to `selfNs`, `callCount` and `span` of `CallStats`. */
   readonly pathNs: number[];
   readonly calls: number[];
   readonly span: number[];

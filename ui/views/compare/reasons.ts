@@ -5,7 +5,7 @@
  */
 import { unquoteQueryString } from '../../search-box/query-syntax.ts';
 import type { SpanDetails } from '../../trace/span-details.ts';
-import type { Differences } from '../traces/differences.ts';
+import { type Differences, isMoreCommonInGroup } from '../traces/differences.ts';
 
 export interface OutlierReason {
   /** For example, `tenant.id=kestrel`. */
@@ -28,33 +28,27 @@ type AttributeLookup = (attribute: string) => Promise<ReadonlySet<string>>;
 const maxReasons = 3;
 
 export async function findReasons(
-  { inside: groupTotal, outside: baselineTotal, differences }: Pick<Differences, 'inside' | 'outside' | 'differences'>,
+  comparison: Pick<Differences, 'inside' | 'outside' | 'differences'>,
   outlierLookup: AttributeLookup,
   otherLookup: AttributeLookup,
 ): Promise<OutlierReason[]> {
   const reasons: OutlierReason[] = [];
-  for (const {
-    condition,
-    also: equivalentConditions,
-    only: matchingQuery,
-    inside: groupCount,
-    outside: baselineCount,
-  } of differences) {
-    if (condition === null || matchingQuery === null || groupCount * baselineTotal <= baselineCount * groupTotal)
-      continue;
+  for (const difference of comparison.differences) {
+    const {
+      condition,
+      also: equivalentConditions,
+      only: query,
+      inside: groupCount,
+      outside: baselineCount,
+    } = difference;
+    if (condition === null || query === null || !isMoreCommonInGroup(difference, comparison)) continue;
     for (const candidate of [condition, ...equivalentConditions]) {
       const attribute = parseAttributeCondition(candidate);
       if (attribute === null) continue;
       const [services, otherServices] = await Promise.all([outlierLookup(attribute), otherLookup(attribute)]);
       if (services.size === 0 || otherServices.size > 0) continue;
       const [service = null] = services.size === 1 ? services : [];
-      reasons.push({
-        condition: candidate,
-        query: matchingQuery,
-        groupCount,
-        baselineCount,
-        service,
-      });
+      reasons.push({ condition: candidate, query, groupCount, baselineCount, service });
       break;
     }
     if (reasons.length === maxReasons) break;

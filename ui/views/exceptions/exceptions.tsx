@@ -4,21 +4,19 @@
  */
 import '../services/rates.css';
 import './exceptions.css';
-import { useRef } from 'preact/hooks';
 import { replaceParameters, navigate, currentLocation } from '../../router.ts';
 import { useSearchBox } from '../../search-box/search-box.tsx';
 import { Sparkline } from '../../charts/sparkline.tsx';
 import { getServiceColor } from '../../colors.ts';
 import { formatClock, pluralize, formatCount, formatDuration } from '../../format.ts';
-import { useRowShortcuts } from '../../shortcuts.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
 import { copyPeriodLink, getPeriod, buildTracesLink } from '../../shared/period.ts';
 import { Card, EmptyState, PageHeader } from '../../shared/layout.tsx';
 import { PeriodButtons } from '../../shared/period-buttons.tsx';
 import { useRequest } from '../../shared/use-request.ts';
 import { settings } from '../../settings.ts';
-import { buildServicesLink, buildServiceLink } from '../services/service-link.ts';
-import { SortHeader } from '../services/sort-header.tsx';
+import { buildExceptionsLink, buildServicesLink, buildServiceLink } from '../services/service-link.ts';
+import { getSortProps, SortHeader } from '../services/sort-header.tsx';
 import {
   fetchExceptions,
   filterExceptions,
@@ -27,52 +25,40 @@ import {
   type ExceptionReport,
   buildExceptionQuery,
 } from './fetch-exceptions.ts';
-import { buildExceptionsLink } from './exceptions-link.ts';
-import { useRowSelection } from '../../shared/use-row-selection.ts';
+import { useRowNavigation } from '../../shared/use-row-navigation.ts';
 
 const comparators = {
   count: (a: ExceptionGroup, b: ExceptionGroup) => b.total - a.total,
   first: (a: ExceptionGroup, b: ExceptionGroup) => b.firstMs - a.firstMs,
   last: (a: ExceptionGroup, b: ExceptionGroup) => b.lastMs - a.lastMs,
 } as const;
-type SortOrder = keyof typeof comparators;
 
 /** A longer message would not fit in a query. */
 const maxLinkedMessageLength = 500;
 
 export function ExceptionsView() {
-  const { service = null, find: searchText = '', sort = '' } = currentLocation.value.parameters;
+  const { service = null, find: searchText = '' } = currentLocation.value.parameters;
   const period = getPeriod(currentLocation.value);
-  const order = Object.hasOwn(comparators, sort) ? (sort as SortOrder) : 'count';
+  const sortProps = getSortProps(comparators, 'count');
   const { value, error, retry } = useRequest(
     JSON.stringify([service, period.key]),
     async (signal) => ({ service, ...(await fetchExceptions(service, period, signal)) }),
     { keepsPrevious: true, isIncomplete: ({ groups }) => groups.length === 0 && period.last !== null },
   );
-  const rows = filterExceptions(value?.groups ?? [], searchText).toSorted(comparators[order]);
-  const tableBodyRef = useRef<HTMLTableSectionElement>(null);
-  const [selectedRow, select] = useRowSelection(tableBodyRef, rows.length);
+  const rows = filterExceptions(value?.groups ?? [], searchText).toSorted(comparators[sortProps.order]);
   useSearchBox({
     label: 'Find an exception, or paste a trace ID',
     text: searchText,
     onType: (text) => replaceParameters({ find: text === '' ? null : text }),
     onEnter: () => select(0),
   });
-  useRowShortcuts(selectedRow, select, {
-    open: () => {
-      const row = rows[selectedRow];
-      if (row !== undefined) navigate(buildTracesLink(buildExceptionQuery(row)));
-    },
+  const { listRef, selectedRow, select } = useRowNavigation(rows, (row) => buildTracesLink(buildExceptionQuery(row)), {
     back: () => {
       if (searchText !== '') replaceParameters({ find: null });
       else navigate(service === null ? buildServicesLink() : buildServiceLink(service));
     },
     copyLink: () => copyPeriodLink((period.endMs ?? Date.now()) - period.durationMs, period.endMs ?? Date.now()),
   });
-  const sortProps = {
-    order,
-    onSort: (column: SortOrder) => replaceParameters({ sort: column === 'count' ? null : column }),
-  };
   const allServicesButton =
     service === null ? undefined : (
       <a class="button" href={buildExceptionsLink(null)}>
@@ -113,7 +99,7 @@ export function ExceptionsView() {
                   <SortHeader column="last" label="Last seen" {...sortProps} />
                 </tr>
               </thead>
-              <tbody ref={tableBodyRef}>
+              <tbody ref={listRef}>
                 {rows.map((row, index) => (
                   <ExceptionRow
                     key={`${row.service} ${row.type}`}
@@ -153,7 +139,7 @@ function ExceptionRow({ row, hasAllMessages, isCurrent }: ExceptionRowProps) {
   const [message, ...otherMessages] = messages;
   const { zone } = settings.value;
   return (
-    <tr {...(isCurrent ? { 'aria-current': 'true' as const } : {})}>
+    <tr aria-current={isCurrent || undefined}>
       <th scope="row" class="name">
         <a href={buildTracesLink(buildExceptionQuery(row))}>
           <bdi title={type ?? ''}>{type ?? '(no type)'}</bdi>

@@ -161,12 +161,9 @@ export function buildExceptionQuery(
   { service, type }: Pick<ExceptionGroup, 'service' | 'type'>,
   message: string | null = null,
 ): string {
-  const messageConditions = message === null ? [] : [formatAttributeCondition('exception.message', message, true)];
-  const typeConditions =
-    type === null
-      ? message === null
-        ? ['exception.message=*']
-        : []
-      : [formatAttributeCondition('exception.type', type, true)];
-  return [`service:${formatQueryValue(service)}`, ...typeConditions, ...messageConditions].join(' ');
+  const conditions = [`service:${formatQueryValue(service)}`];
+  if (type !== null) conditions.push(formatAttributeCondition('exception.type', type, true));
+  if (message !== null) conditions.push(formatAttributeCondition('exception.message', message, true));
+  else if (type === null) conditions.push('exception.message=*');
+  return conditions.join(' ');
 }

@@ -3,16 +3,15 @@
  */
 import '../services/rates.css';
 import './groups.css';
-import { useMemo, useRef } from 'preact/hooks';
+import { useMemo } from 'preact/hooks';
 import { sumCalls, sumErrors, type GroupOrder, groupOrders } from '../../../src/common/group-orders.ts';
 import type { GroupStatistics, GroupsResponse } from '../../../src/common/api-types.ts';
-import { replaceParameters, navigate, pushParameters, currentLocation } from '../../router.ts';
-import { getJson } from '../../api.ts';
+import { navigate, pushParameters, currentLocation } from '../../router.ts';
+import { fetchAttributeKeys, getJson } from '../../api.ts';
 import { useSearchBox } from '../../search-box/search-box.tsx';
 import { formatDurationRange, parseDurationRange } from '../../charts/heatmap-grid.ts';
 import { Sparkline } from '../../charts/sparkline.tsx';
 import { formatClock, pluralize, formatCount, formatDuration } from '../../format.ts';
-import { useRowShortcuts } from '../../shortcuts.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
 import { copyPeriodLink, type ViewPeriod, getPeriod, buildTracesLink } from '../../shared/period.ts';
 import { Card, EmptyState, PageHeader } from '../../shared/layout.tsx';
@@ -21,18 +20,14 @@ import { useRequest } from '../../shared/use-request.ts';
 import { settings } from '../../settings.ts';
 import { ErrorRateCell } from '../services/error-rate-link.tsx';
 import { formatPercent } from '../services/rates.ts';
-import { SortHeader } from '../services/sort-header.tsx';
+import { getSortProps, SortHeader } from '../services/sort-header.tsx';
 import { setLastCondition, ensureSpanCondition } from '../traces/search-period.ts';
-import { useRowSelection } from '../../shared/use-row-selection.ts';
+import { useRowNavigation } from '../../shared/use-row-navigation.ts';
 import { toPeriodChanges } from './group-link.ts';
 import { describeGroups, findSlowGroup, getSampledFraction } from './group-summary.ts';
 
 /** The built-in fields that spans can be grouped by. */
 const builtInFields = ['service', 'version', 'operation', 'to', 'kind', 'status'];
-
-interface AttributesResponse {
-  readonly attributes: readonly { readonly name: string }[];
-}
 
 interface Row {
   readonly id: string;
@@ -43,9 +38,10 @@ interface Row {
 }
 
 export function GroupsView() {
-  const { q = '', by = 'service', sort = '', over = null, upTo = null } = currentLocation.value.parameters;
+  const { q = '', by = 'service', over = null, upTo = null } = currentLocation.value.parameters;
   const period = getPeriod(currentLocation.value);
-  const order = Object.hasOwn(groupOrders, sort) ? (sort as GroupOrder) : 'calls';
+  const sortProps = getSortProps(groupOrders, 'calls');
+  const { order } = sortProps;
   const parameters = { q: ensureSpanCondition(q), by, over, upTo };
   const { value, error, retry } = useRequest(
     JSON.stringify([parameters, period.key]),
@@ -61,30 +57,18 @@ export function GroupsView() {
     },
   );
   const rows = useMemo(() => (value === null ? [] : buildRows(value.response, order)), [value, order]);
-  const attributesRequest = useRequest('names', (signal) =>
-    getJson<AttributesResponse>('/api/v1/attributes', {}, signal),
-  );
-  const keys = [...builtInFields, ...(attributesRequest.value?.attributes.map(({ name }) => name) ?? [])];
-  const tableBodyRef = useRef<HTMLTableSectionElement>(null);
-  const [selectedRow, select] = useRowSelection(tableBodyRef, rows.length);
+  const keys = [...builtInFields, ...(useRequest('keys', fetchAttributeKeys).value ?? [])];
   useSearchBox({
     label: 'Filter spans, for example service:checkout kind:server',
     text: q,
     isQuery: true,
     onEnter: (text) => pushParameters({ q: setLastCondition(text, null) || null, ...toPeriodChanges(text) }),
   });
-  useRowShortcuts(selectedRow, select, {
-    open: () => {
-      const query = rows[selectedRow]?.group.query ?? null;
-      if (query !== null) navigate(buildTracesLink(query));
-    },
+  const getRowLink = ({ group: { query } }: Row) => (query === null ? null : buildTracesLink(query));
+  const { listRef, selectedRow } = useRowNavigation(rows, getRowLink, {
     back: () => navigate(q === '' ? '/ui/' : buildTracesLink(q)),
     ...(value === null ? {} : { copyLink: () => copyPeriodLink(value.response.fromMs, getEndMs(value.response)) }),
   });
-  const sortProps = {
-    order,
-    onSort: (column: GroupOrder) => replaceParameters({ sort: column === 'calls' ? null : column }),
-  };
   return (
     <div class="page">
       <PageHeader
@@ -145,7 +129,7 @@ export function GroupsView() {
                 <SortHeader column="longest" label="Max" {...sortProps} />
               </tr>
             </thead>
-            <tbody ref={tableBodyRef}>
+            <tbody ref={listRef}>
               {rows.map((row, index) => (
                 <GroupRow
                   key={row.id}
@@ -163,46 +147,35 @@ export function GroupsView() {
   );
 }
 
-const getEndMs = ({
-  fromMs,
-  stepMs,
-  groups,
-  others: otherValuesGroup,
-  without: missingValueGroup,
-}: GroupsResponse): number =>
-  fromMs + stepMs * ((groups[0] ?? otherValuesGroup ?? missingValueGroup)?.calls.length ?? 1);
+const getEndMs = ({ fromMs, stepMs, groups, others, without }: GroupsResponse): number =>
+  fromMs + stepMs * ((groups[0] ?? others ?? without)?.calls.length ?? 1);
 
 /** Builds the sorted rows. The two catch-all rows always come last. */
-function buildRows(
-  { groups, others: otherValuesGroup, without: missingValueGroup }: GroupsResponse,
-  order: GroupOrder,
-): Row[] {
+function buildRows({ groups, others, without }: GroupsResponse, order: GroupOrder): Row[] {
   const createExtraRow = (id: string, fallbackLabel: string, group: GroupStatistics | null): Row[] =>
     group === null ? [] : [{ id, value: null, fallbackLabel, group }];
   return [
     ...groups
       .toSorted(groupOrders[order])
       .map((group) => ({ id: `=${group.value}`, value: group.value, fallbackLabel: '(empty)', group })),
-    ...createExtraRow('others', '(other values)', otherValuesGroup),
-    ...createExtraRow('without', '(not set)', missingValueGroup),
+    ...createExtraRow('others', '(other values)', others),
+    ...createExtraRow('without', '(not set)', without),
   ];
 }
 
-function GroupRow({
-  row: { value, fallbackLabel, group },
-  isEstimate,
-  isCurrent,
-}: {
+interface GroupRowProps {
   readonly row: Row;
   readonly isEstimate: boolean;
   readonly isCurrent: boolean;
-}) {
+}
+
+function GroupRow({ row: { value, fallbackLabel, group }, isEstimate, isCurrent }: GroupRowProps) {
   const { query, calls, errors, p50Ns, p95Ns, longestNs } = group;
   const [total, errorCount] = [sumCalls(group), sumErrors(group)];
   const name =
     value === null || value === '' ? <span class="quiet">{fallbackLabel}</span> : <bdi title={value}>{value}</bdi>;
   return (
-    <tr {...(isCurrent ? { 'aria-current': 'true' as const } : {})}>
+    <tr aria-current={isCurrent || undefined}>
       <th scope="row" class="name">
         {query === null ? name : <a href={buildTracesLink(query)}>{name}</a>}
       </th>

@@ -22,10 +22,10 @@ type Layers = readonly (readonly LayoutVertex[])[];
 const sweepCount = 16;
 const swapsPerSweep = 4;
 /**
- * The cost of misalignment, by the kinds of vertex that an edge segment joins ("line" is a dummy vertex). A bend in a
- * long edge costs more than an edge that leaves its service at an angle.
+ * The cost of misalignment, by the number of dummy vertices at the two ends of an edge segment. A bend in a long edge
+ * costs more than an edge that leaves its service at an angle.
  */
-const edgeWeights = { serviceToService: 1, serviceToLine: 2, lineToLine: 8 } as const;
+const edgeWeights = [1, 2, 8] as const;
 
 export function arrangeLayers(layers: Layers): void {
   const orderedLayers = minimizeCrossings(layers);
@@ -51,15 +51,8 @@ function minimizeCrossings(layers: Layers): Layers {
     const isForwardSweep = sweep % 2 === 0;
     const sweptLayers = isForwardSweep ? [...currentLayers] : currentLayers.toReversed();
     for (const [index, layer] of sweptLayers.entries()) {
-      const barycenters = new Map(
-        layer.map(
-          (vertex) =>
-            [
-              vertex,
-              getBarycenter(isForwardSweep ? vertex.predecessors : vertex.successors) ?? vertex.position,
-            ] as const,
-        ),
-      );
+      const side = isForwardSweep ? 'predecessors' : 'successors';
+      const barycenters = new Map(layer.map((vertex) => [vertex, getBarycenter(vertex[side]) ?? vertex.position]));
       sweptLayers[index] = assignRanks(layer.toSorted((a, b) => (barycenters.get(a) ?? 0) - (barycenters.get(b) ?? 0)));
     }
     currentLayers = isForwardSweep ? sweptLayers : sweptLayers.toReversed();
@@ -146,22 +139,12 @@ function straightenLayer(layer: readonly LayoutVertex[], maxSize: number): void 
 }
 
 /** Returns the weighted mean position of the vertex's neighbors, and the total weight. */
-function getIdealPosition({
-  position,
-  isDummy,
-  predecessors,
-  successors,
-}: LayoutVertex): readonly [position: number, weight: number] {
+function getIdealPosition(vertex: LayoutVertex): readonly [position: number, weight: number] {
   let [sum, weight] = [0, 0];
-  for (const neighbor of [...predecessors, ...successors]) {
-    const edgeWeight =
-      isDummy && neighbor.isDummy
-        ? edgeWeights.lineToLine
-        : isDummy || neighbor.isDummy
-          ? edgeWeights.serviceToLine
-          : edgeWeights.serviceToService;
+  for (const neighbor of [...vertex.predecessors, ...vertex.successors]) {
+    const edgeWeight = edgeWeights[Number(vertex.isDummy) + Number(neighbor.isDummy)] as number;
     sum += edgeWeight * neighbor.position;
     weight += edgeWeight;
   }
-  return weight === 0 ? [position, edgeWeights.serviceToService] : [sum / weight, weight];
+  return weight === 0 ? [vertex.position, edgeWeights[0]] : [sum / weight, weight];
 }

@@ -1,6 +1,4 @@
-/**
- * Maps an edge's error rate to a shade of red. Most systems have some failures, so red starts only above 1%.
- */
+/** Maps an edge's error rate to a shade of red. Most systems have some failures, so red starts only above 1%. */
 import type { MapEdge } from '../../../src/common/api-types.ts';
 import { findMostFailing } from '../services/outliers.ts';
 import { getErrorRateLowerBound } from '../services/significance.ts';

@@ -1,15 +1,12 @@
 /** The service map as a table, with one row per edge. Enter opens the edge's traces. */
 import type { MapEdge } from '../../../src/common/api-types.ts';
 import '../services/rates.css';
-import { useRef } from 'preact/hooks';
 import { computeQuantileNs } from '../../../src/common/duration-histogram.ts';
-import { currentLocation, navigate, replaceParameters } from '../../router.ts';
 import { formatDuration } from '../../format.ts';
-import { useRowShortcuts } from '../../shortcuts.ts';
-import { useRowSelection } from '../../shared/use-row-selection.ts';
+import { useRowNavigation } from '../../shared/use-row-navigation.ts';
 import { ErrorRateCell } from '../services/error-rate-link.tsx';
 import { formatRate } from '../services/rates.ts';
-import { SortHeader } from '../services/sort-header.tsx';
+import { getSortProps, SortHeader } from '../services/sort-header.tsx';
 import { getEdgeKey } from './service-map.ts';
 import { getEstimatePrefix, formatNodeName } from './edge-description.tsx';
 
@@ -27,25 +24,12 @@ const sortKeys = {
   median: ({ fineDurations }: MapEdge) => computeQuantileNs(fineDurations, 0.5) ?? 0,
   p95: ({ fineDurations }: MapEdge) => computeQuantileNs(fineDurations, 0.95) ?? 0,
 } as const;
-type EdgeOrder = keyof typeof sortKeys;
-const defaultOrder = 'errors';
 
 export function EdgeTable({ edges, periodSeconds, buildEdgeLink, buildNodeLink }: EdgeTableProps) {
-  const { sort = '' } = currentLocation.value.parameters;
-  const order = Object.hasOwn(sortKeys, sort) ? (sort as EdgeOrder) : defaultOrder;
-  const rows = edges.toSorted((a, b) => sortKeys[order](b) - sortKeys[order](a) || b.calls - a.calls);
-  const tableBodyRef = useRef<HTMLTableSectionElement>(null);
-  const [selectedRow, select] = useRowSelection(tableBodyRef, rows.length);
-  useRowShortcuts(selectedRow, select, {
-    open: () => {
-      const edge = rows[selectedRow];
-      if (edge !== undefined) navigate(buildEdgeLink(edge, false));
-    },
-  });
-  const sortProps = {
-    order,
-    onSort: (column: EdgeOrder) => replaceParameters({ sort: column === defaultOrder ? null : column }),
-  };
+  const sortProps = getSortProps(sortKeys, 'errors');
+  const getSortKey = sortKeys[sortProps.order];
+  const rows = edges.toSorted((a, b) => getSortKey(b) - getSortKey(a) || b.calls - a.calls);
+  const { listRef, selectedRow } = useRowNavigation(rows, (edge) => buildEdgeLink(edge, false));
   const renderNode = (name: string) => (
     <a class="own" href={buildNodeLink(name)} title={formatNodeName(name)}>
       <bdi>{formatNodeName(name)}</bdi>
@@ -63,9 +47,9 @@ export function EdgeTable({ edges, periodSeconds, buildEdgeLink, buildNodeLink }
           <SortHeader column="p95" label="p95" {...sortProps} />
         </tr>
       </thead>
-      <tbody ref={tableBodyRef}>
+      <tbody ref={listRef}>
         {rows.map((edge, row) => (
-          <tr key={getEdgeKey(edge)} {...(row === selectedRow ? { 'aria-current': 'true' as const } : {})}>
+          <tr key={getEdgeKey(edge)} aria-current={row === selectedRow || undefined}>
             <th scope="row">{renderNode(edge.from)}</th>
             <td>{renderNode(edge.to)}</td>
             <td class="number">

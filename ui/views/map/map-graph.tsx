@@ -89,7 +89,8 @@ export function MapGraph({
     kind === 'outside' && callers.has(name) ? 'shared address' : kindLabels[kind];
   const maxCalls = Math.max(1, ...map.edges.map(({ calls }) => calls));
   const [minWidth, maxWidth] = lineWidths[map.isDetailed ? 'detailed' : 'dense'];
-  const getAriaCurrentProps = (isSelected: boolean) => (isSelected ? { 'aria-current': 'true' as const } : {});
+  const selectedName = selection !== null && 'name' in selection ? selection.name : null;
+  const selectedEdgeKey = selection !== null && 'from' in selection ? getEdgeKey(selection) : null;
   return (
     <div
       ref={scrollerRef}
@@ -125,7 +126,7 @@ export function MapGraph({
             style={toBoxStyle(node, map)}
             onPointerEnter={({ pointerType }) => pointerType === 'mouse' && setHoveredService(node.name)}
             onFocus={() => setHoveredService(node.name)}
-            {...getAriaCurrentProps(selection !== null && 'name' in selection && selection.name === node.name)}
+            aria-current={node.name === selectedName || undefined}
           >
             <i {...(node.kind === 'service' ? { style: { background: getServiceColor(node.name) } } : {})} />
             <span>
@@ -142,9 +143,7 @@ export function MapGraph({
             aria-label={`${formatNodeName(edge.from)} calls ${formatNodeName(edge.to)}: ${describeEdgeStats(edge, periodSeconds)}`}
             title={describeEdgeStats(edge, periodSeconds)}
             style={{ left: `${x}px`, top: `${y}px`, color: getEdgeColor(edge, 'quiet') }}
-            {...getAriaCurrentProps(
-              selection !== null && 'from' in selection && getEdgeKey(selection) === getEdgeKey(edge),
-            )}
+            aria-current={getEdgeKey(edge) === selectedEdgeKey || undefined}
           >
             {getEdgeSeverity(edge) === 0
               ? `${getEstimatePrefix(edge)}${formatRate(edge.calls / periodSeconds)}/s`

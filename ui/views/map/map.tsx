@@ -6,7 +6,7 @@ import type { MapEdge, MapNode } from '../../../src/common/api-types.ts';
 import '../services/rates.css';
 import './map.css';
 import { signal } from '@preact/signals';
-import { useEffect, useMemo, useState } from 'preact/hooks';
+import { useMemo } from 'preact/hooks';
 import { replaceParameters, withParameters, navigate, currentLocation, formatUrl } from '../../router.ts';
 import { useSearchBox } from '../../search-box/search-box.tsx';
 import { pluralize } from '../../format.ts';
@@ -38,26 +38,19 @@ import { findBusiestService, selectSubgraph, type Subgraph } from './subgraph.ts
 import { buildEdgeQuery } from './edge-query.ts';
 import { type Direction, type MapSelection, moveSelection } from './keyboard-navigation.ts';
 
+/** The node or edge that the user selected. Module-level, so that it survives navigating away and back. */
 const selectionSignal = signal<MapSelection | null>(null);
 
 const narrowScreenQuery = matchMedia('(max-width: 560px)');
-
-function useIsNarrow(): boolean {
-  const [isNarrow, setIsNarrow] = useState(narrowScreenQuery.matches);
-  useEffect(() => {
-    const update = (): void => setIsNarrow(narrowScreenQuery.matches);
-    narrowScreenQuery.addEventListener('change', update);
-    return () => narrowScreenQuery.removeEventListener('change', update);
-  }, []);
-  return isNarrow;
-}
+const isNarrowScreen = signal(narrowScreenQuery.matches);
+narrowScreenQuery.addEventListener('change', () => (isNarrowScreen.value = narrowScreenQuery.matches));
 
 export function MapView() {
   const { parameters } = currentLocation.value;
   const period = getPeriod(currentLocation.value);
   const { at: centerName, find: searchText = '' } = parameters;
   const hops = parseHops(parameters['hops']);
-  const isNarrow = useIsNarrow();
+  const isNarrow = isNarrowScreen.value;
   const fullMapRequest = useRequest<TimedServiceMap>(
     period.key,
     (abortSignal, onPartial) => fetchUntilComplete(() => fetchMap(period, {}, abortSignal), onPartial),
@@ -240,17 +233,12 @@ const legendItems = [
 ];
 
 /** Summarizes the services that match the search text. */
-function MatchSummary({
-  names: [bestMatch, ...otherMatches],
-  find,
-}: {
-  readonly names: readonly string[];
-  readonly find: string;
-}) {
+function MatchSummary({ names, find }: { readonly names: readonly string[]; readonly find: string }) {
+  const [bestMatch] = names;
   if (bestMatch === undefined) return <>No service name contains “{find}”.</>;
   return (
     <>
-      {otherMatches.length === 0 ? null : `${pluralize(otherMatches.length + 1, 'name')} contain “${find}”. `}
+      {names.length === 1 ? null : `${pluralize(names.length, 'name')} contain “${find}”. `}
       Press Enter to focus on <NodeName name={bestMatch} />.
     </>
   );

@@ -31,8 +31,8 @@ export function dropApportionedErrors(map: ServiceMap): ServiceMap {
 }
 
 /**
- * Returns the number of calls that a service received from callers that are not on the map. It is a difference of counts,
- * so it is reported as 0 unless they are exact.
+ * Returns the number of calls that a service received from callers that are not on the map. This is the difference
+ * between two counts, so it is reported as 0 unless both are exact.
  */
 export function countUnattributedCalls(map: ServiceMap, service: string): number {
   const isExact =

@@ -4,7 +4,7 @@ import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import { isTenantName } from '../../../src/common/tenants.ts';
 import { navigate } from '../../router.ts';
-import { sendRequest, getAuthToken, getTenant } from '../../api.ts';
+import { getAuthToken, getTenant, postJson } from '../../api.ts';
 import { CopyButton } from '../../shared/copy-button.tsx';
 import { ErrorMessage } from '../../shared/error-message.tsx';
 import { Card, PageHeader } from '../../shared/layout.tsx';
@@ -102,8 +102,7 @@ async function sendSampleTrace(): Promise<string> {
       .map((timing) => createSpan(`GET ${new URL(timing.name).pathname}`, timing.startTime, timing.duration)),
   ];
   const resource = { attributes: [{ key: 'service.name', value: { stringValue: 'browser' } }] };
-  const body = JSON.stringify({ resourceSpans: [{ resource, scopeSpans: [{ spans }] }] });
-  await sendRequest('/v1/traces', { method: 'POST', headers: { 'content-type': 'application/json' }, body });
+  await postJson('/v1/traces', { resourceSpans: [{ resource, scopeSpans: [{ spans }] }] });
   return traceId;
 }
 

@@ -3,11 +3,8 @@ import { formatClock, formatCount } from '../../format.ts';
 import { settings } from '../../settings.ts';
 import type { TrimmedRates } from './rates.ts';
 
-export function AccuracyNote({
-  rates: { counted: accuracy = 'all', summarisedFrom, more: isTruncated, series },
-}: {
-  readonly rates: TrimmedRates;
-}) {
+export function AccuracyNote({ rates }: { readonly rates: TrimmedRates }) {
+  const { counted: accuracy = 'all', summarisedFrom, more: isTruncated, series } = rates;
   if (series.length === 0) return null;
   const { zone } = settings.value;
   return (

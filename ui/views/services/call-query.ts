@@ -1,6 +1,6 @@
 /** Builds the search for the traces behind a statistic or a chart selection. */
 import { formatUrl } from '../../router.ts';
-import { quoteQueryString, formatQueryValue } from '../../search-box/query-syntax.ts';
+import { quoteQueryString, formatQueryValue, spanKinds } from '../../search-box/query-syntax.ts';
 import type { DurationRange, TraceHistogram } from '../../charts/heatmap-grid.ts';
 import type { AxisRange } from '../../charts/range.ts';
 import { toNs } from '../../format.ts';
@@ -21,7 +21,6 @@ const formatOperationValue = (name: string): string =>
   new TextEncoder().encode(name).length > maxFullNameBytes ? `${quoteQueryString(name)}*` : formatQueryValue(name);
 
 const incomingCondition = '(kind:server or kind:consumer or root)';
-const spanKinds = ['server', 'client', 'producer', 'consumer', 'internal'];
 
 /**
  * Builds the query for the selected calls. `isIncomingOnly` restricts it to incoming calls, excluding the service's

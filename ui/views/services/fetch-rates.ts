@@ -1,3 +1,4 @@
+/** Fetches call rates at a resolution that suits the time for which there is data. */
 import { getJson, type QueryParameters } from '../../api.ts';
 import { toNs } from '../../format.ts';
 import { type CallRates, findFirstActiveStep } from './rates.ts';

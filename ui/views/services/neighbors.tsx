@@ -1,19 +1,15 @@
 /** Lists the callers and dependencies of a service as links. */
 import type { MapEdge } from '../../../src/common/api-types.ts';
-import { formatUrl } from '../../router.ts';
 import { getServiceColor } from '../../colors.ts';
 import { pluralize } from '../../format.ts';
 import { countUnattributedCalls, type ServiceMap } from '../map/service-map.ts';
-import { getPeriodParameters, buildTracesLink } from '../../shared/period.ts';
+import { buildTracesLink } from '../../shared/period.ts';
 import { buildEdgeQuery } from '../map/edge-query.ts';
 import { ErrorRateLink } from './error-rate-link.tsx';
 import { isComplete } from './rates.ts';
-import { buildServiceLink } from './service-link.ts';
+import { buildMapLink, buildServiceLink } from './service-link.ts';
 
 const maxListedNeighbors = 8;
-
-export const buildMapLink = (name: string): string =>
-  formatUrl({ path: '/ui/map', parameters: { ...getPeriodParameters(), at: name } });
 
 /**
  * Explains why the map shows no callers, or no dependencies. `hasCalls` is whether the service has spans for such

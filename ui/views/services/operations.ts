@@ -1,5 +1,6 @@
 /** Call rates for a service as a whole and for each of its operations. */
 import { getJson } from '../../api.ts';
+import { toNs } from '../../format.ts';
 import type { ViewPeriod } from '../../shared/period.ts';
 import { fetchRates } from './fetch-rates.ts';
 import {
@@ -31,7 +32,7 @@ export async function fetchServiceRates(name: string, period: ViewPeriod, signal
   const stepParameters =
     period.last === null
       ? operationRates.parameters
-      : { from: `${fromMs}000000`, to: `${fromMs + stepCount * stepMs}000000`, step: stepMs };
+      : { from: toNs(fromMs), to: toNs(fromMs + stepCount * stepMs), step: stepMs };
   const serviceRates = await getJson<CallRates>(path, { ...stepParameters, by: 'service' }, signal);
   const [incomingSeries] = serviceRates.series;
   const isCalled = incomingSeries?.calls.some((count) => count > 0) === true;

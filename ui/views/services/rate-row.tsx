@@ -14,17 +14,10 @@ import {
   type SeriesSummary,
   type TrimmedRates,
 } from './rates.ts';
-import { SortHeader } from './sort-header.tsx';
+import { SortHeader, type SortProps } from './sort-header.tsx';
 
 /** The table header. Clicking a column sorts by it. */
-export function RateTableHead({
-  nameLabel,
-  ...sortProps
-}: {
-  readonly nameLabel: string;
-  readonly order: SeriesOrder;
-  readonly onSort: (order: SeriesOrder) => void;
-}) {
+export function RateTableHead({ nameLabel, ...sortProps }: SortProps<SeriesOrder> & { readonly nameLabel: string }) {
   return (
     <thead>
       <tr>
@@ -57,7 +50,7 @@ export function RateRow({ summary, rates, href, failedHref, isService = false, i
   // Memoized, because rendering hundreds of rows on each key press would be slow.
   const cells = useMemo(() => renderCells(summary, rates, failedHref), [summary, rates, failedHref]);
   return (
-    <tr class={isService ? 'service' : 'operation'} {...(isCurrent ? { 'aria-current': 'true' as const } : {})}>
+    <tr class={isService ? 'service' : 'operation'} aria-current={isCurrent || undefined}>
       <th scope="row" class="name">
         {isService ? <i class="swatch" style={{ background: getServiceColor(name) }} /> : null}
         <a href={href} onClick={onSelect}>

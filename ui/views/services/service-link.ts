@@ -1,15 +1,21 @@
+/** Links between the pages about services. Each link keeps the current period. */
 import { formatUrl } from '../../router.ts';
 import { quoteQueryString } from '../../search-box/query-syntax.ts';
 import { buildTracesLink, getPeriodParameters } from '../../shared/period.ts';
 
-/** Returns a link to the service list for the current period. */
-export const buildServicesLink = (): string => formatUrl({ path: '/ui/services', parameters: getPeriodParameters() });
+const buildLink = (path: string, parameters: Readonly<Record<string, string>> = {}): string =>
+  formatUrl({ path, parameters: { ...getPeriodParameters(), ...parameters } });
 
-/**
- * Returns a link to a service's page for the current period. A name that is empty, `.` or `..` cannot be a segment of a
- * URL's path, so such a service has no page, and the link leads to its traces.
- */
+export const buildServicesLink = (): string => buildLink('/ui/services');
+
+/** A name that is empty, `.` or `..` cannot be a path segment. Such a service has no page, so link to its traces. */
 export const buildServiceLink = (name: string): string =>
   /^\.{0,2}$/.test(name)
     ? buildTracesLink(`service:${quoteQueryString(name)}`)
-    : formatUrl({ path: `/ui/services/${encodeURIComponent(name)}`, parameters: getPeriodParameters() });
+    : buildLink(`/ui/services/${encodeURIComponent(name)}`);
+
+export const buildMapLink = (center: string): string => buildLink('/ui/map', { at: center });
+
+/** A null `service` selects the exceptions of all services. */
+export const buildExceptionsLink = (service: string | null): string =>
+  buildLink('/ui/exceptions', service === null ? {} : { service });

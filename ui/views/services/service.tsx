@@ -19,17 +19,15 @@ import { useRequest } from '../../shared/use-request.ts';
 import { settings } from '../../settings.ts';
 import { AccuracyNote } from './accuracy-note.tsx';
 import { type FailingVersion, findFailingVersion } from './failing-version.ts';
-import { buildExceptionsLink } from '../exceptions/exceptions-link.ts';
 import { fetchServiceMap, fetchUntilComplete, type ServiceMap } from '../map/service-map.ts';
 import { RecentChanges, reportedChanges } from '../traces/recent-changes.tsx';
-import { buildMapLink, Neighbors } from './neighbors.tsx';
+import { Neighbors } from './neighbors.tsx';
 import { fetchServiceRates, toOperationParameters, findSelectedRow, buildOperationRows } from './operations.ts';
 import { RateCharts } from './rate-charts.tsx';
 import { RateTableHead, RateRow } from './rate-row.tsx';
 import {
   formatOperationLabel,
   minCallsForRate,
-  type SeriesOrder,
   seriesComparators,
   formatFailures,
   formatTraffic,
@@ -42,7 +40,8 @@ import {
   formatPercent,
   mergeSeries,
 } from './rates.ts';
-import { buildServicesLink, buildServiceLink } from './service-link.ts';
+import { buildExceptionsLink, buildMapLink, buildServicesLink, buildServiceLink } from './service-link.ts';
+import { getSortProps } from './sort-header.tsx';
 import { type CallFilter, buildCallQuery, buildStepTracesLink } from './call-query.ts';
 import { fetchVersionRates, findDeployments, getVersionLifetimes } from './versions.ts';
 
@@ -55,9 +54,7 @@ export function ServiceView({ path }: ViewProps) {
   const { parameters } = currentLocation.value;
   const { zone } = settings.value;
   const period = getPeriod(currentLocation.value);
-  const order = Object.hasOwn(seriesComparators, parameters['sort'] ?? '')
-    ? (parameters['sort'] as SeriesOrder)
-    : 'calls';
+  const { order, onSort } = getSortProps(seriesComparators, 'calls');
   const pollOptions = { pollIntervalMs: period.last === null ? 0 : pollIntervalMs };
   const { value, error, retry } = useRequest(period.key, (signal) => fetchServiceRates(name, period, signal), {
     ...pollOptions,
@@ -232,11 +229,7 @@ export function ServiceView({ path }: ViewProps) {
             }
           >
             <table ref={tableRef} class="table rates">
-              <RateTableHead
-                nameLabel="Operation"
-                order={order}
-                onSort={(sort) => replaceParameters({ sort: sort === 'calls' ? null : sort })}
-              />
+              <RateTableHead nameLabel="Operation" order={order} onSort={onSort} />
               <tbody>
                 <RateRow
                   summary={overallSummary}

@@ -11,7 +11,6 @@ import { copyPeriodLink, getEffectivePeriod, getPeriod, buildTracesLink } from '
 import { Card, EmptyState, PageHeader } from '../../shared/layout.tsx';
 import { PeriodButtons } from '../../shared/period-buttons.tsx';
 import { useRequest } from '../../shared/use-request.ts';
-import { buildExceptionsLink } from '../exceptions/exceptions-link.ts';
 import { RecentChanges } from '../traces/recent-changes.tsx';
 import { RateTableHead, RateRow } from './rate-row.tsx';
 import {
@@ -21,7 +20,6 @@ import {
   getCoveredMs,
   isComplete,
   minCallsForRate,
-  type SeriesOrder,
   seriesComparators,
   sumValues,
   type SeriesSummary,
@@ -32,7 +30,8 @@ import {
 import { fetchRates } from './fetch-rates.ts';
 import { AccuracyNote } from './accuracy-note.tsx';
 import { NoSpans } from './no-spans.tsx';
-import { buildServiceLink } from './service-link.ts';
+import { buildExceptionsLink, buildServiceLink } from './service-link.ts';
+import { getSortProps } from './sort-header.tsx';
 import { findMostFailing, findLargestSlowdown, hasHighestErrorRate } from './outliers.ts';
 import { buildCallQuery } from './call-query.ts';
 
@@ -41,12 +40,9 @@ const pollIntervalMs = 30_000;
 const selectedService = signal<string | null>(null);
 
 export function ServicesView() {
-  const { parameters } = currentLocation.value;
+  const { find: searchText = '' } = currentLocation.value.parameters;
   const period = getPeriod(currentLocation.value);
-  const searchText = parameters['find'] ?? '';
-  const order = Object.hasOwn(seriesComparators, parameters['sort'] ?? '')
-    ? (parameters['sort'] as SeriesOrder)
-    : 'calls';
+  const { order, onSort } = getSortProps(seriesComparators, 'calls');
   const { value, error, retry } = useRequest(
     period.key,
     async (abortSignal) =>
@@ -119,11 +115,7 @@ export function ServicesView() {
             </EmptyState>
           ) : (
             <table class="table rates">
-              <RateTableHead
-                nameLabel="Service"
-                order={order}
-                onSort={(sort) => replaceParameters({ sort: sort === 'calls' ? null : sort })}
-              />
+              <RateTableHead nameLabel="Service" order={order} onSort={onSort} />
               <tbody ref={tableBodyRef}>
                 {rows.map((summary, row) => (
                   <RateRow

@@ -2,7 +2,7 @@
 import { getJson, type QueryParameters } from '../../api.ts';
 import type { ChartMark } from '../../charts/time-ticks.ts';
 import { truncateMiddle } from '../../format.ts';
-import type { CallRates } from './rates.ts';
+import { type CallRates, sumValues } from './rates.ts';
 
 export const fetchVersionRates = (service: string, period: QueryParameters, signal: AbortSignal): Promise<CallRates> =>
   getJson(`/api/v1/services/${encodeURIComponent(service)}/red`, { ...period, by: 'version' }, signal);
@@ -15,8 +15,7 @@ export interface VersionLifetimes {
 /** A version's absence is attributed to chance unless it is less probable than this. */
 const maxAbsenceProbability = 0.001;
 
-const sumSteps = (counts: readonly number[], from: number, to?: number): number =>
-  counts.slice(from, to).reduce((sum, count) => sum + count, 0);
+const sumSteps = (counts: readonly number[], from: number, to?: number): number => sumValues(counts.slice(from, to));
 
 /**
  * Derives the lifetimes from the result of `fetchVersionRates`. A version with little traffic can send no spans for a
@@ -32,8 +31,9 @@ export function getVersionLifetimes({ series, fromMs, stepMs, summarisedFrom, mo
     .filter(({ name, calls }) => name !== '' && calls.some(isActive))
     .map(({ name, calls }) => {
       const [first, last] = [calls.findIndex(isActive), calls.findLastIndex(isActive)];
-      const isAbsent = (spansWithout: number, spansWith: number): boolean =>
-        (1 - sumSteps(calls, 0) / spansWith) ** spansWithout < maxAbsenceProbability;
+      /** Whether the version, at its usual share of the service's spans, is unlikely to have missed this many. */
+      const isAbsent = (spansWhileSilent: number, spansWhileActive: number): boolean =>
+        (1 - sumValues(calls) / spansWhileActive) ** spansWhileSilent < maxAbsenceProbability;
       const hasStarted = isAbsent(sumSteps(totals, 0, first), sumSteps(totals, first));
       const hasStopped = isAbsent(sumSteps(totals, last + 1), sumSteps(totals, 0, last + 1));
       return {

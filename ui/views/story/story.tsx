@@ -1,11 +1,10 @@
 /** The story view: the traces of a search in chronological order, such as a conversation or the history of an order. */
 import './story.css';
-import { useRef, useState } from 'preact/hooks';
+import { useState } from 'preact/hooks';
 import type { TurnsResponse } from '../../../src/otlp/agents/turn.ts';
-import { navigate, currentLocation, formatUrl } from '../../router.ts';
+import { navigate, currentLocation, formatUrl, type UiLocation } from '../../router.ts';
 import { getJson } from '../../api.ts';
 import { useSearchBox } from '../../search-box/search-box.tsx';
-import { useRowShortcuts } from '../../shortcuts.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
 import { EmptyState, PageHeader } from '../../shared/layout.tsx';
 import { useRequest } from '../../shared/use-request.ts';
@@ -13,7 +12,7 @@ import { fetchTracesUsage, describeCost } from '../../trace/agents/cost.tsx';
 import { describeTokens } from '../../trace/agents/run-summary.ts';
 import { summarizeStory, getTimeRange, isTurn, sumStoryTokens } from './turn-summary.ts';
 import { buildTraceLink, TurnRow } from './turn-row.tsx';
-import { useRowSelection } from '../../shared/use-row-selection.ts';
+import { useRowNavigation } from '../../shared/use-row-navigation.ts';
 
 const searchParameterNames = ['q', 'from', 'to', 'over', 'upTo', 'archive'];
 
@@ -42,11 +41,7 @@ export function StoryView() {
   );
 }
 
-interface StoryProps {
-  readonly parameters: Readonly<Record<string, string>>;
-}
-
-function Story({ parameters }: StoryProps) {
+function Story({ parameters }: Pick<UiLocation, 'parameters'>) {
   // Only the trace list can search the archive, because archive searches return the newest traces first.
   const { archive, ...search } = parameters;
   /** The earlier pages, merged into one response. Null while the first page is requested. */
@@ -61,20 +56,12 @@ function Story({ parameters }: StoryProps) {
     { keepsPrevious: true },
   );
   const traces = value?.turns ?? [];
-  const listRef = useRef<HTMLOListElement>(null);
-  const [selectedRow, select] = useRowSelection(listRef, traces.length);
   const listHref = formatUrl({ path: '/ui/', parameters });
-  useRowShortcuts(selectedRow, select, {
-    open: () => {
-      const trace = traces[selectedRow];
-      if (trace !== undefined) navigate(buildTraceLink(trace));
-    },
-    back: () => navigate(listHref),
-  });
+  const { listRef, selectedRow } = useRowNavigation(traces, buildTraceLink, { back: () => navigate(listHref) });
   const nextCursor = value?.next ?? null;
   const traceIds = traces.map(({ traceId }) => traceId);
-  const usageResult = useRequest(traceIds.join(' '), async (signal) =>
-    traceIds.length === 0 ? null : fetchTracesUsage({ traceIds, ...getTimeRange(traces) }, signal),
+  const usageResult = useRequest(traceIds.join(' ') || null, (signal) =>
+    fetchTracesUsage({ traceIds, ...getTimeRange(traces) }, signal),
   ).value;
   const tokens = sumStoryTokens(traces);
   /** Total cost by trace ID. A trace can use several models. */

@@ -36,7 +36,7 @@ export function TurnRow({ trace, turn, cost, isCurrent }: TurnRowProps) {
     ...(cost === null ? [] : [formatDollars(cost)]),
   ];
   return (
-    <li class="card turn" {...(isCurrent ? { 'aria-current': 'true' as const } : {})}>
+    <li class="card turn" aria-current={isCurrent || undefined}>
       <header>
         <h2>
           <a class="plain" href={buildTraceLink(trace)}>

@@ -1,8 +1,7 @@
 /** Summarizes an agent turn: the user's question, the tool calls, and the answer. */
-import type { TurnsResponse } from '../../../src/otlp/agents/turn.ts';
 import type { TokenCounts } from '../../../src/otlp/agents/call.ts';
 import type { Evaluation } from '../../../src/otlp/agents/evaluations.ts';
-import type { TurnStep } from '../../../src/otlp/agents/turn.ts';
+import type { TurnStep, TurnsResponse } from '../../../src/otlp/agents/turn.ts';
 import { pluralize, formatDuration, truncateMiddle } from '../../format.ts';
 
 export type StoryTrace = TurnsResponse['turns'][number];

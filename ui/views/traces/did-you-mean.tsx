@@ -2,7 +2,7 @@
  * Suggests a correction for a search without results: a misspelled service or attribute, or a field that needs a colon.
  */
 import { replaceParameters } from '../../router.ts';
-import { getJson } from '../../api.ts';
+import { fetchAttributeKeys, getJson } from '../../api.ts';
 import { formatQueryValue } from '../../search-box/query-syntax.ts';
 import { useRequest } from '../../shared/use-request.ts';
 import { correctFieldOperator, correctAttributeKey, extractAttributeKeys } from './key-correction.ts';
@@ -13,21 +13,11 @@ const serviceConditionPattern = /(^|[\s({-])service([:=])(?:"([^"\\]+)"|([^\s"()
 export function DidYouMean({ query }: { readonly query: string }) {
   const [, prefix = '', operator = '', quotedName, bareName = ''] = serviceConditionPattern.exec(query) ?? [];
   const name = quotedName ?? bareName;
-  const { value: services } = useRequest(name, async (signal) =>
-    name === ''
-      ? []
-      : (await getJson<{ series: readonly { name: string }[] }>('/api/v1/services', {}, signal)).series.map(
-          (entry) => entry.name,
-        ),
-  );
-  const keys = extractAttributeKeys(query);
-  const { value: storedKeys } = useRequest(keys.join(' '), async (signal) =>
-    keys.length === 0
-      ? []
-      : (await getJson<{ attributes: readonly { name: string }[] }>('/api/v1/attributes', {}, signal)).attributes.map(
-          (entry) => entry.name,
-        ),
-  );
+  const { value: services } = useRequest(name || null, async (signal) => {
+    const { series } = await getJson<{ series: readonly { name: string }[] }>('/api/v1/services', {}, signal);
+    return series.map((entry) => entry.name);
+  });
+  const { value: storedKeys } = useRequest(extractAttributeKeys(query).join(' ') || null, fetchAttributeKeys);
   const correctedQuery = correctFieldOperator(query);
   if (correctedQuery !== null)
     return (
@@ -48,7 +38,7 @@ export function DidYouMean({ query }: { readonly query: string }) {
         </button>
       </>
     );
-  if (services === null || name === '' || services.includes(name)) return null;
+  if (services === null || services.includes(name)) return null;
   const closestService =
     services.find((entry) => entry.toLowerCase() === name.toLowerCase()) ?? findNearestName(name, services);
   return (

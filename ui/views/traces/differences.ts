@@ -47,10 +47,8 @@ export const minComparedTraces = 4;
  * Whether both the group and the baseline have enough traces. Under load, the node may not find enough before its
  * deadline.
  */
-export const hasEnoughToCompare = ({
-  inside: groupCount,
-  outside: baselineCount,
-}: Pick<Differences, 'inside' | 'outside'>): boolean => Math.min(groupCount, baselineCount) >= minComparedTraces;
+export const hasEnoughToCompare = ({ inside, outside }: GroupCounts): boolean =>
+  Math.min(inside, outside) >= minComparedTraces;
 
 /** With fewer traces, finding no difference is inconclusive. */
 const minTracesForNoDifference = 20;
@@ -71,12 +69,12 @@ export async function fetchUntilConclusive(load: () => Promise<Differences>): Pr
 
 /** Whether a larger sample could change the result. */
 export const isSampleTooSmall = ({
-  sampled: isSampled,
+  sampled,
   inside: groupTotal,
   outside: baselineTotal,
   differences,
 }: Differences): boolean =>
-  isSampled &&
+  sampled &&
   (baselineTotal < minBaselineTraces ||
     (differences.length === 0 && Math.min(groupTotal, baselineTotal) < minTracesForNoDifference));
 

@@ -2,7 +2,7 @@
 import './explanation.css';
 import { replaceParameters, navigate } from '../../router.ts';
 import { getJson } from '../../api.ts';
-import { pluralize } from '../../format.ts';
+import { capitalize, pluralize } from '../../format.ts';
 import { Card } from '../../shared/layout.tsx';
 import { SegmentedControl } from '../../shared/segmented-control.tsx';
 import { useRequest } from '../../shared/use-request.ts';
@@ -11,21 +11,16 @@ import { isSampleTooSmall, type Difference, type Differences, hasEnoughToCompare
 import { type PerOperationResult, compareByOperation } from './per-operation-differences.ts';
 import { parseLastCondition, setLastCondition } from './search-period.ts';
 import type { SearchCriteria } from './search.ts';
-import { capitalize, DifferenceText, type Explanation, noBaselineMessage } from './explanation.tsx';
+import { DifferenceText, type Explanation, noBaselineMessage } from './explanation.tsx';
 
 const maxRows = 8;
 
 /** Must be remounted for each new comparison request. */
-export function ExplanationTable({
-  comparison,
-  parameters,
-  group,
-  groups,
-  criteria,
-}: Explanation & { readonly criteria: SearchCriteria }) {
+export function ExplanationTable(props: Explanation & { readonly criteria: SearchCriteria }) {
+  const { comparison, parameters, group, groups, criteria } = props;
   const { from, to } = criteria;
   const { over = null, upTo = null } = group.parameters;
-  const { value, error, isLoading } = useRequest<PerOperationResult>('closer', (signal, onPartial) =>
+  const { value, error, isLoading } = useRequest<PerOperationResult>('operations', (signal, onPartial) =>
     compareByOperation(
       comparison,
       group.id,
@@ -124,60 +119,51 @@ function DifferenceRows({ comparison, criteria }: DifferenceRowsProps) {
   );
   return (
     <>
-      {comparison.differences
-        .slice(0, maxRows)
-        .map(
-          ({
-            condition,
-            calls,
-            inside: groupCount,
-            outside: baselineCount,
-            also: equivalentConditions,
-            only: matchingQuery,
-            without: excludingQuery,
-          }) => (
-            <tr key={matchingQuery ?? JSON.stringify(calls)}>
-              <th scope="row">
-                <DifferenceText condition={condition} {...(calls === undefined ? {} : { calls })} />
-                {equivalentConditions.length === 0 ? null : (
-                  <span class="quiet" title={equivalentConditions.join('\n')}>
-                    {' '}
-                    also {equivalentConditions.slice(0, 2).join(', ')}
-                    {equivalentConditions.length > 2 ? ', …' : ''}
-                  </span>
-                )}
-              </th>
-              {renderFractionCell(groupCount, comparison.inside)}
-              {renderFractionCell(baselineCount, comparison.outside)}
-              <td>
-                {matchingQuery === null || excludingQuery === null ? null : (
-                  <>
-                    <button onClick={() => runSearch(matchingQuery)} class="bare">
-                      Include
-                    </button>{' '}
-                    <button onClick={() => runSearch(excludingQuery)} class="bare">
-                      Exclude
-                    </button>
-                  </>
-                )}{' '}
-                <GroupByButton condition={condition} criteria={criteria} />
-              </td>
-            </tr>
-          ),
-        )}
+      {comparison.differences.slice(0, maxRows).map((difference) => {
+        const {
+          condition,
+          calls,
+          also: equivalentConditions,
+          only: matchingQuery,
+          without: excludingQuery,
+        } = difference;
+        return (
+          <tr key={matchingQuery ?? JSON.stringify(calls)}>
+            <th scope="row">
+              <DifferenceText {...difference} />
+              {equivalentConditions.length === 0 ? null : (
+                <span class="quiet" title={equivalentConditions.join('\n')}>
+                  {' '}
+                  also {equivalentConditions.slice(0, 2).join(', ')}
+                  {equivalentConditions.length > 2 ? ', …' : ''}
+                </span>
+              )}
+            </th>
+            {renderFractionCell(difference.inside, comparison.inside)}
+            {renderFractionCell(difference.outside, comparison.outside)}
+            <td>
+              {matchingQuery === null || excludingQuery === null ? null : (
+                <>
+                  <button onClick={() => runSearch(matchingQuery)} class="bare">
+                    Include
+                  </button>{' '}
+                  <button onClick={() => runSearch(excludingQuery)} class="bare">
+                    Exclude
+                  </button>
+                </>
+              )}{' '}
+              {condition === null ? null : <GroupByButton condition={condition} criteria={criteria} />}
+            </td>
+          </tr>
+        );
+      })}
     </>
   );
 }
 
 /** Opens the groups view, which shows all values of the attribute and not only the outlier. */
-function GroupByButton({
-  condition,
-  criteria,
-}: {
-  readonly condition: string | null;
-  readonly criteria: SearchCriteria;
-}) {
-  const key = condition === null ? null : parseConditionKey(condition);
+function GroupByButton({ condition, criteria }: { readonly condition: string; readonly criteria: SearchCriteria }) {
+  const key = parseConditionKey(condition);
   return key === null ? null : (
     <button
       class="bare"

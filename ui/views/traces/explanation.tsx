@@ -5,7 +5,7 @@
 import { replaceParameters, currentLocation } from '../../router.ts';
 import { getJson, type QueryParameters } from '../../api.ts';
 import type { DurationRange } from '../../charts/heatmap-grid.ts';
-import { formatCount } from '../../format.ts';
+import { capitalize, formatCount } from '../../format.ts';
 import { useShortcuts } from '../../shortcuts.ts';
 import { useRequest } from '../../shared/use-request.ts';
 import {
@@ -74,8 +74,6 @@ export function useExplanation({ q, from, to }: SearchCriteria, groups: readonly
 const toggleExplanation = ({ id }: TraceGroup): void =>
   replaceParameters({ why: getOpenGroupId() === undefined ? id : null });
 
-export const capitalize = (text: string): string => text.charAt(0).toUpperCase() + text.slice(1);
-
 export function DifferenceText({ condition, calls }: Pick<Difference, 'condition' | 'calls'>) {
   return (
     <>
@@ -87,13 +85,8 @@ export function DifferenceText({ condition, calls }: Pick<Difference, 'condition
 }
 
 /** Renders `extra calls to fleet GET → seats.example (median 55 instead of 2)`. */
-function RepeatedCallsText({
-  service,
-  operation,
-  to: address,
-  inside: groupCallCount,
-  outside: baselineCallCount,
-}: RepeatedCallCounts) {
+function RepeatedCallsText(counts: RepeatedCallCounts) {
+  const { service, operation, to: address, inside: groupCallCount, outside: baselineCallCount } = counts;
   return (
     <>
       extra calls to{' '}

@@ -5,7 +5,16 @@ import {
   type TraceHistogram,
   sumHistogram,
 } from '../../charts/heatmap-grid.ts';
-import { pluralize, formatCount, type TimeZone, formatClock, parseTimestampNs, toMs, toNs } from '../../format.ts';
+import {
+  capitalize,
+  pluralize,
+  formatCount,
+  type TimeZone,
+  formatClock,
+  parseTimestampNs,
+  toMs,
+  toNs,
+} from '../../format.ts';
 import { defaultPreset, type PeriodPreset, periodPresets } from '../../shared/period.ts';
 import { isRootOnlyQuery, parseLastCondition } from './search-period.ts';
 import { isCappedList, type SearchState, type SearchCriteria } from './search.ts';
@@ -53,14 +62,8 @@ function countListedTraces(
  * Builds the headline, which counts traces rather than spans. The histogram counts traces only if the query selects
  * root spans. If the histogram counts other spans or a sample, the headline uses the list's count instead.
  */
-export function buildTraceHeadline({
-  criteria,
-  histogram,
-  search,
-  hasFailed = false,
-  firstMs,
-  zone,
-}: HeadlineInput): string {
+export function buildTraceHeadline(input: HeadlineInput): string {
+  const { criteria, histogram, search, hasFailed = false, firstMs, zone } = input;
   const pendingMessage = hasFailed ? 'The traces could not be counted.' : 'Searching for traces…';
   if (histogram === null || search === null) return pendingMessage;
   const { q } = criteria;
@@ -77,7 +80,7 @@ export function buildTraceHeadline({
       : sample.traces === undefined && !listCounts.isComplete;
   if (isRootOnlyQuery(q) && count > 0 && shouldUseHistogram)
     return sample === undefined
-      ? `${capitalize(countQualifier)}${pluralize(count, 'trace')} ${rangeDescription}, ${describeFailedCount(failedCount, count)}${firstSeenClause}.`
+      ? `${capitalize(countQualifier)}${pluralize(count, 'trace')} ${rangeDescription}, ${describeFailedCount(failedCount, count)} failed${firstSeenClause}.`
       : `About ${pluralize(roundEstimate(count), 'trace')} ${rangeDescription}, ${describeEstimatedFailures(failedCount, count)}${firstSeenClause}.`;
   if (listCounts.count === 0) {
     if (search.trailer === null) return pendingMessage;
@@ -90,18 +93,15 @@ export function buildTraceHeadline({
     isRootOnlyQuery(q) || count === 0 || sample?.traces !== undefined
       ? ''
       : `. ${capitalize(`${sample === undefined ? countQualifier : 'about '}${pluralize(sample === undefined ? count : roundEstimate(count), 'span matches', 'spans match')}`)}`;
-  const errorClause = listCounts.isComplete ? `, ${describeErrorCount(listCounts)}${firstSeenClause}` : '';
+  const errorClause = listCounts.isComplete
+    ? `, ${describeFailedCount(listCounts.failedCount, listCounts.count)} with errors${firstSeenClause}`
+    : '';
   const traceCount = Math.max(listCounts.count, sample?.traces ?? 0);
   return `${qualifier}${pluralize(traceCount, 'trace')} ${rangeDescription}${errorClause}${spanClause}.`;
 }
 
-const capitalize = (text: string): string => text.charAt(0).toUpperCase() + text.slice(1);
-
 /** Returns the prefix for an inexact count: older spans may be missing, and resent exports may be counted twice. */
-export function getCountQualifier({
-  counted: accuracy,
-  searchedTo,
-}: TraceHistogram): '' | 'at least ' | 'at most ' | 'about ' {
+export function getCountQualifier({ counted: accuracy, searchedTo }: TraceHistogram) {
   const hasDuplicates = typeof accuracy === 'object' && 'atMost' in accuracy && accuracy.atLeast < accuracy.atMost;
   if (searchedTo === null) return hasDuplicates ? 'at most ' : '';
   return hasDuplicates ? 'about ' : 'at least ';
@@ -110,12 +110,9 @@ export function getCountQualifier({
 /** Rounds to two significant digits, to avoid false precision. */
 export const roundEstimate = (count: number): number => Number(count.toPrecision(2));
 
+/** Returns `none`, `all`, or the number of failures. */
 export const describeFailedCount = (failedCount: number, count: number): string =>
-  failedCount === 0
-    ? 'none failed'
-    : failedCount === count && count > 1
-      ? 'all failed'
-      : `${formatCount(failedCount)} failed`;
+  failedCount === 0 ? 'none' : failedCount === count && count > 1 ? 'all' : formatCount(failedCount);
 
 /** A sample cannot show that none or all of the traces failed. */
 export const describeEstimatedFailures = (failedCount: number, count: number): string =>
@@ -123,18 +120,11 @@ export const describeEstimatedFailures = (failedCount: number, count: number): s
     ? `${failedCount === 0 ? 'none' : 'all'} failed in the sample`
     : `about ${formatCount(roundEstimate(failedCount))} failed`;
 
-const describeErrorCount = ({ failedCount, count }: ListCounts): string =>
-  failedCount === 0
-    ? 'none with errors'
-    : failedCount === count && count > 1
-      ? 'all with errors'
-      : `${formatCount(failedCount)} with errors`;
-
 /** Returns the duration filter and the period, such as `over 134 ms in the last hour`. */
 export const describeSearchRange = (criteria: SearchCriteria, zone: TimeZone): string =>
   `${formatDurationRange(parseDurationRange(criteria))} ${describeSearchPeriod(criteria, zone)}`.trim();
 
-export function describeSearchPeriod({ q, from, to }: SearchCriteria, zone: TimeZone): string {
+function describeSearchPeriod({ q, from, to }: SearchCriteria, zone: TimeZone): string {
   const [fromNs = null, endNs = null] = [from, to].map((time) => parseTimestampNs(time ?? ''));
   if (fromNs !== null && endNs !== null)
     // Display an end just before a minute boundary as that minute.

@@ -34,11 +34,10 @@ const ListTools = lazy(async () => (await import('./list-tools.tsx')).ListTools)
 export interface ListHeaderProps {
   readonly criteria: SearchCriteria;
   readonly search: SearchState | null;
-  readonly order: TraceOrder;
   readonly refresh: () => void;
 }
 
-export function ListHeader({ criteria, search, order, refresh }: ListHeaderProps) {
+export function ListHeader({ criteria, search, refresh }: ListHeaderProps) {
   const updatedAt =
     search === null || search.traces.length === 0
       ? ''
@@ -54,7 +53,7 @@ export function ListHeader({ criteria, search, order, refresh }: ListHeaderProps
       <SegmentedControl
         label="Sort order"
         options={orderOptions}
-        value={order}
+        value={criteria.order}
         onChange={(id) => replaceParameters({ order: id === 'newest' ? null : id })}
       />
       <div class="toolbar">

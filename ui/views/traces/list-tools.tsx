@@ -1,7 +1,7 @@
 /** Menus for the trace list: columns, saved searches and downloads. */
 import { useState } from 'preact/hooks';
 import { replaceParameters, navigate, formatUrl, withParameters } from '../../router.ts';
-import { getJson } from '../../api.ts';
+import { fetchAttributeKeys } from '../../api.ts';
 import { removeSearch, saveNamedSearch, savedSearches } from '../../search-box/saved-searches.ts';
 import { formatCount } from '../../format.ts';
 import { Menu, MenuItem } from '../../shared/menu.tsx';
@@ -60,9 +60,7 @@ function consumeFormInput(event: Event): string {
 
 function ColumnsMenu({ columns }: { readonly columns: readonly string[] }) {
   const [hasFocusedInput, setHasFocusedInput] = useState(false);
-  const { value } = useRequest(String(hasFocusedInput), async (signal) =>
-    hasFocusedInput ? getJson<{ attributes: readonly { name: string }[] }>('/api/v1/attributes', {}, signal) : null,
-  );
+  const { value: storedKeys } = useRequest(hasFocusedInput ? 'keys' : null, fetchAttributeKeys);
   const setColumns = (names: readonly string[]): void => {
     updateSettings({ columns: [...new Set(names)].slice(-maxColumns).join(',') });
     // The user's choice overrides any columns from the link.
@@ -87,7 +85,7 @@ function ColumnsMenu({ columns }: { readonly columns: readonly string[] }) {
           />
         </label>
         <datalist id="column-names">
-          {[...builtInFields, ...(value?.attributes.map(({ name }) => name) ?? [])].map((name) => (
+          {[...builtInFields, ...(storedKeys ?? [])].map((name) => (
             <option key={name}>{name}</option>
           ))}
         </datalist>

@@ -11,9 +11,13 @@ import { getChartPeriod, getListPeriod, ensureSpanCondition } from './search-per
 import type { TraceOverview, RankedTrace } from '../../../src/common/api-types.ts';
 import { getRootDurationNs } from './trace-duration.ts';
 
+/** The last line of a search response (docs/http.md). */
 export interface PageTrailer {
+  /** The oldest time that the search has reached, in ns since the epoch. */
   readonly searchedTo: string | null;
+  /** The cursor of the next page, or null on the last page. */
   readonly next: string | null;
+  /** Whether the search timed out. */
   readonly truncated?: boolean;
   readonly expired?: boolean;
   /** Archive files that this page or an earlier one could not read. */

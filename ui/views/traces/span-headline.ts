@@ -1,6 +1,6 @@
 /** Returns the headline of the span list. The chart counts the same spans. */
 import { parseDurationRange, sumHistogram } from '../../charts/heatmap-grid.ts';
-import { pluralize } from '../../format.ts';
+import { capitalize, pluralize } from '../../format.ts';
 import {
   getCountQualifier,
   describeEstimatedFailures,
@@ -30,8 +30,6 @@ export function buildSpanHeadline({ criteria, histogram, search, hasFailed = fal
     return `No ${unit}s ${isComplete ? '' : 'found so far '}${rangeDescription}.`;
   }
   if (histogram.sample === undefined)
-    return `${capitalize(getCountQualifier(histogram))}${pluralize(count, unit)} ${rangeDescription}, ${describeFailedCount(failedCount, count)}.`;
+    return `${capitalize(getCountQualifier(histogram))}${pluralize(count, unit)} ${rangeDescription}, ${describeFailedCount(failedCount, count)} failed.`;
   return `About ${pluralize(roundEstimate(count), unit)} ${rangeDescription}, ${describeEstimatedFailures(failedCount, count)}.`;
 }
-
-const capitalize = (text: string): string => text.charAt(0).toUpperCase() + text.slice(1);

@@ -124,7 +124,7 @@ export function TraceRow({ trace, getBarWidth, isCurrent, isMarked, latencyRank,
   const { zone } = settings.value;
   const totalNs = Math.max(1, Number(durationNs));
   return (
-    <li class={isMarked ? 'marked' : ''} {...(isCurrent ? { 'aria-current': 'true' as const } : {})}>
+    <li class={isMarked ? 'marked' : ''} aria-current={isCurrent || undefined}>
       <a href={`/ui/trace/${traceId}`}>
         <StartTime startNs={startNs} zone={zone} />
         {root === null ? (

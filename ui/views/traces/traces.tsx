@@ -73,16 +73,8 @@ const isPreviewOpen = signal(false);
 
 /** Columns in the URL override those in the settings. */
 function getCriteriaFromUrl(): SearchCriteria {
-  const {
-    q = '',
-    from = null,
-    to = null,
-    over = null,
-    upTo = null,
-    columns,
-    as,
-    archive,
-  } = currentLocation.value.parameters;
+  const { parameters } = currentLocation.value;
+  const { q = '', from = null, to = null, over = null, upTo = null, columns, as, archive } = parameters;
   const displayOptions = {
     order: getSelectedOrder(),
     columns: columns ?? settings.value.columns,
@@ -103,7 +95,7 @@ const buildRowLink = ({ trace, listedSpan }: Row): string =>
 
 export function TracesView() {
   const criteria = getCriteriaFromUrl();
-  const { q, to, isSpanList = false } = criteria;
+  const { q, to, order, isSpanList = false } = criteria;
   const search = useSearch(criteria);
   useSearchBox({
     label: 'Search traces, such as service:checkout error >200ms',
@@ -117,7 +109,6 @@ export function TracesView() {
   });
   const chart = useChart(criteria, search?.requestedAtMs);
   const { histogram } = chart;
-  const order = getSelectedOrder();
   const rows = useMemo((): readonly Row[] => {
     if (search === null) return [];
     if (isSpanList) return getListedSpans(search).map((listedSpan) => ({ trace: listedSpan.trace, listedSpan }));
@@ -219,7 +210,7 @@ export function TracesView() {
       )}
       <div class="listed">
         <section class={`card flush results ${isSpanList ? 'spans' : ''}`} aria-label="Results">
-          <ListHeader criteria={criteria} search={search} order={order} refresh={() => startSearch(criteria)} />
+          <ListHeader criteria={criteria} search={search} refresh={() => startSearch(criteria)} />
           {isSpanList || search === null ? null : <ServiceLegend traces={search.traces} />}
           {rows.length === 0 ? null : <ColumnHeaders columns={columns} isSpanList={isSpanList} />}
           <ol
@@ -333,7 +324,7 @@ function SpanRow({
   const { service, name, startNs, durationNs, failed: hasFailed } = listedSpan.span;
   const spanDurationNs = Number(durationNs);
   return (
-    <li class={isMarked ? 'marked' : ''} {...(isCurrent ? { 'aria-current': 'true' as const } : {})}>
+    <li class={isMarked ? 'marked' : ''} aria-current={isCurrent || undefined}>
       <a href={buildSpanLink(listedSpan)}>
         <StartTime startNs={startNs} zone={settings.value.zone} />
         <ServiceCell service={service} />{' '}
@@ -354,8 +345,7 @@ function SpanRow({
   );
 }
 
-// A histogram, tagged with the query that produced it.
-
+/** A histogram, tagged with the query that produced it. */
 interface HistogramResult {
   readonly queryKey: string;
   readonly histogram: TraceHistogram;

@@ -7,7 +7,6 @@ import { replaceParameters, navigate, currentLocation } from '../../router.ts';
 import { getJson } from '../../api.ts';
 import type { ChartCursor } from '../../charts/time-chart.tsx';
 import { formatCompact, formatClock, formatCount, formatDollars, toMs } from '../../format.ts';
-import { useRowShortcuts } from '../../shortcuts.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
 import { Card, EmptyState } from '../../shared/layout.tsx';
 import { getPeriod } from '../../shared/period.ts';
@@ -29,7 +28,7 @@ import { AgentsHeader, useAgentsSearchBox } from './agents-header.tsx';
 import { buildUsageRows } from './usage-rows.ts';
 import { UsageCharts } from './usage-charts.tsx';
 import { UsageNotes } from './usage-summary.tsx';
-import { useRowSelection } from '../../shared/use-row-selection.ts';
+import { useRowNavigation } from '../../shared/use-row-navigation.ts';
 
 export function ConversationsView() {
   const { q = '', failed, sort } = currentLocation.value.parameters;
@@ -57,14 +56,10 @@ function ConversationList({ q, isFailed, isSortedByCost }: ConversationListProps
   // The usage totals rank all conversations, but do not reveal which of them match a filter.
   const canRank = isSortedByCost && !isFiltered;
   const isRanked = canRank && usageRows.length > maxCostliestConversations;
-  const query =
-    canRank && usageRequest.isLoading
-      ? null
-      : buildAgentsQuery(isRanked ? buildCostliestQuery(usageRows) : q, isFailed);
-  const { value, error, isLoading, retry } = useRequest<LoadedConversations | null>(
-    `${query} ${previousPage?.next}`,
+  const query = buildAgentsQuery(isRanked ? buildCostliestQuery(usageRows) : q, isFailed);
+  const { value, error, isLoading, retry } = useRequest<LoadedConversations>(
+    canRank && usageRequest.isLoading ? null : `${query} ${previousPage?.next}`,
     async (signal, onPartial) => {
-      if (query === null) return null;
       const search = createTraceSearch(period.getParameters(), signal);
       let loaded = await fetchConversations(query, previousPage, search, onPartial);
       // A ranking is complete only when each of its conversations has been found.
@@ -81,13 +76,7 @@ function ConversationList({ q, isFailed, isSortedByCost }: ConversationListProps
     : conversations;
   const getExcerpt = useExcerpts(q, rows, value?.matchingIds);
   const cursor = useSignal<ChartCursor | null>(null);
-  const tableBodyRef = useRef<HTMLTableSectionElement>(null);
-  const [selectedRow, select] = useRowSelection(tableBodyRef, rows.length);
-  useRowShortcuts(selectedRow, select, {
-    open: () => {
-      const row = rows[selectedRow];
-      if (row !== undefined) navigate(row.href);
-    },
+  const { listRef, selectedRow } = useRowNavigation(rows, ({ href }) => href, {
     back: () => (q === '' ? navigate('/ui/') : replaceParameters({ q: null })),
   });
   const nextCursor = value?.next ?? null;
@@ -143,7 +132,7 @@ function ConversationList({ q, isFailed, isSortedByCost }: ConversationListProps
               <th class="number">Cost</th>
             </tr>
           </thead>
-          <tbody ref={tableBodyRef}>
+          <tbody ref={listRef}>
             {rows.map((row, index) => (
               <ConversationItem key={row.key} row={row} excerpt={getExcerpt(row)} isCurrent={index === selectedRow} />
             ))}
@@ -204,7 +193,7 @@ interface ConversationItemProps {
 function ConversationItem({ row, excerpt, isCurrent }: ConversationItemProps) {
   const { href, startNs, agent, firstMessage, failure, turnCount, tokens, cost, isCostPartial } = row;
   return (
-    <tr {...(isCurrent ? { 'aria-current': 'true' as const } : {})}>
+    <tr aria-current={isCurrent || undefined}>
       <td>
         <TurnTime startNs={startNs} />
       </td>

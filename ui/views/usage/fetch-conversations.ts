@@ -1,7 +1,7 @@
 /**
  * Loads the traces behind the conversation list. A search or a page boundary selects only some turns of a conversation,
- * so the other turns are fetched afterwards. Otherwise a row's failure, first message and totals would depend on how the
- * conversation was found.
+ * so the other turns are fetched afterwards. Otherwise a row's failure, first message and totals would depend on how
+ * the conversation was found.
  */
 import type { RankedTrace } from '../../../src/common/api-types.ts';
 import { streamJsonLines, type QueryParameters } from '../../api.ts';

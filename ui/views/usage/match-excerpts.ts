@@ -1,6 +1,7 @@
 /** Finds the text that made a conversation match a search, for display in its row. */
 import type { TurnStep, TurnsResponse } from '../../../src/otlp/agents/turn.ts';
 import { getJson, type QueryParameters } from '../../api.ts';
+import { capitalize } from '../../format.ts';
 import { unquoteQueryString } from '../../search-box/query-syntax.ts';
 
 export interface MatchExcerpt {
@@ -17,7 +18,7 @@ export interface SearchTerm {
   readonly role: string | null;
 }
 
-/** Matches a text condition, or any other quoted string, which is consumed so that its content is not mistaken for one. */
+/** Matches a text condition. It also consumes other quoted strings, whose content could resemble such a condition. */
 const conditionPattern = /(?<![^\s{(])(?:text|said(?:\.(\w+))?):("(?:[^"\\]|\\.)*"|[^\s(){}"]+)|"(?:[^"\\]|\\.)*"/g;
 
 /** Returns the texts that the query searches for. Negated conditions are omitted. */
@@ -50,7 +51,7 @@ function listTexts({ said: messages, tool, error }: TurnStep): { role: string; s
   const messageTexts = messages.flatMap(({ role, parts }) =>
     parts.map((part) => ({
       role,
-      source: role.charAt(0).toUpperCase() + role.slice(1),
+      source: capitalize(role),
       text:
         'text' in part
           ? part.text

@@ -127,7 +127,7 @@ export function UsageTable({ kind, rows, sort, q, selectedRow, body }: UsageTabl
               <bdi title={row.value}>{row.value || '(empty)'}</bdi>
             );
           return (
-            <tr key={row.value} {...(index === selectedRow ? { 'aria-current': 'true' as const } : {})}>
+            <tr key={row.value} aria-current={index === selectedRow || undefined}>
               <th scope="row" class="truncate">
                 {query === null ? (
                   name

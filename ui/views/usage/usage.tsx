@@ -1,23 +1,22 @@
 /** The usage view: calls, failures, tokens and cost, by model, agent, tool or user. */
 import { useSignal } from '@preact/signals';
-import { useMemo, useRef } from 'preact/hooks';
+import { useMemo } from 'preact/hooks';
 import type { UsageResponse } from '../../../src/common/api-types.ts';
 import { replaceParameters, navigate, currentLocation } from '../../router.ts';
 import { getJson } from '../../api.ts';
 import type { ChartCursor } from '../../charts/time-chart.tsx';
 import { formatClock, toMs } from '../../format.ts';
-import { useRowShortcuts } from '../../shortcuts.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
 import { Card } from '../../shared/layout.tsx';
 import { copyPeriodLink, getPeriod, buildTracesLink } from '../../shared/period.ts';
 import { useRequest } from '../../shared/use-request.ts';
 import { settings } from '../../settings.ts';
 import { AgentsHeader, useAgentsSearchBox } from './agents-header.tsx';
-import { type UsageGrouping, buildUsageQuery, buildUsageRows, sumUsage } from './usage-rows.ts';
+import { type UsageGrouping, type UsageRow, buildUsageQuery, buildUsageRows, sumUsage } from './usage-rows.ts';
 import { UsageCharts } from './usage-charts.tsx';
 import { sortUsageRows, UsageTable } from './usage-table.tsx';
 import { UsageNotes, summarizeUsage } from './usage-summary.tsx';
-import { useRowSelection } from '../../shared/use-row-selection.ts';
+import { useRowNavigation } from '../../shared/use-row-navigation.ts';
 
 export function UsageView({ kind }: { readonly kind: UsageGrouping }) {
   const { q = '', sort } = currentLocation.value.parameters;
@@ -37,18 +36,12 @@ export function UsageView({ kind }: { readonly kind: UsageGrouping }) {
     [value, sort],
   );
   const cursor = useSignal<ChartCursor | null>(null);
-  const tableBodyRef = useRef<HTMLTableSectionElement>(null);
-  const [selectedRow, select] = useRowSelection(tableBodyRef, rows.length);
   useAgentsSearchBox('Filter calls, for example agent:support service:shop');
-  useRowShortcuts(selectedRow, select, {
-    open: () => {
-      const row = rows[selectedRow];
-      const query =
-        value === null || row === undefined
-          ? null
-          : buildUsageQuery({ kind: value.kind, value: row.value, q: value.q });
-      if (query !== null) navigate(buildTracesLink(query));
-    },
+  const getRowLink = (row: UsageRow): string | null => {
+    const query = value && buildUsageQuery({ kind: value.kind, value: row.value, q: value.q });
+    return query === null ? null : buildTracesLink(query);
+  };
+  const { listRef, selectedRow } = useRowNavigation(rows, getRowLink, {
     back: () => (q === '' ? navigate('/ui/') : replaceParameters({ q: null })),
     ...(value === null ? {} : { copyLink: () => copyPeriodLink(value.response.fromMs, getEndMs(value.response)) }),
   });
@@ -84,7 +77,7 @@ export function UsageView({ kind }: { readonly kind: UsageGrouping }) {
               sort={sort}
               q={value.q}
               selectedRow={selectedRow}
-              body={tableBodyRef}
+              body={listRef}
             />
           </Card>
           <UsageNotes kind={value.kind} response={value.response} />
