@@ -177,7 +177,7 @@ export class CellFanOut {
         return this.fetchFromCell(cell, path, parameters);
       }),
     );
-    return (await Promise.all(requests)).filter((response) => response !== null).map(parseJsonBody<Body>);
+    return (await Promise.all(requests)).filter((response) => response !== null).map(parseJsonBody) as Body[];
   }
 
   /**
@@ -294,7 +294,7 @@ export class CellFanOut {
   }
 }
 
-export const parseJsonBody = <Body>({ body }: CellResponse): Body => JSON.parse(body.toString()) as Body;
+export const parseJsonBody = ({ body }: CellResponse): unknown => JSON.parse(body.toString());
 
 export const isBadRequest = (error: unknown): boolean => error instanceof QuorateError && error.code === 'bad-request';
 

@@ -150,7 +150,7 @@ export class FederatedSearchService implements NodeSearches {
         ),
       ),
     );
-    const estimates = responses.filter((response) => response !== null).map(parseJsonBody<ArchiveScanEstimate>);
+    const estimates = responses.filter((response) => response !== null).map(parseJsonBody) as ArchiveScanEstimate[];
     return {
       hasArchive: estimates.some(({ hasArchive }) => hasArchive),
       files: estimates.reduce((sum, { files }) => sum + files, 0),
@@ -326,7 +326,7 @@ async function* findCandidatesInCell(
     const request = { ...parameters, limit, after };
     const response = await retryWhileBehind(() => fetchPage(cell, request, fanOut, state), minIndex, fanOut.clock);
     if (response === null) return;
-    const { traces, searchedTo, next, expired, skippedFiles = [] }: CellPage = parseJsonBody(response);
+    const { traces, searchedTo, next, expired, skippedFiles = [] } = parseJsonBody(response) as CellPage;
     // The cell's search covered the log at least up to this index. Spans that arrive later appear on no page.
     if (!state.snapshot.has(cell)) state.snapshot.set(cell, getAppliedIndex(response));
     state.hasExpired ||= expired === true;
@@ -375,7 +375,7 @@ async function fetchPage(
     // Other nodes of the cell may have an archive. Health probes may be outdated or unauthorized, so fetch the status.
     const response = await fanOut.fetchFromCell(cell, '/api/v1/cluster', {});
     if (response === null) return null;
-    const { archive } = parseJsonBody<MemberStatus>(response);
+    const { archive } = parseJsonBody(response) as MemberStatus;
     if (archive?.holdsBack !== true) return fetchWith({});
     throw archive.settings === null ? createCellUnavailableError(cell, createArchiveUnreadableError()) : error;
   });

@@ -20,7 +20,7 @@ export async function tempoTagRoutes(server: FastifyInstance, options: FanOutOpt
   const fetchFromCells = async <Body>(path: string, query: CellParameters, reply: FastifyReply): Promise<Body[]> => {
     const responses = await CellFanOut.run(options, null, (fanOut) => fanOut.fetchAll(`/tempo${path}`, query));
     markPartial(reply, ...responses.flatMap(({ headers }) => String(headers['quorate-partial'] ?? '').split(', ')));
-    return responses.map(parseJsonBody<Body>);
+    return responses.map(parseJsonBody) as Body[];
   };
 
   server.get<TagRoute>('/api/v2/search/tags', readRouteOptions, async ({ query }, reply) => {
