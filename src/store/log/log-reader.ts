@@ -150,6 +150,7 @@ export class LogReader {
       } catch (error) {
         const repair = error instanceof CorruptEntryError ? this.#repairs.get(error.index) : undefined;
         if (repair === undefined) throw error;
+        if (this.#isClosed) throw createClosedError();
         await this.#waitForRepair(repair, deadlineMs);
       }
     }

@@ -420,6 +420,17 @@ describe('a waiting read', () => {
     ]);
   });
 
+  test('fails when the reader closes while the entry is still being read from disk', async () => {
+    const fixture = await openFixture();
+    fixture.corrupt(5);
+    fixture.read(5);
+    await fixture.runFor(settleMs);
+    const pendingRead = fixture.read(5);
+    fixture.reader.close();
+    await fixture.runFor(settleMs);
+    expect(pendingRead.outcome).toMatchObject({ message: 'the log is closed' });
+  });
+
   test('fails when the repair cannot be written, which stops the node (rule A5)', async () => {
     const fixture = await openFixture();
     fixture.corrupt(5);
