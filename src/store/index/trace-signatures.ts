@@ -33,10 +33,11 @@ export function findNextSignatureGroup(
   windows: readonly StoredWindow[],
   maxBytes: number,
 ): readonly StoredWindow[] | null {
-  const windowsWithFilters = windows.filter(({ hasSignatures }) => !hasSignatures);
-  if (windowsWithFilters.reduce((sum, { filterBytes }) => sum + filterBytes, 0) <= maxBytes) return null;
-  const groupStart = windowsWithFilters.findIndex(({ number }) => number % windowsPerGroup === 0);
-  const group = groupStart < 0 ? [] : windowsWithFilters.slice(groupStart, groupStart + windowsPerGroup);
+  if (windows.reduce((sum, { filterBytes }) => sum + filterBytes, 0) <= maxBytes) return null;
+  // A window that a purge replaces while its group's signatures are being written keeps its filter, so the other
+  // windows of the group may already have signatures.
+  const groupStart = windows.findIndex(({ number, hasSignatures }) => number % windowsPerGroup === 0 && !hasSignatures);
+  const group = groupStart < 0 ? [] : windows.slice(groupStart, groupStart + windowsPerGroup);
   // A window's record includes its Bloom filter, so the filter can be dropped only if no backfill will rewrite the
   // record.
   return group.length === windowsPerGroup && group.every(({ isComplete }) => isComplete) ? group : null;

@@ -1,4 +1,4 @@
-/** Hourly and partial rollups during a purge. They must never count spans that have been purged from their windows. */
+/** The index's background work during a purge. No rollup may count spans that have been purged from its windows. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { unlimited } from '../../../src/platform/semaphore.ts';
 import { asIndex, type Entry } from '../../../src/raft/types.ts';
@@ -6,9 +6,11 @@ import type { Rollups } from '../../../src/store/blocks/rollups.ts';
 import { removeTracesSync } from '../../../src/store/blocks/trace-removal.ts';
 import type { SearchableHour } from '../../../src/store/index/searchable-window.ts';
 import { SummaryReader } from '../../../src/store/index/summary-reader.ts';
+import type { TraceIndexerOptions } from '../../../src/store/index/trace-indexer.ts';
 import { WindowUpdater } from '../../../src/store/index/window-updater.ts';
 import { withPurgedPayload } from '../../../src/store/log/entry.ts';
 import { simCodec } from '../../sim/platform/codec.ts';
+import { createSmallExport } from '../../support/otlp-workload.ts';
 import { allTraces } from '../packs/pack-fixtures.ts';
 import { IndexedNode, sumRollups } from './indexed-node.ts';
 
@@ -16,13 +18,14 @@ import { IndexedNode, sumRollups } from './indexed-node.ts';
 class PurgingNode extends IndexedNode {
   readonly #purgedBlocks: Set<number>;
 
-  constructor(seed = 1, flushEntries = 1) {
+  constructor(seed = 1, flushEntries = 1, options: Partial<TraceIndexerOptions> = {}) {
     const purgedBlocks = new Set<number>();
     const purgeEntry = (entry: Entry): Entry =>
       purgedBlocks.has(entry.index)
         ? withPurgedPayload(entry, removeTracesSync(entry.payload, allTraces, simCodec), entry.index)
         : entry;
     super(seed, {
+      ...options,
       flushEntries,
       entries: { readRange: async (...range) => (await this.log.readRange(...range)).map(purgeEntry) },
     });
@@ -121,9 +124,8 @@ test('a power failure at any point of a purge leaves no hourly rollup with purge
   }
 });
 
-test('a purge deletes an hourly rollup whose write was already in progress', async () => {
-  const node = new PurgingNode();
-  const { machine } = node;
+/** Holds back the unsynced writes to the index, which only background work makes, until `resume` is called. */
+function pauseBackgroundWrites({ machine }: IndexedNode): { isWriting: Promise<void>; resume: () => void } {
   const [isWriting, mayWrite] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
   const { disk } = machine.platform;
   const openKeyValue = disk.openKeyValue.bind(disk);
@@ -139,13 +141,38 @@ test('a purge deletes an hourly rollup whose write was already in progress', asy
     };
     return store;
   };
+  return { isWriting: isWriting.promise, resume: mayWrite.resolve };
+}
+
+test('a purge during the write of signatures does not mix the windows of two groups', async () => {
+  const node = new PurgingNode(1, 1_000, { windowBytes: 1, flushWindows: 128, maxFilterBytes: 0 });
+  node.entryIntervalMs = 1;
+  const { isWriting, resume } = pauseBackgroundWrites(node);
+  const writeSignatures = vi.spyOn(WindowUpdater.prototype, 'writeSignatures');
+  onTestFinished(() => writeSignatures.mockRestore());
+  await node.start();
+  for (let i = 0; i < 128; i += 1) await node.append([createSmallExport(node.random, { spans: 1 }).body]);
+  await node.machine.wait(node.indexer.maybeFlush());
+  void node.indexer.maybeFlush();
+  await node.machine.wait(isWriting);
+  await node.machine.wait(node.purge(1));
+  resume();
+  await node.runBackgroundWork();
+  const groups = writeSignatures.mock.calls.map(([windows]) => `${windows[0]?.number}-${windows.at(-1)?.number}`);
+  expect(new Set(groups)).toEqual(new Set(['0-63', '64-127']));
+});
+
+test('a purge deletes an hourly rollup whose write was already in progress', async () => {
+  const node = new PurgingNode();
+  const { machine } = node;
+  const { isWriting, resume } = pauseBackgroundWrites(node);
   await node.start();
   await node.appendAndFlush(4);
   void node.indexer.maybeFlush();
-  await machine.wait(isWriting.promise);
+  await machine.wait(isWriting);
   const purge = node.purge(2);
   await node.runBackgroundWork();
-  mayWrite.resolve();
+  resume();
   await machine.wait(purge);
   await node.runBackgroundWork();
   expect(node.hourStarts).toEqual([]);
