@@ -46,8 +46,8 @@ export class WindowUpdater {
   readonly #store: IndexStore;
   readonly #windows: WindowList;
   readonly #options: WindowUpdaterOptions;
-  /** Keeps the write of an hourly rollup from overtaking the replacement of a window that it was computed from. */
-  readonly #withHourLock = createMutex();
+  /** Keeps a summary or rollup from being written after the replacement of a window that it was computed from. */
+  readonly #withReplacementLock = createMutex();
   /**
    * The hour of the last replaced window. A purge proceeds in log order, so this hour is likely to change again, and
    * rolling it up after every replacement would be quadratic in its windows.
@@ -83,7 +83,7 @@ export class WindowUpdater {
    * no data is lost.
    */
   async addSummary({ first, last }: WindowInfo, summary: WindowSummary, rollups: WindowRollups): Promise<void> {
-    await this.#store.protect(async () => {
+    const writeRecords = async (): Promise<void> => {
       const window = this.#windows.stored.find((candidate) => candidate.first === first && candidate.last === last);
       // The window may have been replaced in the meantime, and a summary of its old entries must not be restored.
       if (window === undefined || window.isComplete || !summary.isComplete) return;
@@ -106,7 +106,8 @@ export class WindowUpdater {
       ]);
       window.hasRollups = true;
       window.times ??= summary.times;
-    });
+    };
+    await this.#store.protect(() => this.#withReplacementLock(writeRecords));
   }
 
   /** The windows of the newest closed hour that has no hourly rollup and is not being purged, or null. */
@@ -140,7 +141,7 @@ export class WindowUpdater {
     }
     const hour = getHourlyRollupRef(windows);
     const record = createPutRecord(hourlyRollupsKey(hour.number), accumulator.snapshot()().encode(codec));
-    await this.#withHourLock(async () => {
+    await this.#withReplacementLock(async () => {
       const store = await this.#store.kvStore;
       // A window may have been replaced in the meantime. After a reset, these numbers belong to different windows.
       if (!this.#canRollUp(windows)) return;
@@ -204,7 +205,7 @@ export class WindowUpdater {
       const store = await this.#store.kvStore;
       const oldShard = await this.#store.read((kvStore) => kvStore.get(filterKey(number, 0)));
       const shardBytes = Math.max(oldShard?.length ?? 0, summary.getFilterShard(0).length);
-      const lastWindowOfHour = await this.#withHourLock(async () => {
+      const lastWindowOfHour = await this.#withReplacementLock(async () => {
         if (!this.#windows.isCurrent(window)) return null;
         const hourWindows = findHourWindows(this.#windows.stored, window);
         const hour = getHourlyRollupRef(hourWindows);
