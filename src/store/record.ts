@@ -2,8 +2,9 @@
  * The encoding that all stored records share: integers are big-endian, and the first four bytes hold a CRC-32 of the
  * rest. The checksum has the same position in every format, so corruption can be distinguished from a newer format.
  */
+import type { Codec } from '../platform/codec.ts';
 import { crc32 } from '../platform/digest.ts';
-import { CorruptionError } from './storage-errors.ts';
+import { CorruptionError, UnsupportedFormatError } from './storage-errors.ts';
 import { type Reader, ShapeError } from './shape.ts';
 
 export const checksumBytes = 4;
@@ -82,6 +83,32 @@ export function validateFields<T>(schema: Reader<T>, fields: unknown, location: 
     throw error instanceof ShapeError ? new CorruptionError(location, error.message, { cause: error }) : error;
   }
 }
+
+const compressedHeaderBytes = 1 + 4;
+
+/** Layout: format version u8 | raw size u32 | one compressed frame. There is no checksum. */
+export function encodeCompressed(raw: Uint8Array, version: number, codec: Codec): Uint8Array {
+  const frame = codec.compress(raw);
+  const bytes = new Uint8Array(compressedHeaderBytes + frame.length);
+  bytes[0] = version;
+  setUint32(bytes, 1, raw.length);
+  bytes.set(frame, compressedHeaderBytes);
+  return bytes;
+}
+
+/** The inverse of `encodeCompressed`. Throws `CorruptionError`, or `UnsupportedFormatError` above `maxVersion`. */
+export function decodeCompressed(bytes: Uint8Array, maxVersion: number, codec: Codec, location: string): Uint8Array {
+  if ((bytes[0] ?? 0) > maxVersion) throw new UnsupportedFormatError(location, `format ${bytes[0]}`);
+  if (bytes.length <= compressedHeaderBytes) throw new CorruptionError(location, 'data is truncated');
+  try {
+    return codec.decompress(bytes.subarray(compressedHeaderBytes), getUint32(bytes, 1));
+  } catch (error) {
+    throw new CorruptionError(location, 'decompression failed', { cause: error });
+  }
+}
+
+/** Returns the smallest key that sorts after `key`. */
+export const successorKey = (key: Uint8Array): Uint8Array => Uint8Array.of(...key, 0);
 
 /** Writes a safe integer as 8 bytes. */
 export function setUint64(view: DataView, offset: number, value: number): void {

@@ -210,4 +210,5 @@ export const hash: Reader<EntryHash> = (value) => {
  */
 export const storedReplica = string as Reader<ReplicaId>;
 export const storedHash = string as Reader<EntryHash>;
+export const storedEntryRef = shape({ index: logIndex, hash: storedHash });
 export const storedPosition: Reader<LogPosition> = shape({ index: logIndex, term, hash: storedHash });

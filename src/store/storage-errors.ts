@@ -2,11 +2,12 @@
  * Errors for stored data that cannot be used. Corruption, a newer format and missing data are always reported as
  * distinct errors.
  */
+import { DiskError } from '../platform/disk-error.ts';
 import type { LogIndex } from '../raft/types.ts';
 
 /** Stored bytes differ from what was written: a checksum, length or hash does not match, or a record is malformed. */
 export class CorruptionError extends Error {
-  override readonly name = 'DamagedError';
+  override readonly name = 'CorruptionError';
   /** Identifies the record, for example `log entry 17`. */
   readonly location: string;
   /** Describes the corruption, for example `checksum mismatch`. */
@@ -28,6 +29,18 @@ export class CorruptEntryError extends CorruptionError {
     this.index = index;
   }
 }
+
+/** Whether the error means that stored bytes are wrong, rather than that a read failed. */
+export const isCorruption = (error: unknown): error is Error =>
+  error instanceof CorruptionError || (error instanceof DiskError && error.code === 'damaged');
+
+/** Returns an error handler that gives `fallback` for corruption, and rethrows any other error. */
+export const ignoreCorruption =
+  <Fallback>(fallback: Fallback) =>
+  (error: unknown): Fallback => {
+    if (isCorruption(error)) return fallback;
+    throw error;
+  };
 
 /** Intact data in a newer format. An older binary must reject such data, and never repair or truncate it (rule B4). */
 export class UnsupportedFormatError extends Error {

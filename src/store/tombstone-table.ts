@@ -5,8 +5,9 @@
 import { traceIdBytes } from '../otlp/constants.ts';
 import { asIndex, type LogIndex } from '../raft/types.ts';
 import { type Fingerprint, computeFingerprintAt, computeFingerprint, FingerprintTable } from './blocks/fingerprint.ts';
+import { growArray } from './blocks/grow-array.ts';
 import type { TombstonePart } from './log/tombstone-record.ts';
-import { toDataView } from './record.ts';
+import { toDataView, toHex } from './record.ts';
 
 export interface DeletedTraceIds {
   readonly isEmpty: boolean;
@@ -100,11 +101,7 @@ export class TombstoneTable implements DeletedTraceIds {
     const ordinal = this.#fingerprints.add(fingerprint);
     if (ordinal < size) return this.#matchesId(ordinal, traceIds, offset);
     const start = ordinal * traceIdBytes;
-    if (this.#ids.length === start) {
-      const newIds = new Uint8Array(2 * this.#ids.length);
-      newIds.set(this.#ids);
-      this.#ids = newIds;
-    }
+    if (this.#ids.length === start) this.#ids = growArray(this.#ids);
     for (let byte = 0; byte < traceIdBytes; byte += 1) this.#ids[start + byte] = traceIds[offset + byte] as number;
     return true;
   }
@@ -169,11 +166,7 @@ class SuffixFilter {
   #size = 0;
 
   add(traceIds: Uint8Array, offset: number): void {
-    if (this.#size === this.#suffixes.length) {
-      const suffixes = new Uint32Array(2 * this.#suffixes.length);
-      suffixes.set(this.#suffixes);
-      this.#suffixes = suffixes;
-    }
+    if (this.#size === this.#suffixes.length) this.#suffixes = growArray(this.#suffixes);
     const suffix = readSuffix(traceIds, offset);
     this.#suffixes[this.#size] = suffix;
     this.#size += 1;
@@ -203,4 +196,4 @@ const readSuffix = (bytes: Uint8Array, offset: number): number =>
   (bytes[offset + 15] as number);
 
 const formatTraceId = (bytes: Uint8Array, offset: number): string =>
-  Buffer.from(bytes.buffer, bytes.byteOffset + offset, traceIdBytes).toString('hex');
+  toHex(bytes.subarray(offset, offset + traceIdBytes));

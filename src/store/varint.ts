@@ -2,8 +2,11 @@
  * Varint encoding of unsigned 32-bit integers, as in protobuf, and a writer and reader for the columnar formats built
  * on it.
  */
-/** Returns the encoded size of `value`. */
+import { setUint64, toDataView } from './record.ts';
 
+export const maxVarintBytes = 5;
+
+/** Returns the encoded size of `value`. */
 export function measureVarint(value: number): number {
   let bytes = 1;
   for (let remainingBits = value >>> 7; remainingBits > 0; remainingBits >>>= 7) bytes += 1;
@@ -50,6 +53,13 @@ export class ByteWriter {
     this.writeByte(remaining);
   }
 
+  /** Writes a safe integer as eight big-endian bytes. */
+  writeUint64(value: number): void {
+    this.#reserve(8);
+    setUint64(toDataView(this.#buffer), this.#length, value);
+    this.#length += 8;
+  }
+
   /** Writes the numbers at positions [start, end). */
   writeVarints(numbers: Uint8Array | Uint32Array, start = 0, end = numbers.length): void {
     if (end <= start) return;
@@ -87,8 +97,6 @@ export class ByteWriter {
     this.#buffer = newBuffer;
   }
 }
-
-const maxVarintBytes = 5;
 
 /** A sequential reader. After the first truncated or oversized value, `isValid` is false and `readVarint` returns 0. */
 export class VarintReader {
@@ -216,7 +224,7 @@ export class StringColumn {
   readonly ends: Uint32Array;
 
   constructor(bytes: Uint8Array, ends: Uint32Array) {
-    this.view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+    this.view = toDataView(bytes);
     this.ends = ends;
   }
 

@@ -6,36 +6,20 @@
  */
 import { limits } from '../../common/limits.ts';
 import { isRecordScope } from '../../otlp/logs/stored-record.ts';
+import type { SpanTable } from '../../otlp/span-table.ts';
 import type { Codec } from '../../platform/codec.ts';
 import { runSync } from '../../platform/executor.ts';
 import { formatBlockId, sectionTags } from './block-format.ts';
-import { encodeBlock, encodeRecordCount } from './block-encoding.ts';
-import { growArray } from './columns.ts';
-import { encodeExports, type ExportOrigin, listExports, type ListedExport } from './export-list.ts';
+import { encodeBlock, encodeRecordCount, toBigInt } from './block-encoding.ts';
+import { growArray } from './grow-array.ts';
+import { encodeExports, type ExportOrigin, listExports, type ListedExport, type WalkedSpans } from './export-list.ts';
 import { computeFingerprintAt, FingerprintTable } from './fingerprint.ts';
 import { FrameWriter } from './frame-writer.ts';
 import { encodeSummary, type SummaryFormat } from './block-summary.ts';
 import { Summarizer } from './summarizer.ts';
 import { invariant } from '../../raft/invariant.ts';
-import { noId, type BlockScope, ScopeTable } from './scope-table.ts';
+import { noId, ScopeTable } from './scope-table.ts';
 import { toDataView } from '../record.ts';
-
-/** The subset of `WalkedExport` that the builder needs. Each column has one value per span. */
-export interface WalkedSpans {
-  readonly spanCount: number;
-  readonly scopes: readonly BlockScope[];
-  readonly spans: {
-    readonly scope: Uint32Array;
-    readonly start: Uint32Array;
-    readonly end: Uint32Array;
-    readonly traceIdOffset: Uint32Array;
-    readonly spanIdOffset: Uint32Array;
-    readonly startTimeHigh: Uint32Array;
-    readonly startTimeLow: Uint32Array;
-    readonly endTimeHigh: Uint32Array;
-    readonly endTimeLow: Uint32Array;
-  };
-}
 
 export interface SealedBlock {
   readonly id: string;
@@ -176,7 +160,7 @@ export class BlockBuilder {
       this.#updateTimeRange(walked.spans, span);
     }
     this.#recordCount += recordCount;
-    // The list serves to correct span counts, which records are not part of.
+    // The export list is used only to detect spans that were counted twice, so exports of log records are not listed.
     if (recordCount < span - firstSpan)
       for (const listedExport of listExports(request, walked, { ...origin, firstSpan, endSpan: span }))
         this.#exports.push(listedExport);
@@ -209,7 +193,7 @@ export class BlockBuilder {
     this.#traceBytes[trace] = (this.#traceBytes[trace] as number) + bytes;
   }
 
-  #updateTimeRange(spans: WalkedSpans['spans'], span: number): void {
+  #updateTimeRange(spans: SpanTable, span: number): void {
     const startHigh = spans.startTimeHigh[span] as number;
     const startLow = spans.startTimeLow[span] as number;
     const minStart = this.#minStart;
@@ -253,9 +237,10 @@ export class BlockBuilder {
     const payload = encodeBlock({
       bootId: this.#bootId,
       counter,
+      flags: 0,
       spanCount: this.#spanCount,
-      minStart: this.#minStart,
-      maxEnd: this.#maxEnd,
+      minStartUnixNano: toBigInt(this.#minStart),
+      maxEndUnixNano: toBigInt(this.#maxEnd),
       traces: this.#traces,
       frames,
       extraSections: [

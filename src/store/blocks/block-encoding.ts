@@ -2,6 +2,7 @@
 import { crc32 } from '../../platform/digest.ts';
 import {
   blockFormatVersion,
+  type BlockHeader,
   blockMagic,
   frameRecordBytes,
   headerOffsets,
@@ -19,17 +20,11 @@ export interface Uint64 {
   readonly low: number;
 }
 
-export interface BlockContent {
-  /** 32 hex digits. */
-  readonly bootId: string;
-  readonly counter: number;
-  readonly spanCount: number;
-  readonly minStart: Uint64;
-  readonly maxEnd: Uint64;
+export const toBigInt = ({ high, low }: Uint64): bigint => (BigInt(high) << 32n) | BigInt(low);
+
+export interface BlockContent extends Omit<BlockHeader, 'id' | 'traceCount' | 'firstFrameOffset'> {
   readonly traces: FingerprintTable;
   readonly frames: Pick<FrameWriter, 'closedFrames' | 'sliceTraces' | 'sliceLengths'>;
-  /** The header's flags byte. Defaults to 0. */
-  readonly flags?: number;
   /** Optional sections, such as the summary or the IDs of merged blocks. */
   readonly extraSections: readonly Section[];
 }
@@ -77,15 +72,13 @@ function writeHeader(payload: Uint8Array, content: BlockContent, directoryBytes:
   const view = toDataView(payload);
   view.setUint32(headerOffsets.magic, blockMagic);
   view.setUint8(headerOffsets.version, blockFormatVersion);
-  view.setUint8(headerOffsets.flags, content.flags ?? 0);
+  view.setUint8(headerOffsets.flags, content.flags);
   payload.set(Buffer.from(content.bootId, 'hex'), headerOffsets.bootId);
   setUint64(view, headerOffsets.counter, content.counter);
   view.setUint32(headerOffsets.spanCount, content.spanCount);
   view.setUint32(headerOffsets.traceCount, content.traces.size);
-  view.setUint32(headerOffsets.minStart, content.minStart.high);
-  view.setUint32(headerOffsets.minStart + 4, content.minStart.low);
-  view.setUint32(headerOffsets.maxEnd, content.maxEnd.high);
-  view.setUint32(headerOffsets.maxEnd + 4, content.maxEnd.low);
+  view.setBigUint64(headerOffsets.minStart, content.minStartUnixNano);
+  view.setBigUint64(headerOffsets.maxEnd, content.maxEndUnixNano);
   view.setUint32(headerOffsets.directoryBytes, directoryBytes);
 }
 

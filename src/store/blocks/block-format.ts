@@ -100,8 +100,15 @@ const location = 'block';
 /** A block ID consists of its node's boot ID in hex and a counter. It is never reused (rule C1). */
 export const formatBlockId = (bootId: string, counter: number): string => `${bootId}:${counter}`;
 
+/** The stored size of a block ID: a boot ID, followed by a counter u64. */
+export const blockIdBytes = digestSizeBytes + 8;
+
 export interface BlockHeader {
   readonly id: string;
+  /** 32 hex digits. */
+  readonly bootId: string;
+  readonly counter: number;
+  readonly flags: number;
   /** Includes log records. See `readRecordCount`. */
   readonly spanCount: number;
   /** The number of distinct trace fingerprints. */
@@ -115,12 +122,14 @@ export interface BlockHeader {
 
 /** Reads the block's ID, checking only the magic number. Throws `CorruptionError` if the payload is not a block. */
 export function readBlockId(payload: Uint8Array): string {
-  const view = toDataView(payload);
-  if (payload.length < headerOffsets.end || view.getUint32(headerOffsets.magic) !== blockMagic) {
+  if (payload.length < headerOffsets.end || toDataView(payload).getUint32(headerOffsets.magic) !== blockMagic)
     throw new CorruptionError(location, 'invalid block header');
-  }
-  const bootId = toHex(payload.subarray(headerOffsets.bootId, headerOffsets.bootId + digestSizeBytes));
-  return formatBlockId(bootId, getUint64(view, headerOffsets.counter));
+  return readBlockIdAt(payload, headerOffsets.bootId);
+}
+
+export function readBlockIdAt(bytes: Uint8Array, offset: number): string {
+  const counterOffset = offset + digestSizeBytes;
+  return formatBlockId(toHex(bytes.subarray(offset, counterOffset)), getUint64(toDataView(bytes), counterOffset));
 }
 
 /**
@@ -164,13 +173,20 @@ export const readSpanCount = (payload: Uint8Array): number => toDataView(payload
 
 /** Returns the number of log records in a block, without validating the payload. */
 export function readRecordCount(payload: Uint8Array): number {
+  const section = findSection(payload, sectionTags.recordCount);
+  return section === null || section.length < 4 ? 0 : toDataView(section).getUint32(0);
+}
+
+/** Returns a view of the section with this tag, or null. Does not validate the payload. */
+export function findSection(payload: Uint8Array, tag: number): Uint8Array | null {
   const view = toDataView(payload);
-  const end = Math.min(payload.length, headerOffsets.end + view.getUint32(headerOffsets.directoryBytes));
-  for (let offset: number = headerOffsets.end; offset + sectionHeaderBytes + 4 <= end;) {
-    if (payload[offset] === sectionTags.recordCount) return view.getUint32(offset + sectionHeaderBytes);
-    offset += sectionHeaderBytes + view.getUint32(offset + 1);
+  const directoryEnd = Math.min(payload.length, headerOffsets.end + view.getUint32(headerOffsets.directoryBytes));
+  for (let offset: number = headerOffsets.end; offset + sectionHeaderBytes <= directoryEnd;) {
+    const end = offset + sectionHeaderBytes + view.getUint32(offset + 1);
+    if (payload[offset] === tag) return payload.subarray(offset + sectionHeaderBytes, end);
+    offset = end;
   }
-  return 0;
+  return null;
 }
 
 /** Verifies the header and directory, and decodes the header. Throws `CorruptionError` or `UnsupportedFormatError`. */
@@ -185,6 +201,9 @@ export function readBlockHeader(payload: Uint8Array): BlockHeader {
   if (version > blockFormatVersion) throw new UnsupportedFormatError(`block ${id}`, `block format ${version}`);
   return {
     id,
+    bootId: id.slice(0, 2 * digestSizeBytes),
+    counter: getUint64(view, headerOffsets.counter),
+    flags: view.getUint8(headerOffsets.flags),
     spanCount: view.getUint32(headerOffsets.spanCount),
     traceCount: view.getUint32(headerOffsets.traceCount),
     minStartUnixNano: view.getBigUint64(headerOffsets.minStart),

@@ -5,16 +5,16 @@
  */
 import { limits } from '../../common/limits.ts';
 import type { Codec } from '../../platform/codec.ts';
-import { digestSizeBytes } from '../../platform/digest.ts';
 import { CorruptionError } from '../storage-errors.ts';
-import { getUint64, toHex, setUint64, toDataView } from '../record.ts';
-import { encodeRecordCount, encodeBlock, type Uint64 } from './block-encoding.ts';
+import { encodeRecordCount, encodeBlock } from './block-encoding.ts';
 import {
-  formatBlockId,
-  readBlockId,
+  type BlockHeader,
+  blockIdBytes,
+  findSection,
   headerOffsets,
+  readBlockId,
+  readBlockIdAt,
   readRecordCount,
-  sectionHeaderBytes,
   sectionTags,
 } from './block-format.ts';
 import { BlockReader, type Slice } from './block-reader.ts';
@@ -22,9 +22,6 @@ import { FingerprintTable } from './fingerprint.ts';
 import { FrameWriter } from './frame-writer.ts';
 import { noId, ScopeTable } from './scope-table.ts';
 import { SpanCursor } from './span-cursor.ts';
-
-/** The size of a boot ID and a counter. */
-const idBytes = digestSizeBytes + 8;
 
 /** A slice of an input block, with the mapping from its scope IDs to those of the merged block. */
 interface RemappedSlice extends Slice {
@@ -74,15 +71,16 @@ export class BlockMerger {
       frames.endSlice(trace);
     }
     frames.finish(scopes.scopes);
-    const headers = payloads.map((payload) => toDataView(payload));
+    const headers = readers.map(({ header }) => header);
     const exportList = Buffer.concat(readers.map((reader) => reader.exportList));
-    const [firstHeader] = headers as [DataView, ...DataView[]];
+    const { bootId, counter } = headers[0] as BlockHeader;
     return encodeBlock({
-      bootId: toHex(new Uint8Array(firstHeader.buffer, firstHeader.byteOffset + headerOffsets.bootId, digestSizeBytes)),
-      counter: getUint64(firstHeader, headerOffsets.counter),
-      spanCount: headers.reduce((sum, header) => sum + header.getUint32(headerOffsets.spanCount), 0),
-      minStart: findExtreme(headers, headerOffsets.minStart, (a, b) => a < b),
-      maxEnd: findExtreme(headers, headerOffsets.maxEnd, (a, b) => a > b),
+      bootId,
+      counter,
+      flags: 0,
+      spanCount: headers.reduce((sum, { spanCount }) => sum + spanCount, 0),
+      minStartUnixNano: headers.map((header) => header.minStartUnixNano).reduce((a, b) => (a < b ? a : b)),
+      maxEndUnixNano: headers.map((header) => header.maxEndUnixNano).reduce((a, b) => (a > b ? a : b)),
       traces,
       frames,
       extraSections: [
@@ -103,28 +101,8 @@ function copySpans({ raw, start, end, scopeIds }: RemappedSlice, frames: FrameWr
   }
 }
 
-function findExtreme(
-  headers: readonly DataView[],
-  offset: number,
-  isMoreExtreme: (a: bigint, b: bigint) => boolean,
-): Uint64 {
-  const values = headers.map((header) => header.getBigUint64(offset));
-  const extreme = values.reduce((current, value) => (isMoreExtreme(value, current) ? value : current));
-  return { high: Number(extreme >> 32n), low: Number(extreme & 0xffff_ffffn) };
-}
-
-function encodeIds(payloads: readonly Uint8Array[]): Uint8Array {
-  const section = new Uint8Array(payloads.length * idBytes);
-  for (const [i, payload] of payloads.entries()) {
-    section.set(payload.subarray(headerOffsets.bootId, headerOffsets.bootId + digestSizeBytes), i * idBytes);
-    setUint64(
-      toDataView(section),
-      i * idBytes + digestSizeBytes,
-      getUint64(toDataView(payload), headerOffsets.counter),
-    );
-  }
-  return section;
-}
+const encodeIds = (payloads: readonly Uint8Array[]): Uint8Array =>
+  Buffer.concat(payloads.map((payload) => payload.subarray(headerOffsets.bootId, headerOffsets.bootId + blockIdBytes)));
 
 /**
  * Returns the block's ID, followed by the IDs of the blocks merged into it. Throws `CorruptionError` if the payload is
@@ -132,22 +110,9 @@ function encodeIds(payloads: readonly Uint8Array[]): Uint8Array {
  */
 export function readAllBlockIds(payload: Uint8Array): string[] {
   const ids = [readBlockId(payload)];
-  const view = toDataView(payload);
-  const directoryEnd = headerOffsets.end + view.getUint32(headerOffsets.directoryBytes);
-  let offset: number = headerOffsets.end;
-  while (offset + sectionHeaderBytes <= directoryEnd) {
-    const start = offset + sectionHeaderBytes;
-    const end = start + view.getUint32(offset + 1);
-    if (view.getUint8(offset) === sectionTags.mergedIds) {
-      for (let idOffset = start; idOffset + idBytes <= end; idOffset += idBytes)
-        ids.push(
-          formatBlockId(
-            toHex(payload.subarray(idOffset, idOffset + digestSizeBytes)),
-            getUint64(view, idOffset + digestSizeBytes),
-          ),
-        );
-    }
-    offset = end;
-  }
+  const section = findSection(payload, sectionTags.mergedIds);
+  if (section === null) return ids;
+  for (let offset = 0; offset + blockIdBytes <= section.length; offset += blockIdBytes)
+    ids.push(readBlockIdAt(section, offset));
   return ids;
 }

@@ -152,24 +152,16 @@ export class BlockReader {
    * the frame is decompressed into it instead of a new buffer.
    */
   frame(frameIndex: number, scratch?: Uint8Array): { readonly raw: Uint8Array; readonly end: number } {
-    const frame = this.#frames[frameIndex];
-    if (frame === undefined) throw new RangeError(`block ${this.header.id} has no frame ${frameIndex}`);
+    const frame = this.#getFrame(frameIndex);
     const raw = scratch === undefined ? this.#getRawFrame(frame) : this.#decompress(frame, scratch);
     return { raw, end: frame.sliceBytes };
   }
 
   /** Returns a frame in its stored, compressed form. */
   getClosedFrame(frameIndex: number): ClosedFrame {
-    const frame = this.#frames[frameIndex];
-    if (frame === undefined) throw new RangeError(`block ${this.header.id} has no frame ${frameIndex}`);
+    const frame = this.#getFrame(frameIndex);
     const { rawBytes, firstSlice, sliceEnd } = frame;
     return { rawBytes, compressed: this.#getCompressed(frame), sliceCount: sliceEnd - firstSlice };
-  }
-
-  /** Yields the slices of one frame. */
-  *frameSlices(frameIndex: number): Generator<Slice, void, void> {
-    const frame = this.#frames[frameIndex];
-    if (frame !== undefined) yield* this.#iterateFrameSlices(frame);
   }
 
   /** Yields every frame, decompressing lazily. If `scratch` is given, it may be reused for each frame. */
@@ -181,10 +173,12 @@ export class BlockReader {
 
   /** Yields every slice. If `scratch` is given, it may be reused for each frame. */
   *slices(scratch?: Uint8Array): Generator<Slice, void, void> {
-    for (const frame of this.#frames) yield* this.#iterateFrameSlices(frame, scratch);
+    for (const frameIndex of this.#frames.keys()) yield* this.frameSlices(frameIndex, scratch);
   }
 
-  *#iterateFrameSlices(frame: Frame, scratch?: Uint8Array): Generator<Slice, void, void> {
+  /** Yields the slices of one frame. */
+  *frameSlices(frameIndex: number, scratch?: Uint8Array): Generator<Slice, void, void> {
+    const frame = this.#getFrame(frameIndex);
     const { scopes } = this;
     const raw = this.#getRawFrame(frame, scratch);
     let start = 0;
@@ -251,6 +245,12 @@ export class BlockReader {
   /** Verifies the checksum of every frame without decompressing it, for example for a block received from a peer. */
   verifyFrames(): void {
     for (const frame of this.#frames) this.#getCompressed(frame);
+  }
+
+  #getFrame(frameIndex: number): Frame {
+    const frame = this.#frames[frameIndex];
+    if (frame === undefined) throw new RangeError(`block ${this.header.id} has no frame ${frameIndex}`);
+    return frame;
   }
 
   #fingerprintAt(slice: number): Fingerprint {

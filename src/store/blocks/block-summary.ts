@@ -10,10 +10,11 @@
  * on demand.
  */
 import type { Codec } from '../../platform/codec.ts';
+import type { Section } from './block-encoding.ts';
 import { sectionTags } from './block-format.ts';
-import { CorruptionError, UnsupportedFormatError } from '../storage-errors.ts';
+import { CorruptionError } from '../storage-errors.ts';
 import { minFormatLevelForRollups } from '../../raft/format-level.ts';
-import { getUint64, setUint64, toDataView } from '../record.ts';
+import { decodeCompressed, encodeCompressed, getUint64, setUint64, toDataView } from '../record.ts';
 import { ByteWriter, type StringColumn, VarintReader } from '../varint.ts';
 import { BlockRollups } from './block-rollups.ts';
 import { validateRollupColumns, readRollupColumns, type SummaryRollupColumns } from './rollup-columns.ts';
@@ -54,7 +55,6 @@ export interface SpanTimes {
 
 /** Returns the two numbers to store for a range. The empty range is stored as 1, 0. */
 const toStoredRange = ({ min, max }: TimeRange): [number, number] => (min > max ? [1, 0] : [min, max]);
-const fromStoredRange = (min: number, max: number): TimeRange => (min > max ? emptyTimeRange : { min, max });
 export const isEmptyRange = ({ min, max }: TimeRange): boolean => min > max;
 
 /** Encodes each range as two u64. */
@@ -65,16 +65,13 @@ export function encodeTimeRanges(ranges: readonly TimeRange[]): Uint8Array {
   return bytes;
 }
 
-export const readTimeRange = (reader: VarintReader): TimeRange =>
-  fromStoredRange(reader.readUint64(), reader.readUint64());
+export function readTimeRange(reader: VarintReader): TimeRange {
+  const range = { min: reader.readUint64(), max: reader.readUint64() };
+  return isEmptyRange(range) ? emptyTimeRange : range;
+}
 
 /** The decoded contents of a summary, except for its Bloom filter. */
-export interface SummaryColumns extends SeriesColumns {
-  /** The range of span start times near the block time, and the range of all others. */
-  readonly near: TimeRange;
-  readonly far: TimeRange;
-  /** The range of the times of log records. Absent if the block has none. */
-  readonly records?: TimeRange;
+export interface SummaryColumns extends SeriesColumns, SpanTimes {
   /** Services (see `toStoredService`), and operation names truncated to `maxNameBytes`. */
   readonly strings: StringColumn;
   /** Attribute names. */
@@ -161,15 +158,12 @@ export interface FilterBytes {
 }
 
 export const latestSummaryFormat: SummaryFormat = 2;
-const summaryHeaderBytes = 1 + 4;
+const saltBytes = 4;
 const location = 'block summary';
 
 /** The input of `encodeSummaryTable`. */
-export interface TableSource {
+export interface TableSource extends SpanTimes {
   readonly blockTimeMs: number;
-  readonly near: TimeRange;
-  readonly far: TimeRange;
-  readonly records?: TimeRange;
   /** Writes the format-specific series columns, using `writeSeries` or `writeRollupColumns`. */
   readonly writeSeries: (table: ByteWriter) => void;
   readonly strings: StringTable;
@@ -190,9 +184,7 @@ interface StringTable {
  */
 export function encodeSummaryTable(source: TableSource): Uint8Array {
   const table = new ByteWriter();
-  const blockTime = new Uint8Array(8);
-  setUint64(toDataView(blockTime), 0, source.blockTimeMs);
-  table.writeBytes(blockTime);
+  table.writeUint64(source.blockTimeMs);
   table.writeBytes(encodeTimeRanges([source.near, source.far]));
   source.writeSeries(table);
   source.strings.writeTo(table);
@@ -206,12 +198,12 @@ export function encodeSummaryTable(source: TableSource): Uint8Array {
 
 function decodeSummaryTable(table: Uint8Array, format: SummaryFormat): ParsedTable {
   const reader = new VarintReader(table);
-  const timestampView = toDataView(reader.readBytes(5 * 8));
-  const readTimeMs = (i: number): number => (reader.isValid ? getUint64(timestampView, 8 * i) : 0);
+  const blockTimeMs = reader.readUint64();
+  const [near, far] = [readTimeRange(reader), readTimeRange(reader)];
   const storedColumns =
     format === 1
       ? { series: readSeries(reader), rollups: null }
-      : { series: null, rollups: readRollupColumns(reader, readTimeMs(0)) };
+      : { series: null, rollups: readRollupColumns(reader, blockTimeMs) };
   const strings = reader.readStringColumn();
   const names = reader.readStringColumn();
   const nameFlags = reader.readBytes(names.length);
@@ -219,7 +211,6 @@ function decodeSummaryTable(table: Uint8Array, format: SummaryFormat): ParsedTab
   const records = reader.isAtEnd ? null : readTimeRange(reader);
   if (!reader.isValid || !reader.isAtEnd)
     throw new CorruptionError(location, 'column sizes do not match the data size');
-  const [near, far] = [fromStoredRange(readTimeMs(1), readTimeMs(2)), fromStoredRange(readTimeMs(3), readTimeMs(4))];
   if (storedColumns.rollups !== null) validateRollupColumns(storedColumns.rollups, strings.length, location);
   const { series, countSpans } =
     storedColumns.rollups === null ? storedColumns.series : toSearchSeries(storedColumns.rollups);
@@ -236,20 +227,12 @@ function decodeSummaryTable(table: Uint8Array, format: SummaryFormat): ParsedTab
 }
 
 /** Encodes a summary as its two directory sections. */
-export function encodeSummary(
-  { format, table, filter }: BlockSummary,
-  codec: Codec,
-): [tag: number, bytes: Uint8Array][] {
-  const frame = codec.compress(table);
-  const tableSection = new Uint8Array(summaryHeaderBytes + frame.length);
-  tableSection[0] = format;
-  toDataView(tableSection).setUint32(1, table.length);
-  tableSection.set(frame, summaryHeaderBytes);
-  const filterSection = new Uint8Array(4 + filter.bytes.length);
+export function encodeSummary({ format, table, filter }: BlockSummary, codec: Codec): Section[] {
+  const filterSection = new Uint8Array(saltBytes + filter.bytes.length);
   toDataView(filterSection).setUint32(0, filter.salt);
-  filterSection.set(filter.bytes, 4);
+  filterSection.set(filter.bytes, saltBytes);
   return [
-    [sectionTags.summary, tableSection],
+    [sectionTags.summary, encodeCompressed(table, format, codec)],
     [sectionTags.filter, filterSection],
   ];
 }
@@ -259,20 +242,12 @@ export function encodeSummary(
  * columns are parsed lazily, so that the index can parse several blocks in one batch, which is faster.
  */
 export function decodeSummary(table: Uint8Array, filter: Uint8Array, codec: Codec): BlockSummary {
-  const version = table[0];
-  if (version !== undefined && version > latestSummaryFormat)
-    throw new UnsupportedFormatError(location, `format ${version}`);
-  if (table.length <= summaryHeaderBytes || filter.length <= 4 || (filter.length - 4) % filterShardCount !== 0)
+  const rawTable = decodeCompressed(table, latestSummaryFormat, codec, location);
+  if (filter.length <= saltBytes || (filter.length - saltBytes) % filterShardCount !== 0)
     throw new CorruptionError(location, 'data is truncated');
-  let rawTable: Uint8Array;
-  try {
-    rawTable = codec.decompress(table.subarray(summaryHeaderBytes), toDataView(table).getUint32(1));
-  } catch (error) {
-    throw new CorruptionError(location, 'decompression failed', { cause: error });
-  }
-  return new BlockSummary(version === 2 ? 2 : 1, rawTable, {
+  return new BlockSummary(table[0] === 2 ? 2 : 1, rawTable, {
     salt: toDataView(filter).getInt32(0),
-    bytes: filter.slice(4),
+    bytes: filter.slice(saltBytes),
   });
 }
 
@@ -322,7 +297,7 @@ function assignSearchIds({ deployment, deploymentService, operation, bits }: Sum
   const pairs = new PairTable();
   const searchIds = new Uint32Array(deployment.length);
   for (let series = 1; series < searchIds.length; series += 1) {
-    // A block has fewer than 2^22 strings, so the label fits into 32 bits.
+    // Pack the operation and seven label bits into one key. A block has fewer than 2^22 strings, so it fits a u32.
     const label = (operation[series] as number) * 2 ** 7 + ((bits[series] as number) & searchLabelMask);
     searchIds[series] = pairs.add(deploymentService[deployment[series] as number] as number, label) + 1;
   }

@@ -13,9 +13,10 @@ import { toDataView } from '../record.ts';
 import { type Fingerprint, computeFingerprintAt, mix32 } from './fingerprint.ts';
 import type { BlockScope } from './scope-table.ts';
 import { readTenantBytes } from '../../otlp/provenance.ts';
+import type { WalkedExport } from '../../otlp/walk.ts';
 
 export interface ListedExport {
-  /** A hash of the tenant, the span count and the IDs of the first and last span. A resent export has the same fingerprint. */
+  /** A hash of the tenant, the span count and the IDs of the first and last span, which a resend does not change. */
   readonly fingerprint: Fingerprint;
   /** The number of the export's spans in this block. */
   readonly spanCount: number;
@@ -33,16 +34,7 @@ const secondTryBit = 2 ** 18;
 const spansAndFlagsRange = 2 ** 19;
 const fingerprintLowRange = 2 ** 13;
 
-/** The subset of `WalkedExport` that is needed to list its exports. */
-interface WalkedSpanIds {
-  readonly spanCount: number;
-  readonly scopes: readonly BlockScope[];
-  readonly spans: {
-    readonly scope: Uint32Array;
-    readonly traceIdOffset: Uint32Array;
-    readonly spanIdOffset: Uint32Array;
-  };
-}
+export type WalkedSpans = Pick<WalkedExport, 'spanCount' | 'scopes' | 'spans'>;
 
 /** How an export request reached this node. */
 export interface ExportOrigin {
@@ -53,7 +45,7 @@ export interface ExportOrigin {
 /** Yields the exports that overlap the spans [firstSpan, endSpan) of a request. */
 export function* listExports(
   request: Uint8Array,
-  walked: WalkedSpanIds,
+  walked: WalkedSpans,
   {
     firstSpan,
     endSpan,
@@ -76,7 +68,7 @@ export function* listExports(
   }
 }
 
-function findResourceEnd({ spanCount, scopes, spans: { scope } }: WalkedSpanIds, firstSpan: number): number {
+function findResourceEnd({ spanCount, scopes, spans: { scope } }: WalkedSpans, firstSpan: number): number {
   const getResource = (span: number): Uint8Array | undefined => scopes[scope[span] as number]?.resourceBytes;
   let end = firstSpan + 1;
   while (end < spanCount && (scope[end] === scope[firstSpan] || getResource(end) === getResource(firstSpan))) end += 1;
@@ -85,7 +77,7 @@ function findResourceEnd({ spanCount, scopes, spans: { scope } }: WalkedSpanIds,
 
 function fingerprintExport(
   request: Uint8Array,
-  { scopes, spans }: WalkedSpanIds,
+  { scopes, spans }: WalkedSpans,
   firstSpan: number,
   end: number,
 ): Fingerprint {

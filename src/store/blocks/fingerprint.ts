@@ -7,6 +7,7 @@
  */
 import { traceIdBytes } from '../../otlp/constants.ts';
 import { toDataView } from '../record.ts';
+import { growArray } from './grow-array.ts';
 
 declare const brand: unique symbol;
 export type Fingerprint = number & { readonly [brand]: 'Fingerprint' };
@@ -113,12 +114,8 @@ export class FingerprintTable {
   }
 
   #grow(): void {
-    const keys = new Float64Array(this.#fingerprints.length * 2);
-    keys.set(this.#fingerprints);
-    this.#fingerprints = keys;
-    this.#slots = new Int32Array(keys.length * 2);
-    for (let id = 0; id < this.#size; id += 1) {
-      this.#slots[this.#findSlot(keys[id] as Fingerprint)] = id + 1;
-    }
+    this.#fingerprints = growArray(this.#fingerprints);
+    this.#slots = new Int32Array(2 * this.#fingerprints.length);
+    for (let id = 0; id < this.#size; id += 1) this.#slots[this.#findSlot(this.at(id))] = id + 1;
   }
 }

@@ -5,7 +5,7 @@
  */
 import type { ByteWriter } from '../varint.ts';
 import { toDataView } from '../record.ts';
-import { growArray } from './columns.ts';
+import { growArray } from './grow-array.ts';
 import { noId } from './scope-table.ts';
 
 export class NameTable {
@@ -96,11 +96,7 @@ export class NameTable {
     const id = this.#size;
     const offset = this.#offsets[id] as number;
     const nameEnd = offset + end - start;
-    if (nameEnd > this.#bytes.length) {
-      const newBytes = new Uint8Array(2 * nameEnd);
-      newBytes.set(this.#bytes);
-      this.#bytes = newBytes;
-    }
+    if (nameEnd > this.#bytes.length) this.#bytes = growArray(this.#bytes, 2 * nameEnd);
     const bytes = this.#bytes;
     for (let targetOffset = offset, sourceOffset = start; sourceOffset < end; targetOffset += 1, sourceOffset += 1)
       bytes[targetOffset] = view.getUint8(sourceOffset);

@@ -2,7 +2,7 @@
  * Assigns dense IDs to pairs of 32-bit integers in insertion order. It uses open addressing, because a `Map` would need
  * an object or a string per key.
  */
-import { growArray } from './columns.ts';
+import { growArray } from './grow-array.ts';
 
 /** Both columns are indexed by pair ID. */
 export interface Pairs {

@@ -1,4 +1,5 @@
 /** The series and rollup rows of a format 2 summary, in the columnar layout described at `sectionTags.summary`. */
+import { minuteMs } from '../../common/units.ts';
 import { CorruptionError } from '../storage-errors.ts';
 import type { ByteWriter, VarintReader } from '../varint.ts';
 import { fineBucketCount } from './rollups.ts';
@@ -35,7 +36,6 @@ export interface SummaryRollupColumns {
 /** The columns that rollups need. Only searches use `longest` and `frames`. */
 export type RollupColumns = Omit<SummaryRollupColumns, 'longest' | 'frames'>;
 
-const minuteMs = 60_000;
 /** An exclusive upper bound on the minute of any span timestamp. */
 const minuteUpperBound = 2 ** 29;
 const twoPow32 = 2 ** 32;
@@ -81,28 +81,21 @@ export const getBucketsStart = (bucketsEnd: Uint32Array, row: number): number =>
 /** The inverse of `writeRollupColumns`. Check the result with `validateRollupColumns`. */
 export function readRollupColumns(reader: VarintReader, blockTimeMs: number): SummaryRollupColumns {
   const deploymentCount = reader.readVarint();
-  const [deploymentService, deploymentVersion] = [
-    reader.readUint32Array(deploymentCount),
-    reader.readUint32Array(deploymentCount),
-  ];
+  const deploymentService = reader.readUint32Array(deploymentCount);
+  const deploymentVersion = reader.readUint32Array(deploymentCount);
   const seriesCount = reader.readVarint();
-  const [deployment, operation, address] = [
-    reader.readUint32Array(seriesCount),
-    reader.readUint32Array(seriesCount),
-    reader.readUint32Array(seriesCount),
-  ];
-  const [bits, longest, frames] = [
-    reader.readBytes(seriesCount),
-    reader.readBytes(seriesCount),
-    reader.readBytes(seriesCount),
-  ];
+  const deployment = reader.readUint32Array(seriesCount);
+  const operation = reader.readUint32Array(seriesCount);
+  const address = reader.readUint32Array(seriesCount);
+  const bits = reader.readBytes(seriesCount);
+  const longest = reader.readBytes(seriesCount);
+  const frames = reader.readBytes(seriesCount);
   const rowCount = reader.readVarint();
-  const [series, minute] = [reader.readUint32Array(rowCount), reader.readUint32Array(rowCount)];
-  const [longestLow, longestHigh, bucketsEnd] = [
-    reader.readUint32Array(rowCount),
-    reader.readUint32Array(rowCount),
-    reader.readUint32Array(rowCount),
-  ];
+  const series = reader.readUint32Array(rowCount);
+  const minute = reader.readUint32Array(rowCount);
+  const longestLow = reader.readUint32Array(rowCount);
+  const longestHigh = reader.readUint32Array(rowCount);
+  const bucketsEnd = reader.readUint32Array(rowCount);
   const longestUs = new Float64Array(bucketsEnd.length);
   const blockMinute = getBaseMinute(blockTimeMs);
   let end = 0;

@@ -7,7 +7,7 @@ import type { SeriesLabels } from './series-labels.ts';
 
 export { toCoarseBucket, toFineBucket, fineBucketCount } from '../../common/duration-buckets.ts';
 
-/** The labels that all spans of a series share. */
+/** The labels of a series in a rollup, which also distinguishes service versions and remote addresses. */
 export interface RollupLabels extends SeriesLabels {
   /** The `service.version` attribute, or empty if there is none. */
   readonly version: string;

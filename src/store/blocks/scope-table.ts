@@ -3,17 +3,11 @@
  * compared only once instead of once per scope.
  */
 import { CorruptionError } from '../storage-errors.ts';
+import type { Scope } from '../../otlp/walk.ts';
 import { crc32 } from '../../platform/digest.ts';
 
-/**
- * An instrumentation scope with its resource: the encoded fields of ResourceSpans without its scopes, and of ScopeSpans
- * without its spans.
- */
-export interface BlockScope {
-  /** Within an export, all scopes of a resource share the same byte array. */
-  readonly resourceBytes: Uint8Array;
-  readonly scopeBytes: Uint8Array;
-}
+/** An instrumentation scope with its resource, both still encoded as protobuf. */
+export type BlockScope = Scope;
 
 /** The sentinel for a missing ID. */
 export const noId = -1;

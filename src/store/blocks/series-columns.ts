@@ -14,7 +14,7 @@ const maxDurationStep = 255;
 export interface SeriesColumns {
   /**
    * Per series: the string IDs of its service and operation, and its `labelBits`. Series 0 is the catch-all, which
-   * holds spans only if the block has too many series. An unused catch-all has a frame mask of 0.
+   * holds the spans that fit no other series. An unused catch-all has a frame mask of 0.
    */
   readonly service: Uint16Array | Uint32Array;
   readonly operation: Uint16Array | Uint32Array;
@@ -84,11 +84,9 @@ export function writeSeries(table: ByteWriter, source: SeriesSource): void {
 export function readSeries(reader: VarintReader): SeriesWithCounts {
   const seriesCount = reader.readVarint();
   const [service, operation] = [reader.readUint16Array(seriesCount), reader.readUint16Array(seriesCount)];
-  const [bits, longest, frames] = [
-    reader.readBytes(seriesCount),
-    reader.readBytes(seriesCount),
-    reader.readBytes(seriesCount),
-  ];
+  const bits = reader.readBytes(seriesCount);
+  const longest = reader.readBytes(seriesCount);
+  const frames = reader.readBytes(seriesCount);
   const [firstBucket, endBucket] = [reader.readBytes(seriesCount), reader.readBytes(seriesCount)];
   // Only Quorate 0.3 uses the individual buckets, so only their sum is kept. Format 2 has its histograms in the
   // rollups.

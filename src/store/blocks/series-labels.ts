@@ -2,9 +2,7 @@
 import { defaultTenant } from '../../common/tenants.ts';
 import { rootBit, statusBit } from './summary-constants.ts';
 
-/**
- * The spans of a series have the same tenant, service, operation, kind and status, and are either all roots or all non-roots.
- */
+/** The labels that all spans of a series share. */
 export interface SeriesLabels {
   /** Undefined for the default tenant. */
   readonly tenant?: string | undefined;
@@ -32,8 +30,8 @@ export const decodeLabelBits = (bits: number): Omit<SeriesLabels, 'service' | 'o
 });
 
 /**
- * Summaries and rollups store the tenant in the service name, as: separator, tenant, separator, service. The services of
- * the default tenant are stored as they are, unless they start with the separator.
+ * Summaries and rollups store the tenant in the service name, as: separator, tenant, separator, service. The default
+ * tenant's services have no such prefix, unless their name starts with the separator.
  */
 const separator = '\u0001';
 

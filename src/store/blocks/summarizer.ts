@@ -47,10 +47,10 @@ const maxFilterRatio = 1 / 32;
 export class Summarizer {
   /** The pooled WebAssembly instance, which is held from `begin` until `finish`. */
   #instance: WasmSummarizer | null = null;
-  /** Labeled with their tenant ID. */
+  /** Service names, each labeled with its tenant's value in `#tenantIds`. */
   readonly #services = new NameTable();
   readonly #tenantIds = new Map<string, number>();
-  /** By service ID, the names that are stored together with their tenant. */
+  /** The service names that have a tenant prefix (see `toStoredService`), by service ID. */
   readonly #storedServices = new Map<number, Uint8Array>();
   /** Indexed by service ID. */
   #serviceHashes: number[] = [];
@@ -229,15 +229,14 @@ export class Summarizer {
   /** Reads the series from the WebAssembly table, and adds their operations to the string table. */
   #readSeries({ wasm, view }: WasmSummarizer): WasmSeries {
     const seriesCount = wasm.seriesSize.value + 1;
-    const [deployment, operation, address] = [
-      new Uint32Array(seriesCount),
-      new Uint32Array(seriesCount),
-      new Uint32Array(seriesCount),
-    ];
+    const deployment = new Uint32Array(seriesCount);
+    const operation = new Uint32Array(seriesCount);
+    const address = new Uint32Array(seriesCount);
     const bits = new Uint8Array(seriesCount);
     // Hoisted, because reading a WebAssembly global is a function call.
     const [firstEntry, firstString] = [wasm.seriesNames.value, wasm.seriesTexts.value];
     for (let series = 1; series < seriesCount; series += 1) {
+      // The offsets below are those of the fields of `Name` in wasm/names.ts.
       const entry = firstEntry + (series - 1) * nameEntryBytes;
       const label = view.getUint32(entry + 8, true);
       const length = view.getInt32(entry + 16, true);

@@ -13,10 +13,8 @@ import { runSync } from '../../platform/executor.ts';
 import { isRecordScope } from '../../otlp/logs/stored-record.ts';
 import { readTenant } from '../../otlp/provenance.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
-import { digestSizeBytes } from '../../platform/digest.ts';
-import { getUint64, toHex, toDataView } from '../record.ts';
-import { encodeRecordCount, encodeBlock, type Uint64 } from './block-encoding.ts';
-import { sectionTags, headerOffsets } from './block-format.ts';
+import { encodeRecordCount, encodeBlock } from './block-encoding.ts';
+import { sectionTags } from './block-format.ts';
 import { BlockReader, type Slice } from './block-reader.ts';
 import { encodeSummary } from './block-summary.ts';
 import { type Fingerprint, FingerprintTable } from './fingerprint.ts';
@@ -60,8 +58,8 @@ export function removeTracesSync(payload: Uint8Array, traces: TraceSet, codec: C
 
 /** Like `removeTracesSync`, but yields after each frame. */
 export function* removeTraces(payload: Uint8Array, traces: TraceSet, codec: Codec): Generator<void, Uint8Array, void> {
-  if (!mayContainTraces(payload, traces, codec)) return payload;
   const reader = new BlockReader(payload, codec);
+  if (!reader.mayContainAny(traces)) return payload;
   const usedScopes = new Set<number>();
   const filteredFrames: FilteredFrame[] = [];
   for (let frame = 0; frame < reader.frameCount; frame += 1) {
@@ -98,14 +96,9 @@ export function* removeTraces(payload: Uint8Array, traces: TraceSet, codec: Code
     } else closedFrames.push(reader.getClosedFrame(frame));
     yield;
   }
-  const view = toDataView(payload);
   return encodeBlock({
-    bootId: toHex(payload.subarray(headerOffsets.bootId, headerOffsets.bootId + digestSizeBytes)),
-    counter: getUint64(view, headerOffsets.counter),
-    flags: view.getUint8(headerOffsets.flags),
+    ...reader.header,
     spanCount: filteredFrames.reduce((sum, { spanCount }) => sum + spanCount, 0),
-    minStart: readUint64(view, headerOffsets.minStart),
-    maxEnd: readUint64(view, headerOffsets.maxEnd),
     traces: fingerprints,
     frames: { closedFrames, sliceTraces, sliceLengths },
     extraSections: [
@@ -124,15 +117,16 @@ function filterFrame(slices: Iterable<Slice>, traces: TraceSet, usedScopes: Set<
   for (const { fingerprint, raw, start, end, scopes } of slices) {
     const isCandidate = traces.hasFingerprint(fingerprint);
     const retainedSpans: Uint8Array[] = [];
-    let recordStart = start;
-    for (const cursor = new SpanCursor(raw, start, end); cursor.next(); recordStart = cursor.end) {
+    // A span is preceded by its scope ID and length, which start where the previous span ends.
+    let previousEnd = start;
+    for (const cursor = new SpanCursor(raw, start, end); cursor.next(); previousEnd = cursor.end) {
       if (isCandidate) {
         fields.read(raw, cursor.start, cursor.end);
         if (traces.has(raw, fields.traceIdOffset, readTenant(getScope(scopes, cursor.scope)))) {
           isChanged = true;
           continue;
         }
-        retainedSpans.push(raw.subarray(recordStart, cursor.end));
+        retainedSpans.push(raw.subarray(previousEnd, cursor.end));
       }
       if (isRecordScope(getScope(scopes, cursor.scope))) recordCount += 1;
       usedScopes.add(cursor.scope);
@@ -143,8 +137,3 @@ function filterFrame(slices: Iterable<Slice>, traces: TraceSet, usedScopes: Set<
   }
   return { slices: retainedSlices, spanCount, recordCount, isChanged };
 }
-
-const readUint64 = (view: DataView, offset: number): Uint64 => ({
-  high: view.getUint32(offset),
-  low: view.getUint32(offset + 4),
-});

@@ -1,4 +1,5 @@
 /** Copies a block's rollups and series out of WebAssembly memory (see wasm/rollup-rows.ts). */
+import { growArray } from './grow-array.ts';
 import type { NameTable } from './name-table.ts';
 import type { SummaryRollupColumns } from './rollup-columns.ts';
 import { toDurationStep } from './series-columns.ts';
@@ -42,11 +43,10 @@ export function readWasmRollups(
   const { wasm, view } = instance;
   const [firstRow, rowCount, codeCount] = [wasm.rows.value, wasm.rowsSize.value, wasm.codesSize.value];
   const overflowSeries = new OverflowSeries(wasmSeries.deployment.length);
-  const [series, minute, longestUs] = [
-    new Uint32Array(rowCount),
-    new Uint32Array(rowCount),
-    new Float64Array(rowCount),
-  ];
+  const series = new Uint32Array(rowCount);
+  const minute = new Uint32Array(rowCount);
+  const longestUs = new Float64Array(rowCount);
+  // The offsets are those of the fields of `Row` in wasm/rollup-rows.ts. Overflow series have negative IDs there.
   for (let row = 0; row < rowCount; row += 1) {
     const offset = firstRow + row * rowEntryBytes;
     const id = view.getInt32(offset + 16, true);
@@ -125,13 +125,9 @@ function buildSeriesColumns(
 ): SeriesNames {
   const { view, wasm } = instance;
   const emptyStringId = strings.add(view, 0, 0);
-  const copyInto = <Column extends Uint8Array | Uint32Array>(column: Column, target: Column): Column => {
-    target.set(column);
-    return target;
-  };
-  const deployment = copyInto(wasmSeries.deployment, new Uint32Array(overflowSeries.endId));
-  const operation = copyInto(wasmSeries.operation, new Uint32Array(overflowSeries.endId));
-  const bits = copyInto(wasmSeries.bits, new Uint8Array(overflowSeries.endId));
+  const deployment = growArray(wasmSeries.deployment, overflowSeries.endId);
+  const operation = growArray(wasmSeries.operation, overflowSeries.endId);
+  const bits = growArray(wasmSeries.bits, overflowSeries.endId);
   for (const [label, series] of overflowSeries) {
     deployment[series] = deployments.add(view, 0, 0, Math.floor(label / labelsPerDeployment));
     operation[series] = emptyStringId;

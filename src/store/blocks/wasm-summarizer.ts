@@ -10,13 +10,16 @@ interface WasmFunctions {
   readonly readResource: (start: Address, end: Address) => void;
   readonly addScope: (service: number, deployment: number) => void;
   readonly addFrame: (start: Address, end: Address) => void;
+  /** Adds the attributes of a resource or an instrumentation scope. */
   readonly addEnvelope: (start: Address, end: Address, attributesTag: number, service: number) => void;
   readonly addAttribute: (start: Address, end: Address, service: number) => void;
   readonly addName: (start: Address, end: Address, types: number) => void;
   readonly closeRows: () => void;
+  /** Returns the number of distinct values of low-cardinality attributes, counted once per service. */
   readonly countFew: () => number;
   readonly fillFilter: (filter: Address, shardBytes: number, salt: number, serviceHashes: Address) => void;
   readonly filterHash: (start: Address, end: Address) => number;
+  /** Returns the input buffer, which it grows to at least `bytes`. */
   readonly roomFor: (bytes: number) => Address;
 }
 

@@ -1,6 +1,5 @@
 /** A Bloom filter over the traces in a window: 10 bits per trace and seven probes, for about 1% false positives. */
-import type { Fingerprint } from '../blocks/fingerprint.ts';
-import { mix32 } from '../blocks/fingerprint.ts';
+import { type Fingerprint, mix32 } from '../blocks/fingerprint.ts';
 
 const bitsPerTrace = 10;
 const probeCount = 7;

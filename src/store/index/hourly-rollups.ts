@@ -10,13 +10,13 @@
  * and the remaining windows are then read individually. A purge deletes the rollup in the same batch that replaces one
  * of its windows, and it is built again once the purge has processed that hour's windows.
  */
+import { hourMs } from '../../common/units.ts';
 import type { LogIndex } from '../../raft/types.ts';
 import type { BlockRollups } from '../blocks/block-rollups.ts';
 import { labelBits, toStoredService } from '../blocks/series-labels.ts';
 import type { RollupLabels } from '../blocks/rollups.ts';
 import type { EntryStats } from '../log/entry.ts';
 
-const hourMs = 3_600_000;
 const minutesPerHour = 60;
 
 /** Identifies the hourly rollup that a group of windows shares. */

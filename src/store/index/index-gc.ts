@@ -9,6 +9,7 @@
 import { limits } from '../../common/limits.ts';
 import type { Executor } from '../../platform/executor.ts';
 import type { KeyValueStore } from '../../platform/key-value.ts';
+import { successorKey } from '../record.ts';
 import { firstKey, windowKey, parseWindowNumber } from './index-records.ts';
 
 export interface GcRequest {
@@ -104,8 +105,7 @@ export class IndexGarbageCollector {
         keys.map((key) => ({ type: 'del', key })),
         { sync: false },
       );
-      // The smallest key after `lastKey`.
-      startKey = Uint8Array.of(...lastKey, 0);
+      startKey = successorKey(lastKey);
       await this.#executor.nextTurn();
     }
   }

@@ -31,7 +31,7 @@ export async function loadWindows(store: IndexStore, firstWindow: number, lastWi
     const count = Math.min(windowsPerRead, lastWindow - batchStart + 1);
     const windowNumbers = Array.from({ length: count }, (_, offset) => batchStart + offset);
     const keys = [windowKey, timesKey, legacyTimesKey].flatMap((toKey) => windowNumbers.map(toKey));
-    const records = await store.read((kvStore) => kvStore.getMany(keys));
+    const records = await store.getMany(keys);
     for (const [offset, windowNumber] of windowNumbers.entries()) {
       const record = records[offset];
       if (record === undefined) throw new CorruptionError(`index window ${windowNumber}`, 'record is missing');
@@ -55,7 +55,6 @@ export async function loadWindows(store: IndexStore, firstWindow: number, lastWi
 async function loadResentSpans(store: IndexStore, windowNumber: number): Promise<ResentSpans[]> {
   const [key, location] = [resentSpansKey(windowNumber), `resent span list of index window ${windowNumber}`];
   const record = await store.read((kvStore) => kvStore.get(key));
-  if (record === undefined) throw new CorruptionError(location, 'record is missing');
   return decodeResentSpans(verifyRecord(key, record, location));
 }
 

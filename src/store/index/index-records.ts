@@ -13,7 +13,7 @@ import type { Fingerprint } from '../blocks/fingerprint.ts';
 import type { HourlyRollupRef } from './hourly-rollups.ts';
 import type { EncodedWindow } from './index-window.ts';
 import type { ResentSpans } from './recent-exports.ts';
-import { postingBucketCount, getPostingBucket } from './postings.ts';
+import { decodePostings, postingBucketCount, getPostingBucket, type Posting } from './postings.ts';
 import {
   verifyChecksum,
   checksumBytes,
@@ -91,7 +91,7 @@ export interface FlushRecord {
   /** The hash of the entry at `applied`, which must match the log. */
   readonly hash: EntryHash;
   readonly firstWindow: number;
-  /** The log metadata as of `applied` or later. Absent if it is empty (rule H3). */
+  /** The log metadata as of `applied` or later, under its serialized name. Absent if it is empty (rule H3). */
   readonly facts?: LogMetadata | undefined;
 }
 
@@ -201,6 +201,20 @@ export class StoredWindow {
     return ((this.#bucketBitmap[bucket >>> 3] as number) & (1 << (bucket & 7))) !== 0;
   }
 
+  /** Returns the non-empty buckets in ascending order. */
+  listBuckets(): number[] {
+    return Array.from({ length: postingBucketCount }, (_, bucket) => bucket).filter((bucket) => this.hasBucket(bucket));
+  }
+
+  /** Decodes the record of a non-empty bucket, like `decodePostings`. Throws `CorruptionError`. */
+  decodeBucket(bucket: number, record: Uint8Array | undefined, onlyTrace?: Fingerprint): readonly Posting[] {
+    const location = `bucket ${bucket} of index window ${this.number}`;
+    const bytes = verifyRecord(bucketKey(this.number, bucket), record, location);
+    const postings = decodePostings(bytes, bucket, this.first, onlyTrace);
+    if (postings === null) throw new CorruptionError(location, 'posting list is truncated');
+    return postings;
+  }
+
   /**
    * Encodes the window record:
    *
@@ -229,10 +243,10 @@ export class StoredWindow {
    * summarized. Throws `CorruptionError` or `UnsupportedFormatError`.
    */
   static decode(number: number, record: Uint8Array, times?: Uint8Array, legacyTimes?: Uint8Array): StoredWindow {
-    if (times === undefined && legacyTimes?.length === earlyBuildStatsBytes)
-      return StoredWindow.decode(number, upgradeEarlyBuildRecord(number, record, legacyTimes));
+    if (times === undefined && legacyTimes?.length === prereleaseStatsBytes)
+      return StoredWindow.decode(number, upgradePrereleaseRecord(number, record, legacyTimes));
     const location = `index window ${number}`;
-    verifyChecksum(record, location, crc32(windowKey(number)));
+    verifyRecord(windowKey(number), record, location);
     const view = toDataView(record);
     if (view.getUint8(checksumBytes) > formatVersion) {
       throw new UnsupportedFormatError(location, `index format ${view.getUint8(checksumBytes)}`);
@@ -263,16 +277,16 @@ export const hasResentSpans = (record: Uint8Array): boolean => record[hasResentS
 
 const windowHeaderBytes = 40;
 
-const earlyBuildStatsBytes = 24;
+const prereleaseStatsBytes = 24;
 const statsOffset = 24;
 
 /**
  * Converts a window record from the 0.2.0-dev build to the current layout. That build stored the window's size and time
  * in a separate record at `legacyTimesKey`: checksum | format u8, three zeros | bytes u64 | time u64.
  */
-function upgradeEarlyBuildRecord(number: number, record: Uint8Array, stats: Uint8Array): Uint8Array {
-  verifyChecksum(record, `index window ${number}`, crc32(windowKey(number)));
-  verifyChecksum(stats, `size record of index window ${number}`, crc32(legacyTimesKey(number)));
+function upgradePrereleaseRecord(number: number, record: Uint8Array, stats: Uint8Array): Uint8Array {
+  verifyRecord(windowKey(number), record, `index window ${number}`);
+  verifyRecord(legacyTimesKey(number), stats, `size record of index window ${number}`);
   const upgraded = Buffer.concat([record.subarray(0, statsOffset), stats.subarray(8), record.subarray(statsOffset)]);
   writeChecksum(upgraded, crc32(windowKey(number)));
   return upgraded;
@@ -286,8 +300,9 @@ export function addRecordChecksum(key: Uint8Array, bytes: Uint8Array): Uint8Arra
   return record;
 }
 
-/** Verifies a record from `addRecordChecksum` and returns a view of its contents. Throws `CorruptionError`. */
-export function verifyRecord(key: Uint8Array, record: Uint8Array, location: string): Uint8Array {
+/** Returns the contents of a record from `addRecordChecksum`. Throws `CorruptionError` if it is missing or corrupt. */
+export function verifyRecord(key: Uint8Array, record: Uint8Array | undefined, location: string): Uint8Array {
+  if (record === undefined) throw new CorruptionError(location, 'record is missing');
   return verifyChecksum(record, location, crc32(key));
 }
 

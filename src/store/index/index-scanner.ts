@@ -5,12 +5,11 @@
  */
 import type { Executor } from '../../platform/executor.ts';
 import { emptyLog, type LogIndex } from '../../raft/types.ts';
-import { CorruptionError } from '../storage-errors.ts';
 import type { Fingerprint } from '../blocks/fingerprint.ts';
-import { bucketKey, verifyRecord, type StoredWindow } from './index-records.ts';
+import { bucketKey, type StoredWindow } from './index-records.ts';
 import { IndexDigest } from './index-digest.ts';
 import { invariant } from '../../raft/invariant.ts';
-import { postingBucketCount, getPostingBucket, decodePostings, type Posting } from './postings.ts';
+import { getPostingBucket, type Posting } from './postings.ts';
 import type { IndexStore } from './index-store.ts';
 import type { WindowList } from './window-list.ts';
 
@@ -28,15 +27,13 @@ export class IndexScanner {
     this.#executor = executor;
   }
 
-  /** Reads all postings of a window on disk. Resolves with null if it has been dropped, because its keys may be gone. */
+  /** Reads all postings of a window on disk. Resolves with null if the window has been dropped or replaced. */
   async readPostings(window: StoredWindow): Promise<readonly Posting[] | null> {
     if (!this.#windows.isCurrent(window)) return null;
-    const buckets = Array.from({ length: postingBucketCount }, (_, bucket) => bucket).filter((bucketNumber) =>
-      window.hasBucket(bucketNumber),
-    );
+    const buckets = window.listBuckets();
     const keys = buckets.map((bucket) => bucketKey(window.number, bucket));
-    const records = await this.#store.protect(() => this.#store.read((store) => store.getMany(keys)));
-    return buckets.flatMap((bucket, i) => decodeBucket(window, bucket, records[i]));
+    const records = await this.#store.protect(() => this.#store.getMany(keys));
+    return buckets.flatMap((bucket, i) => window.decodeBucket(bucket, records[i]));
   }
 
   /**
@@ -44,39 +41,32 @@ export class IndexScanner {
    * docs/protocol.md). Returns null if all are indexed, or if the block's window has been dropped.
    */
   findUnindexed(block: LogIndex, fingerprints: Iterable<Fingerprint>): Promise<Fingerprint | null> {
-    return this.#store.protect(() => this.#findUnindexed(block, fingerprints));
+    return this.#store.protect(() => this.#findUnindexed(block, [...fingerprints]));
   }
 
-  async #findUnindexed(block: LogIndex, fingerprints: Iterable<Fingerprint>): Promise<Fingerprint | null> {
+  async #findUnindexed(block: LogIndex, fingerprints: readonly Fingerprint[]): Promise<Fingerprint | null> {
     const containsBlock = ({ first, last }: { first: LogIndex; last: LogIndex }): boolean =>
       first <= block && block <= last;
     const memoryWindow = this.#windows.inMemory.find(containsBlock);
-    if (memoryWindow !== undefined) {
-      for (const traceFingerprint of fingerprints)
-        if (!memoryWindow.find(traceFingerprint).includes(block)) return traceFingerprint;
-      return null;
-    }
+    if (memoryWindow !== undefined)
+      return fingerprints.find((trace) => !memoryWindow.find(trace).includes(block)) ?? null;
     const window = this.#windows.stored.find(containsBlock);
     if (window === undefined) return null;
-    const fingerprintsByBucket = new Map<number, Fingerprint[]>();
-    for (const traceFingerprint of fingerprints) {
-      if (!window.mayContain(traceFingerprint)) return traceFingerprint;
-      const bucket = fingerprintsByBucket.get(getPostingBucket(traceFingerprint));
-      if (bucket === undefined) fingerprintsByBucket.set(getPostingBucket(traceFingerprint), [traceFingerprint]);
-      else bucket.push(traceFingerprint);
-    }
-    const unsignedFingerprint = await this.#store.signatureReader.findMissingFingerprint(window, fingerprintsByBucket);
-    if (unsignedFingerprint !== null) return unsignedFingerprint;
+    const missingFromFilter = fingerprints.find((trace) => !window.mayContain(trace));
+    if (missingFromFilter !== undefined) return missingFromFilter;
+    const fingerprintsByBucket = Map.groupBy(fingerprints, getPostingBucket);
+    const missingFromSignatures = await this.#store.signatureReader.findMissingFingerprint(
+      window,
+      fingerprintsByBucket,
+    );
+    if (missingFromSignatures !== null) return missingFromSignatures;
     const buckets = [...fingerprintsByBucket.keys()];
-    const keys = buckets.map((bucket) => bucketKey(window.number, bucket));
-    const records = await this.#store.read((store) => store.getMany(keys));
+    const records = await this.#store.getMany(buckets.map((bucket) => bucketKey(window.number, bucket)));
     for (const [i, bucket] of buckets.entries()) {
-      const blockPostings = decodeBucket(window, bucket, records[i]).filter(({ indices }) => indices.includes(block));
+      const blockPostings = window.decodeBucket(bucket, records[i]).filter(({ indices }) => indices.includes(block));
       const indexedFingerprints = new Set(blockPostings.map(({ fingerprint }) => fingerprint));
-      const missingFingerprint = fingerprintsByBucket
-        .get(bucket)
-        ?.find((traceFingerprint) => !indexedFingerprints.has(traceFingerprint));
-      if (missingFingerprint !== undefined) return missingFingerprint;
+      const missingFromPostings = fingerprintsByBucket.get(bucket)?.find((trace) => !indexedFingerprints.has(trace));
+      if (missingFromPostings !== undefined) return missingFromPostings;
     }
     return null;
   }
@@ -131,27 +121,13 @@ export class IndexScanner {
     const storedWindows = this.#windows.stored.filter(({ first, last }) => first <= lastIndex && last > afterIndex);
     for (const window of memoryWindows) await this.#executor.run(visitPostings(window.postings()));
     for (const window of storedWindows) {
-      const buckets = Array.from({ length: postingBucketCount }, (_, bucket) => bucket).filter((bucketNumber) =>
-        window.hasBucket(bucketNumber),
-      );
+      const buckets = window.listBuckets();
       while (buckets.length > 0) {
         const batch = buckets.splice(0, recordsPerRead);
-        const records = await this.#store.read((store) =>
-          store.getMany(batch.map((bucket) => bucketKey(window.number, bucket))),
-        );
+        const records = await this.#store.getMany(batch.map((bucket) => bucketKey(window.number, bucket)));
         for (const [i, bucket] of batch.entries())
-          await this.#executor.run(visitPostings(decodeBucket(window, bucket, records[i])));
+          await this.#executor.run(visitPostings(window.decodeBucket(bucket, records[i])));
       }
     }
   }
-}
-
-/** Decodes the record of a non-empty bucket. Throws `CorruptionError`. */
-export function decodeBucket(window: StoredWindow, bucket: number, record: Uint8Array | undefined): readonly Posting[] {
-  const location = `bucket ${bucket} of index window ${window.number}`;
-  if (record === undefined) throw new CorruptionError(location, 'record is missing');
-  const bytes = verifyRecord(bucketKey(window.number, bucket), record, location);
-  const postings = decodePostings(bytes, bucket, window.first);
-  if (postings === null) throw new CorruptionError(location, 'posting list is truncated');
-  return postings;
 }

@@ -9,6 +9,7 @@ import type { Codec } from '../../platform/codec.ts';
 import { DiskError } from '../../platform/disk-error.ts';
 import type { Executor } from '../../platform/executor.ts';
 import type { KeyValueStore, KeyValueOperation } from '../../platform/key-value.ts';
+import { successorKey } from '../record.ts';
 import { CorruptionError } from '../storage-errors.ts';
 import { IndexGarbageCollector } from './index-gc.ts';
 import { SummaryReader } from './summary-reader.ts';
@@ -28,7 +29,7 @@ const toCorruptionError = (cause: DiskError): CorruptionError =>
 
 export class IndexStore {
   readonly gc: IndexGarbageCollector;
-  readonly signatureReader = new SignatureReader((keys) => this.read((store) => store.getMany(keys)));
+  readonly signatureReader = new SignatureReader((keys) => this.getMany(keys));
   /** The reason why the index must be rebuilt from the log, or null. */
   corruption: string | null = null;
   hasWriteFailed = false;
@@ -59,10 +60,7 @@ export class IndexStore {
   }
 
   #createSummaryReader(): SummaryReader {
-    return new SummaryReader({
-      codec: this.#options.codec,
-      readRecords: (keys) => this.read((store) => store.getMany(keys)),
-    });
+    return new SummaryReader({ codec: this.#options.codec, readRecords: (keys) => this.getMany(keys) });
   }
 
   /** Rejects with `CorruptionError` if the disk fails. */
@@ -75,8 +73,12 @@ export class IndexStore {
     }
   }
 
+  getMany(keys: readonly Uint8Array[]): Promise<(Uint8Array | undefined)[]> {
+    return this.read((store) => store.getMany(keys));
+  }
+
   async has(key: Uint8Array): Promise<boolean> {
-    const keys = await this.read((store) => store.keys({ gte: key, lt: Uint8Array.of(...key, 0), limit: 1 }));
+    const keys = await this.read((store) => store.keys({ gte: key, lt: successorKey(key), limit: 1 }));
     return keys.length > 0;
   }
 

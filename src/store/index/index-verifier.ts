@@ -53,11 +53,11 @@ export class IndexVerifier {
   readonly flushRecord: FlushRecord;
   /** The intact windows, oldest first. */
   readonly #windows: StoredWindow[];
-  /** The windows that the entries have not passed yet, with the next one last. */
+  /** The windows that remain to be compared, in reverse log order. */
   readonly #remainingWindows: StoredWindow[];
   #rebuiltWindow: IndexWindow | null = null;
   #hasStarted = false;
-  /** A block from a pack is compressed again, so its size depends on the version of zstd (rule P1). */
+  /** If set, sizes are not compared: the size of a block rebuilt from a pack depends on the zstd version (rule P1). */
   #hasRewrittenEntry = false;
   /** Entries of the current window that cannot be compared, because they are trimmed or corrupt. */
   #skippedIndexes = new Set<LogIndex>();
@@ -73,11 +73,8 @@ export class IndexVerifier {
   /** Returns null if the index is empty, or too corrupt to compare. */
   static async open(options: IndexVerifierOptions): Promise<IndexVerifier | null> {
     const { kvStore, onFinding } = options;
-    const report = (location: string, problem: string): void =>
-      onFinding({ part: 'index', where: location, what: problem });
     try {
-      const keys = await kvStore.keys({ gte: firstKey, lt: endKey, reverse: true, limit: 1 });
-      const [key] = keys;
+      const [key] = await kvStore.keys({ gte: firstKey, lt: endKey, reverse: true, limit: 1 });
       if (key === undefined) return null;
       const lastWindow = parseFlushKey(key);
       if (lastWindow === null) throw new CorruptionError('flush record', 'not the last record in the index');
@@ -86,9 +83,8 @@ export class IndexVerifier {
       const flushRecord = decodeFlushRecord(key, record);
       return new IndexVerifier(options, flushRecord, await readWindows(options, flushRecord, lastWindow));
     } catch (error) {
-      if (error instanceof CorruptionError) report(error.location, error.reason);
-      else if (error instanceof DiskError) report('store', error.message);
-      else throw error;
+      const location = error instanceof CorruptionError ? error.location : 'store';
+      onFinding({ part: 'index', where: location, what: describeReadError(error) });
       return null;
     }
   }
@@ -137,23 +133,22 @@ export class IndexVerifier {
   }
 
   async #compareWindow(window: StoredWindow, rebuiltWindow: IndexWindow): Promise<void> {
-    const encoding = rebuiltWindow.encode();
-    let step = encoding.next();
-    while (step.done !== true) step = encoding.next();
-    const expectedBuckets = new Map(step.value.buckets.map(({ bucket, postings }) => [bucket, postings]));
+    const expectedBuckets = new Map(
+      runSync(rebuiltWindow.encode()).buckets.map(({ bucket, postings }) => [bucket, postings]),
+    );
     const differences: string[] = [];
     for (let bucket = 0; bucket < postingBucketCount; bucket += 1) {
       const bytes = expectedBuckets.get(bucket) ?? new Uint8Array(0);
       const expected = toPairs(decodePostings(bytes, bucket, window.first) ?? [], this.#skippedIndexes);
-      const storedValue = await this.#readStoredPairs(window, bucket);
-      if (storedValue === null) continue;
+      const storedPairs = await this.#readStoredPairs(window, bucket);
+      if (storedPairs === null) continue;
       for (const [pair, { index, fingerprint }] of expected) {
-        if (!storedValue.has(pair))
+        if (!storedPairs.has(pair))
           differences.push(`missing posting for trace fingerprint ${fingerprint} in block ${index}`);
         else if (!window.mayContain(fingerprint))
           differences.push(`Bloom filter is missing trace fingerprint ${fingerprint} from block ${index}`);
       }
-      for (const [pair, { index, fingerprint }] of storedValue)
+      for (const [pair, { index, fingerprint }] of storedPairs)
         if (!expected.has(pair))
           differences.push(
             `posting for trace fingerprint ${fingerprint} points to block ${index}, which does not contain it`,
@@ -199,8 +194,7 @@ export class IndexVerifier {
       const problem = record === undefined ? 'is missing' : check(verifyRecord(key, record, recordName));
       return problem === null ? [] : [`${recordName} ${problem}`];
     } catch (error) {
-      if (!(error instanceof CorruptionError || error instanceof DiskError)) throw error;
-      return [`${recordName} cannot be read: ${error instanceof CorruptionError ? error.reason : error.message}`];
+      return [`${recordName} cannot be read: ${describeReadError(error)}`];
     }
   }
 
@@ -231,24 +225,13 @@ export class IndexVerifier {
   }
 
   async #readStoredPairs(window: StoredWindow, bucket: number): Promise<Map<string, TraceBlockPair> | null> {
-    const location = `bucket ${bucket} of window ${window.number}`;
     try {
-      const key = bucketKey(window.number, bucket);
-      const record = await this.#options.kvStore.get(key);
-      if (record === undefined) {
-        if (window.hasBucket(bucket)) throw new CorruptionError(location, 'record is missing');
-        return new Map();
-      }
-      const postings = decodePostings(verifyRecord(key, record, location), bucket, window.first);
-      if (postings === null) throw new CorruptionError(location, 'posting list is truncated');
-      return toPairs(postings, this.#skippedIndexes);
+      const record = await this.#options.kvStore.get(bucketKey(window.number, bucket));
+      if (record === undefined && !window.hasBucket(bucket)) return new Map();
+      return toPairs(window.decodeBucket(bucket, record), this.#skippedIndexes);
     } catch (error) {
-      if (!(error instanceof CorruptionError || error instanceof DiskError)) throw error;
-      this.#options.onFinding({
-        part: 'index',
-        where: location,
-        what: error instanceof CorruptionError ? error.reason : error.message,
-      });
+      const location = `bucket ${bucket} of window ${window.number}`;
+      this.#options.onFinding({ part: 'index', where: location, what: describeReadError(error) });
       return null;
     }
   }
@@ -271,9 +254,7 @@ async function readWindows(
         throw new CorruptionError(`window ${number}`, 'not contiguous with the previous window');
       windows.push(window);
     } catch (error) {
-      if (!(error instanceof CorruptionError || error instanceof DiskError)) throw error;
-      const problem = error instanceof CorruptionError ? error.reason : error.message;
-      onFinding({ part: 'index', where: `window ${number}`, what: problem });
+      onFinding({ part: 'index', where: `window ${number}`, what: describeReadError(error) });
     }
   }
   const lastWindow = windows.at(-1);
@@ -284,6 +265,13 @@ async function readWindows(
       what: `applied index is ${flushRecord.applied}, but the last window ends at entry ${lastWindow.last}`,
     });
   return windows;
+}
+
+/** Describes corruption or a failed read for a finding, and rethrows any other error. */
+function describeReadError(error: unknown): string {
+  if (error instanceof CorruptionError) return error.reason;
+  if (error instanceof DiskError) return error.message;
+  throw error;
 }
 
 /** The digest is independent of row order, because backfilled blocks are appended last. */

@@ -3,10 +3,9 @@
  * uses typed-array columns instead of an object per trace. The cost of adding a block is proportional to its traces,
  * not its spans.
  */
-import type { EntryHash, LogIndex } from '../../raft/types.ts';
-import { asIndex } from '../../raft/types.ts';
+import { asIndex, type EntryHash, type LogIndex } from '../../raft/types.ts';
 import { BloomFilter } from './bloom-filter.ts';
-import { growArray } from '../blocks/columns.ts';
+import { growArray } from '../blocks/grow-array.ts';
 import type { IndexedBlock } from '../blocks/indexed-block.ts';
 import type { EntryStats } from '../log/entry.ts';
 import type { BlockSummary } from '../blocks/block-summary.ts';
@@ -19,8 +18,8 @@ import { WindowSummary } from './window-summary.ts';
 import { type Fingerprint, FingerprintTable } from '../blocks/fingerprint.ts';
 import { invariant } from '../../raft/invariant.ts';
 import { postingBucketCount, getPostingBucket, encodePostings, type Posting } from './postings.ts';
+import { noId } from '../blocks/scope-table.ts';
 
-const noId = -1;
 /** The number of buckets to encode between yields. */
 const bucketsPerYield = 8;
 const tracesPerYield = 1_024;

@@ -5,14 +5,13 @@
  * Per trace, in ascending order: the upper 40 bits of its fingerprint (the bucket number supplies the rest), the number
  * of entries, and their indexes. Indexes are delta-encoded, starting from the window's first entry.
  */
-import type { LogIndex } from '../../raft/types.ts';
-import { asIndex } from '../../raft/types.ts';
+import { asIndex, type LogIndex } from '../../raft/types.ts';
 import type { Fingerprint } from '../blocks/fingerprint.ts';
-import { VarintReader, writeVarint } from '../varint.ts';
+import { toDataView } from '../record.ts';
+import { maxVarintBytes, VarintReader, writeVarint } from '../varint.ts';
 
 export const postingBucketCount = 256;
 const keyBytes = 5;
-const maxVarintBytes = 5;
 
 /** A trace's bucket is the low 8 bits of its fingerprint, which depends on all 16 bytes of the ID. */
 export const getPostingBucket = (fingerprint: Fingerprint): number => fingerprint & (postingBucketCount - 1);
@@ -43,52 +42,30 @@ export function encodePostings(postings: readonly Posting[], firstIndex: LogInde
   return target.subarray(0, offset);
 }
 
-/** Decodes all postings of a bucket. Returns null if the bytes are malformed. */
-export function decodePostings(bytes: Uint8Array, bucket: number, firstIndex: LogIndex): Posting[] | null {
-  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+/** Decodes all postings of a bucket, or only that of `onlyTrace`. Returns null if the bytes are malformed. */
+export function decodePostings(
+  bytes: Uint8Array,
+  bucket: number,
+  firstIndex: LogIndex,
+  onlyTrace?: Fingerprint,
+): Posting[] | null {
+  const view = toDataView(bytes);
   const reader = new VarintReader(bytes);
   const postings: Posting[] = [];
   while (!reader.isAtEnd) {
     if (reader.offset + keyBytes > bytes.length) return null;
     const key = view.getUint8(reader.offset) * 0x1_0000_0000 + view.getUint32(reader.offset + 1);
+    const fingerprint = (key * postingBucketCount + bucket) as Fingerprint;
+    const isSelected = onlyTrace === undefined || fingerprint === onlyTrace;
     reader.offset += keyBytes;
     const count = reader.readVarint();
     const indices: LogIndex[] = [];
     let index: number = firstIndex;
     for (let reference = 0; reference < count && reader.isValid; reference += 1) {
       index += reader.readVarint();
-      indices.push(asIndex(index));
+      if (isSelected) indices.push(asIndex(index));
     }
-    postings.push({ fingerprint: (key * postingBucketCount + bucket) as Fingerprint, indices });
+    if (isSelected) postings.push({ fingerprint, indices });
   }
   return reader.isValid ? postings : null;
-}
-
-/**
- * Returns the entries of one trace in ascending order, an empty list if it is not in the bucket, or null if the bytes
- * are malformed.
- */
-export function findPosting(
-  bucketBytes: Uint8Array,
-  fingerprint: Fingerprint,
-  firstIndex: LogIndex,
-): LogIndex[] | null {
-  const targetKey = Math.floor(fingerprint / postingBucketCount);
-  const view = new DataView(bucketBytes.buffer, bucketBytes.byteOffset, bucketBytes.byteLength);
-  const reader = new VarintReader(bucketBytes);
-  let result: LogIndex[] = [];
-  while (!reader.isAtEnd) {
-    if (reader.offset + keyBytes > bucketBytes.length) return null;
-    const key = view.getUint8(reader.offset) * 0x1_0000_0000 + view.getUint32(reader.offset + 1);
-    reader.offset += keyBytes;
-    const count = reader.readVarint();
-    const indices: LogIndex[] = [];
-    let index: number = firstIndex;
-    for (let reference = 0; reference < count && reader.isValid; reference += 1) {
-      index += reader.readVarint();
-      if (key === targetKey) indices.push(asIndex(index));
-    }
-    if (key === targetKey) result = indices;
-  }
-  return reader.isValid ? result : null;
 }

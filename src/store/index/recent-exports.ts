@@ -8,7 +8,7 @@
  */
 import { limits } from '../../common/limits.ts';
 import { asIndex, emptyLog, type LogIndex } from '../../raft/types.ts';
-import { growArray } from '../blocks/columns.ts';
+import { growArray } from '../blocks/grow-array.ts';
 import { decodeExports } from '../blocks/export-list.ts';
 import { type Fingerprint, FingerprintTable } from '../blocks/fingerprint.ts';
 
@@ -43,6 +43,10 @@ class ExportGeneration {
     this.firstMs = firstMs;
   }
 
+  has(fingerprint: Fingerprint): boolean {
+    return this.fingerprints.find(fingerprint) !== notFound;
+  }
+
   /** Returns the row for this fingerprint, adding it if necessary. */
   add(fingerprint: Fingerprint): number {
     const row = this.fingerprints.add(fingerprint);
@@ -74,38 +78,24 @@ export class RecentExportTracker {
       const original = match === null ? 0 : isContinuation ? match.original : match.block;
       if (original > 0 || isSecondTry)
         resentSpans.push({ block, original: original > 0 ? asIndex(original) : block, spans: spanCount });
-      this.#record(fingerprint, {
-        block,
-        original,
-        timeMs,
-        spans: isContinuation ? (match?.spans ?? 0) + spanCount : spanCount,
-      });
+      const exports = this.#currentGeneration;
+      const row = exports.add(fingerprint);
+      exports.block[row] = block;
+      exports.original[row] = original;
+      exports.timeMs[row] = timeMs;
+      exports.sequence[row] = this.#nextSequence;
+      exports.spans[row] = isContinuation ? (match?.spans ?? 0) + spanCount : spanCount;
+      this.#nextSequence += 1;
     }
     return resentSpans;
-  }
-
-  #record(
-    fingerprint: Fingerprint,
-    { block, original, timeMs, spans }: { block: number; original: number; timeMs: number; spans: number },
-  ): void {
-    const exports = this.#currentGeneration;
-    const row = exports.add(fingerprint);
-    exports.block[row] = block;
-    exports.original[row] = original;
-    exports.timeMs[row] = timeMs;
-    exports.sequence[row] = this.#nextSequence;
-    exports.spans[row] = spans;
-    this.#nextSequence += 1;
   }
 
   #find(
     fingerprint: Fingerprint,
     timeMs: number,
   ): { readonly block: number; readonly original: number; readonly spans: number } | null {
-    for (const { fingerprints, block, original, timeMs: timesMs, sequence, spans } of [
-      this.#currentGeneration,
-      this.#previousGeneration,
-    ]) {
+    for (const generation of [this.#currentGeneration, this.#previousGeneration]) {
+      const { fingerprints, block, original, timeMs: timesMs, sequence, spans } = generation;
       const row = fingerprints.find(fingerprint);
       if (row === notFound) continue;
       const isRecent =
@@ -123,15 +113,12 @@ export class RecentExportTracker {
    * response resends its export to another node.
    */
   findDuplicatesIn(otherLog: RecentExportTracker, afterIndex: LogIndex): ResentSpans[] {
-    return [this.#currentGeneration, this.#previousGeneration].flatMap(({ fingerprints, block, original, spans }) => {
+    return [this.#currentGeneration, this.#previousGeneration].flatMap((generation) => {
+      const { fingerprints, block, original, spans } = generation;
       const duplicates: ResentSpans[] = [];
       for (let row = 0; row < fingerprints.size; row += 1) {
         if ((block[row] as number) <= afterIndex || !otherLog.#has(fingerprints.at(row))) continue;
-        if (
-          fingerprints !== this.#currentGeneration.fingerprints &&
-          this.#currentGeneration.fingerprints.find(fingerprints.at(row)) !== notFound
-        )
-          continue;
+        if (generation === this.#previousGeneration && this.#currentGeneration.has(fingerprints.at(row))) continue;
         // If this log has the export twice, the second copy is already reported, so report the first.
         const firstCopy = asIndex(
           (original[row] as number) > afterIndex ? (original[row] as number) : (block[row] as number),
@@ -143,9 +130,6 @@ export class RecentExportTracker {
   }
 
   #has(fingerprint: Fingerprint): boolean {
-    return (
-      this.#currentGeneration.fingerprints.find(fingerprint) !== notFound ||
-      this.#previousGeneration.fingerprints.find(fingerprint) !== notFound
-    );
+    return this.#currentGeneration.has(fingerprint) || this.#previousGeneration.has(fingerprint);
   }
 }

@@ -7,7 +7,7 @@
  */
 import { fineBucketCount } from '../../common/duration-buckets.ts';
 import type { BlockRollups } from '../blocks/block-rollups.ts';
-import { growArray } from '../blocks/columns.ts';
+import { growArray } from '../blocks/grow-array.ts';
 import { NameTable } from '../blocks/name-table.ts';
 import { type Pairs, PairTable } from '../blocks/pair-table.ts';
 import type { RollupColumns } from '../blocks/rollup-columns.ts';

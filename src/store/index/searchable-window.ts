@@ -1,7 +1,7 @@
 /**
  * The view of an index window that searches and aggregations use: its span start times, block summaries, Bloom filters
- * and rollups. A window written by an early version lacks this data until summary-backfill.ts has computed it. Until
- * then, a search must open all of the window's blocks.
+ * and rollups. A window written by Quorate 0.2 lacks this data until summary-backfill.ts has computed it. Until then, a
+ * search must open all of the window's blocks.
  */
 import type { Codec } from '../../platform/codec.ts';
 import type { KeyValueOperation } from '../../platform/key-value.ts';
@@ -171,9 +171,9 @@ const isUpToDate = ({ times, hasAllRollups, resentSpans }: SearchableWindow, win
 
 function toUnsummarizedWindow(window: StoredWindow): Omit<SearchableWindow, 'rollups' | 'hour'> {
   const { first, last, stats, resentSpans, hasRollups: hasAllRollups } = window;
-  // For a window from an early version, assume that no span starts in the future; otherwise every search would begin by
-  // scanning all such windows. A window that has rollups is not from an early version, and has probably lost its time
-  // record. Its counts are reported as exact, so it must match any time range (rule S1 in docs/protocol.md).
+  // For a window from Quorate 0.2, assume that no span starts in the future; otherwise every search would begin by
+  // scanning all such windows. A window that has rollups is newer than that, and has probably lost its time record. Its
+  // counts are reported as exact, so it must match any time range (rule S1 in docs/protocol.md).
   const latestMs = hasAllRollups ? latestTimestampMs : stats.timeMs;
   const records = hasAllRollups ? { min: 0, max: latestMs } : emptyTimeRange;
   return {

@@ -67,12 +67,10 @@ export class SummaryBackfill {
   async #run(): Promise<void> {
     const { index, logger } = this.#options;
     while (!this.#isStopped) {
-      const [block, window, hour, signatureGroup] = [
-        index.updater.nextBlockWithoutRollups,
-        index.updater.nextUnsummarizedWindow,
-        index.updater.nextHourToRollUp,
-        index.updater.nextSignatureGroup,
-      ];
+      const block = index.updater.nextBlockWithoutRollups;
+      const window = index.updater.nextUnsummarizedWindow;
+      const hour = index.updater.nextHourToRollUp;
+      const signatureGroup = index.updater.nextSignatureGroup;
       if (block === null && window === null && hour === null && signatureGroup === null) {
         this.#lastIdleFlush = index.flushed;
         return;

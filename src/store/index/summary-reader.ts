@@ -4,7 +4,6 @@
 import { limits } from '../../common/limits.ts';
 import type { Codec } from '../../platform/codec.ts';
 import type { Limiter } from '../../platform/semaphore.ts';
-import { CorruptionError } from '../storage-errors.ts';
 import {
   filterKey,
   hourlyRollupsKey,
@@ -88,7 +87,6 @@ export class SummaryReader {
 
   async #readRecord(key: Uint8Array, location: string): Promise<Uint8Array> {
     const [record] = await this.#options.readRecords([key]);
-    if (record === undefined) throw new CorruptionError(location, 'record is missing');
     return verifyRecord(key, record, location);
   }
 }

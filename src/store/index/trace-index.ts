@@ -21,12 +21,10 @@ import { type Limiter, unlimited } from '../../platform/semaphore.ts';
 import type { Fingerprint } from '../blocks/fingerprint.ts';
 import {
   bucketKey,
-  verifyRecord,
   decodeFlushRecord,
   exportsKey,
   hourlyRollupsKey,
   resentSpansKey,
-  addRecordChecksum,
   encodeFlushRecord,
   firstKey,
   flushKey,
@@ -50,7 +48,7 @@ import {
   createSummaryRecords,
 } from './searchable-window.ts';
 import { invariant } from '../../raft/invariant.ts';
-import { getPostingBucket, findPosting } from './postings.ts';
+import { getPostingBucket } from './postings.ts';
 import type { EntryStats } from '../log/entry.ts';
 import { loadExports, loadWindows } from './index-loader.ts';
 import { IndexScanner } from './index-scanner.ts';
@@ -67,13 +65,14 @@ export interface TraceIndexOptions extends IndexStoreOptions {
    * to reread the log.
    */
   readonly metadata?: (lastIndex: LogIndex) => LogMetadata | undefined;
-  readonly windowTraces?: number;
   /**
    * A window is closed when it has `windowTraces` traces, when its entries reach `windowBytes`, or before their
    * timestamps would span more than `windowMs`.
    */
+  readonly windowTraces?: number;
   readonly windowMs?: number;
   readonly windowBytes?: number;
+  /** The thresholds of `maybeFlush`. */
   readonly flushEntries?: number;
   readonly flushMs?: number;
   readonly flushWindows?: number;
@@ -301,17 +300,12 @@ export class TraceIndex {
     const candidates = this.#windows.stored.filter((window) => window.mayContain(fingerprint));
     const windows = await this.#store.signatureReader.filterWindows(candidates, fingerprint, limiter);
     if (windows.length === 0) return memoryIndexes;
-    const keys = windows.map((window) => bucketKey(window.number, getPostingBucket(fingerprint)));
-    const records = await limiter(() => this.#store.read((store) => store.getMany(keys)));
-    const storedIndexes = windows.flatMap((window, i) => {
-      const location = `bucket ${getPostingBucket(fingerprint)} of index window ${window.number}`;
-      const record = records[i];
-      if (record === undefined) throw new CorruptionError(location, 'record is missing');
-      const postings = verifyRecord(keys[i] as Uint8Array, record, location);
-      const indices = findPosting(postings, fingerprint, window.first);
-      if (indices === null) throw new CorruptionError(location, 'posting list is truncated');
-      return indices;
-    });
+    const bucket = getPostingBucket(fingerprint);
+    const keys = windows.map((window) => bucketKey(window.number, bucket));
+    const records = await limiter(() => this.#store.getMany(keys));
+    const storedIndexes = windows.flatMap(
+      (window, i) => window.decodeBucket(bucket, records[i], fingerprint)[0]?.indices ?? [],
+    );
     return [...storedIndexes, ...memoryIndexes];
   }
 
@@ -420,10 +414,8 @@ export class TraceIndex {
       if (storedWindow.hasRollups)
         operations.push(createRollupsRecord(number, window.snapshotRollups()(), this.#options.codec));
       addPut(windowKey(number), storedWindow.encode());
-      for (const { bucket, postings } of encoded.buckets) {
-        const key = bucketKey(number, bucket);
-        addPut(key, addRecordChecksum(key, postings));
-      }
+      for (const { bucket, postings } of encoded.buckets)
+        operations.push(createPutRecord(bucketKey(number, bucket), postings));
       if (!window.summary.isComplete) continue;
       storedWindow.times = window.summary.times;
       operations.push(...createSummaryRecords(number, window.summary, this.#options.codec));

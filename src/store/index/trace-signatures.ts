@@ -139,7 +139,6 @@ export class SignatureReader {
 /** Returns, for each window in the record, whether it has the trace's signature. */
 function matchWindows(key: Uint8Array, record: Uint8Array | undefined, fingerprint: Fingerprint): boolean[] {
   const location = 'trace signature record';
-  if (record === undefined) throw new CorruptionError(location, 'record is missing');
   const bytes = verifyRecord(key, record, location);
   const reader = new VarintReader(bytes);
   const counts = reader.readUint32Array(windowsPerGroup);

@@ -51,6 +51,10 @@ export class WindowCache<Value extends Sized> {
   /** Call this when the window has changed on disk. Reads in progress may still return the old value. */
   invalidate(windowNumber: number): void {
     this.#pendingReads.delete(windowNumber);
+    this.#evict(windowNumber);
+  }
+
+  #evict(windowNumber: number): void {
     this.#cachedBytes -= this.#entries.get(windowNumber)?.bytes ?? 0;
     this.#entries.delete(windowNumber);
   }
@@ -60,10 +64,7 @@ export class WindowCache<Value extends Sized> {
     const { memoryBytes: bytes } = value;
     this.#entries.set(windowNumber, { value, bytes });
     this.#cachedBytes += bytes;
-    while (this.#cachedBytes > this.#options.maxBytes && this.#entries.size > 1) {
-      const oldestWindow = Math.min(...this.#entries.keys());
-      this.#cachedBytes -= this.#entries.get(oldestWindow)?.bytes ?? 0;
-      this.#entries.delete(oldestWindow);
-    }
+    while (this.#cachedBytes > this.#options.maxBytes && this.#entries.size > 1)
+      this.#evict(Math.min(...this.#entries.keys()));
   }
 }

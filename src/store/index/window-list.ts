@@ -3,16 +3,14 @@
  * Together they cover consecutive log entries, and the windows on disk have consecutive numbers.
  */
 import { emptyLog, type LogIndex } from '../../raft/types.ts';
+import type { EntryStats } from '../log/entry.ts';
 import type { StoredWindow } from './index-records.ts';
 import { IndexWindow } from './index-window.ts';
 
 /** The entry range of a window, with its size and time. */
-export interface WindowInfo {
+export interface WindowInfo extends EntryStats {
   readonly first: LogIndex;
   readonly last: LogIndex;
-  readonly bytes: number;
-  /** The time of the last entry. */
-  readonly timeMs: number;
 }
 
 export class WindowList {

@@ -8,7 +8,7 @@ import { limits } from '../../common/limits.ts';
 import type { Platform } from '../../platform/platform.ts';
 import { asIndex, type LogIndex, zeroHash } from '../../raft/types.ts';
 import { BlockReader } from '../blocks/block-reader.ts';
-import type { Fingerprint } from '../blocks/fingerprint.ts';
+import { nonBlockEntry } from '../blocks/indexed-block.ts';
 import { Summarizer } from '../blocks/summarizer.ts';
 import { getEntryStats } from '../log/entry.ts';
 import type { LogReader } from '../log/log-reader.ts';
@@ -32,15 +32,14 @@ export async function rebuildWindow(
 ): Promise<IndexWindow> {
   const rebuiltWindow = new IndexWindow(asIndex(first - 1), zeroHash);
   const summarizer = new Summarizer();
-  const expiredTraces = groupExpiredTraces(postings, base);
+  const expiredReferences = postings.flatMap(({ fingerprint, indices }) =>
+    indices.filter((index) => index <= base).map((index) => ({ fingerprint, index })),
+  );
+  const expiredTraces = Map.groupBy(expiredReferences, ({ index }) => index);
   for (let index = first; index <= last; index = asIndex(index + 1)) {
     if (index <= base) {
-      rebuiltWindow.add(
-        index,
-        zeroHash,
-        { fingerprints: expiredTraces.get(index) ?? [], summary: null },
-        { bytes: 0, timeMs },
-      );
+      const fingerprints = expiredTraces.get(index)?.map(({ fingerprint }) => fingerprint) ?? [];
+      rebuiltWindow.add(index, zeroHash, { fingerprints, summary: null }, { bytes: 0, timeMs });
       continue;
     }
     // A corrupt entry may have no intact copy anywhere. The read then times out, and the node retries later.
@@ -52,24 +51,8 @@ export async function rebuildWindow(
       const fingerprints = new BlockReader(entry.payload, platform.codec).fingerprints();
       rebuiltWindow.add(index, entry.hash, { fingerprints, summary }, getEntryStats(entry));
       rebuiltWindow.addRollups(index, rollups);
-    } else rebuiltWindow.add(index, entry.hash, { fingerprints: [], summary: null }, getEntryStats(entry));
+    } else rebuiltWindow.add(index, entry.hash, nonBlockEntry, getEntryStats(entry));
     await platform.executor.nextTurn();
   }
   return rebuiltWindow;
-}
-
-function groupExpiredTraces(
-  postings: readonly Posting[],
-  base: LogIndex,
-): ReadonlyMap<LogIndex, readonly Fingerprint[]> {
-  const traces = new Map<LogIndex, Fingerprint[]>();
-  for (const { fingerprint, indices } of postings) {
-    for (const index of indices) {
-      if (index > base) break;
-      const fingerprints = traces.get(index);
-      if (fingerprints === undefined) traces.set(index, [fingerprint]);
-      else fingerprints.push(fingerprint);
-    }
-  }
-  return traces;
 }

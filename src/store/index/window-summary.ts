@@ -23,10 +23,10 @@ import {
 import { NameTable } from '../blocks/name-table.ts';
 import { noId } from '../blocks/scope-table.ts';
 import { filterShardCount } from '../blocks/value-filter.ts';
-import { CorruptionError, UnsupportedFormatError } from '../storage-errors.ts';
-import { setUint64, toDataView } from '../record.ts';
+import { CorruptionError } from '../storage-errors.ts';
+import { decodeCompressed, encodeCompressed } from '../record.ts';
 import { ByteWriter, type StringColumn, VarintReader } from '../varint.ts';
-import { labelBits, parseStoredService, toStoredService } from '../blocks/series-labels.ts';
+import { decodeLabelBits, labelBits, parseStoredService, toStoredService } from '../blocks/series-labels.ts';
 
 /**
  * Maximum numbers of series and attribute names in a window. A block that exceeds them is treated as possibly
@@ -35,8 +35,8 @@ import { labelBits, parseStoredService, toStoredService } from '../blocks/series
 const maxSeries = 8_192;
 const maxNames = 8_192;
 /**
- * Tenants multiply the number of series, and the catch-all series cannot be pruned by tenant. A full window with tenants
- * therefore merges further series into this many overflow series, which keep every label except the operation.
+ * Tenants multiply the number of series, and the catch-all series cannot be pruned by tenant. A full window with
+ * tenants therefore merges further series into this many overflow series, which keep every label except the operation.
  */
 const maxOverflowSeries = 24_576;
 /** Series 0 of every window, whose spans may have any labels. */
@@ -78,7 +78,10 @@ export class WindowSummary {
   /** The blocks' Bloom filters. Empty if the summary was read from disk. */
   readonly #filters: FilterBytes[] = [];
 
-  /** Returns a placeholder for a window that has not been summarized. `timeMs` is the time of its last entry, and `records` bounds the times of any log records. */
+  /**
+   * Returns a placeholder for a window that has not been summarized. `timeMs` is the time of its last entry, and
+   * `records` bounds the times of any log records.
+   */
   static createPlaceholder(first: LogIndex, last: LogIndex, timeMs: number, records = emptyTimeRange): WindowSummary {
     const summary = new WindowSummary();
     for (let index = first; index <= last; index = asIndex(index + 1)) summary.addUnknownBlock(index, timeMs, records);
@@ -218,15 +221,9 @@ export class WindowSummary {
     return result;
   }
 
-  /** Encodes everything except the Bloom filters: version u8, raw size u32, and the columns as one compressed frame. */
+  /** Encodes and compresses everything except the Bloom filters. */
   encode(codec: Codec): Uint8Array {
-    const columns = this.encodeColumns();
-    const frame = codec.compress(columns);
-    const record = new Uint8Array(headerBytes + frame.length);
-    record[0] = formatVersion;
-    toDataView(record).setUint32(1, columns.length);
-    record.set(frame, headerBytes);
-    return record;
+    return encodeCompressed(this.encodeColumns(), formatVersion, codec);
   }
 
   /** Encodes the uncompressed columns. The output is deterministic for the same blocks in the same order. */
@@ -235,12 +232,7 @@ export class WindowSummary {
     writeLabels(writer, this.labels.slice(1) as SeriesLabels[]);
     writer.writeStrings(this.names);
     writer.writeVarint(this.blocks.length);
-    const scratch = new Uint8Array(8);
-    const writeUint64 = (value: number): void => {
-      setUint64(toDataView(scratch), 0, value);
-      writer.writeBytes(scratch);
-    };
-    for (const { index } of this.blocks) writeUint64(index);
+    for (const { index } of this.blocks) writer.writeUint64(index);
     writer.writeBytes(encodeTimeRanges(this.blocks.flatMap(({ near, far }) => [near, far])));
     for (const { series } of this.blocks) writer.writeVarint(series.length);
     for (const { series } of this.blocks) for (const id of series) writer.writeVarint(id);
@@ -261,13 +253,7 @@ export class WindowSummary {
 
   /** Throws `CorruptionError` or `UnsupportedFormatError`. */
   static decode(record: Uint8Array, codec: Codec): WindowSummary {
-    if ((record[0] ?? 0) > formatVersion) throw new UnsupportedFormatError(location, `format ${record[0]}`);
-    let reader: VarintReader;
-    try {
-      reader = new VarintReader(codec.decompress(record.subarray(headerBytes), toDataView(record).getUint32(1)));
-    } catch (error) {
-      throw new CorruptionError(location, 'decompression failed', { cause: error });
-    }
+    const reader = new VarintReader(decodeCompressed(record, formatVersion, codec, location));
     const summary = new WindowSummary();
     summary.#readColumns(reader);
     // Trailing bytes are allowed, because Quorate 0.3 stored span counts there, which are no longer used.
@@ -280,8 +266,6 @@ export class WindowSummary {
     this.names.push(...reader.readStrings());
     const blockCount = reader.readVarint();
     const readVarint = (): number => reader.readVarint();
-    const readByte = (): number => reader.readByte();
-    const readUint64 = (): number => reader.readUint64();
     /** Reads the lists of all blocks into one backing array, because a window has thousands of them. */
     const readUint16Lists = (lengths: readonly number[]): Uint16Array[] => {
       const backingArray = reader.readUint16Array(lengths.reduce((sum, length) => sum + length, 0));
@@ -289,7 +273,7 @@ export class WindowSummary {
       return lengths.map((length) => backingArray.subarray(end, (end += length)));
     };
     const readRange = (): TimeRange => readTimeRange(reader);
-    const indices = readColumn(blockCount, reader, readUint64);
+    const indexes = readColumn(blockCount, reader, () => reader.readUint64());
     const ranges = readColumn(blockCount, reader, () => [readRange(), readRange()] as const);
     const seriesCounts = readColumn(blockCount, reader, readVarint);
     const series = readUint16Lists(seriesCounts);
@@ -300,14 +284,15 @@ export class WindowSummary {
     for (const ids of names)
       for (let i = 1; i < ids.length; i += 1) ids[i] = (ids[i] as number) + (ids[i - 1] as number);
     const nameFlags = nameCounts.map((length) => reader.readBytes(length));
-    const hasMoreNames = readColumn(blockCount, reader, readByte);
+    const hasMoreNames = reader.readBytes(blockCount);
     const salts = readColumn(blockCount, reader, readVarint);
     const shardBytes = readColumn(blockCount, reader, readVarint);
+    // The time ranges of log records, if any, follow an empty list of span counts (see `encodeColumns`).
     const hasRecords = !reader.isAtEnd && readVarint() === 0 && !reader.isAtEnd;
     const records = hasRecords ? readColumn(blockCount, reader, readRange) : [];
     for (const [i, [near, far]] of ranges.entries())
       this.#appendBlock({
-        index: asIndex(indices[i] as number),
+        index: asIndex(indexes[i] as number),
         near,
         far,
         records: records[i] ?? emptyTimeRange,
@@ -358,7 +343,6 @@ export const unknownBlock: SummarizedBlock = {
 };
 
 const location = 'search summary of an index window';
-const headerBytes = 5;
 
 function writeLabels(writer: ByteWriter, labels: readonly SeriesLabels[]): void {
   const storedServices = labels.map(toStoredService);
@@ -368,7 +352,12 @@ function writeLabels(writer: ByteWriter, labels: readonly SeriesLabels[]): void 
   writer.writeStrings(labels.map(({ operation }) => operation));
   for (const service of storedServices) writer.writeVarint(ids.get(service) as number);
   for (const { kind, status, isRoot, isTruncated } of labels)
-    writer.writeByte(kind | (status << 3) | (Number(isRoot) << 5) | (Number(isTruncated) << 6));
+    writer.writeByte(
+      kind |
+        (status << labelBits.status) |
+        (Number(isRoot) << labelBits.root) |
+        (Number(isTruncated) << labelBits.truncated),
+    );
 }
 
 function readLabels(reader: VarintReader): SeriesLabels[] {
@@ -376,17 +365,9 @@ function readLabels(reader: VarintReader): SeriesLabels[] {
   const operations = reader.readStrings();
   const serviceIds = readColumn(operations.length, reader, () => reader.readVarint());
   return operations.map((operation, i) => {
-    const bits = reader.readByte();
+    const { kind, status, isRoot, isTruncated } = decodeLabelBits(reader.readByte());
     const { tenant, service } = services[serviceIds[i] as number] ?? parseStoredService('');
-    return {
-      tenant,
-      service,
-      operation,
-      kind: bits & 7,
-      status: (bits >>> 3) & 3,
-      isRoot: (bits & 32) !== 0,
-      isTruncated: (bits & 64) !== 0,
-    };
+    return { tenant, service, operation, kind, status, isRoot, isTruncated };
   });
 }
 

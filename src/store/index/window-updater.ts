@@ -30,7 +30,6 @@ import type { WindowSummary } from './window-summary.ts';
 import { invariant } from '../../raft/invariant.ts';
 import { postingBucketCount, encodePostings } from './postings.ts';
 import { SignatureWriter, findNextSignatureGroup } from './trace-signatures.ts';
-import { decodeBucket } from './index-scanner.ts';
 import type { IndexStore } from './index-store.ts';
 import type { WindowList, WindowInfo } from './window-list.ts';
 
@@ -75,7 +74,7 @@ export class WindowUpdater {
 
   /** The newest window on disk that lacks a summary or rollups, or null. */
   get nextUnsummarizedWindow(): WindowInfo | null {
-    return this.#windows.stored.findLast(({ times, hasRollups }) => times === null || !hasRollups)?.info ?? null;
+    return this.#windows.stored.findLast(({ isComplete }) => !isComplete)?.info ?? null;
   }
 
   /**
@@ -126,11 +125,9 @@ export class WindowUpdater {
   /** Builds and writes the hourly rollup of these windows. Rejects if the write fails, but no data is lost. */
   async rollUpHour(windows: HourWindows<StoredWindow>): Promise<void> {
     const { codec, executor } = this.#options;
-    const [accumulator, downsampler, summaries] = [
-      new RollupAccumulator(),
-      new HourlyDownsampler(),
-      this.#store.summaryReader,
-    ];
+    const accumulator = new RollupAccumulator();
+    const downsampler = new HourlyDownsampler();
+    const summaries = this.#store.summaryReader;
     for (const window of windows) {
       const rollups = await this.#store.protect(async () =>
         this.#windows.isCurrent(window) ? summaries.readRollups(window, unlimited) : null,
@@ -189,8 +186,9 @@ export class WindowUpdater {
     const operations = [
       { type: 'put' as const, key: windowKey(number), value: replacement.encode() },
       // Overwrite newly empty buckets instead of deleting them, because a lookup may be about to read one.
-      ...Array.from({ length: postingBucketCount }, (_, bucket) => bucket)
-        .filter((bucket) => window.hasBucket(bucket) && !replacement.hasBucket(bucket))
+      ...window
+        .listBuckets()
+        .filter((bucket) => !replacement.hasBucket(bucket))
         .map((bucket) => createPutRecord(bucketKey(number, bucket), encodeEmptyBucket(bucket))),
       ...encoded.buckets.map(({ bucket, postings }) => createPutRecord(bucketKey(number, bucket), postings)),
       ...Array.from({ length: filterShardCount }, (_, shard) =>
@@ -214,7 +212,7 @@ export class WindowUpdater {
         // From here on, a search may read either the old or the new Bloom filters.
         window.replacement = { shardBytes };
         try {
-          // After a restart, only the postings of this window would show that the hourly rollup has deleted traces.
+          // One batch, because once the postings are replaced, nothing shows that the hourly rollup needs purging.
           await store.batch([...operations, { type: 'del', key: hourlyRollupsKey(hour.number) }], { sync: true });
         } catch (error) {
           window.replacement = null;
@@ -261,20 +259,17 @@ export class WindowUpdater {
   async writeSignatures(windows: readonly StoredWindow[]): Promise<void> {
     const writer = new SignatureWriter(windows);
     for (const window of windows)
-      for (let bucket = 0; bucket < postingBucketCount; bucket += bucketsPerRead) {
-        const buckets = Array.from({ length: bucketsPerRead }, (_, i) => bucket + i).filter((bucketNumber) =>
-          window.hasBucket(bucketNumber),
+      for (let first = 0; first < postingBucketCount; first += bucketsPerRead) {
+        const buckets = Array.from({ length: bucketsPerRead }, (_, i) => first + i).filter((bucket) =>
+          window.hasBucket(bucket),
         );
+        const keys = buckets.map((bucket) => bucketKey(window.number, bucket));
         const records = await this.#store.protect(async () =>
-          this.#windows.isCurrent(window)
-            ? this.#store.read((store) =>
-                store.getMany(buckets.map((bucketNumber) => bucketKey(window.number, bucketNumber))),
-              )
-            : null,
+          this.#windows.isCurrent(window) ? this.#store.getMany(keys) : null,
         );
         if (records === null) return;
-        for (const [i, bucketNumber] of buckets.entries())
-          writer.add(window, bucketNumber, decodeBucket(window, bucketNumber, records[i]));
+        for (const [i, bucket] of buckets.entries())
+          writer.add(window, bucket, window.decodeBucket(bucket, records[i]));
         await this.#options.executor.nextTurn();
       }
     const store = await this.#store.kvStore;

@@ -14,7 +14,7 @@ import {
   type Reader,
   type ReadersOf,
   shape,
-  storedHash,
+  storedEntryRef,
   string,
   variants,
   wholeNumber,
@@ -149,14 +149,12 @@ export interface SkippedFile {
   readonly reason: string;
 }
 
-const entryRef = shape({ index: logIndex, hash: storedHash });
-
 const commonFields = {
   epoch: string,
   /** The previous `archive` entry, not counting `holds` entries. Its index is 0 if there is none. */
-  previous: entryRef,
+  previous: storedEntryRef,
   /** The previous `holds` entry. Absent if there is none, or if this entry is a snapshot of all holds. */
-  holds: optional(entryRef),
+  holds: optional(storedEntryRef),
   /** The log is archived through this index. */
   to: logIndex,
   /** The settings for files that start after this entry. */

@@ -13,7 +13,7 @@
  * - A missing or corrupt entry inside the log causes a `CorruptEntryError`, never an empty result. `repair` restores
  *   the entry.
  */
-import { QuorateError } from '../../common/errors.ts';
+import { QuorateError, toError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { KeyValueStore } from '../../platform/key-value.ts';
 import { supportedFormatLevels } from '../../raft/format-level.ts';
@@ -210,8 +210,10 @@ export class BlockLog {
     const { index, hash } = base.position;
     if (index <= this.#requireBase().position.index) return;
     invariant(!this.#isFlushing && this.#stagedWrites.isEmpty, 'a base must be adopted before the log is used');
-    const localHash = index > this.#lastPosition.index ? 'none' : await this.#storage.readEntryHash(index);
-    this.stage({ sequence: 1, base, replacesLog: localHash !== null && localHash !== hash });
+    // If the local hash is unreadable, assume that it matches.
+    const replacesLog =
+      index > this.#lastPosition.index || ((await this.#storage.readEntryHash(index)) ?? hash) !== hash;
+    this.stage({ sequence: 1, base, replacesLog });
     await this.flush();
     await this.#open();
   }
@@ -368,7 +370,7 @@ export class BlockLog {
       this.#cache.evict(this.#durableBase.index, this.#writtenIndex);
       return { position: batch.position, sequence: batch.sequence };
     } catch (error) {
-      this.#storage.markUnusable(error instanceof Error ? error : new Error(String(error)));
+      this.#storage.markUnusable(toError(error));
       throw error;
     } finally {
       this.#isFlushing = false;
@@ -417,14 +419,14 @@ export class BlockLog {
     const truncationCount = this.#truncationCount;
     const entries: Entry[] = [];
     let bytes = 0;
-    const handleCorruption = (error: unknown): 'damaged' => {
+    // Only a corrupt first entry fails the read. A later one just ends the range.
+    const handleCorruption = (error: unknown): null => {
       if (entries.length === 0 || !(error instanceof CorruptEntryError)) throw error;
-      return 'damaged';
+      return null;
     };
     for (let index = first; index <= last; index += 1) {
       const entry =
         this.#cache.get(asIndex(index)) ?? (await this.#readFromDisk(asIndex(index)).catch(handleCorruption));
-      if (entry === 'damaged') break;
       if (truncationCount !== this.#truncationCount || entry === null) return entries;
       const previousEntry = entries.at(-1);
       if (previousEntry !== undefined) {

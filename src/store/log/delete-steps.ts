@@ -17,6 +17,7 @@
 import { limits } from '../../common/limits.ts';
 import type { KeyValueStore } from '../../platform/key-value.ts';
 import type { LogIndex } from '../../raft/types.ts';
+import { successorKey } from '../record.ts';
 import { entriesEndKey, entryKey } from './log-keys.ts';
 
 const keysPerRead = 32;
@@ -59,26 +60,19 @@ export async function deleteAndCompact(kvStore: KeyValueStore, keys: readonly Ui
  */
 export async function verifyRangeReadable(
   kvStore: KeyValueStore,
-  first: LogIndex | number,
-  last: LogIndex | number,
+  first: LogIndex,
+  last: LogIndex,
 ): Promise<{ gte: Uint8Array; lt: Uint8Array }> {
   const [gte, lt] = [entryKey(first), entryKey(last + 1)];
   await kvStore.getMany(await kvStore.keys({ gte: entryKey(0), lt: gte, reverse: true, limit: keysPerRead }));
-  let lastKey: Uint8Array | undefined = gte;
-  for (
-    let startKey = gte;
-    lastKey !== undefined && Buffer.compare(lastKey, lt) < 0;
-    startKey = successorKey(lastKey ?? lt)
-  ) {
+  for (let startKey = gte; ;) {
     const keys = await kvStore.keys({ gte: startKey, lt: entriesEndKey, limit: keysPerRead });
     await kvStore.getMany(keys);
-    lastKey = keys.at(-1);
+    const lastKey = keys.at(-1);
+    if (lastKey === undefined || Buffer.compare(lastKey, lt) >= 0) return { gte, lt };
+    startKey = successorKey(lastKey);
   }
-  return { gte, lt };
 }
-
-/** Returns the smallest key greater than `key`. */
-const successorKey = (key: Uint8Array): Uint8Array => Uint8Array.of(...key, 0);
 
 /** Estimates how many of the entries fit into one step, using the largest of three samples. */
 async function estimateStepEntries(kvStore: KeyValueStore, keys: readonly Uint8Array[]): Promise<number> {

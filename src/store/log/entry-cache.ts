@@ -7,7 +7,7 @@
  * Entries above `writtenIndex` are never evicted, because the cache has the only readable copy.
  */
 import type { Entry, LogIndex } from '../../raft/types.ts';
-import { entryPrefixBytes } from './entry.ts';
+import { getEntryBytes } from './entry.ts';
 import { invariant } from '../../raft/invariant.ts';
 
 export class EntryCache {
@@ -20,10 +20,6 @@ export class EntryCache {
   constructor(lastIndex: LogIndex, maxBytes: number) {
     this.#firstIndex = lastIndex + 1;
     this.#maxBytes = maxBytes;
-  }
-
-  get bytes(): number {
-    return this.#totalBytes;
   }
 
   get(index: LogIndex): Entry | undefined {
@@ -50,12 +46,8 @@ export class EntryCache {
 
   /** Drops the entries with an index of `fromIndex` or higher. */
   truncate(fromIndex: LogIndex): void {
-    for (
-      let index = this.#firstIndex + this.#entries.size - 1;
-      index >= fromIndex && index >= this.#firstIndex;
-      index -= 1
-    )
-      this.#drop(index);
+    const end = this.#firstIndex + this.#entries.size;
+    for (let index = Math.max(fromIndex, this.#firstIndex); index < end; index += 1) this.#drop(index);
     this.#firstIndex = Math.min(this.#firstIndex, fromIndex);
   }
 
@@ -77,8 +69,4 @@ export class EntryCache {
     this.#entries.delete(index);
     this.#totalBytes -= getEntryBytes(entry);
   }
-}
-
-function getEntryBytes(entry: Entry): number {
-  return entry.payload.length + entryPrefixBytes;
 }

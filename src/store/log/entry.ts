@@ -79,8 +79,10 @@ export interface EntryStats {
   readonly timeMs: number;
 }
 
+export const getEntryBytes = ({ payload }: Entry): number => payload.length + entryPrefixBytes;
+
 export function getEntryStats(entry: Entry): EntryStats {
-  return { bytes: entry.payload.length + entryPrefixBytes, timeMs: entry.timeMs };
+  return { bytes: getEntryBytes(entry), timeMs: entry.timeMs };
 }
 
 export function getPosition(entry: Entry): LogPosition {
@@ -220,6 +222,17 @@ export function decodeEntry(record: Uint8Array, expectedIndex?: LogIndex): Entry
   return isRewritten
     ? { ...entry, rewritten: { payloadHash: readHash(markOffset), cleanTo: asIndex(purgedThrough) } }
     : entry;
+}
+
+/** Like `decodeEntry`, but also verifies both hashes, and reports any corruption as being at `location`. */
+export function decodeVerifiedEntry(record: Uint8Array, location: string, expectedIndex?: LogIndex): Entry {
+  try {
+    const entry = decodeEntry(record, expectedIndex);
+    verifyEntry(entry);
+    return entry;
+  } catch (error) {
+    throw error instanceof CorruptionError ? new CorruptionError(location, error.reason, { cause: error }) : error;
+  }
 }
 
 function writeHeader(target: Buffer, header: Header): void {

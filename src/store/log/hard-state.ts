@@ -77,13 +77,13 @@ const formatVersion = 1;
  * after a downgrade. Directories from that build therefore continue with format 3, which has the same fields as format
  * 1, but which 0.2.0-dev rejects as too new. The next new format must be 4.
  */
-const earlyBuildUpgradeFormat = 3;
+const prereleaseUpgradeFormat = 3;
 const lengthBytes = 4;
 
 export interface HardStateGeneration {
   readonly counter: number;
   readonly state: HardState;
-  readonly format: typeof formatVersion | typeof earlyBuildUpgradeFormat;
+  readonly format: typeof formatVersion | typeof prereleaseUpgradeFormat;
 }
 
 export class HardStateFile {
@@ -292,7 +292,7 @@ function decodeGeneration(record: Uint8Array, location: string, maxFormatLevel: 
   const fields = decodeJsonRecord(record, location);
   const { format, formatLevelWritten } = fields;
   const release = typeof fields['release'] === 'string' ? fields['release'] : undefined;
-  if (typeof format === 'number' && format > earlyBuildUpgradeFormat) {
+  if (typeof format === 'number' && format > prereleaseUpgradeFormat) {
     throw new UnsupportedFormatError(location, `hard-state format ${format}`, release);
   }
   if (typeof formatLevelWritten === 'number' && formatLevelWritten > maxFormatLevel) {
@@ -301,7 +301,7 @@ function decodeGeneration(record: Uint8Array, location: string, maxFormatLevel: 
   return {
     ...validateFields(counterField, fields, location),
     state: validateFields(hardState, fields, location),
-    format: format === formatVersion ? formatVersion : earlyBuildUpgradeFormat,
+    format: format === formatVersion ? formatVersion : prereleaseUpgradeFormat,
   };
 }
 

@@ -6,7 +6,7 @@
 import type { Entry, EntryRef } from '../../raft/types.ts';
 import { CorruptionError } from '../storage-errors.ts';
 import { decodeArchiveRecord, type Hold } from './archive-record.ts';
-import { decodeEntry, encodeEntry, entryPrefixBytes, readEntryLength, findHashError, verifyEntry } from './entry.ts';
+import { decodeVerifiedEntry, encodeEntry, entryPrefixBytes, readEntryLength, findHashError } from './entry.ts';
 import { walkHashChain } from './hash-chain.ts';
 import { replayHolds } from './hold-list.ts';
 
@@ -62,13 +62,7 @@ export function decodeJournal(bytes: Uint8Array, location: string): readonly Ent
   for (let remainingBytes = bytes; remainingBytes.length > 0;) {
     const length = remainingBytes.length < entryPrefixBytes ? Infinity : readEntryLength(remainingBytes);
     if (length > remainingBytes.length) throw new CorruptionError(location, 'data is truncated');
-    try {
-      const entry = decodeEntry(remainingBytes.subarray(0, length));
-      verifyEntry(entry);
-      entries.push(entry);
-    } catch (error) {
-      throw error instanceof CorruptionError ? new CorruptionError(location, error.reason, { cause: error }) : error;
-    }
+    entries.push(decodeVerifiedEntry(remainingBytes.subarray(0, length), location));
     remainingBytes = remainingBytes.subarray(length);
   }
   return entries;

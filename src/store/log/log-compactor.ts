@@ -31,6 +31,7 @@ export class LogCompactor {
   readonly #kvStore: KeyValueStore;
   /** All entries up to this index are deleted from disk. */
   #lastDeletedIndex: LogIndex = emptyLog.index;
+  /** Initially true, because markers from before the restart may be on disk. */
   #hasReplacedEntries = true;
 
   constructor({ storage, durableBase, pins, packs }: LogCompactorDeps) {
@@ -109,8 +110,9 @@ export class LogCompactor {
   }
 
   /**
-   * Compacts the entries [first, last], which removes the old bytes of any that were rewritten, packed or unpacked. Rejects with
-   * `DiskError` if those entries or their neighbors are unreadable, but the log remains usable. Safe during `flush`.
+   * Compacts the entries [first, last], which removes the old bytes of any that were rewritten, packed or unpacked.
+   * Rejects with `DiskError` if those entries or their neighbors are unreadable, but the log remains usable. Safe
+   * during `flush`.
    */
   async compactRange(first: LogIndex, last: LogIndex): Promise<void> {
     this.#storage.assertUsable();

@@ -27,7 +27,7 @@ export const replacedMarkersEndKey: Uint8Array = Uint8Array.of(replacedPrefix + 
 /** Sorts after all entries. */
 export const entriesEndKey: Uint8Array = Uint8Array.of(entryPrefix + 1);
 
-export const entryKey = (index: LogIndex | number): Uint8Array => encodeKey(entryPrefix, index);
+export const entryKey = (index: number): Uint8Array => encodeKey(entryPrefix, index);
 
 /** The key of the copy of an `archive` or `erase` entry that survives trimming. */
 export const journalKey = (index: LogIndex, kind: JournalKind = 'archive'): Uint8Array =>
@@ -51,8 +51,8 @@ function encodeKey(prefix: number, index: number): Uint8Array {
 }
 
 /** Returns the index in an entry key, or null if the key is malformed. */
-export function parseEntryKey(key: Uint8Array): number | null {
+export function parseEntryKey(key: Uint8Array): LogIndex | null {
   if (key.length !== 9 || key[0] !== entryPrefix) return null;
   const index = getUint32(key, 1) * 2 ** 32 + getUint32(key, 5);
-  return Number.isSafeInteger(index) ? index : null;
+  return Number.isSafeInteger(index) ? asIndex(index) : null;
 }

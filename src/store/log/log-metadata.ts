@@ -23,7 +23,7 @@ import {
   type Reader,
   type ReadersOf,
   shape,
-  storedHash,
+  storedEntryRef,
   string,
   wholeNumber,
   boolean,
@@ -32,11 +32,9 @@ import { getClusterEpoch } from '../epoch.ts';
 import { toArchiveState } from './archive-record.ts';
 import { toTombstoneState } from './tombstone-record.ts';
 
-const entryRef = shape({ index: logIndex, hash: storedHash });
-
 const archiveState: Reader<ArchiveState> = shape({
   epoch: string,
-  newest: entryRef,
+  newest: storedEntryRef,
   to: logIndex,
   holdsBack: boolean,
 } satisfies ReadersOf<ArchiveState>);
@@ -49,7 +47,7 @@ export const storedMetadata: Reader<LogMetadata> = shape({
   modeEpoch: wholeNumber,
   early: dictionary(string, shape({ start: wholeNumber, number: wholeNumber, index: logIndex })),
   archive: optional(archiveState),
-  erased: optional(shape({ newest: entryRef } satisfies ReadersOf<TombstoneState>)),
+  erased: optional(shape({ newest: storedEntryRef } satisfies ReadersOf<TombstoneState>)),
 } satisfies ReadersOf<LogMetadata>);
 
 type LocalBlockLocation = LogMetadata['early'][string];

@@ -6,11 +6,10 @@
  */
 import { limits } from '../../common/limits.ts';
 import type { KeyValueStore } from '../../platform/key-value.ts';
-import type { Entry, LogIndex, LogPosition } from '../../raft/types.ts';
-import { asIndex } from '../../raft/types.ts';
+import { asIndex, type Entry, type LogIndex, type LogPosition } from '../../raft/types.ts';
 import type { BaseRecord } from './base-record.ts';
 import { CorruptionError } from '../storage-errors.ts';
-import { decodeEntry, findHashError, getPosition } from './entry.ts';
+import { decodeVerifiedEntry, getPosition } from './entry.ts';
 import { entriesEndKey, entryKey, parseEntryKey } from './log-keys.ts';
 import type { PackedEntries } from './packed-entries.ts';
 import { createReplacedMarker } from './replaced-entries.ts';
@@ -69,8 +68,8 @@ export async function recoverLog(kvStore: KeyValueStore, options: LogRecoveryOpt
   const { position, timeMs, trimIndex } = packedEnd;
   const result = await recoverAbove(kvStore, { ...options, base: { ...base, position, timeMs } });
   const trims = trimIndex > base.position.index ? await readIntactEntry(kvStore, trimIndex) : [];
-  // The catalog does not know the trims between packs. Damage that loses a base record can also undo the packing of its
-  // trim entry, while a later pack survives.
+  // The catalog records only the trim entries inside packs, so also search the gaps between them. Corruption that loses
+  // a base record can also undo the packing of its trim entry, while a later pack survives.
   const gapIndex = packs.findLastGapIndex(Math.max(base.position.index, trimIndex) + 1, packedIndex);
   if (gapIndex !== null) trims.push(...(await findOlderTrim(packs.unpackedStore, base, gapIndex)));
   return { ...result, trims: [...trims.toSorted((a, b) => a.index - b.index), ...result.trims] };
@@ -98,9 +97,8 @@ async function recoverAbove(
       hasReachedBase = false;
       break;
     }
-    const keyIndex = parseEntryKey(key);
-    const index = keyIndex === null ? null : asIndex(keyIndex);
-    nextIndex = (keyIndex ?? nextIndex) - 1;
+    const index = parseEntryKey(key);
+    nextIndex = (index ?? nextIndex) - 1;
     const decoded = tryDecode(index, value);
     if (!tail.add(index, decoded)) verifiedBytes = 0;
     if (!('fault' in decoded)) verifiedBytes += value.length;
@@ -130,8 +128,7 @@ async function recoverAbove(
 async function findOlderTrim(kvStore: KeyValueStore, base: BaseRecord, lastIndex: LogIndex): Promise<Entry[]> {
   let scannedBytes = 0;
   for await (const [key, value] of scanBackward(kvStore, base, entryKey(lastIndex + 1))) {
-    const index = parseEntryKey(key);
-    const entry = tryDecode(index === null ? null : asIndex(index), value);
+    const entry = tryDecode(parseEntryKey(key), value);
     if (!('fault' in entry) && entry.kind === 'trim') return [entry];
     scannedBytes += value.length;
     if (scannedBytes > limits.uncommittedBytesMax) break;
@@ -143,9 +140,7 @@ async function findOlderTrim(kvStore: KeyValueStore, base: BaseRecord, lastIndex
 function tryDecode(index: LogIndex | null, value: Uint8Array): Entry | { readonly fault: string } {
   if (index === null) return { fault: 'invalid key' };
   try {
-    const entry = decodeEntry(value, index);
-    const fault = findHashError(entry);
-    return fault === null ? entry : { fault };
+    return decodeVerifiedEntry(value, `entry ${index}`, index);
   } catch (error) {
     if (error instanceof CorruptionError) return { fault: error.reason };
     throw error;

@@ -1,5 +1,5 @@
 /**
- * A log segment outside a node: the response to `GET /api/v1/log`, and the format of a backup's log files.
+ * The portable form of part of the log: the response to `GET /api/v1/log`, and the format of a backup's log files.
  *
  *   length of the base record u32 | base record | records of consecutive entries, as stored on a node
  *
@@ -11,7 +11,7 @@ import { asIndex, type Entry, type LogPosition } from '../../raft/types.ts';
 import { CorruptionError } from '../storage-errors.ts';
 import { toDataView } from '../record.ts';
 import { type BaseRecord, decodeBaseRecord, encodeBaseRecord } from './base-record.ts';
-import { decodeEntry, readEntryLength, entryPrefixBytes, getPosition, verifyEntry } from './entry.ts';
+import { decodeVerifiedEntry, readEntryLength, entryPrefixBytes, getPosition } from './entry.ts';
 
 const lengthBytes = 4;
 
@@ -57,14 +57,8 @@ async function readEntry(queue: ByteQueue, previousPosition: LogPosition): Promi
   const length = readEntryLength(await queue.peek(entryPrefixBytes, location));
   if (length > limits.frameBytesMax)
     throw new CorruptionError(location, `declared length of ${length} bytes exceeds the limit`);
-  const record = await queue.read(length, location);
-  try {
-    const entry = decodeEntry(record, index);
-    verifyEntry(entry);
-    if (entry.previousHash === previousPosition.hash) return entry;
-  } catch (error) {
-    throw error instanceof CorruptionError ? new CorruptionError(location, error.reason, { cause: error }) : error;
-  }
+  const entry = decodeVerifiedEntry(await queue.read(length, location), location, index);
+  if (entry.previousHash === previousPosition.hash) return entry;
   throw new CorruptionError(location, `hash chain is broken after entry ${previousPosition.index}`);
 }
 

@@ -5,7 +5,7 @@
 import { DiskError } from '../../platform/disk-error.ts';
 import type { KeyValueStore, KeyValueOperation } from '../../platform/key-value.ts';
 import { asIndex, type Entry, type EntryHash, type LogIndex } from '../../raft/types.ts';
-import { CorruptEntryError, CorruptionError } from '../storage-errors.ts';
+import { CorruptEntryError, CorruptionError, ignoreCorruption } from '../storage-errors.ts';
 import { decodeEntry } from './entry.ts';
 import { entryKey } from './log-keys.ts';
 import { createWriteError } from './write-failure.ts';
@@ -89,8 +89,7 @@ export class LogStorage {
       const record = await this.kvStore.get(key);
       return record === undefined ? null : decode(record);
     } catch (error) {
-      if (error instanceof CorruptionError || (error instanceof DiskError && error.code === 'damaged')) return null;
-      throw error;
+      return ignoreCorruption(null)(error);
     }
   }
 }

@@ -14,7 +14,7 @@ import { asIndex, type Entry, type LogIndex, type LogPosition } from '../../raft
 import { type BaseRecord, decodeBaseRecord } from './base-record.ts';
 import { BlockReader } from '../blocks/block-reader.ts';
 import { CorruptionError } from '../storage-errors.ts';
-import { decodeEntry, findHashError, getPosition } from './entry.ts';
+import { decodeVerifiedEntry, getPosition } from './entry.ts';
 import type { Finding } from '../finding.ts';
 import { readIndexedBlock, type IndexedBlock, nonBlockEntry } from '../blocks/indexed-block.ts';
 import { Summarizer } from '../blocks/summarizer.ts';
@@ -27,7 +27,7 @@ export interface VerifiedEntry {
 }
 
 export interface LogVerifierOptions {
-  /** The name of this log in findings. */
+  /** The name of this log in findings. `own log` is the local log of `ap` mode. */
   readonly part?: 'log' | 'own log';
   readonly kvStore: KeyValueStore;
   readonly codec: Codec;
@@ -94,13 +94,13 @@ export class LogVerifier {
   /** Yields the entries from the base up to `lastIndex`, in order. `checked` is null for a missing or corrupt entry. */
   async *entries(lastIndex: LogIndex = this.last): AsyncGenerator<{ index: LogIndex; checked: VerifiedEntry | null }> {
     for (let first = this.base.position.index + 1; first <= lastIndex; first += entriesPerRead) {
-      const indices = Array.from({ length: Math.min(entriesPerRead, lastIndex - first + 1) }, (_, n) =>
+      const indexes = Array.from({ length: Math.min(entriesPerRead, lastIndex - first + 1) }, (_, n) =>
         asIndex(first + n),
       );
       const records = await Promise.all(
-        indices.map((index) => this.#options.kvStore.get(entryKey(index)).catch(captureDiskError)),
+        indexes.map((index) => this.#options.kvStore.get(entryKey(index)).catch(captureDiskError)),
       );
-      for (const [i, index] of indices.entries()) yield { index, checked: this.#checkEntry(index, records[i]) };
+      for (const [i, index] of indexes.entries()) yield { index, checked: this.#checkEntry(index, records[i]) };
     }
     this.#reportMissingEntries(asIndex(lastIndex + 1));
   }
@@ -134,15 +134,12 @@ export class LogVerifier {
   #decode(index: LogIndex, record: Uint8Array | DiskError): Entry | null {
     try {
       if (record instanceof DiskError) throw new CorruptionError(`entry ${index}`, record.message);
-      const entry = decodeEntry(record, index);
-      const reason = findHashError(entry);
-      if (reason === null) return entry;
-      this.#report(index, reason);
+      return decodeVerifiedEntry(record, `entry ${index}`, index);
     } catch (error) {
       if (!(error instanceof CorruptionError)) throw error;
       this.#report(index, error.reason);
+      return null;
     }
-    return null;
   }
 
   #verifyBlock(entry: Entry): IndexedBlock | null {

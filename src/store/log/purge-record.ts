@@ -25,10 +25,10 @@ const purgeRecordReader: Reader<PurgeRecord> = shape({
   blocks: list(logIndex),
 } satisfies ReadersOf<PurgeRecord>);
 
-const errorContext = 'purge record';
+const location = 'purge record';
 
-export const encodePurgeRecord = (record: PurgeRecord): Uint8Array => encodeJsonRecord({ ...record });
+export const encodePurgeRecord = (record: PurgeRecord): Uint8Array => encodeJsonRecord(record);
 
 /** Throws `CorruptionError`. */
 export const decodePurgeRecord = (record: Uint8Array): PurgeRecord =>
-  validateFields(purgeRecordReader, decodeJsonRecord(record, errorContext), errorContext);
+  validateFields(purgeRecordReader, decodeJsonRecord(record, location), location);

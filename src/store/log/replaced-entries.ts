@@ -12,11 +12,7 @@ import { replacedMarkersEndKey, replacedMarkerKey } from './log-keys.ts';
  * Marks the entries [first, last] as replaced. `sequence` makes the key unique, so that deleting an earlier
  * truncation's marker for the same range does not remove this one.
  */
-export const createReplacedMarker = (
-  first: LogIndex | number,
-  last: LogIndex | number,
-  sequence = 0,
-): KeyValueOperation => ({
+export const createReplacedMarker = (first: number, last: number, sequence = 0): KeyValueOperation => ({
   type: 'put',
   key: replacedMarkerKey(first, last, sequence),
   // Values must not be empty.

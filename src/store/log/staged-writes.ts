@@ -12,7 +12,7 @@ import {
   type LogPosition,
   type LogWrite,
 } from '../../raft/types.ts';
-import { entryPrefixBytes, getPosition } from './entry.ts';
+import { getEntryBytes, getPosition } from './entry.ts';
 
 export const isBaseWrite = (write: LogWrite): write is BaseWrite => 'base' in write;
 
@@ -28,8 +28,6 @@ export interface WriteBatch {
   readonly position: LogPosition;
   readonly sequence: number;
 }
-
-const getEntryBytes = ({ payload }: Entry): number => payload.length + entryPrefixBytes;
 
 export class StagedWrites {
   #writes: LogWrite[] = [];

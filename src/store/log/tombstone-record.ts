@@ -11,17 +11,7 @@ import { minFormatLevelForDeletion, minFormatLevelForTenants } from '../../raft/
 import type { TombstoneState, Entry, LogIndex, EntryRef } from '../../raft/types.ts';
 import { CorruptionError } from '../storage-errors.ts';
 import { parseJson, validateFields, toDataView } from '../record.ts';
-import {
-  logIndex,
-  nullable,
-  optional,
-  type ReadersOf,
-  shape,
-  storedHash,
-  string,
-  wholeNumber,
-  boolean,
-} from '../shape.ts';
+import { nullable, optional, type ReadersOf, shape, storedEntryRef, string, wholeNumber, boolean } from '../shape.ts';
 
 /** Traces of one tenant. */
 export interface TenantTraceIds {
@@ -55,7 +45,7 @@ export interface TombstoneRecord extends TenantTraceIds {
 }
 
 const jsonFields = shape({
-  previous: shape({ index: logIndex, hash: storedHash }),
+  previous: storedEntryRef,
   deletion: wholeNumber,
   isLast: boolean,
   ticket: nullable(string),

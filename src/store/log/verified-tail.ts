@@ -14,12 +14,11 @@
  *   therefore cannot be a stale entry that corruption resurrected, even though no hash chain leads to it. At a term
  *   boundary, neither this nor the term of the hole would be certain.
  */
-import type { Entry, LogIndex, LogPosition } from '../../raft/types.ts';
-import { asIndex } from '../../raft/types.ts';
+import { asIndex, type Entry, type LogIndex, type LogPosition } from '../../raft/types.ts';
 
 export interface LogHole {
   readonly index: LogIndex;
-  /** For example `it is missing`. */
+  /** For example `record is missing`. */
   readonly reason: string;
 }
 

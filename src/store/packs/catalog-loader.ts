@@ -7,11 +7,10 @@
  *
  * Only the gaps between listed packs are searched, because listing all keys would read every pack.
  */
-import { DiskError } from '../../platform/disk-error.ts';
 import { runSync } from '../../platform/executor.ts';
 import type { KeyValueStore } from '../../platform/key-value.ts';
 import { entryKey } from '../log/log-keys.ts';
-import { CorruptionError } from '../storage-errors.ts';
+import { ignoreCorruption } from '../storage-errors.ts';
 import {
   createDroppedInfo,
   createPackInfo,
@@ -106,15 +105,3 @@ function tryDecode(record: Uint8Array): PackInfo | null {
     return ignoreCorruption(null)(error);
   }
 }
-
-/** Whether the error means that stored bytes are wrong, rather than that a read failed. */
-export const isCorruption = (error: unknown): error is Error =>
-  error instanceof CorruptionError || (error instanceof DiskError && error.code === 'damaged');
-
-/** Returns an error handler that gives `fallback` for corruption, and rethrows any other error. */
-export const ignoreCorruption =
-  <Fallback>(fallback: Fallback) =>
-  (error: unknown): Fallback => {
-    if (isCorruption(error)) return fallback;
-    throw error;
-  };

@@ -8,14 +8,14 @@ import { limits } from '../../common/limits.ts';
 import type { Codec } from '../../platform/codec.ts';
 import { crc32 } from '../../platform/digest.ts';
 import { asIndex, emptyLog, type Entry, type LogIndex } from '../../raft/types.ts';
-import { encodeBlock, type Uint64 } from '../blocks/block-encoding.ts';
+import { encodeBlock, toBigInt, type Uint64 } from '../blocks/block-encoding.ts';
 import { encodeSummary } from '../blocks/block-summary.ts';
 import { FingerprintTable } from '../blocks/fingerprint.ts';
 import { type ClosedFrame, encodeScopes } from '../blocks/frame-writer.ts';
 import { type BlockScope, getScope } from '../blocks/scope-table.ts';
 import { Summarizer } from '../blocks/summarizer.ts';
 import { hashPayload } from '../log/entry.ts';
-import { getUint32 } from '../record.ts';
+import { toDataView } from '../record.ts';
 import type { BlockMetadata } from './entry-table.ts';
 import { FieldBuffer } from './field-buffer.ts';
 import type { Pack } from './pack.ts';
@@ -96,9 +96,11 @@ export class EntryRebuilder {
       yield;
     }
     const rows = block.getRows();
+    const [minStartUnixNano, maxEndUnixNano] = getTimeRange(block, metadata);
     const payload = encodeBlock({
       ...metadata,
-      ...getTimeRange(block, metadata),
+      minStartUnixNano,
+      maxEndUnixNano,
       spanCount: rows.end - rows.start,
       traces,
       frames: { closedFrames, sliceTraces, sliceLengths },
@@ -113,14 +115,8 @@ export class EntryRebuilder {
   }
 }
 
-function getTimeRange(block: PackedBlock, { timeRange }: BlockMetadata): { minStart: Uint64; maxEnd: Uint64 } {
-  if (timeRange !== null) {
-    const read = (offset: number): Uint64 => ({
-      high: getUint32(timeRange, offset),
-      low: getUint32(timeRange, offset + 4),
-    });
-    return { minStart: read(0), maxEnd: read(8) };
-  }
+function getTimeRange(block: PackedBlock, { timeRange }: BlockMetadata): [minStartNs: bigint, maxEndNs: bigint] {
+  if (timeRange !== null) return [toDataView(timeRange).getBigUint64(0), toDataView(timeRange).getBigUint64(8)];
   const { pack } = block;
   const { startTimes, endTimes, rowShape } = pack.rows;
   const { start, end } = block.getRows();
@@ -133,7 +129,7 @@ function getTimeRange(block: PackedBlock, { timeRange }: BlockMetadata): { minSt
     if (compareTime(startTimes, row, minStart) < 0) assignTime(minStart, startTimes, row);
     if (compareTime(endTimes, row, maxEnd) > 0) assignTime(maxEnd, endTimes, row);
   }
-  return { minStart, maxEnd };
+  return [toBigInt(minStart), toBigInt(maxEnd)];
 }
 
 const compareTime = (times: Uint32Array, row: number, { high, low }: Uint64): number =>

@@ -12,6 +12,7 @@
 import { digestSizeBytes } from '../../platform/digest.ts';
 import { asHash, asIndex, asTerm, type Entry, type EntryHash, entryKinds } from '../../raft/types.ts';
 import type { Section } from '../blocks/block-encoding.ts';
+import type { BlockHeader } from '../blocks/block-format.ts';
 import type { SummaryFormat } from '../blocks/block-summary.ts';
 import { computeEntryHash, kindsByCode } from '../log/entry.ts';
 import { getUint32, setUint32, toHex } from '../record.ts';
@@ -19,11 +20,7 @@ import { ByteWriter, VarintReader } from '../varint.ts';
 import { entriesStream, entryBytesStream, framesStream, type PackStreams } from './pack-format.ts';
 
 /** What a block holds besides its spans. */
-export interface BlockMetadata {
-  /** 32 hex digits. */
-  readonly bootId: string;
-  readonly counter: number;
-  readonly flags: number;
+export interface BlockMetadata extends Pick<BlockHeader, 'bootId' | 'counter' | 'flags'> {
   /** The 16 bytes of the header's time range, or null if it is exactly that of the block's rows. */
   readonly timeRange: Uint8Array | null;
   /** Maps the block's scope IDs to the scope numbers of the pack. */

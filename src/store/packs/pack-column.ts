@@ -36,7 +36,7 @@ interface StreamParts {
 }
 
 interface Dictionary {
-  /** Per value: `formCount * length + form`. */
+  /** Per value: its length and its form (text, hex or UUID), packed as `formCount * length + form`. */
   readonly words: Uint32Array;
   /** Per value: its position in `texts` or `binary`. */
   readonly offsets: Uint32Array;
@@ -101,7 +101,7 @@ export class PackColumn {
     return columns;
   }
 
-  /** The dictionary position that each code selects. */
+  /** Per code: the number of the value that it selects, which is the value's position in the dictionary. */
   get numbers(): Uint16Array | Uint32Array {
     return (this.#numbers ??= this.#decodeCodes());
   }

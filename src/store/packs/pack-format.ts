@@ -157,7 +157,8 @@ export class PackStreams implements EntryRange {
     const chunk = this.#chunks[stream]?.findLast((candidate) => candidate.start <= start);
     if (chunk === undefined || start + length > chunk.start + chunk.rawBytes)
       this.throwCorrupt(`stream ${stream} is too short`);
-    // Readers of scopes retain them, so they must not be in an arena. The codec needs one spare byte.
+    // Callers keep scopes after they are done with the pack, so scopes must not be in an arena. The codec needs one
+    // spare byte.
     const allocate = stream === scopesStream ? allocateOnHeap : this.#allocate;
     chunk.raw ??= this.#decompress(
       chunk,

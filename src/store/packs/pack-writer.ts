@@ -1,7 +1,7 @@
 /** Builds a pack from consecutive log entries. The result must pass `verifyPack` before it replaces them. */
 import { KiB } from '../../common/units.ts';
 import type { Codec } from '../../platform/codec.ts';
-import { crc32, digestSizeBytes } from '../../platform/digest.ts';
+import { crc32 } from '../../platform/digest.ts';
 import { invariant } from '../../raft/invariant.ts';
 import type { Entry } from '../../raft/types.ts';
 import { headerOffsets } from '../blocks/block-format.ts';
@@ -9,7 +9,6 @@ import { BlockReader } from '../blocks/block-reader.ts';
 import { encodeScopes } from '../blocks/frame-writer.ts';
 import { type BlockScope, noId, ScopeTable } from '../blocks/scope-table.ts';
 import { getEntryStats } from '../log/entry.ts';
-import { getUint64, toDataView, toHex } from '../record.ts';
 import { EntryTableWriter } from './entry-table.ts';
 import { binaryStream, codesStream, lengthsStream, spanStreamCount, textsStream } from './pack-constants.ts';
 import { encodePack } from './pack-format.ts';
@@ -75,15 +74,15 @@ class PackWriter {
       start += end;
       yield;
     }
-    const view = toDataView(payload);
+    const { bootId, counter, flags, minStartUnixNano, maxEndUnixNano } = reader.header;
     const hasRowTimeRange =
-      reader.header.minStartUnixNano === BigInt.asUintN(64, wasm.minStartNs.value) &&
-      reader.header.maxEndUnixNano === BigInt.asUintN(64, wasm.maxEndNs.value);
+      minStartUnixNano === BigInt.asUintN(64, wasm.minStartNs.value) &&
+      maxEndUnixNano === BigInt.asUintN(64, wasm.maxEndNs.value);
     const summary = reader.storedSummary;
     const metadata = {
-      bootId: toHex(payload.subarray(headerOffsets.bootId, headerOffsets.bootId + digestSizeBytes)),
-      counter: getUint64(view, headerOffsets.counter),
-      flags: view.getUint8(headerOffsets.flags),
+      bootId,
+      counter,
+      flags,
       timeRange: hasRowTimeRange ? null : payload.subarray(headerOffsets.minStart, headerOffsets.directoryBytes),
       scopeNumbers,
       summary: summary && { format: summary.format, blockTimeMs: summary.blockTimeMs },

@@ -8,6 +8,7 @@ import type { LogIndex } from '../../raft/types.ts';
 import type { Slice, SliceRange, SpanBlock } from '../blocks/block-reader.ts';
 import type { Fingerprint } from '../blocks/fingerprint.ts';
 import type { BlockScope } from '../blocks/scope-table.ts';
+import { maxVarintBytes } from '../varint.ts';
 import { FieldBuffer } from './field-buffer.ts';
 import type { Pack } from './pack.ts';
 
@@ -25,7 +26,6 @@ export interface FrameSlices {
 
 /** The expected size of a span's varint length prefix: most spans are between 128 bytes and 16 KiB long. */
 const usualLengthBytes = 2;
-const maxScopeIdBytes = 5;
 
 export class PackedBlock implements SpanBlock {
   readonly pack: Pack;
@@ -109,7 +109,7 @@ export class PackedBlock implements SpanBlock {
       const frameRows = rows.filter((row) => row >= start && row < end);
       if (frameRows.length === 0) continue;
       const target = new FieldBuffer(frameRows.length * KiB);
-      for (const row of frameRows) this.#writeRecord(row, target, null);
+      for (const row of frameRows) this.#writeSpan(row, target, null);
       yield { raw: target.bytes.subarray(0, target.length), start: 0, end: target.length, scopes: this.scopes };
     }
   }
@@ -126,17 +126,17 @@ export class PackedBlock implements SpanBlock {
     for (let row = start; row < end; row += 1) {
       const fingerprint = fingerprints[rows.rowTrace[row] as number] as Fingerprint;
       if (fingerprint !== slices.fingerprints.at(-1)) slices.fingerprints.push(fingerprint);
-      this.#writeRecord(row, target, scopeIds);
+      this.#writeSpan(row, target, scopeIds);
       slices.ends[slices.fingerprints.length - 1] = target.length;
     }
     return slices;
   }
 
   /** Appends a span in the layout of frame-writer.ts. */
-  #writeRecord(row: number, target: FieldBuffer, scopeIds: ReadonlyMap<number, number> | null): void {
+  #writeSpan(row: number, target: FieldBuffer, scopeIds: ReadonlyMap<number, number> | null): void {
     const { assembler } = this.pack;
     const scope = assembler.getScopeNumber(row);
-    target.reserve(maxScopeIdBytes);
+    target.reserve(maxVarintBytes);
     target.putVarint(scopeIds === null ? scope : (scopeIds.get(scope) ?? this.pack.throwCorrupt('unknown scope')));
     const start = target.beginMessage(usualLengthBytes);
     assembler.writeSpan(row, target);

@@ -10,6 +10,7 @@
  * Every move between the two stores is one synced batch in the log store, which also updates the catalog. A pack's
  * bytes are written before that batch, and erased after it.
  */
+import { toError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { DiskError } from '../../platform/disk-error.ts';
 import type { KeyValueOperation, KeyValueRange, KeyValueStore } from '../../platform/key-value.ts';
@@ -19,7 +20,9 @@ import { asIndex, type LogIndex } from '../../raft/types.ts';
 import { encodeEntry } from '../log/entry.ts';
 import { entriesEndKey, entryKey, parseEntryKey } from '../log/log-keys.ts';
 import type { PackedEnd, PackedEntries, PackOutline } from '../log/packed-entries.ts';
-import { ignoreCorruption, isCorruption, loadCatalog, type LoadedCatalog } from './catalog-loader.ts';
+import { successorKey } from '../record.ts';
+import { ignoreCorruption, isCorruption } from '../storage-errors.ts';
+import { loadCatalog, type LoadedCatalog } from './catalog-loader.ts';
 import { createCatalogPut, isSameRange, overlaps, type PackCatalog, type PackInfo, packKey } from './pack-catalog.ts';
 import { describePack, type EntryRange } from './pack-format.ts';
 import { mergeAdjacent, type OpenPackOptions, PackStore, packStoreName } from './pack-store.ts';
@@ -40,7 +43,7 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
   readonly unpackedStore: KeyValueStore;
   readonly packStore: PackStore;
   readonly catalog: PackCatalog;
-  onLogWriteFailure = (cause: unknown): Error => (cause instanceof Error ? cause : new Error(String(cause)));
+  onLogWriteFailure = toError;
   /** The dropped packs whose bytes may still be on disk. */
   #garbage: PackInfo[];
   /** The ranges that no pack covered at startup, until `eraseDroppedPacks` has compacted them. */
@@ -50,6 +53,7 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
   /** Serializes the writes to the pack store. It is acquired before the catalog lock. */
   readonly #withPackStoreLock = createMutex();
   #garbageWaiterCount = 0;
+  /** Lets a read detect that its entry was packed and unpacked again while the read was in progress. */
   #dropCount = 0;
   /** The ranges of the writes in progress. */
   readonly #activeWrites = new Set<EntryRange>();
@@ -120,7 +124,7 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
       const [info, dropCount] = [this.catalog.find(index), this.#dropCount];
       const hasMoved = (): boolean => info !== this.catalog.find(index) || dropCount !== this.#dropCount;
       try {
-        const record = await (info === null ? this.unpackedStore.get(key) : this.#rebuildRecord(info, asIndex(index)));
+        const record = await (info === null ? this.unpackedStore.get(key) : this.#rebuildRecord(info, index));
         if (record !== undefined || !hasMoved()) return record;
       } catch (error) {
         if (info === null || !isCorruption(error)) throw error;
@@ -157,7 +161,7 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
       }
       const lastKey = keys.at(-1);
       if (lastKey === undefined) break;
-      remaining = reverse ? { ...remaining, lt: lastKey } : { ...remaining, gte: Uint8Array.of(...lastKey, 0) };
+      remaining = reverse ? { ...remaining, lt: lastKey } : { ...remaining, gte: successorKey(lastKey) };
     }
     return pairs;
   }
@@ -300,7 +304,7 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
     return this.#garbage.length > 0;
   }
 
-  /** Whether a caller of `collectGarbage` may be waiting for `install`, which should then not yield to other work. */
+  /** Whether a `collectGarbage` call may be blocked behind `install`. Packing should then not yield to other work. */
   get hasGarbageWaiters(): boolean {
     return this.#garbageWaiterCount > 0;
   }
@@ -316,8 +320,8 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
 
   /**
    * Like `collectGarbage`, but also covers packs that the catalog has lost track of. If a crash interrupts the
-   * compaction after a pack was deleted, and damage to the log then destroys its catalog record, the pack's bytes remain
-   * in the files although neither store lists it.
+   * compaction after a pack was deleted, and corruption then destroys its catalog record, the pack's bytes remain in
+   * the files although neither store lists it.
    */
   async eraseDroppedPacks(): Promise<void> {
     await this.collectGarbage();

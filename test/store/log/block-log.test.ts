@@ -468,7 +468,7 @@ describe('repair', () => {
         close: () => keyValue.close(),
       };
       const log = await BlockLog.open({ kvStore: store, maxCacheBytes: 0 });
-      await expect(log.read(asIndex(3))).rejects.toMatchObject({ index: 3, name: 'DamagedError' });
+      await expect(log.read(asIndex(3))).rejects.toMatchObject({ index: 3, name: 'CorruptionError' });
       await expect(log.read(asIndex(4))).rejects.toMatchObject({ code: 'io' });
     }),
   );

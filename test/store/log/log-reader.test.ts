@@ -312,7 +312,7 @@ describe('fetching a corrupt entry', () => {
     fixture.corrupt(5);
     const pendingRead = fixture.read(5);
     await fixture.runFor(limits.repairRetryMs);
-    expect(pendingRead.outcome).toMatchObject({ name: 'DamagedError', index: 5 });
+    expect(pendingRead.outcome).toMatchObject({ name: 'CorruptionError', index: 5 });
     expect([fixture.fetches, fixture.reader.corruptCount]).toEqual([[], 0]);
   });
 
