@@ -1,37 +1,23 @@
 /** The flags of `quorate archive` and `proof`. */
-import { createBooleanParser } from './flag-values.ts';
-import { parseFile } from './node-flags.ts';
 import { defineSettings } from './settings.ts';
 import { parseArchiveLocation } from './archive-flags.ts';
 import { connectionSettings, ticketSetting } from './client-flags.ts';
+import { createBooleanSetting, parseFile } from './flag-values.ts';
 
 /** Settings of the commands that change the archive and require `--yes`. */
 export const archiveChangeSettings = defineSettings({
-  yes: {
-    placeholder: '',
-    description: 'Applies the change. Without --yes, the command is a dry run.',
-    parse: createBooleanParser('yes'),
-    default: 'false',
-  },
+  yes: createBooleanSetting('Applies the change. Without --yes, the command is a dry run.'),
   ...connectionSettings,
 });
 
 /** Settings of `quorate archive take-over`. */
 export const takeOverSettings = defineSettings({
-  'accept-loss': {
-    placeholder: '',
-    description:
-      'Takes over the archive even if quorate-archive.json and some or all archive files are missing, for example because the location is new and empty. The missing files are dropped from the archive. This also allows purging traces that this cluster has deleted but that are under a legal hold in the previous cluster.',
-    parse: createBooleanParser('accept-loss'),
-    default: 'false',
-  },
-  'in-place': {
-    placeholder: '',
-    description:
-      'If the previous cluster ran Quorate 0.6.0 or older, adopts its files in place instead of copying them to new names. Use this flag only if that cluster will never run again, because it could still delete the files.',
-    parse: createBooleanParser('in-place'),
-    default: 'false',
-  },
+  'accept-loss': createBooleanSetting(
+    'Takes over the archive even if quorate-archive.json and some or all archive files are missing, for example because the location is new and empty. The missing files are dropped from the archive. Also purges the traces that this cluster has deleted, even if the previous cluster has a legal hold on them.',
+  ),
+  'in-place': createBooleanSetting(
+    'If the previous cluster ran Quorate 0.6.0 or older, adopts its files in place instead of copying them to new names. Use this flag only if that cluster will never run again, because it could still delete the files.',
+  ),
   ...archiveChangeSettings,
 });
 
@@ -42,12 +28,7 @@ export const archiveAcceptSettings = defineSettings({
     description: 'Ticket or reason for accepting the file, for example "case 12". Recorded in the audit log.',
     requiredHint: 'TICKET, the reason for accepting the file',
   },
-  lost: {
-    placeholder: '',
-    description: 'Declares the file permanently lost and removes it from the archive.',
-    parse: createBooleanParser('lost'),
-    default: 'false',
-  },
+  lost: createBooleanSetting('Declares the file permanently lost and removes it from the archive.'),
   ...archiveChangeSettings,
 });
 

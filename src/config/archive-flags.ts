@@ -1,4 +1,4 @@
-/** The archive flags of `quorate start`. */
+/** Parses the values of the archive flags of `quorate start`, which node-flags.ts declares. */
 import { resolve } from 'node:path';
 import { invalidTenantNameMessage, isTenantName } from '../common/tenants.ts';
 import { dayMs } from '../common/units.ts';
@@ -22,7 +22,7 @@ export interface ArchiveConfig {
 
 /**
  * Parses retention rules such as `payment=400d,*=30d,*=7d@staging`. The tenant follows the age, because a service name
- * can contain any separator. Older releases therefore reject such a rule instead of misreading it.
+ * can contain any separator. In that position, it also makes older releases reject the rule instead of misreading it.
  */
 export function parseKeepRules(text: string): ArchiveConfig['keep'] | InvalidValue {
   const rules = text.split(',').map((rule): ArchiveConfig['keep'][number] => {

@@ -2,9 +2,8 @@
 import { roles as allRoles } from './client-roles.ts';
 import { anyTenant, invalidTenantNameMessage, isTenantName } from '../common/tenants.ts';
 import { isNodeId } from '../raft/types.ts';
-import { parseNodeHosts } from './flag-values.ts';
+import { parseNodeHosts, parseDirectory } from './flag-values.ts';
 import { InvalidValue, defineSettings } from './settings.ts';
-import { parseDirectory } from './tls-flags.ts';
 
 /** Settings of `quorate token create`. */
 export const tokenSettings = defineSettings({

@@ -35,7 +35,7 @@ export interface AuthFile {
   readonly byteLimits: ReadonlyMap<string, IngestRateLimit>;
   /** Keyed by tenant. The limit of `anyTenant` applies to each tenant that has none of its own. */
   readonly tenantLimits: ReadonlyMap<string, IngestRateLimit>;
-  /** All tenants that the file names, and `anyTenant` if it grants that. Empty if it configures no tenants. */
+  /** All tenants that the file names, including `anyTenant` if an entry has it. Empty if it names none. */
   readonly tenants: ReadonlySet<string>;
 }
 

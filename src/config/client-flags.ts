@@ -1,9 +1,8 @@
 /** The flags that several command groups share, such as those for connecting to a cluster. */
 import { invalidTenantNameMessage, isTenantName } from '../common/tenants.ts';
-import { createBooleanParser, parseUrl } from './flag-values.ts';
+import { parseUrl, createBooleanSetting } from './flag-values.ts';
 import { credentialSettings } from './node-credentials.ts';
-import { InvalidValue, defineSettings } from './settings.ts';
-import type { Setting, Settings } from './settings.ts';
+import { InvalidValue, defineSettings, type Settings } from './settings.ts';
 
 export const tenantSettings = {
   tenant: {
@@ -32,12 +31,7 @@ export const connectionSettings = defineSettings({
   ...tenantSettings,
 });
 
-export const jsonSetting: Setting<boolean> = {
-  placeholder: '',
-  description: 'Prints one JSON object instead of a table.',
-  parse: createBooleanParser('json'),
-  default: 'false',
-};
+export const jsonSetting = createBooleanSetting('Prints one JSON object instead of a table.');
 
 export const ticketSetting = {
   placeholder: 'TICKET',

@@ -1,17 +1,14 @@
 /** The flags of `quorate cluster` and `ready`. */
-import { parseDurationMs, createBooleanParser, parseNodeId } from './flag-values.ts';
+import { parseDurationMs, parseNodeId, createBooleanSetting } from './flag-values.ts';
 import { defineSettings } from './settings.ts';
 import { connectionSettings } from './client-flags.ts';
 
 /** Settings of `quorate cluster remove` and `replace`. */
 export const removeMemberSettings = defineSettings({
   ...connectionSettings,
-  force: {
-    placeholder: '',
-    description: 'Removes the member even if it holds the only copy of some spans (`ap` mode). Those spans are lost.',
-    parse: createBooleanParser('force'),
-    default: 'false',
-  },
+  force: createBooleanSetting(
+    'Removes the member even if it holds the only copy of some spans (`ap` mode). Those spans are lost.',
+  ),
 });
 
 /** Settings of `quorate cluster transfer`. */
@@ -41,10 +38,5 @@ export const okToStopSettings = defineSettings({
     parse: parseDurationMs,
     default: '5m',
   },
-  all: {
-    placeholder: '',
-    description: 'Allows all nodes to stop, for a full cluster shutdown.',
-    parse: createBooleanParser('all'),
-    default: 'false',
-  },
+  all: createBooleanSetting('Allows all nodes to stop, for a full cluster shutdown.'),
 });

@@ -5,69 +5,19 @@ import { nodeSettings } from './node-flags.ts';
 import { ConfigError, readSettings, describeUnknownVariables } from './settings.ts';
 import type { Settings, SettingSources, SettingValues } from './settings.ts';
 import { connectionSettings } from './client-flags.ts';
-import {
-  traceGetSettings,
-  searchSettings,
-  tailSettings,
-  deleteSettings,
-  deletionsSettings,
-  servicesSettings,
-  holdSettings,
-  releaseSettings,
-  holdsSettings,
-} from './trace-command-flags.ts';
-import { removeMemberSettings, transferSettings, readySettings, okToStopSettings } from './cluster-command-flags.ts';
-import {
-  verifySettings,
-  reindexSettings,
-  exportSettings,
-  importSettings,
-  recoverSettings,
-  backupSettings,
-  restoreSettings,
-} from './data-command-flags.ts';
-import {
-  archiveChangeSettings,
-  takeOverSettings,
-  archiveAcceptSettings,
-  proofSettings,
-  archiveWriteSettings,
-} from './archive-command-flags.ts';
-import { tokenSettings, certificateSettings } from './auth-command-flags.ts';
+import * as archiveTables from './archive-command-flags.ts';
+import * as authTables from './auth-command-flags.ts';
+import * as clusterTables from './cluster-command-flags.ts';
+import * as dataTables from './data-command-flags.ts';
+import * as traceTables from './trace-command-flags.ts';
 
-/** The settings of all commands, used to recognize boolean flags and environment variables. */
+/** The settings of all commands. Every export of a `*-command-flags.ts` file is the table of a command. */
 const settingTables: readonly Settings[] = [
   devSettings,
   nodeSettings,
   gatewaySettings,
   connectionSettings,
-  traceGetSettings,
-  searchSettings,
-  tailSettings,
-  deleteSettings,
-  deletionsSettings,
-  servicesSettings,
-  removeMemberSettings,
-  transferSettings,
-  readySettings,
-  okToStopSettings,
-  verifySettings,
-  reindexSettings,
-  exportSettings,
-  importSettings,
-  recoverSettings,
-  archiveChangeSettings,
-  takeOverSettings,
-  archiveAcceptSettings,
-  holdSettings,
-  releaseSettings,
-  holdsSettings,
-  proofSettings,
-  backupSettings,
-  archiveWriteSettings,
-  restoreSettings,
-  tokenSettings,
-  certificateSettings,
+  ...Object.values({ ...traceTables, ...clusterTables, ...dataTables, ...archiveTables, ...authTables }),
 ];
 
 /**

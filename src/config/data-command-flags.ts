@@ -1,14 +1,21 @@
 /** The flags of `quorate verify`, `reindex`, `export`, `import`, `recover`, `backup` and `restore`. */
 import { resolve } from 'node:path';
-import { parseDurationMs, createBooleanParser, parseNodeId, parseTime, parseUrl } from './flag-values.ts';
+import {
+  parseDurationMs,
+  parseNodeId,
+  parseTime,
+  parseUrl,
+  createBooleanSetting,
+  parseFile,
+  parseDirectory,
+} from './flag-values.ts';
 import { credentialSettings } from './node-credentials.ts';
-import { nodeSettings, parseFile } from './node-flags.ts';
+import { nodeSettings } from './node-flags.ts';
 import { InvalidValue, defineSettings } from './settings.ts';
-import { parseDirectory } from './tls-flags.ts';
 import { tenantSettings, connectionSettings, jsonSetting } from './client-flags.ts';
 
-/** Settings of the commands that inspect a data directory or compare the nodes of a cluster. */
-const maintenanceSettings = defineSettings({
+/** Settings of `quorate verify`. */
+export const verifySettings = defineSettings({
   data: {
     ...nodeSettings.data,
     description: 'Data directory of a stopped node.',
@@ -23,23 +30,14 @@ const maintenanceSettings = defineSettings({
   ...credentialSettings,
   ...tenantSettings,
   json: jsonSetting,
-});
-
-/** Settings of `quorate verify`. */
-export const verifySettings = defineSettings({
-  ...maintenanceSettings,
-  'skip-archive': {
-    placeholder: '',
-    description:
-      'With --url, skips the archive and only compares the nodes. By default, every archive file is downloaded and verified.',
-    parse: createBooleanParser('skip-archive'),
-    default: 'false',
-  },
+  'skip-archive': createBooleanSetting(
+    'With --url, skips the archive and only compares the nodes. By default, every archive file is downloaded and verified.',
+  ),
 });
 
 /** Settings of `quorate reindex`. */
 export const reindexSettings = defineSettings({
-  data: { ...maintenanceSettings.data, requiredHint: 'DIR, the data directory of a stopped node' },
+  data: { ...verifySettings.data, requiredHint: 'DIR, the data directory of a stopped node' },
 });
 
 /** Settings of `quorate export`. */
@@ -105,19 +103,10 @@ export const recoverSettings = defineSettings({
       'Addresses of all voters, as passed to `quorate start`. Used to check that none of them is still running.',
     default: '<the addresses in the log>',
   },
-  'accept-loss': {
-    placeholder: '',
-    description:
-      'Recovers from the node specified by --keep even if another node has more data. The additional data is lost.',
-    parse: createBooleanParser('accept-loss'),
-    default: 'false',
-  },
-  yes: {
-    placeholder: '',
-    description: 'Modifies the data directory. Without --yes, the command is a dry run.',
-    parse: createBooleanParser('yes'),
-    default: 'false',
-  },
+  'accept-loss': createBooleanSetting(
+    'Recovers from the node specified by --keep even if another node has more data. The additional data is lost.',
+  ),
+  yes: createBooleanSetting('Modifies the data directory. Without --yes, the command is a dry run.'),
 });
 
 /** Settings of `quorate backup`. */
@@ -175,11 +164,7 @@ export const restoreSettings = defineSettings({
     parse: parseFile,
     default: '<the deletions recorded in the backup>',
   },
-  'accept-loss': {
-    placeholder: '',
-    description:
-      'Restores even if the list of legal holds is missing from the backup. You must then place the holds again.',
-    parse: createBooleanParser('accept-loss'),
-    default: 'false',
-  },
+  'accept-loss': createBooleanSetting(
+    'Restores even if the list of legal holds is missing from the backup. You must then place the holds again.',
+  ),
 });

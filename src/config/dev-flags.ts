@@ -1,33 +1,21 @@
 /** The flags of `quorate dev`. */
 import { join } from 'node:path';
 import { type Mode, modes } from '../raft/types.ts';
-import { createBooleanParser, parseChoice, parseCount } from './flag-values.ts';
+import { parseCount, createBooleanSetting, createChoiceSetting } from './flag-values.ts';
 import { nodeSettings } from './node-flags.ts';
-import { ConfigError, readSettings, type Setting, type SettingSources } from './settings.ts';
+import { ConfigError, readSettings, type SettingSources, type Settings, getDefaultValue } from './settings.ts';
 
 /** Leaves room for five nodes, whose ports are ten apart. */
 const maxBasePort = 65_535 - 50;
 
 export const devSettings = {
-  sample: {
-    placeholder: '',
-    description: 'Generates sample traces from a simulated online shop.',
-    parse: createBooleanParser('sample'),
-    default: 'false',
-  },
-  nodes: {
-    placeholder: '1|3|5',
-    description: 'Number of nodes in a new cluster.',
-    parse: (text) => parseChoice(text, ['1', '3', '5'] as const),
-    default: '<3>',
-  },
-  mode: {
-    placeholder: modes.join('|'),
-    description:
-      'Replication mode of a new cluster. `cp` acknowledges spans once a quorum has them on disk. `ap` acknowledges once one node has them, and replicates in the background.',
-    parse: (text) => parseChoice(text, modes),
-    default: '<cp>',
-  },
+  sample: createBooleanSetting('Generates sample traces from a simulated online shop.'),
+  nodes: createChoiceSetting(['1', '3', '5'], '<3>', 'Number of nodes in a new cluster.'),
+  mode: createChoiceSetting(
+    modes,
+    '<cp>',
+    'Replication mode of a new cluster. `cp` acknowledges spans once a quorum has them on disk. `ap` acknowledges once one node has them, and replicates in the background.',
+  ),
   data: {
     ...nodeSettings.data,
     description: 'Data directory. Each node uses its own subdirectory.',
@@ -40,7 +28,7 @@ export const devSettings = {
     parse: (text) => parseCount(text, { min: 1, max: maxBasePort }),
     default: '4317',
   },
-} as const satisfies Record<string, Setting<unknown>>;
+} as const satisfies Settings;
 
 export interface DevConfig {
   readonly sample: boolean;
@@ -63,7 +51,7 @@ export function readDevConfig({ flags, environment }: Omit<SettingSources, 'read
     sample = false,
     nodes,
     mode = null,
-    'base-port': basePort = Number(devSettings['base-port'].default),
+    'base-port': basePort = getDefaultValue(devSettings['base-port']),
   } = values;
   const { HOME: home } = environment;
   const stateHome = environment['XDG_STATE_HOME'] || (home && join(home, '.local/state'));

@@ -1,4 +1,8 @@
-/** Parsers and formatters for flag values: sizes, durations, times, addresses and lists. */
+/**
+ * Parsers and formatters for flag values, such as sizes, durations, times, addresses and lists, and factories for the
+ * most common kinds of setting.
+ */
+import { resolve } from 'node:path';
 import { type FreeSpaceThreshold, limits } from '../common/limits.ts';
 import { dayMs, hourMs, KiB, MiB, minuteMs } from '../common/units.ts';
 import { isWildcard } from '../platform/hosts.ts';
@@ -6,29 +10,42 @@ import { type Address, parseHostPort } from '../platform/pipe.ts';
 import { isNodeId } from '../raft/types.ts';
 import { InvalidValue } from './settings.ts';
 
-export function parseChoice<Choice extends string>(text: string, choices: readonly Choice[]): Choice | InvalidValue {
-  return (
+/** `defaultText` has the form of `Setting.default`. */
+export function createChoiceSetting<const Choice extends string, const Default extends string>(
+  choices: readonly Choice[],
+  defaultText: Default,
+  description: string,
+) {
+  const parse = (text: string): Choice | InvalidValue =>
     choices.find((choice) => choice === text.toLowerCase()) ??
-    new InvalidValue(`is not valid. Use one of ${choices.join(', ')}`)
-  );
+    new InvalidValue(`is not valid. Use one of ${choices.join(', ')}`);
+  return { placeholder: choices.join('|'), description, parse, default: defaultText };
 }
 
 const trueWords = ['', 'true', 'yes', 'on', '1', 'y', 't', 'enabled'];
 const falseWords = ['false', 'no', 'off', '0', 'n', 'f', 'disabled'];
 
-/**
- * Creates the parser of a boolean flag. A bare flag on the command line means true. Environment variables and
- * configuration files supply an explicit value.
- */
-export function createBooleanParser(name: string): (text: string) => boolean | InvalidValue {
-  return (text) => {
-    const word = text.toLowerCase();
-    if (trueWords.includes(word)) return true;
-    return falseWords.includes(word)
-      ? false
-      : new InvalidValue(`is not a boolean. Use --${name} on its own, or set it to true or false`);
-  };
+/** A flag without a value has the text '', which means true. */
+export function parseBoolean(text: string): boolean | InvalidValue {
+  const word = text.toLowerCase();
+  if (trueWords.includes(word)) return true;
+  return falseWords.includes(word)
+    ? false
+    : new InvalidValue('is not a boolean. Use the flag on its own, or set it to true or false');
 }
+
+export const createBooleanSetting = (description: string) =>
+  ({ placeholder: '', description, parse: parseBoolean, default: 'false' }) as const;
+
+export const parseFile = (text: string): string | InvalidValue =>
+  text === '' ? new InvalidValue('is empty. Specify a file path') : resolve(text);
+
+/** Creates the setting for an optional file. */
+export const createFileSetting = (description: string) =>
+  ({ placeholder: 'FILE', description, parse: parseFile, default: '<none>' }) as const;
+
+export const parseDirectory = (text: string): string | InvalidValue =>
+  text === '' ? new InvalidValue('is empty. Specify a directory, for example ./data/n1') : resolve(text);
 
 export function parseNodeId(text: string): string | InvalidValue {
   return isNodeId(text)
@@ -213,15 +230,8 @@ export function parseCluster(text: string): ReadonlyMap<string, Address> | Inval
   const addresses = new Set<string>();
   for (const part of splitList(text)) {
     const [id = '', address = '', ...extra] = part.split('=');
-    const parsed = parseAddress(address);
-    if (
-      parseNodeId(id) instanceof InvalidValue ||
-      parsed instanceof InvalidValue ||
-      parsed.port === 0 ||
-      extra.length > 0
-    ) {
-      return new InvalidValue(syntaxError);
-    }
+    const parsed = parseHostPort(address);
+    if (!isNodeId(id) || parsed === null || parsed.port === 0 || extra.length > 0) return new InvalidValue(syntaxError);
     if (members.has(id)) return new InvalidValue(`lists ${id} twice. List each node once`);
     if (addresses.has(address))
       return new InvalidValue(`assigns the address ${address} to two nodes. Each node needs a unique address`);
@@ -245,19 +255,17 @@ export function parseCluster(text: string): ReadonlyMap<string, Address> | Inval
  * accepted.
  */
 export function parseNodeHosts(text: string): ReadonlyMap<string, readonly string[]> | InvalidValue {
+  const syntaxError = new InvalidValue(
+    'is not a valid list of nodes. Use ID=HOST,..., for example n1=10.0.0.1,n2=10.0.0.2,n3=10.0.0.3',
+  );
   const hosts = new Map<string, readonly string[]>();
   for (const part of splitList(text)) {
     const [id = '', address = '', ...extra] = part.split('=');
     const host = parseHostPort(address)?.host ?? parseHost(address);
-    if (parseNodeId(id) instanceof InvalidValue || host instanceof InvalidValue || extra.length > 0)
-      return new InvalidValue(
-        'is not a valid list of nodes. Use ID=HOST,..., for example n1=10.0.0.1,n2=10.0.0.2,n3=10.0.0.3',
-      );
+    if (!isNodeId(id) || host instanceof InvalidValue || extra.length > 0) return syntaxError;
     hosts.set(id, [...(hosts.get(id) ?? []), host]);
   }
-  return hosts.size > 0
-    ? hosts
-    : new InvalidValue('is not a valid list of nodes. Use ID=HOST,..., for example n1=10.0.0.1');
+  return hosts.size > 0 ? hosts : syntaxError;
 }
 
 /**
@@ -295,12 +303,10 @@ export function parseUrl(input: string): string | InvalidValue {
   // Also accept HOST:PORT, as the node flags do.
   const [host = ''] = input.split('/');
   const text = parseHostPort(host) === null ? input : `http://${input}`;
-  const invalidUrlError = new InvalidValue(
-    'is not a valid URL. Use an HTTP or HTTPS URL, for example http://127.0.0.1:4318',
-  );
-  if (!URL.canParse(text)) return invalidUrlError;
-  const { protocol } = new URL(text);
-  return protocol === 'http:' || protocol === 'https:' ? text.replace(/\/+$/, '') : invalidUrlError;
+  const protocol = URL.parse(text)?.protocol;
+  return protocol === 'http:' || protocol === 'https:'
+    ? text.replace(/\/+$/, '')
+    : new InvalidValue('is not a valid URL. Use an HTTP or HTTPS URL, for example http://127.0.0.1:4318');
 }
 
 /** Compiles a glob that matches whole names, in which `*` matches any characters. */
@@ -309,11 +315,6 @@ export function parseGlob(text: string): RegExp | InvalidValue {
     return new InvalidValue(
       'is not a valid pattern. Use a name with optional wildcards, for example spiffe://mesh/*/quorate',
     );
-  return new RegExp(
-    `^${text
-      .split('*')
-      .map((part) => RegExp.escape(part))
-      .join('.*')}$`,
-    's',
-  );
+  const literals = text.split('*').map((part) => RegExp.escape(part));
+  return new RegExp(`^${literals.join('.*')}$`, 's');
 }

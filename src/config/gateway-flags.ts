@@ -1,18 +1,13 @@
 /** The flags of `quorate gateway`. Flags that are shared with `quorate start` have the same meaning. */
 import type { ClientLimits } from '../common/limits.ts';
 import type { Address } from '../platform/pipe.ts';
-import { parseUrl, splitList } from './flag-values.ts';
+import { parseUrl, splitList, createFileSetting } from './flag-values.ts';
 import { credentialSettings, type NodeCredentials, readNodeCredentials } from './node-credentials.ts';
 import { resolveLimits } from './limit-flags.ts';
-import {
-  resolveMaxConnectionAgeMs,
-  rejectOidcWithoutAuth,
-  rejectPortConflicts,
-  type NodeConfig,
-} from './node-config.ts';
-import { type LogLevel, nodeSettings, parseFile } from './node-flags.ts';
-import { assertParsed, ConfigError, toVariableName, readSettings, InvalidValue } from './settings.ts';
-import type { Setting, SettingSources } from './settings.ts';
+import { rejectOidcWithoutAuth, rejectPortConflicts, type NodeConfig } from './node-config.ts';
+import { type LogLevel, nodeSettings } from './node-flags.ts';
+import { ConfigError, toVariableName, readSettings, InvalidValue, getDefaultValue } from './settings.ts';
+import type { Settings, SettingSources } from './settings.ts';
 import { type ClientTlsConfig, resolveClientTls } from './tls-flags.ts';
 
 type Headers = Readonly<Record<string, string>>;
@@ -98,13 +93,9 @@ export const gatewaySettings = {
     parse: parseUrls,
     default: '<required, unless --cells is given>',
   },
-  cells: {
-    placeholder: 'FILE',
-    description:
-      'JSON file that lists several clusters (cells), each with its name, state and node URLs. Use it instead of --members. Changes are reloaded automatically. See cells.md.',
-    parse: parseFile,
-    default: '<none>',
-  },
+  cells: createFileSetting(
+    'JSON file that lists several clusters (cells), each with its name, state and node URLs. Use it instead of --members. Changes are reloaded automatically. See cells.md.',
+  ),
   'metrics-to': createSignalUrlSetting(
     'metrics',
     'http://prometheus:9090/api/v1/otlp',
@@ -123,11 +114,8 @@ export const gatewaySettings = {
     'To store records in Quorate as well, also set --logs.',
   ),
   'logs-headers': createSignalHeadersSetting('logs'),
-  http: {
-    ...http,
-    description: 'Listen address for OTLP/HTTP, the web UI and the API. `localhost` binds both 127.0.0.1 and ::1.',
-  },
-  grpc: { ...grpc, description: 'Listen address for OTLP/gRPC.' },
+  http,
+  grpc,
   tls,
   'tls-mode': nodeSettings['tls-mode'],
   'client-certificates': nodeSettings['client-certificates'],
@@ -157,7 +145,7 @@ export const gatewaySettings = {
     description:
       'Maximum number of spans or log records per request when routing to cells by trace ID, or when selecting records with --logs events. Spans or records beyond this limit are rejected. Use the same value as on the nodes.',
   },
-} as const satisfies Record<string, Setting<unknown>>;
+} as const satisfies Settings;
 
 /** Throws ConfigError. */
 export function readGatewayConfig(sources: SettingSources): GatewayConfig {
@@ -172,9 +160,7 @@ export function readGatewayConfig(sources: SettingSources): GatewayConfig {
     throw new ConfigError(
       '--members and --cells are mutually exclusive. Use --members for one cluster, or --cells for several.',
     );
-  const getAddress = (name: 'http' | 'grpc'): Address =>
-    values[name] ?? assertParsed(nodeSettings[name].parse(nodeSettings[name].default));
-  const listenAddresses = { http: getAddress('http'), grpc: getAddress('grpc') };
+  const listenAddresses = { http: values.http ?? getDefaultValue(http), grpc: values.grpc ?? getDefaultValue(grpc) };
   rejectPortConflicts(listenAddresses);
   return {
     members,
@@ -187,7 +173,7 @@ export function readGatewayConfig(sources: SettingSources): GatewayConfig {
       headers: { metrics: values['metrics-headers'] ?? {}, logs: values['logs-headers'] ?? {} },
     },
     corsOrigins: values['cors-origins'] ?? [],
-    maxConnectionAgeMs: resolveMaxConnectionAgeMs(values),
+    maxConnectionAgeMs: values['max-connection-age'] ?? getDefaultValue(nodeSettings['max-connection-age']),
     auth: values.auth ?? null,
     oidc: values.oidc ?? null,
     tls: resolveClientTls(values),

@@ -24,7 +24,7 @@ export function readJson(source: string): JsonDocument {
   return { value, findLine };
 }
 
-/** A fast path for large generated files, such as a price list. Returns undefined unless the text is a plain JSON object. */
+/** A fast path for large generated files, such as a price list. Returns undefined unless `text` is a JSON object. */
 function parseStrict(text: string): unknown {
   try {
     return text.startsWith('{') ? JSON.parse(text) : undefined;

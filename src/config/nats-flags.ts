@@ -1,6 +1,6 @@
 /** The NATS flags of `quorate start`. */
-import { resolve } from 'node:path';
-import { ConfigError, InvalidValue, type Setting, type SettingValues } from './settings.ts';
+import { ConfigError, InvalidValue, type SettingValues, type Settings, rejectOrphanFlags } from './settings.ts';
+import { createFileSetting } from './flag-values.ts';
 
 export interface NatsConfig {
   /** Addresses in the form `host:port`. */
@@ -26,20 +26,16 @@ function parseServers(text: string): Servers | InvalidValue {
     throw new ConfigError(
       '--nats must not contain credentials, because other users could see them in the process list. Put USER:PASSWORD or the token in a file and use --nats-credentials FILE.',
     );
-  const urls = text
-    .split(',')
-    .map((server) => (server.includes('://') ? server : `nats://${server.trim()}`))
-    .map((server) => (URL.canParse(server) ? new URL(server) : null));
-  const isServerUrl = (url: URL | null): boolean =>
+  const urls = text.split(',').map((server) => URL.parse(server.includes('://') ? server : `nats://${server.trim()}`));
+  const isServerUrl = (url: URL | null): url is URL =>
     url !== null && /^(?:nats|tls):$/.test(url.protocol) && url.hostname !== '' && /^\/?$/.test(url.pathname);
   if (!urls.every(isServerUrl))
     return new InvalidValue(
       'is not a valid NATS URL. Use nats://HOST:PORT or tls://HOST:PORT, for example nats://10.0.0.9:4222',
     );
-  const validUrls = urls.filter((url) => url !== null);
   return {
-    servers: validUrls.map(({ hostname, port }) => `${hostname}:${port || defaultPort}`),
-    isTls: validUrls.some(({ protocol }) => protocol === 'tls:'),
+    servers: urls.map(({ hostname, port }) => `${hostname}:${port || defaultPort}`),
+    isTls: urls.some(({ protocol }) => protocol === 'tls:'),
   };
 }
 
@@ -63,33 +59,28 @@ export const natsSettings = {
     parse: parseSubject,
     default: 'quorate.events.committed',
   },
-  'nats-credentials': {
-    placeholder: 'FILE',
-    description: 'File containing NATS credentials: USER:PASSWORD, a token, or the contents of a .creds file.',
-    parse: (text) => (text === '' ? new InvalidValue('is empty. Specify a file path') : resolve(text)),
-    default: '<none>',
-  },
+  'nats-credentials': createFileSetting(
+    'File containing NATS credentials: USER:PASSWORD, a token, or the contents of a .creds file.',
+  ),
   'nats-ingest': {
     placeholder: 'SUBJECT',
     description: 'Ingests OTLP exports from the JetStream stream that captures this subject, for example otel.spans.',
     parse: parseSubject,
     default: '<none>',
   },
-} as const satisfies Record<string, Setting<unknown>>;
+} as const satisfies Settings;
 
 /** Returns null if NATS is not configured. Throws ConfigError. */
 export function resolveNatsConfig(values: SettingValues<typeof natsSettings>): NatsConfig | null {
-  const { nats, 'nats-subject': subject, 'nats-credentials': credentials, 'nats-ingest': ingest } = values;
+  const {
+    nats,
+    'nats-subject': subject,
+    'nats-credentials': credentials = null,
+    'nats-ingest': ingest = null,
+  } = values;
   if (nats !== undefined)
-    return {
-      ...nats,
-      credentials: credentials ?? null,
-      subject: subject ?? natsSettings['nats-subject'].default,
-      ingest: ingest ?? null,
-    };
-  const orphanFlag = Object.entries({ subject, credentials, ingest }).find(([, value]) => value !== undefined);
-  if (orphanFlag === undefined) return null;
-  throw new ConfigError(
-    `--nats-${orphanFlag[0]} requires --nats. Specify --nats URL, for example nats://10.0.0.9:4222.`,
-  );
+    return { ...nats, credentials, subject: subject ?? natsSettings['nats-subject'].default, ingest };
+  const hint = 'URL, for example nats://10.0.0.9:4222';
+  rejectOrphanFlags(values, ['nats-subject', 'nats-credentials', 'nats-ingest'], 'nats', hint);
+  return null;
 }

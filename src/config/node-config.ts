@@ -12,7 +12,6 @@ import { hostsOverlap, isIpLiteral, isLoopback, isWildcard, toListenAddress } fr
 import { type Address, formatAddress } from '../platform/pipe.ts';
 import type { Mode } from '../raft/types.ts';
 import type { ArchiveConfig } from './archive-flags.ts';
-import { parseAddress, parseDurationMs } from './flag-values.ts';
 import { type NatsConfig, resolveNatsConfig } from './nats-flags.ts';
 import { resolveLimits } from './limit-flags.ts';
 import {
@@ -20,7 +19,6 @@ import {
   configFileSetting,
   type LogLevel,
   nodeSettings,
-  storageSettings,
   telemetrySettings,
   type Tool,
   tools,
@@ -28,12 +26,14 @@ import {
 import {
   type CamelCaseValues,
   toCamelCaseValues,
-  assertParsed,
   ConfigError,
   toVariableName,
   readSettings,
   type SettingSources,
   type SettingValues,
+  getDefaultValue,
+  rejectOrphanFlags,
+  readFlagFile,
 } from './settings.ts';
 import { type ClientTlsConfig, resolveClientTls, type PeerTlsConfig, resolvePeerTls } from './tls-flags.ts';
 import { getManualPagePath } from '../common/program-files.ts';
@@ -128,11 +128,11 @@ export function readNodeConfig(sources: SettingSources): { config: NodeConfig; w
       `--id: ${JSON.stringify(id)}${origins['id'] ?? ''} is not in --cluster, which lists ${[...(cluster?.keys() ?? [])].join(', ')}. Specify one of these IDs, or use --join instead of --cluster to add a new node to a running cluster.`,
     );
   }
-  const http = values.http ?? assertParsed(parseAddress(nodeSettings.http.default));
+  const http = values.http ?? getDefaultValue(nodeSettings.http);
   const { peer: peerFlag } = values;
   const peer =
     peerFlag !== undefined && isIpLiteral(peerFlag.host) ? peerFlag : toListenAddress(peerFlag ?? selfAddress);
-  const grpc = values.grpc ?? assertParsed(parseAddress(nodeSettings.grpc.default));
+  const grpc = values.grpc ?? getDefaultValue(nodeSettings.grpc);
   const toolAddresses = tools.flatMap((tool) => {
     const port = values[`${tool}-port`];
     return port === undefined ? [] : [[tool, { host: http.host, port }] as const];
@@ -143,10 +143,7 @@ export function readNodeConfig(sources: SettingSources): { config: NodeConfig; w
     peer,
     ...Object.fromEntries(toolAddresses.map(([tool, address]) => [`${tool}-port`, address])),
   });
-  const advertised = resolveAdvertisedAddresses(
-    { http, selfAddress, isJoining: cluster === undefined },
-    values.advertise,
-  );
+  const advertised = resolveAdvertisedAddresses(http, selfAddress, cluster === undefined, values.advertise);
   const warnings: string[] = [];
   const exposedListeners = Object.entries({ http, grpc }).filter(([, { host }]) => !isLoopback(host));
   if (values.auth === undefined && values['client-certificates'] !== 'required' && exposedListeners.length > 0) {
@@ -189,7 +186,7 @@ export function readNodeConfig(sources: SettingSources): { config: NodeConfig; w
     peer,
     corsOrigins: values['cors-origins'] ?? [],
     trustsTenantHeader: values['tenant-header'] ?? false,
-    maxConnectionAgeMs: resolveMaxConnectionAgeMs(values),
+    maxConnectionAgeMs: values['max-connection-age'] ?? getDefaultValue(nodeSettings['max-connection-age']),
     tls: resolveClientTls(values),
     peerTls: resolvePeerTls(values),
     nats: resolveNatsConfig(values),
@@ -207,52 +204,25 @@ export function readNodeConfig(sources: SettingSources): { config: NodeConfig; w
   return { config, warnings };
 }
 
-function resolveArchiveConfig({
-  archive: location,
-  'archive-every': everyMs,
-  'archive-keep': keep,
-  'archive-proofs': proofs,
-  duckdb,
-}: SettingValues<typeof nodeSettings>): NodeConfig['archive'] {
-  const defaultEveryMs = assertParsed(parseDurationMs(storageSettings['archive-every'].default));
-  if (location !== undefined)
-    return {
-      location,
-      everyMs: everyMs ?? defaultEveryMs,
-      keep: keep ?? [],
-      proofs: proofs ?? false,
-      duckdb: duckdb ?? null,
-    };
-  const orphanFlags = Object.entries({
-    '--archive-every': everyMs,
-    '--archive-keep': keep,
-    '--archive-proofs': proofs === true ? proofs : undefined,
-    '--duckdb': duckdb,
-  }).filter(([, value]) => value !== undefined);
-  const [[orphanFlag] = []] = orphanFlags;
-  if (orphanFlag === undefined) return null;
-  throw new ConfigError(`${orphanFlag} requires --archive. Specify --archive with a directory or an S3 bucket.`);
+function resolveArchiveConfig(values: SettingValues<typeof nodeSettings>): NodeConfig['archive'] {
+  const { archive: location, 'archive-keep': keep = [], 'archive-proofs': proofs = false, duckdb = null } = values;
+  const everyMs = values['archive-every'] ?? getDefaultValue(nodeSettings['archive-every']);
+  if (location !== undefined) return { location, everyMs, keep, proofs, duckdb };
+  const hint = 'with a directory or an S3 bucket';
+  rejectOrphanFlags(values, ['archive-every', 'archive-keep', 'archive-proofs', 'duckdb'], 'archive', hint);
+  return null;
 }
 
 /**
  * Throws ConfigError if `--oidc` is set without `--auth`, because users who sign in get their permissions from the
  * `--auth` file.
  */
-export function rejectOidcWithoutAuth({
-  auth,
-  oidc,
-}: {
-  readonly auth?: string | undefined;
-  readonly oidc?: string | undefined;
-}): void {
+export function rejectOidcWithoutAuth({ auth, oidc }: Readonly<Record<'auth' | 'oidc', string | undefined>>): void {
   if (oidc !== undefined && auth === undefined)
     throw new ConfigError(
       `--oidc requires --auth FILE, whose "people" list assigns roles to users (${getManualPagePath('sign-in')}).`,
     );
 }
-
-export const resolveMaxConnectionAgeMs = (values: { readonly 'max-connection-age'?: number | undefined }): number =>
-  values['max-connection-age'] ?? assertParsed(parseDurationMs(nodeSettings['max-connection-age'].default));
 
 const minHashKeyLength = 32;
 
@@ -273,14 +243,8 @@ function resolveRedactionRules(
     throw new ConfigError(
       '--redact-hash requires --redact-key-file. Specify a file containing a secret key, and use the same key on all nodes.',
     );
-  let key: string;
-  try {
-    key = readFile(file).trim();
-  } catch (error) {
-    throw new ConfigError(
-      `--redact-key-file: failed to read ${file} (${(error as Error).message}). Check the path and its permissions.`,
-    );
-  }
+  const key = readFlagFile('redact-key-file', file, readFile);
+  // U+FFFD replaces invalid UTF-8, so a binary key would lose much of its entropy.
   if (key.length < minHashKeyLength || key.includes('\uFFFD'))
     throw new ConfigError(
       `--redact-key-file: ${file} must contain at least ${minHashKeyLength} characters of text. Generate a key with \`openssl rand -hex 32\`.`,
@@ -293,11 +257,9 @@ function resolveRedactionRules(
  * `--advertise`.
  */
 function resolveAdvertisedAddresses(
-  {
-    http,
-    selfAddress,
-    isJoining,
-  }: { readonly http: Address; readonly selfAddress: Address; readonly isJoining: boolean },
+  http: Address,
+  selfAddress: Address,
+  isJoining: boolean,
   host: string | undefined,
 ): NodeConfig['advertised'] {
   const peer = isJoining && host !== undefined ? { host, port: selfAddress.port } : selfAddress;
@@ -312,17 +274,9 @@ function resolveAdvertisedAddresses(
 }
 
 export function rejectPortConflicts(listenAddresses: Readonly<Record<string, Address>>): void {
-  const boundAddresses: { readonly name: string; readonly address: Address }[] = [];
-  for (const [name, address] of Object.entries(listenAddresses)) {
-    const { port } = address;
-    const conflict = boundAddresses.find(
-      (entry) => entry.address.port === port && hostsOverlap(entry.address.host, address.host),
-    );
-    if (conflict !== undefined && port !== 0) {
-      throw new ConfigError(
-        `--${conflict.name} and --${name} both use port ${port}. Choose a different port for each.`,
-      );
-    }
-    boundAddresses.push({ name, address });
-  }
+  const listeners = Object.entries(listenAddresses);
+  for (const [index, [name, { host, port }]] of listeners.entries())
+    for (const [otherName, other] of listeners.slice(0, index))
+      if (port !== 0 && other.port === port && hostsOverlap(other.host, host))
+        throw new ConfigError(`--${otherName} and --${name} both use port ${port}. Choose a different port for each.`);
 }

@@ -1,16 +1,10 @@
 /** The flags for the credentials with which a command or a gateway connects to a node. */
 import { join } from 'node:path';
-import { parseFile } from './node-flags.ts';
-import { ConfigError, readSettings, type Setting, type SettingSources } from './settings.ts';
-import { parseDirectory } from './tls-flags.ts';
+import { ConfigError, readSettings, type SettingSources, type Settings, readFlagFile } from './settings.ts';
+import { createFileSetting, parseFile, parseDirectory } from './flag-values.ts';
 
 export const credentialSettings = {
-  'token-file': {
-    placeholder: 'FILE',
-    description: 'File containing a bearer token, for nodes that use --auth.',
-    parse: parseFile,
-    default: '<none>',
-  },
+  'token-file': createFileSetting('File containing a bearer token, for nodes that use --auth.'),
   'ca-file': {
     placeholder: 'FILE',
     description: 'PEM file containing the CA certificate used to verify nodes that use --tls.',
@@ -24,7 +18,7 @@ export const credentialSettings = {
     parse: parseDirectory,
     default: '<none>',
   },
-} as const satisfies Record<string, Setting<unknown>>;
+} as const satisfies Settings;
 
 export interface NodeCredentials {
   readonly token: string | null;
@@ -39,21 +33,12 @@ export function readNodeCredentials({ flags, environment, readFile }: SettingSou
   const credentialFlags = Object.fromEntries(Object.keys(credentialSettings).map((name) => [name, flags[name]]));
   const { values } = readSettings(credentialSettings, { flags: credentialFlags, environment, readFile });
   const { 'token-file': tokenFile, 'ca-file': caFile, certificate: certificateDir } = values;
-  const readText = (name: string, file: string): string => {
-    try {
-      return readFile(file).trim();
-    } catch (error) {
-      throw new ConfigError(
-        `--${name}: failed to read ${file} (${(error as Error).message}). Check the path and its permissions.`,
-      );
-    }
-  };
-  const token = tokenFile === undefined ? null : readText('token-file', tokenFile);
+  const token = tokenFile === undefined ? null : readFlagFile('token-file', tokenFile, readFile);
   if (token !== null && !/^[\w.~+/-]+=*$/.test(token))
     throw new ConfigError(`--token-file: ${tokenFile} must contain exactly one token, without quotes or other text.`);
   /** Reads a file and checks that it is PEM, because Windows exports certificates as DER by default. */
   const readPem = (name: string, file: string): string => {
-    const text = readText(name, file);
+    const text = readFlagFile(name, file, readFile);
     if (text.includes('-----BEGIN ')) return text;
     throw new ConfigError(
       `--${name}: ${file} is not a PEM file (it has no -----BEGIN line). To convert a DER certificate, run \`openssl x509 -inform der -in FILE\`.`,

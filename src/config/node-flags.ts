@@ -2,7 +2,6 @@
  * The flags of `quorate start`. These tables define the command line, the `QUORATE_*` variables, the config file and
  * docs/configuration.md. node-config.ts checks the flags against each other.
  */
-import { resolve } from 'node:path';
 import { logPolicies } from '../common/log-policy.ts';
 import { modes } from '../raft/types.ts';
 import { parseKeepRules, parseArchiveLocation } from './archive-flags.ts';
@@ -10,9 +9,7 @@ import {
   parseAddress,
   parseDurationMs,
   parseAttributeNames,
-  createBooleanParser,
   parseStorageSize,
-  parseChoice,
   parseCluster,
   parseCount,
   parseFreeSpace,
@@ -20,13 +17,18 @@ import {
   parseNodeId,
   parseOrigins,
   parseUrl,
+  createBooleanSetting,
+  createFileSetting,
+  createChoiceSetting,
+  parseFile,
+  parseDirectory,
 } from './flag-values.ts';
 import { natsSettings } from './nats-flags.ts';
 import { limitSettings } from './limit-flags.ts';
-import { InvalidValue, type Setting, type Settings } from './settings.ts';
-import { parseDirectory, tlsSettings } from './tls-flags.ts';
+import { InvalidValue, type Settings } from './settings.ts';
+import { tlsSettings } from './tls-flags.ts';
 
-export const logLevels = ['trace', 'debug', 'info', 'warn', 'error', 'silent'] as const;
+const logLevels = ['trace', 'debug', 'info', 'warn', 'error', 'silent'] as const;
 export type LogLevel = (typeof logLevels)[number];
 
 /** The tools whose APIs a node serves under `/tempo`, `/jaeger` and `/zipkin`. */
@@ -39,9 +41,6 @@ function createToolPortSetting(name: string, defaultPort: number) {
   const description = `Additional port that serves the ${name} API without the \`/${name.toLowerCase()}\` path prefix. The standard ${name} port is ${defaultPort}.`;
   return { placeholder: 'PORT', description, parse, default: '<none>' };
 }
-
-export const parseFile = (text: string): string | InvalidValue =>
-  text === '' ? new InvalidValue('is empty. Specify a file path') : resolve(text);
 
 const bootstrapSettings = {
   id: {
@@ -69,13 +68,11 @@ const bootstrapSettings = {
     parse: parseAddress,
     default: '<none>',
   },
-  mode: {
-    placeholder: modes.join('|'),
-    description:
-      'Replication mode of a new cluster. In `cp` mode, spans are acknowledged once a quorum has them on disk. In `ap` mode, they are acknowledged as soon as a single node has them. An existing cluster keeps its mode. See modes.md.',
-    parse: (text) => parseChoice(text, modes),
-    default: 'cp',
-  },
+  mode: createChoiceSetting(
+    modes,
+    'cp',
+    'Replication mode of a new cluster. In `cp` mode, spans are acknowledged once a quorum has them on disk. In `ap` mode, they are acknowledged as soon as a single node has them. An existing cluster keeps its mode. See modes.md.',
+  ),
 } as const satisfies Settings;
 
 const addressSettings = {
@@ -125,20 +122,12 @@ const clientSettings = {
 } as const satisfies Settings;
 
 export const authSettings = {
-  auth: {
-    placeholder: 'FILE',
-    description:
-      'JSON file that defines client tokens and roles. Changes are reloaded automatically. Without this file, every client has full access. See security.md.',
-    parse: parseFile,
-    default: '<none>',
-  },
-  'tenant-header': {
-    placeholder: '',
-    description:
-      'Lets every client select any tenant with the X-Scope-OrgID header. Use it behind a proxy that authenticates clients and sets the header. Cannot be combined with --auth. See tenants.md.',
-    parse: createBooleanParser('tenant-header'),
-    default: 'false',
-  },
+  auth: createFileSetting(
+    'JSON file that defines client tokens and roles. Changes are reloaded automatically. Without this file, every client has full access. See security.md.',
+  ),
+  'tenant-header': createBooleanSetting(
+    'Lets every client select any tenant with the X-Scope-OrgID header. Use it behind a proxy that authenticates clients and sets the header. Cannot be combined with --auth. See tenants.md.',
+  ),
   'tenant-bytes-per-second': {
     placeholder: 'SIZE',
     description:
@@ -146,30 +135,20 @@ export const authSettings = {
     parse: parseStorageSize,
     default: '<none>',
   },
-  oidc: {
-    placeholder: 'FILE',
-    description:
-      'JSON file that configures an OpenID Connect provider, so that users can sign in through the web UI or with `quorate login`. Requires --auth. See sign-in.md.',
-    parse: parseFile,
-    default: '<none>',
-  },
-  audit: {
-    placeholder: 'FILE',
-    description:
-      'Audit log file, with one JSON line for each request that reads spans, changes the cluster or is denied. Without this flag, these lines go to the main log.',
-    parse: parseFile,
-    default: '<none>',
-  },
+  oidc: createFileSetting(
+    'JSON file that configures an OpenID Connect provider, so that users can sign in through the web UI or with `quorate login`. Requires --auth. See sign-in.md.',
+  ),
+  audit: createFileSetting(
+    'Audit log file, with one JSON line for each request that reads spans, changes the cluster or is denied. Without this flag, these lines go to the main log.',
+  ),
 } as const satisfies Settings;
 
 const redactionSettings = {
-  logs: {
-    placeholder: logPolicies.join('|'),
-    description:
-      'Which OTLP log records to store with their traces: exception and event records that belong to a span, all records that have a trace ID, or none. Log records can contain sensitive data, such as LLM prompts. See logs.md.',
-    parse: (text) => parseChoice(text, logPolicies),
-    default: 'events',
-  },
+  logs: createChoiceSetting(
+    logPolicies,
+    'events',
+    'Which OTLP log records to store with their traces: exception and event records that belong to a span, all records that have a trace ID, or none. Log records can contain sensitive data, such as LLM prompts. See logs.md.',
+  ),
   redact: {
     placeholder: 'KEY,...',
     description:
@@ -184,26 +163,13 @@ const redactionSettings = {
     parse: parseAttributeNames,
     default: '<none>',
   },
-  'redact-key-file': {
-    placeholder: 'FILE',
-    description:
-      'File containing the secret key for --redact-hash: at least 32 characters, for example from `openssl rand -hex 32`. Use the same key on all nodes.',
-    parse: parseFile,
-    default: '<none>',
-  },
-  'redact-cards': {
-    placeholder: '',
-    description: 'Masks payment card numbers in all strings before spans are stored.',
-    parse: createBooleanParser('redact-cards'),
-    default: 'false',
-  },
-  'redact-prompts': {
-    placeholder: '',
-    description:
-      'Removes all text from GenAI spans and from all log records before they are stored, including error messages and custom attributes. Numeric values are kept, as are the names of models, agents, tools, users and conversations. See agents.md.',
-    parse: createBooleanParser('redact-prompts'),
-    default: 'false',
-  },
+  'redact-key-file': createFileSetting(
+    'File containing the secret key for --redact-hash: at least 32 characters, for example from `openssl rand -hex 32`. Use the same key on all nodes.',
+  ),
+  'redact-cards': createBooleanSetting('Masks payment card numbers in all strings before spans are stored.'),
+  'redact-prompts': createBooleanSetting(
+    'Removes all text from GenAI spans and from all log records before they are stored, including error messages and custom attributes. Numeric values are kept, as are the names of models, agents, tools, users and conversations. See agents.md.',
+  ),
   'redact-keep': {
     placeholder: 'KEY,...',
     description:
@@ -221,7 +187,7 @@ function parsePackAfter(text: string): number | 'off' | InvalidValue {
     : ageMs;
 }
 
-export const storageSettings = {
+const storageSettings = {
   retention: {
     placeholder: 'AGE',
     description: 'How long spans are kept, for example 7d or 90m. Use the same value on all nodes.',
@@ -263,13 +229,9 @@ export const storageSettings = {
     parse: parseKeepRules,
     default: '<forever>',
   },
-  'archive-proofs': {
-    placeholder: '',
-    description:
-      'Records hashes of archived traces, so that `quorate trace prove` can show an auditor that a trace has not changed since a checkpoint. Applies only to new archive files, and requires --archive. Use the same value on all nodes. See proofs.md.',
-    parse: createBooleanParser('archive-proofs'),
-    default: 'false',
-  },
+  'archive-proofs': createBooleanSetting(
+    'Records hashes of archived traces, so that `quorate trace prove` can show an auditor that a trace has not changed since a checkpoint. Applies only to new archive files, and requires --archive. Use the same value on all nodes. See proofs.md.',
+  ),
   duckdb: {
     placeholder: 'FILE',
     description:
@@ -290,7 +252,7 @@ export const telemetrySettings = {
   'self-traces': {
     placeholder: 'self|URL',
     description:
-      'Traces lookups, searches, slow exports and cluster changes on this node, recording up to ten spans per second. `self` stores the spans in this cluster under the service name `quorate`. A URL sends them to that OTLP/HTTP endpoint.',
+      'Records up to ten spans per second about the lookups, searches, slow exports and cluster changes on this node. `self` stores the spans in this cluster under the service name `quorate`. A URL sends them to that OTLP/HTTP endpoint.',
     parse: (text) => {
       const url = text === 'self' ? text : parseUrl(text);
       return url instanceof InvalidValue
@@ -299,34 +261,18 @@ export const telemetrySettings = {
     },
     default: '<none>',
   },
-  'service-graph': {
-    placeholder: '',
-    description:
-      'Exposes Grafana service graph metrics at /metrics, covering call counts, failures and durations between services. Use the same value on all nodes. See grafana.md.',
-    parse: createBooleanParser('service-graph'),
-    default: 'false',
-  },
-  'watch-changes': {
-    placeholder: '',
-    description:
-      'Checks recent traces every minute for changes, such as a rise in errors or latency. Each new change is published as an event and exposed in /metrics. Use the same value on all nodes. See events.md.',
-    parse: createBooleanParser('watch-changes'),
-    default: 'false',
-  },
-  'change-webhook': {
-    placeholder: 'FILE',
-    description:
-      'File that configures a webhook for detected changes: the URL on the first line, followed by optional HTTP headers, one per line. Implies --watch-changes.',
-    parse: parseFile,
-    default: '<none>',
-  },
-  prices: {
-    placeholder: 'FILE',
-    description:
-      'JSON file with the token prices of AI models, in the LiteLLM format (model_prices_and_context_window.json). Quorate uses it to calculate the cost of model calls. See agents.md.',
-    parse: parseFile,
-    default: '<none>',
-  },
+  'service-graph': createBooleanSetting(
+    'Exposes Grafana service graph metrics at /metrics, covering call counts, failures and durations between services. Use the same value on all nodes. See grafana.md.',
+  ),
+  'watch-changes': createBooleanSetting(
+    'Checks recent traces every minute for changes, such as a rise in errors or latency. Each new change is published as an event and exposed in /metrics. Use the same value on all nodes. See events.md.',
+  ),
+  'change-webhook': createFileSetting(
+    'File that configures a webhook for detected changes: the URL on the first line, followed by optional HTTP headers, one per line. Implies --watch-changes.',
+  ),
+  prices: createFileSetting(
+    'JSON file with the token prices of AI models, in the LiteLLM format (model_prices_and_context_window.json). Quorate uses it to calculate the cost of model calls. See agents.md.',
+  ),
 } as const satisfies Settings;
 
 const toolPortSettings = {
@@ -336,12 +282,7 @@ const toolPortSettings = {
 } as const satisfies Settings;
 
 const loggingSettings = {
-  'log-level': {
-    placeholder: logLevels.join('|'),
-    description: 'Minimum severity of the messages that are logged.',
-    parse: (text) => parseChoice(text, logLevels),
-    default: 'info',
-  },
+  'log-level': createChoiceSetting(logLevels, 'info', 'Minimum severity of the messages that are logged.'),
 } as const satisfies Settings;
 
 /** The settings of a node. If several are invalid, the first in this order is reported. */
@@ -361,12 +302,9 @@ export const nodeSettings = {
 };
 
 /** The `--config` flag, which cannot itself be set in the config file. */
-export const configFileSetting: Setting<string> = {
-  placeholder: 'FILE',
-  description: 'JSON configuration file. Keys are flag names without the leading dashes.',
-  parse: parseFile,
-  default: '<none>',
-};
+export const configFileSetting = createFileSetting(
+  'JSON configuration file. Keys are flag names without the leading dashes.',
+);
 
 /** Every flag of `quorate start`. */
 export const startSettings = { ...nodeSettings, config: configFileSetting };

@@ -135,7 +135,7 @@ function expectAbsolutePath<Path extends string | null>(file: Path, location: st
 
 /** Allows plain HTTP only on loopback, for tests: an attacker who can modify that traffic could sign in as any user. */
 function expectHttpsUrl(text: string, path: string): string {
-  const url = URL.canParse(text) ? new URL(text) : null;
+  const url = URL.parse(text);
   const isLocal = url?.protocol === 'http:' && /^(?:localhost|127\.\d+\.\d+\.\d+|\[::1\])$/.test(url.hostname);
   if (
     url === null ||

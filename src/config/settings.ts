@@ -8,7 +8,7 @@
 import { findNearestName } from '../common/nearest-name.ts';
 import { type JsonDocument, readJson } from './json-text.ts';
 
-/** An invalid configuration. The message is a single sentence for the operator. */
+/** An invalid configuration. The message is one line, written for the operator. */
 export class ConfigError extends Error {
   override readonly name = 'ConfigError';
 }
@@ -21,7 +21,7 @@ export interface Setting<Value> {
   readonly parse: (text: string) => Value | InvalidValue;
   /** A value in flag syntax, or a description in <angle brackets>. A setting without a default is required. */
   readonly default?: string;
-  /** Marks a command's flag as required. Completes the error message after `Give --name`. */
+  /** Marks a command's flag as required. Completes the error message after `Specify --name`. */
   readonly requiredHint?: string;
 }
 
@@ -81,7 +81,7 @@ export const toVariableName = (name: string): string => `QUORATE_${name.toUpperC
 
 /**
  * Parses every setting of `table` that is set. `fileSetting` is the `--config` flag, for commands that have one.
- * `origins` holds a suffix for error messages: ` (from X)` for a value that did not come from a flag, otherwise ''.
+ * `origins` has a suffix for error messages about each value: ` (from X)`, or '' if the value came from a flag.
  * Throws ConfigError.
  */
 export function readSettings<Table extends Settings>(
@@ -96,7 +96,7 @@ export function readSettings<Table extends Settings>(
   const normalizeUnlessPath = (raw: string, normalize: (text: string) => string): string =>
     exists(raw) ? raw : normalize(raw);
 
-  const rawValues = new Map<string, { text: string; origin: string }>();
+  const rawValues = new Map<string, { setting: Setting<unknown>; text: string; origin: string }>();
   const path = flags['config'] ?? (readVariable(environment, 'config') || undefined);
   if (fileSetting !== undefined && typeof path === 'string') {
     const file = assertParsed(fileSetting.parse(normalizeUnlessPath(path, normalizeValue)), '--config', path);
@@ -104,12 +104,13 @@ export function readSettings<Table extends Settings>(
     for (const [name, value] of Object.entries(content)) {
       const location = `${file}, line ${findLine(name)}`;
       rejectUnknownSettings([name], names, (key) => `"${key}"`, ` (in ${location})`);
-      const text = jsonToSettingText(value, table[name]?.placeholder ?? '');
+      const setting = table[name] as Setting<unknown>;
+      const text = jsonToSettingText(value, setting.placeholder);
       if (text === undefined)
         throw new ConfigError(
           `--${name}: ${JSON.stringify(value)} (from ${location}) has the wrong type. Use a string in double quotes.`,
         );
-      if (text !== null) rawValues.set(name, { text, origin: ` (from ${location})` });
+      if (text !== null) rawValues.set(name, { setting, text, origin: ` (from ${location})` });
     }
   }
   for (const [name, setting] of Object.entries(table)) {
@@ -118,23 +119,19 @@ export function readSettings<Table extends Settings>(
     // Sample environment files leave unused variables empty, so empty means unset. The exception is a setting that
     // accepts an empty value, such as a boolean flag, which is then enabled.
     if (variable !== undefined && (text !== '' || !(setting.parse('') instanceof InvalidValue)))
-      rawValues.set(name, { text, origin: ` (from ${toVariableName(name)})` });
+      rawValues.set(name, { setting, text, origin: ` (from ${toVariableName(name)})` });
     const flag = flags[name];
     const flagText = typeof flag === 'string' ? flag : JSON.stringify(flag);
     if (flagText !== undefined)
-      rawValues.set(name, { text: normalizeUnlessPath(flagText, normalizeValue), origin: '' });
+      rawValues.set(name, { setting, text: normalizeUnlessPath(flagText, normalizeValue), origin: '' });
   }
 
   const values: Record<string, unknown> = {};
   const origins: Record<string, string> = {};
-  for (const [name, { text, origin }] of rawValues) {
-    const setting = table[name];
-    if (setting === undefined)
-      throw new Error(`setting ${name} is not defined in src/config/. This is a bug in Quorate: please report it.`);
+  for (const [name, { setting, text, origin }] of rawValues) {
     values[name] = assertParsed(setting.parse(text), `--${name}`, text, origin);
     origins[name] = origin;
   }
-  for (const name of names) origins[name] ??= '';
   return { values: values as SettingValues<Table>, origins };
 }
 
@@ -177,6 +174,37 @@ function readConfigFile(
   }
 }
 
+/** Parses the default of a setting, which must be a value and not a description. */
+export const getDefaultValue = <Value>(setting: Setting<Value> & { readonly default: string }): Value =>
+  assertParsed(setting.parse(setting.default));
+
+/**
+ * Rejects `dependentFlags`, given that `requiredFlag` is absent. Ignoring them would let the operator rely on a setting
+ * that is not in effect. A boolean flag that is off is allowed. `hint` has the form of `Setting.requiredHint`.
+ */
+export function rejectOrphanFlags<Values>(
+  values: Values,
+  dependentFlags: readonly (keyof Values & string)[],
+  requiredFlag: string,
+  hint: string,
+): void {
+  const orphanFlag = dependentFlags.find((name) => values[name] !== undefined && values[name] !== false);
+  if (orphanFlag !== undefined)
+    throw new ConfigError(`--${orphanFlag} requires --${requiredFlag}. Specify --${requiredFlag} ${hint}.`);
+}
+
+/** Returns the trimmed text of the file that a flag names. Throws ConfigError. */
+export function readFlagFile(flag: string, path: string, readFile: SettingSources['readFile']): string {
+  try {
+    return readFile(path).trim();
+  } catch (error) {
+    throw new ConfigError(
+      `--${flag}: failed to read ${path} (${(error as Error).message}). Check the path and its permissions.`,
+    );
+  }
+}
+
+/** Returns the value, or throws ConfigError if it is invalid. The other parameters are parts of the error message. */
 export function assertParsed<Value>(value: Value | InvalidValue, name = '', text = '', origin = ''): Value {
   if (!(value instanceof InvalidValue)) return value;
   // Mask credentials in URLs, because this error is logged.
@@ -225,8 +253,8 @@ const quotedItemPattern = /(?<=^|[,=])\s*(["'])([^"',]*)\1\s*(?=,|$)/g;
 const trailingCommentPattern = /^("[^"]*"|'[^']*'|[^"'#]*?)\s+#.*$/s;
 
 /**
- * Strips surrounding quotes and whitespace from a value. `docker run --env-file` and YAML lists keep quotes, and Windows adds
- * line endings and byte order marks.
+ * Strips surrounding quotes and whitespace from a value. `docker run --env-file` and YAML lists keep quotes, and
+ * Windows adds line endings and byte order marks.
  */
 function normalizeValue(raw: string): string {
   const text = raw.trim();

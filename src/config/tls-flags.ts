@@ -1,7 +1,6 @@
 /** The TLS flags of `quorate start`. */
-import { resolve } from 'node:path';
-import { parseChoice, parseGlob } from './flag-values.ts';
-import { ConfigError, InvalidValue, type Setting, type SettingValues } from './settings.ts';
+import { parseGlob, createChoiceSetting, parseDirectory } from './flag-values.ts';
+import { type SettingValues, type Settings, rejectOrphanFlags } from './settings.ts';
 
 /** `prefer` also accepts plaintext connections, for use while a running cluster or its clients migrate to TLS. */
 const tlsModes = ['require', 'prefer'] as const;
@@ -28,9 +27,6 @@ export interface PeerTlsConfig {
   readonly san: RegExp | null;
 }
 
-export const parseDirectory = (text: string): string | InvalidValue =>
-  text === '' ? new InvalidValue('is empty. Specify a directory, for example ./data/n1') : resolve(text);
-
 export const tlsSettings = {
   tls: {
     placeholder: 'DIR',
@@ -39,20 +35,16 @@ export const tlsSettings = {
     parse: parseDirectory,
     default: '<none>',
   },
-  'tls-mode': {
-    placeholder: tlsModes.join('|'),
-    description:
-      'Whether clients must use TLS. `require` rejects plaintext connections. `prefer` accepts both TLS and plaintext, and is intended only for migrating clients to TLS.',
-    parse: (text) => parseChoice(text, tlsModes),
-    default: 'require',
-  },
-  'client-certificates': {
-    placeholder: clientCertificateModes.join('|'),
-    description:
-      'Whether clients must present a certificate signed by ca.crt. With `optional`, clients can also connect without one. With `required`, clients without a certificate can access only the health probes and the static files of the web UI.',
-    parse: (text) => parseChoice(text, clientCertificateModes),
-    default: 'none',
-  },
+  'tls-mode': createChoiceSetting(
+    tlsModes,
+    'require',
+    'Whether clients must use TLS. `require` rejects plaintext connections. `prefer` accepts both TLS and plaintext, and is intended only for migrating clients to TLS.',
+  ),
+  'client-certificates': createChoiceSetting(
+    clientCertificateModes,
+    'none',
+    'Whether clients must present a certificate signed by ca.crt. With `optional`, clients can also connect without one. With `required`, clients without a certificate can access only the health probes and the static files of the web UI.',
+  ),
   'peer-tls': {
     placeholder: 'DIR',
     description:
@@ -60,13 +52,11 @@ export const tlsSettings = {
     parse: parseDirectory,
     default: '<none>',
   },
-  'peer-tls-mode': {
-    placeholder: tlsModes.join('|'),
-    description:
-      'Whether peers must use TLS. `require` rejects nodes without --peer-tls. `prefer` accepts them, and is intended only for migrating a running cluster to TLS.',
-    parse: (text) => parseChoice(text, tlsModes),
-    default: 'require',
-  },
+  'peer-tls-mode': createChoiceSetting(
+    tlsModes,
+    'require',
+    'Whether peers must use TLS. `require` rejects nodes without --peer-tls. `prefer` accepts them, and is intended only for migrating a running cluster to TLS.',
+  ),
   'peer-san': {
     placeholder: 'PATTERN',
     description:
@@ -74,15 +64,17 @@ export const tlsSettings = {
     parse: parseGlob,
     default: '<none>',
   },
-} as const satisfies Record<string, Setting<unknown>>;
+} as const satisfies Settings;
 
 type TlsValues = SettingValues<typeof tlsSettings>;
+
+const directoryHint = 'DIR, the directory containing the certificates for this node';
 
 /** Returns null if clients connect without TLS. Throws ConfigError. */
 export function resolveClientTls(values: Partial<TlsValues>): ClientTlsConfig | null {
   const { tls: directory, 'tls-mode': mode = 'require', 'client-certificates': clientCertificates = 'none' } = values;
   if (directory !== undefined) return { directory, mode, clientCertificates };
-  rejectOrphanFlags(values, 'tls', ['tls-mode', 'client-certificates']);
+  rejectOrphanFlags(values, ['tls-mode', 'client-certificates'], 'tls', directoryHint);
   return null;
 }
 
@@ -90,22 +82,6 @@ export function resolveClientTls(values: Partial<TlsValues>): ClientTlsConfig | 
 export function resolvePeerTls(values: TlsValues): PeerTlsConfig | null {
   const { 'peer-tls': directory, 'peer-tls-mode': mode = 'require', 'peer-san': san = null } = values;
   if (directory !== undefined) return { directory, mode, san };
-  rejectOrphanFlags(values, 'peer-tls', ['peer-tls-mode', 'peer-san']);
+  rejectOrphanFlags(values, ['peer-tls-mode', 'peer-san'], 'peer-tls', directoryHint);
   return null;
-}
-
-/**
- * Rejects flags that depend on the absent `requiredFlag`. Ignoring them would let the operator assume a protection that
- * is not in effect.
- */
-function rejectOrphanFlags(
-  values: Partial<TlsValues>,
-  requiredFlag: string,
-  dependentFlags: readonly (keyof TlsValues)[],
-): void {
-  const orphanFlag = dependentFlags.find((name) => values[name] !== undefined);
-  if (orphanFlag !== undefined)
-    throw new ConfigError(
-      `--${orphanFlag} requires --${requiredFlag}. Specify --${requiredFlag} DIR, the directory containing the certificates for this node.`,
-    );
 }

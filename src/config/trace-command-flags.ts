@@ -1,36 +1,39 @@
 /** The flags of `quorate trace`, `deletions` and `services`. */
 import { groupOrderNames } from '../common/group-orders.ts';
 import { limits } from '../common/limits.ts';
-import { parseDurationMs, createBooleanParser, parseChoice, parseCount, parseTime } from './flag-values.ts';
-import { parseFile } from './node-flags.ts';
+import {
+  parseDurationMs,
+  parseCount,
+  parseTime,
+  createBooleanSetting,
+  createFileSetting,
+  createChoiceSetting,
+  parseBoolean,
+} from './flag-values.ts';
 import { InvalidValue, defineSettings } from './settings.ts';
 import { connectionSettings, jsonSetting, ticketSetting } from './client-flags.ts';
 
 /** Settings of `quorate trace get`. */
 export const traceGetSettings = defineSettings({
   ...connectionSettings,
-  consistency: {
-    placeholder: 'linearizable|stale',
-    description:
-      'Read consistency. `linearizable` includes every acknowledged span. `stale` reads the local data of one node, and works without a leader.',
-    parse: (text) => parseChoice(text, ['linearizable', 'stale'] as const),
-    default: '<linearizable in cp mode, stale in ap mode>',
-  },
-  format: {
-    placeholder: 'tree|json|logs',
-    description:
-      'Output format: `tree` for a readable span tree, `json` for the spans as OTLP JSON, or `logs` for the log records as OTLP JSON.',
-    parse: (text) => parseChoice(text, ['tree', 'json', 'logs'] as const),
-    default: 'tree',
-  },
-  json: { ...jsonSetting, description: 'Shorthand for `--format json`.' },
+  consistency: createChoiceSetting(
+    ['linearizable', 'stale'],
+    '<linearizable in cp mode, stale in ap mode>',
+    'Read consistency. `linearizable` includes every acknowledged span. `stale` reads the local data of one node, and works without a leader.',
+  ),
+  format: createChoiceSetting(
+    ['tree', 'json', 'logs'],
+    'tree',
+    'Output format: `tree` for a readable span tree, `json` for the spans as OTLP JSON, or `logs` for the log records as OTLP JSON.',
+  ),
+  json: createBooleanSetting('Shorthand for `--format json`.'),
 });
 
 /** Settings of `quorate trace search`. */
 export const searchSettings = defineSettings({
   limit: {
     placeholder: 'NUMBER',
-    description: 'Maximum number of traces to show.',
+    description: 'Maximum number of traces to show, or of groups with --by.',
     parse: (text) => parseCount(text, { min: 1, max: 1_000_000 }),
     default: '20',
   },
@@ -44,27 +47,12 @@ export const searchSettings = defineSettings({
         : text,
     default: '<none>',
   },
-  sort: {
-    placeholder: groupOrderNames.join('|'),
-    description: 'Sorts the --by groups by this measure, highest first.',
-    parse: (text) => parseChoice(text, groupOrderNames),
-    default: 'calls',
-  },
-  all: {
-    placeholder: '',
-    description: 'Shows all matching traces, ignoring --limit.',
-    parse: createBooleanParser('all'),
-    default: 'false',
-  },
+  sort: createChoiceSetting(groupOrderNames, 'calls', 'Sorts the --by groups by this measure, highest first.'),
+  all: createBooleanSetting('Shows all matching traces, ignoring --limit.'),
   archive: {
-    placeholder: '',
-    description: 'Also searches the archive, which is slower. Narrow the time range if you can.',
-    parse: (text) => {
-      const isEnabled = createBooleanParser('archive')(text);
-      // In a container, commands inherit the node's variables, where QUORATE_ARCHIVE is the archive location.
-      return isEnabled instanceof InvalidValue ? false : isEnabled;
-    },
-    default: 'false',
+    ...createBooleanSetting('Also searches the archive, which is slower. Narrow the time range if you can.'),
+    // In a container, commands inherit the node's variables, where QUORATE_ARCHIVE is the archive location.
+    parse: (text): boolean => parseBoolean(text) === true,
   },
   from: {
     placeholder: 'TIME',
@@ -78,7 +66,7 @@ export const searchSettings = defineSettings({
     parse: parseTime,
     default: '<the newest trace>',
   },
-  json: { ...jsonSetting, description: 'Prints each trace as a JSON object on its own line.' },
+  json: createBooleanSetting('Prints each trace as a JSON object on its own line.'),
   ...connectionSettings,
   consistency: traceGetSettings.consistency,
 });
@@ -127,12 +115,7 @@ export const deleteSettings = defineSettings({
 
 /** Settings of `quorate deletions`. */
 export const deletionsSettings = defineSettings({
-  export: {
-    placeholder: 'FILE',
-    description: 'Writes the IDs of all deleted traces to a file, for `quorate restore --deletions`.',
-    parse: parseFile,
-    default: '<no file>',
-  },
+  export: createFileSetting('Writes the IDs of all deleted traces to a file, for `quorate restore --deletions`.'),
   json: jsonSetting,
   ...connectionSettings,
 });
@@ -171,6 +154,6 @@ export const releaseSettings = defineSettings({
 
 /** Settings of `quorate trace holds`. */
 export const holdsSettings = defineSettings({
-  json: { ...jsonSetting, description: 'Prints each legal hold as a JSON object on its own line.' },
+  json: createBooleanSetting('Prints each legal hold as a JSON object on its own line.'),
   ...connectionSettings,
 });

@@ -718,7 +718,7 @@ describe('a usage error prints one message and exits with 1, or with 78 if a nod
       [['search', 'error'], /^unknown command: did you mean `quorate trace search`\?\n$/],
       [
         ['cluster', 'remove', 'n4', '--force=perhaps'],
-        /^--force: "perhaps" is not a boolean\. Use --force on its own, or set it to true or false\.\n$/,
+        /^--force: "perhaps" is not a boolean\. Use the flag on its own, or set it to true or false\.\n$/,
       ],
       // `=true` is valid, so the next error is reported.
       [['verify', '--json=true', '--data', '/none'], /^\/none does not exist: [^\n]+\n$/],
