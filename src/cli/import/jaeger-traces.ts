@@ -1,6 +1,9 @@
 /**
  * Converts traces from the JSON of Jaeger's v1 API to OTLP, the inverse of src/api/jaeger/v1-trace.ts. Tags that
  * correspond to an OTLP field are moved back into that field. Jaeger's times are in microseconds.
+ *
+ * Tags with free text are copied instead of moved, because `--redact` recognizes them only as attributes. Each of them
+ * must be among the copied attributes in src/otlp/redaction/redactor.ts.
  */
 import { fromJaegerServiceName } from '../../api/jaeger/service-names.ts';
 import { nsPerUs } from '../../common/units.ts';
@@ -115,7 +118,7 @@ function convertSpan(span: JaegerSpan, tags: TagList): JsonObject {
   return {
     traceId,
     spanId: span.spanID.padStart(16, '0'),
-    traceState: tags.extractString(['w3c.tracestate']),
+    traceState: tags.getText('w3c.tracestate'),
     parentSpanId: /^0*$/.test(parentSpanId) ? '' : parentSpanId,
     name: span.operationName ?? '',
     kind: Math.max(kind, 0),
@@ -133,15 +136,11 @@ function convertSpan(span: JaegerSpan, tags: TagList): JsonObject {
             },
           ]),
     ],
-    events: (span.logs ?? []).map(({ timestamp, fields }) => {
-      const fieldTags = new TagList(fields ?? []);
-      const name = fieldTags.extractString(['event']);
-      return {
-        timeUnixNano: String(parseMicrosToNs(timestamp) - adjustmentNs),
-        name,
-        attributes: fieldTags.remaining.map(convertTag),
-      };
-    }),
+    events: (span.logs ?? []).map(({ timestamp, fields }) => ({
+      timeUnixNano: String(parseMicrosToNs(timestamp) - adjustmentNs),
+      name: new TagList(fields ?? []).getText('event'),
+      attributes: (fields ?? []).map(convertTag),
+    })),
     links: links
       .filter((link) => link !== parent || !link.isChild)
       .map(({ isChild, ...ids }) => ({
@@ -170,10 +169,10 @@ function parseClockAdjustmentNs(warnings: readonly string[]): bigint {
 function extractStatus(tags: TagList): JsonObject {
   const explicitCode = statusCodes.get(tags.getString('otel.status_code').toUpperCase());
   if (explicitCode !== undefined) tags.remove('otel.status_code');
-  const code = explicitCode ?? (tags.getString('error') === 'true' ? 2 : 0);
+  const code = explicitCode ?? (tags.getString('error') === 'true' ? statusCode.error : statusCode.unset);
   // Jaeger derives this tag from the status.
   if (code === statusCode.error && tags.getString('error') === 'true') tags.remove('error');
-  return { code, message: code === 0 ? '' : tags.extractString(['otel.status_description']) };
+  return { code, message: code === statusCode.unset ? '' : tags.getText('otel.status_description') };
 }
 
 /** The tags that have not yet been moved into an OTLP field. */
@@ -184,7 +183,13 @@ class TagList {
     this.remaining = [...tags];
   }
 
-  /** Returns '' if the tag is absent. */
+  /** Returns the value of the first tag with this key that becomes a string attribute, or '' if there is none. */
+  getText(key: string): string {
+    const values = this.remaining.filter((tag) => tag.key === key).map((tag) => convertTag(tag)['value'] as JsonObject);
+    return values.map((value) => value['stringValue']).find((text) => typeof text === 'string') ?? '';
+  }
+
+  /** Returns a value of any type as a string, or '' if the tag is absent. */
   getString(key: string): string {
     const value = this.remaining.find((tag) => tag.key === key)?.value ?? '';
     return typeof value === 'string' ? value : JSON.stringify(value);
