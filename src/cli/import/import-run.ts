@@ -195,6 +195,8 @@ export class ImportRun {
         );
         for (const gap of [...sourceReader.gaps].slice(reportedGapCount)) reportProblem('', gap);
         reportedGapCount = sourceReader.gaps.size;
+        // A checkpoint does not record suspected gaps, so a resumed import must find them again.
+        if (sourceReader.suspectedGaps.length > 0) return;
         if (!isAfterCheckpoint)
           checkpointFile.advance(this.#createCheckpoint({ fromMs: importedBackToMs, toMs: completeBeforeMs }));
         else if (importedBackToMs === period.fromMs)
@@ -203,6 +205,11 @@ export class ImportRun {
       for await (const record of sourceReader.readTraces(period, onProgress))
         await batcher.add(record, () => undefined);
     }
+    // These do not count as losses, because a store without a limit would have returned the same results.
+    for (const gap of sourceReader.suspectedGaps)
+      this.#warn(
+        `Warning: ${name} ${gap}. If it limits searches to that many traces, raise the limit and import again.`,
+      );
   }
 
   #markResumed({ hasLosses = false, sourceTenant }: Checkpoint<object>): void {

@@ -1,7 +1,7 @@
 /**
  * Reads every trace from a running store, newest first. Most stores do not paginate, so a search that may have hit a
  * limit is repeated for each half of its period. Limits are inferred from rejections, and by comparing a result with
- * those of its halves. Whatever is still missing is recorded in `gaps`.
+ * those of its halves. Whatever is still missing is recorded in `gaps`, or in `suspectedGaps` if that is uncertain.
  */
 import { pluralize } from '../../common/format.ts';
 import { dayMs, hourMs, minuteMs } from '../../common/units.ts';
@@ -44,7 +44,6 @@ export class SourceReader {
   #maxCompleteCount = assumedCompleteCount;
   /** The size of the largest result so far. The store's result limit is at least this high. */
   #maxListedCount = 0;
-  /** Gaps that exist only if the store silently limits its results to `#maxListedCount`. */
   #suspectedGaps: string[] = [];
   /** The longest period that the store accepts, as inferred so far. */
   #maxStepMs = dayMs;
@@ -75,6 +74,14 @@ export class SourceReader {
 
   get name(): string {
     return this.#adapter.name;
+  }
+
+  /**
+   * The gaps that exist only if the store silently limits its results to `#maxListedCount`. A later search can dismiss
+   * them, or move them to `gaps`.
+   */
+  get suspectedGaps(): readonly string[] {
+    return this.#suspectedGaps;
   }
 
   /**

@@ -17,6 +17,9 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { ImportRun } from '../../../../src/cli/import/import-run.ts';
+import { SourceClient } from '../../../../src/cli/import/source-client.ts';
+import { SourceReader } from '../../../../src/cli/import/source-reader.ts';
+import { hourMs } from '../../../../src/common/units.ts';
 import { decodeTrace } from '../../../../src/otlp/read-trace.ts';
 import { encodeExportResponse } from '../../../../src/otlp/responses.ts';
 import { deepTest } from '../../../support/depth.ts';
@@ -210,4 +213,40 @@ test('reports an invalid span in a request that must be split', async () => {
   writeFileSync(path, readFileSync(path, 'utf8').replace(/"spanId":"\d+"/, `"spanId":"${'0'.repeat(16)}"`));
   const { code, stdout } = await runCli(['import', path, '--url', url], { XDG_STATE_HOME: stateDirectory });
   expect([code, stdout]).toEqual([1, expect.stringContaining('Rejected: 1 span')]);
+});
+
+/** A Zipkin that silently returns at most 20 traces, and has more than that in one millisecond two hours ago. */
+async function startLimitedZipkin(): Promise<{ readonly url: string; failsBeforeMs: number }> {
+  const burstMs = Date.now() - 2 * hourMs;
+  const burst = Array.from({ length: 20 }, (_, index) => [{ traceId: `${index + 1}`, id: '1', timestamp: 1 }]);
+  const server = createServer((request, response) => {
+    const { pathname, searchParams } = new URL(request.url ?? '', 'http://x');
+    const [endMs, lookbackMs] = [Number(searchParams.get('endTs')), Number(searchParams.get('lookback'))];
+    if (pathname === '/api/v2/services') return response.end('[]');
+    if (pathname !== '/api/v2/traces' || endMs < zipkin.failsBeforeMs) return response.writeHead(404).end();
+    return response.end(JSON.stringify(endMs - lookbackMs < burstMs && burstMs <= endMs ? burst : []));
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => server.close().closeAllConnections());
+  const zipkin = { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, failsBeforeMs: 0 };
+  return zipkin;
+}
+
+test.each([false, true])('warns about a suspected gap that no search confirms (resumed: %s)', async (isResumed) => {
+  vi.stubEnv('XDG_STATE_HOME', stateDirectory);
+  const [{ url }, zipkin] = [await startMockCluster(), await startLimitedZipkin()];
+  const importFromZipkin = async (importRun: ImportRun): Promise<void> =>
+    importRun.importStore(await SourceReader.open(new SourceClient(zipkin.url, {}, 0)), zipkin.url, 24 * hourMs);
+  const stderr = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+  onTestFinished(() => stderr.mockRestore());
+  if (isResumed) {
+    const interruptedRun = new ImportRun(url, 'c1');
+    zipkin.failsBeforeMs = Date.now() - 12 * hourMs;
+    await expect(importFromZipkin(interruptedRun)).rejects.toThrow('404');
+    interruptedRun.saveCheckpoints();
+    zipkin.failsBeforeMs = 0;
+  }
+  stderr.mockClear();
+  await importFromZipkin(new ImportRun(url, 'c1'));
+  expect(stderr.mock.calls).toEqual([[expect.stringMatching(/^Warning: Zipkin returned only 20 traces/)]]);
 });
