@@ -5,10 +5,6 @@
 import { isatty } from 'node:tty';
 import type { Logger } from './log.ts';
 
-interface Stoppable {
-  stop(): Promise<void>;
-}
-
 /**
  * Resolves with the first SIGTERM, SIGINT or SIGHUP. On a second signal, calls `onForcedExit` and exits. SIGHUP never
  * counts as the second signal, because a closing terminal sends several. Until this function is called, any of the
@@ -32,7 +28,10 @@ export function waitForSignal(onForcedExit: () => void, onHangup?: () => void): 
   });
 }
 
-/** Like `waitForSignal`, for a node or a gateway. Without a terminal, SIGHUP calls `reload` unless that is null. */
+/**
+ * Like `waitForSignal`, for a node or a gateway. SIGHUP stops a process that has a terminal or nothing to `reload`, and
+ * otherwise calls `reload`. If IGNORE_SIGHUP is set, SIGHUP never stops the process.
+ */
 export function waitForStopSignal(name: string, log: Logger, reload: (() => void) | null): Promise<NodeJS.Signals> {
   const shouldIgnoreHangup = process.env['IGNORE_SIGHUP'] !== undefined;
   const hasTerminal = !shouldIgnoreHangup && [0, 1, 2].some((fd) => isatty(fd));
@@ -46,11 +45,9 @@ export function waitForStopSignal(name: string, log: Logger, reload: (() => void
 /** Stops the node or gateway, and exits the process. `name` is used in log messages, for example `node`. */
 export async function stopAndExit(
   name: string,
-  {
-    running: server,
-    signal,
-    log,
-  }: { readonly running: Stoppable; readonly signal: NodeJS.Signals; readonly log: Logger },
+  server: { stop(): Promise<void> },
+  signal: NodeJS.Signals,
+  log: Logger,
 ): Promise<void> {
   log.info({ signal }, `${name} stopping: draining in-flight requests`);
   try {

@@ -5,7 +5,7 @@ import type { MemberStatus } from '../../replication/membership/status.ts';
 import type { RetentionStatus } from '../../replication/maintenance/expiry.ts';
 import type { PackingStatus } from '../../replication/maintenance/packer.ts';
 import { CommandError } from '../command.ts';
-import { createNotANodeError, fetchResponse } from './fetch-json.ts';
+import { fetchResponse, parseJsonBody } from './fetch-json.ts';
 
 /**
  * The fields of the response that commands use. Null means that the node does not know the value. Older nodes omit the
@@ -32,10 +32,11 @@ export interface ClusterStatus extends Partial<Pick<HealthStatus, 'disk' | 'logW
   /** The nodes that have requested to join, and have not been added yet. */
   readonly applicants: readonly { readonly id: string; readonly peer: string }[];
   readonly eventLoopDelayP99Ms?: number;
-  /** The last leadership transfer. `atMs` is wall-clock time. */
+  /** The last leadership transfer, and the reason for it. `atMs` is wall-clock time. */
   readonly lastHandOver?: (Readonly<Record<'from' | 'to' | 'why', string>> & { readonly atMs: number }) | null;
   readonly retention?: RetentionStatus;
   readonly packing?: PackingStatus | null;
+  /** Why the node does not trust its clock, or null if it does. */
   readonly clockAlarm?: string | null;
   readonly archive?: ArchiveStatus | null;
 }
@@ -45,11 +46,7 @@ export async function fetchClusterResponse(
   url: string,
 ): Promise<{ readonly status: ClusterStatus; readonly headers: Headers }> {
   const { headers, body } = await fetchResponse(url, '/api/v1/cluster');
-  try {
-    return { status: JSON.parse(new TextDecoder().decode(body)) as ClusterStatus, headers };
-  } catch {
-    throw createNotANodeError(url, 'JSON');
-  }
+  return { status: parseJsonBody(url, new TextDecoder().decode(body)) as ClusterStatus, headers };
 }
 
 /** Throws CommandError. */

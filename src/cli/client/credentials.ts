@@ -2,15 +2,14 @@
  * The credentials with which a command connects to nodes: trusted CAs, a client certificate, a token or session, and
  * the selected tenants.
  */
-import { readFileSync } from 'node:fs';
 import { getCACertificates } from 'node:tls';
 import { formatTenantHeader, strictTenantsHeader, tenantHeader } from '../../common/tenants.ts';
 import { tenantSettings } from '../../config/client-flags.ts';
 import { readCommandSettings } from '../../config/command-flags.ts';
 import { type NodeCredentials, readNodeCredentials } from '../../config/node-credentials.ts';
-import { decodeTextFile } from '../../platform/text-file.ts';
 import { extractFlags } from '../command.ts';
 import { findSession } from './sessions.ts';
+import { readTextFile } from '../files.ts';
 
 let readCredentials = (): NodeCredentials => ({ token: null, ca: null, certificate: null });
 let readTenants = (): readonly string[] | null => null;
@@ -23,8 +22,7 @@ const sessionWithheldUrls = new Set<string>();
 /** Records the flags. The files are read lazily, because commands that contact no node do not need them. */
 export function registerCredentialFlags(argv: Readonly<Record<string, unknown>>): void {
   const [flags, environment] = [extractFlags(argv), process.env];
-  readCredentials = () =>
-    readNodeCredentials({ flags, environment, readFile: (path) => decodeTextFile(readFileSync(path)) });
+  readCredentials = () => readNodeCredentials({ flags, environment, readFile: readTextFile });
   readTenants = () => readCommandSettings(tenantSettings, { flags: { tenant: flags['tenant'] }, environment }).tenant;
 }
 

@@ -23,6 +23,11 @@ export class ApiRequestError extends CommandError {
     this.details = details;
   }
 }
+
+/** Whether a node rejected the request with one of these API error codes. */
+export const hasErrorCode = (error: unknown, ...codes: readonly string[]): boolean =>
+  error instanceof ApiRequestError && codes.some((code) => code === error.details.code);
+
 interface ErrorBody {
   readonly code?: unknown;
   readonly message?: string;
@@ -82,40 +87,37 @@ export async function openResponse(url: string, path: string, options: FetchOpti
   } catch (error) {
     throw createConnectionError(url, error, idleTimeoutMs);
   }
-  if (path.includes('consistency=stale')) reportMissingCells(response.headers);
+  // For a stale read, a gateway leaves out the cells that are unavailable.
+  if (path.includes('consistency=stale'))
+    reportOmittedCells(
+      listMissingCells(response.headers),
+      (cell) => `Cell ${cell} is unavailable, so the result may be incomplete.`,
+    );
   if (options.shouldReportSkippedCells === true) reportSkippedCells(response.headers);
   if (response.status === 200) return response;
-  throw createApiRequestError(url, path, {
-    response,
-    body: decodeUtf8(await readBody(url, response)),
-    notFoundMessage: typeof notFoundMessage === 'function' ? notFoundMessage(response.headers) : notFoundMessage,
-  });
+  const message = typeof notFoundMessage === 'function' ? notFoundMessage(response.headers) : notFoundMessage;
+  throw createApiRequestError(url, path, response, decodeUtf8(await readBody(url, response)), message);
 }
 
 const reportedCells = new Set<string>();
 
-/** With `--consistency stale`, a gateway leaves out unavailable cells. The command continues, but must not succeed. */
-function reportMissingCells(headers: Headers): void {
-  for (const cell of listMissingCells(headers).filter((name) => !reportedCells.has(name))) {
+/** Warns once about each cell that a gateway left out. The command continues, but exits with code 1. */
+function reportOmittedCells(cells: readonly string[], formatWarning: (cell: string) => string): void {
+  for (const cell of cells.filter((name) => !reportedCells.has(name))) {
     reportedCells.add(cell);
-    process.stderr.write(`Cell ${sanitizeForTerminal(cell)} is unavailable, so the result may be incomplete.\n`);
+    process.stderr.write(`${formatWarning(sanitizeForTerminal(cell))}\n`);
     process.exitCode = 1;
   }
 }
 
-/**
- * Returns the cells that a gateway left out of a request for a single cluster. Warns once about each of them, and makes
- * the command exit with code 1.
- */
+/** Reports and returns the cells that a gateway skipped, because the request applies to a single cluster. */
 export function reportSkippedCells(headers: Headers): string[] {
   const cells = headers.get('quorate-skipped-cells')?.split(', ') ?? [];
-  for (const cell of cells.filter((name) => !reportedCells.has(name))) {
-    reportedCells.add(cell);
-    process.stderr.write(
-      `This command covers only one cell, and skipped cell ${sanitizeForTerminal(cell)}. Run it separately for each cell, with --url set to one of its nodes.\n`,
-    );
-    process.exitCode = 1;
-  }
+  reportOmittedCells(
+    cells,
+    (cell) =>
+      `This command covers only one cell, and skipped cell ${cell}. Run it separately for each cell, with --url set to one of its nodes.`,
+  );
   return cells;
 }
 
@@ -193,16 +195,12 @@ export function createConnectionError(url: string, error: unknown, idleTimeoutMs
   );
 }
 
-interface ErrorResponse {
-  readonly response: Response;
-  readonly body: string;
-  readonly notFoundMessage: string | undefined;
-}
-
 function createApiRequestError(
   url: string,
   path: string,
-  { response, body, notFoundMessage }: ErrorResponse,
+  response: Response,
+  body: string,
+  notFoundMessage: string | undefined,
 ): ApiRequestError {
   const details = parseErrorBody(body);
   const { code, message = 'no reason given' } = details;
@@ -236,10 +234,10 @@ function createApiRequestError(
 /** Like `fetchResponse`, but parses the body as JSON. */
 export async function fetchJson(url: string, path: string, options: FetchOptions = {}): Promise<unknown> {
   const { body } = await fetchResponse(url, path, options);
-  return parseJsonBody(url, decodeUtf8(body), 'JSON');
+  return parseJsonBody(url, decodeUtf8(body));
 }
 
-function parseJsonBody(url: string, text: string, expectedContent: string): unknown {
+export function parseJsonBody(url: string, text: string, expectedContent = 'JSON'): unknown {
   try {
     return JSON.parse(text) as unknown;
   } catch {
@@ -269,10 +267,7 @@ export async function* fetchLines(
   }
 }
 
-/**
- * Creates the error for a server that is not a Quorate node. `expectedContent` describes what a node would have
- * returned.
- */
+/** `expectedContent` describes what a node would have returned. */
 export function createNotANodeError(url: string, expectedContent: string): CommandError {
   return new CommandError(
     `the server at ${url} is not a Quorate node (expected ${expectedContent} in the response): set --url to a node's HTTP address`,
@@ -306,9 +301,7 @@ function parseErrorBody(body: string): ErrorBody {
 
 const normalizeMessage = (text: string): string => sanitizeForTerminal(text).trim().replace(/\.$/, '');
 
-function decodeUtf8(bytes: Uint8Array): string {
-  return new TextDecoder().decode(bytes);
-}
+const decodeUtf8 = (bytes: Uint8Array): string => new TextDecoder().decode(bytes);
 
 /**
  * Returns the partial result that `error` carries. A gateway that cannot reach every cell includes the results of the

@@ -1,5 +1,5 @@
 /** Reads cluster state that must be current, but that operators also need after a cluster has lost its majority. */
-import { ApiRequestError } from './fetch-json.ts';
+import { hasErrorCode } from './fetch-json.ts';
 
 /**
  * Requests `path` as a linearizable read. If the node cannot serve one, returns its local state instead, prints a
@@ -13,8 +13,7 @@ export async function fetchLatest<Result>(
   try {
     return await request(`${path}?consistency=linearizable`);
   } catch (error) {
-    const code = error instanceof ApiRequestError ? error.details.code : null;
-    if (code !== 'unavailable' && code !== 'not-ready') throw error;
+    if (!hasErrorCode(error, 'unavailable', 'not-ready')) throw error;
     const result = await request(path);
     process.stderr.write(
       `The node could not confirm that it is up to date, so ${consequence}. Retry, or use --url to select another node.\n`,

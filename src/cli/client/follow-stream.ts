@@ -3,12 +3,13 @@ import { limits } from '../../common/limits.ts';
 import { readServerSentEvents } from '../../common/server-sent-events.ts';
 import { fetchClusterStatus } from './cluster-api.ts';
 import { CommandError } from '../command.ts';
-import { openResponse, ApiRequestError } from './fetch-json.ts';
+import { openResponse, ApiRequestError, hasErrorCode } from './fetch-json.ts';
 import { formatQueryString, type SearchParameters } from './trace-pages.ts';
 
 /** A node sends data at least every `eventSilenceMs`, so one that is silent for longer is considered down. */
 const idleTimeoutMs = limits.eventSilenceMs + 5_000;
 const retryDelayMs = 500;
+const transientCodes = ['not-ready', 'unavailable', 'overloaded'];
 
 /**
  * Yields the parsed events indefinitely. Calls `onNotice` with a message on a disconnect or failover, and when events
@@ -39,16 +40,16 @@ export async function* followStream(
         for await (const { id, data } of readServerSentEvents(body)) {
           idleTimer.refresh();
           lastEventId = id;
-          // Only a gateway accepts an ID such as `a:687f40c2-12,b:03bd91aa-7`, and has the events of all cells.
+          // An ID such as `a:687f40c2-12,b:03bd91aa-7` spans several cells, so only the gateway can resume from it.
           if (id.includes(':')) nodeUrls = [url];
           if (data !== null) yield JSON.parse(data) as unknown;
         }
     } catch (error) {
-      const code = error instanceof ApiRequestError ? error.details.code : null;
-      if (code === 'expired') {
+      const isTransient = !(error instanceof ApiRequestError) || hasErrorCode(error, ...transientCodes);
+      if (hasErrorCode(error, 'expired')) {
         onNotice('Some traces expired before they could be shown.');
         lastEventId = null;
-      } else if (lastEventId === null || (error instanceof ApiRequestError && !isTransient(code))) throw error;
+      } else if (lastEventId === null || !isTransient) throw error;
     } finally {
       clearTimeout(idleTimer);
       controller.abort();
@@ -58,8 +59,6 @@ export async function* followStream(
     await new Promise((resolve) => setTimeout(resolve, retryDelayMs));
   }
 }
-
-const isTransient = (code: unknown): boolean => code === 'not-ready' || code === 'unavailable' || code === 'overloaded';
 
 /** Returns `url`, followed by the URLs of the other members. */
 async function listNodeUrls(url: string): Promise<string[]> {

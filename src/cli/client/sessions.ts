@@ -4,10 +4,10 @@
  * other URLs may receive it.
  */
 import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
-import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { toError } from '../../common/errors.ts';
 import { CommandError } from '../command.ts';
+import { getStatePath } from '../files.ts';
 
 export interface Session {
   readonly session: string;
@@ -16,20 +16,17 @@ export interface Session {
   readonly until: string;
 }
 
+const fileName = 'sessions.json';
+
 type SessionsByUrl = Readonly<Record<string, Session>>;
 
 /** The key includes the path, because another path on the same host may lead to another cluster. */
 const toSessionKey = (url: string): string => new URL(url).href.replace(/\/+$/, '');
 
-function getSessionFilePath(): string {
-  const { XDG_STATE_HOME: stateHome = '' } = process.env;
-  return join(stateHome === '' ? join(homedir(), '.local/state') : stateHome, 'quorate/sessions.json');
-}
-
 /** A missing or corrupt file counts as empty. */
 function readSessions(): SessionsByUrl {
   try {
-    return JSON.parse(readFileSync(getSessionFilePath(), 'utf8')) as SessionsByUrl;
+    return JSON.parse(readFileSync(getStatePath(fileName), 'utf8')) as SessionsByUrl;
   } catch {
     return {};
   }
@@ -45,7 +42,7 @@ export function findSession(url: string): Session | null {
 export function saveSession(url: string, session: Session | null): void {
   const { [toSessionKey(url)]: _, ...otherSessions } = readSessions();
   const sessions = session === null ? otherSessions : { ...otherSessions, [toSessionKey(url)]: session };
-  const filePath = getSessionFilePath();
+  const filePath = getStatePath(fileName);
   try {
     mkdirSync(join(filePath, '..'), { recursive: true, mode: 0o700 });
     // Create a new file, so that its permissions apply before any data is written.

@@ -1,12 +1,12 @@
-/** Reports when `--tenant` would have no effect, in commands where that could go unnoticed and do harm. */
+/** Detects that `--tenant` has no effect, so that a command does not silently act on other tenants. */
 import { defaultTenant, formatTenantHeader, type TenantList } from '../../common/tenants.ts';
 import { CommandError } from '../command.ts';
 import { enableStrictTenants, getSelectedTenants } from './credentials.ts';
-import { ApiRequestError, fetchJson } from './fetch-json.ts';
+import { fetchJson, hasErrorCode } from './fetch-json.ts';
 
 /**
  * Throws CommandError if the server ignores `--tenant`, because the command would then change the default tenant. The
- * check requires the `read` role. Without it, later requests ask the server to reject them if it would ignore `--tenant`.
+ * check requires the `read` role. A client without that role enables strict mode instead, which makes the server check.
  */
 export async function assertServerHonorsTenant(url: string): Promise<void> {
   const tenants = getSelectedTenants();
@@ -24,11 +24,9 @@ export async function fetchSelectedTenants(url: string): Promise<readonly string
   try {
     return ((await fetchJson(url, '/api/v1/tenants')) as TenantList).selected;
   } catch (error) {
-    if (!(error instanceof ApiRequestError)) throw error;
-    const { code } = error.details;
-    if (code === 'forbidden' || code === 'unauthenticated') return null;
+    if (hasErrorCode(error, 'forbidden', 'unauthenticated')) return null;
     // Nodes older than 0.10.0 have no tenants.
-    if (code === 'no-such-path') return [defaultTenant];
+    if (hasErrorCode(error, 'no-such-path')) return [defaultTenant];
     throw error;
   }
 }

@@ -6,8 +6,8 @@
  */
 import { createHash } from 'node:crypto';
 import { mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
-import { homedir } from 'node:os';
 import { join } from 'node:path';
+import { getStatePath } from '../files.ts';
 
 const writeIntervalMs = 500;
 
@@ -18,13 +18,11 @@ export class CheckpointFile<Position extends object> {
 
   /** Nothing is persisted if `clusterId` is null, which means that the cluster did not report it. */
   constructor(sourceName: string, clusterId: string | null) {
-    const { XDG_STATE_HOME: stateHome = '' } = process.env;
-    const directory = join(stateHome === '' ? join(homedir(), '.local/state') : stateHome, 'quorate/imports');
     const name = createHash('sha256')
       .update(JSON.stringify([sourceName, clusterId]))
       .digest('hex')
       .slice(0, 32);
-    this.#path = clusterId === null ? '' : join(directory, `${name}.json`);
+    this.#path = clusterId === null ? '' : getStatePath(`imports/${name}.json`);
   }
 
   read(): Position | null {

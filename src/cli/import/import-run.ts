@@ -56,7 +56,7 @@ type Checkpoint<Position> = Position & {
 };
 
 export interface TargetTenant {
-  /** Null if the client may not look it up. */
+  /** Null if the client has several tenants, or lacks the role to list them. */
   readonly name: string | null;
   /** Whether `--tenant` names it, which allows spans to move from another tenant. */
   readonly isExplicit: boolean;
@@ -76,9 +76,10 @@ export class ImportRun {
   #unreadableRecordCount = 0;
   #sourceReader: SourceReader | null = null;
   #sourceTenant: string | undefined;
+  /** Whether the interrupted run that this one resumes skipped any data. */
   #hadLosses = false;
   #isResumed = false;
-  /** When a wait for the cluster was last reported. */
+  /** When a retry was last reported. */
   #waitReportedAtMs = -Infinity;
 
   constructor(
@@ -113,22 +114,9 @@ export class ImportRun {
     }
     let position = startPosition;
     const reportProblem = this.#createProblemReporter(name);
-    const readFileRecords = async function* (this: void): AsyncGenerator<InputRecord, void, undefined> {
-      let bytesRead = 0;
-      const stream = path === '-' ? process.stdin : createReadStream(path, { highWaterMark: chunkBytes });
-      const readChunks = async function* (): AsyncGenerator<Buffer, void, undefined> {
-        for await (const chunk of stream as AsyncIterable<Buffer>) {
-          yield chunk;
-          onProgress((bytesRead += chunk.length));
-        }
-      };
-      yield* readRecords(decodeInput(readChunks()));
-    };
-    const batcher = new RecordBatcher(async (records, onAcknowledged) =>
-      this.#send(records, reportProblem, onAcknowledged),
-    );
+    const batcher = new RecordBatcher((records, onAcknowledged) => this.#send(records, reportProblem, onAcknowledged));
     try {
-      for await (const record of readFileRecords()) {
+      for await (const record of readRecords(decodeInput(readChunks(path, onProgress)))) {
         if (record.problem !== null) {
           if (position.pieces >= checkpoint.pieces) reportProblem(record.location, record.problem);
           continue;
@@ -179,11 +167,10 @@ export class ImportRun {
     this.#sourceReader = sourceReader;
     if (checkpoint !== null) this.#markResumed(checkpoint);
     const reportProblem = this.#createProblemReporter(name);
-    const batcher = new RecordBatcher(async (records, onAcknowledged) =>
-      this.#send(records, reportProblem, onAcknowledged),
-    );
+    const batcher = new RecordBatcher((records, onAcknowledged) => this.#send(records, reportProblem, onAcknowledged));
     let reportedGapCount = 0;
     for (const period of getRemainingPeriods(fullPeriod, checkpoint)) {
+      // This period joins the checkpoint's range only once it is complete, because a checkpoint has a single range.
       const isAfterCheckpoint = checkpoint !== null && period.toMs === fullPeriod.toMs;
       const onProgress = async (importedBackToMs: number): Promise<void> => {
         await batcher.flush();
@@ -372,7 +359,16 @@ export class ImportRun {
   }
 }
 
-/** Makes a checkpoint specific to a tenant. Checkpoints of the default tenant keep the names of earlier releases. */
+async function* readChunks(path: string, onProgress: (bytes: number) => void): AsyncGenerator<Buffer, void, undefined> {
+  let bytesRead = 0;
+  const stream = path === '-' ? process.stdin : createReadStream(path, { highWaterMark: chunkBytes });
+  for await (const chunk of stream as AsyncIterable<Buffer>) {
+    yield chunk;
+    onProgress((bytesRead += chunk.length));
+  }
+}
+
+/** Adds the tenant to a checkpoint's name. The default tenant is omitted, as in releases without tenants. */
 const qualify = (name: string, tenant: string | null): string =>
   tenant === null || tenant === defaultTenant ? name : `${name} ${tenant}`;
 

@@ -112,7 +112,9 @@ function convertSpan(span: JaegerSpan, tags: TagList): JsonObject {
   // As in Jaeger, a span without a CHILD_OF reference becomes a child of the span that it follows.
   const parent = sameTraceLinks.find(({ isChild }) => isChild) ?? sameTraceLinks[0];
   const parentSpanId = parent?.spanId ?? (span.parentSpanID ?? '').padStart(16, '0');
-  const warnings = (span.warnings ?? []).filter((text) => !clockSkewWarningPattern.test(text));
+  const warnings = (span.warnings ?? []).flatMap((text) =>
+    clockSkewWarningPattern.test(text) ? [] : [{ stringValue: text }],
+  );
   const kind = spanKinds.findIndex((name) => name === tags.getString('span.kind'));
   if (kind > 0) tags.remove('span.kind');
   return {
@@ -127,14 +129,7 @@ function convertSpan(span: JaegerSpan, tags: TagList): JsonObject {
     status: extractStatus(tags),
     attributes: [
       ...tags.remaining.map(convertTag),
-      ...(warnings.length === 0
-        ? []
-        : [
-            {
-              key: warningsAttribute,
-              value: { arrayValue: { values: warnings.map((text) => ({ stringValue: text })) } },
-            },
-          ]),
+      ...(warnings.length === 0 ? [] : [{ key: warningsAttribute, value: { arrayValue: { values: warnings } } }]),
     ],
     events: (span.logs ?? []).map(({ timestamp, fields }) => ({
       timeUnixNano: String(parseMicrosToNs(timestamp) - adjustmentNs),

@@ -27,6 +27,7 @@ const lengthPrefixBytes = 4;
  * mistaken for one.
  */
 const maxMessageBytes = 128 * MiB;
+const openBrace = 0x7b;
 const zstdMagic = Buffer.from('28b52ffd', 'hex');
 const jsonStartPattern = /^[\s\0\u001E]*(\{\s*["}]|\[\s*["{}[\]])/;
 /** The status field of Tempo's TraceByIDResponse, in which 1 means that the trace is truncated. */
@@ -73,7 +74,9 @@ function isFramed(prefix: Buffer): boolean {
   const length = prefix.length > lengthPrefixBytes ? prefix.readUInt32BE(0) : 0;
   if (length === 0 || length > maxMessageBytes) return false;
   const message = prefix.subarray(lengthPrefixBytes);
-  return message[0] === recordTag || message[0] === 0x7b || message.subarray(0, zstdMagic.length).equals(zstdMagic);
+  return (
+    message[0] === recordTag || message[0] === openBrace || message.subarray(0, zstdMagic.length).equals(zstdMagic)
+  );
 }
 
 async function* readFramedMessages(reader: ChunkReader): AsyncGenerator<InputRecord, void, undefined> {
@@ -95,14 +98,10 @@ function decompressMessage(message: Buffer, location: string): InputRecord {
   try {
     const isCompressed = message.subarray(0, zstdMagic.length).equals(zstdMagic);
     const bytes = isCompressed ? zstdDecompressSync(message, { maxOutputLength: maxRecordBytes }) : message;
-    return { format: bytes[0] === 0x7b ? 'json' : 'protobuf', bytes, location, problem: null };
+    return { format: bytes[0] === openBrace ? 'json' : 'protobuf', bytes, location, problem: null };
   } catch (error) {
-    return {
-      format: 'protobuf',
-      bytes: message,
-      location,
-      problem: `failed to decompress the message (${(error as Error).message})`,
-    };
+    const problem = `failed to decompress the message (${(error as Error).message})`;
+    return { format: 'protobuf', bytes: message, location, problem };
   }
 }
 

@@ -4,23 +4,19 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { pluralize } from '../../common/format.ts';
-import { strictTenantsHeader } from '../../common/tenants.ts';
 import { MiB } from '../../common/units.ts';
 import { splitTraces } from '../../otlp/regroup-spans.ts';
-import { decodeExportResponse, decodeRpcStatus } from '../../otlp/responses.ts';
+import { decodeExportResponse } from '../../otlp/responses.ts';
 import { Backoff } from '../../platform/backoff.ts';
 import { runSync } from '../../platform/executor.ts';
 import { CommandError } from '../command.ts';
-import { createConnectionError, createNotANodeError } from '../client/fetch-json.ts';
-import { getAuthHeaders } from '../client/credentials.ts';
-import { incrementCount, tryWalkExport } from './to-otlp.ts';
+import { countRejectedSpans, incrementCount, tryWalkExport } from './to-otlp.ts';
+import { postExport, readStatusMessage } from '../client/post-export.ts';
 
-const protobufContentType = 'application/x-protobuf';
 const targetRequestBytes = MiB;
 /** Nodes accept much larger requests, but proxies in front of them may not. */
 const maxRequestBytes = 4 * targetRequestBytes;
 const concurrency = 4;
-const timeoutMs = 30_000;
 const minBackoffMs = 250;
 const maxBackoffMs = 5_000;
 /** Bounds the memory used to count distinct traces. */
@@ -120,9 +116,8 @@ export class SpanSender {
 
   /** Call this before splitting a request: `splitTraces` omits invalid spans, so the cluster cannot report them. */
   #recordInvalidSpans(request: Uint8Array): void {
-    const rejected = tryWalkExport(request)?.rejected;
-    if (rejected === undefined || rejected.firstMessage === null) return;
-    incrementCount(this.rejectedSpanCounts, rejected.firstMessage.replace(/^span \d+: /, ''), rejected.count);
+    const walkedExport = tryWalkExport(request);
+    if (walkedExport !== null) countRejectedSpans(this.rejectedSpanCounts, walkedExport.rejected);
   }
 
   #countSpans(request: Uint8Array): number {
@@ -136,29 +131,21 @@ export class SpanSender {
     const startMs = performance.now();
     const backoff = new Backoff(minBackoffMs, maxBackoffMs);
     for (;;) {
-      const result = await fetch(`${url}/v1/traces`, {
-        method: 'POST',
-        headers: { ...(await getAuthHeaders(url)), [strictTenantsHeader]: '1', 'content-type': protobufContentType },
-        body: Buffer.from(request),
-        signal: AbortSignal.timeout(timeoutMs),
-      })
-        .then(async (response) => ({ response, body: new Uint8Array(await response.arrayBuffer()) }))
-        .catch((error: unknown) => createConnectionError(url, error));
-      if (!(result instanceof Error) && result.response.status === 200) {
-        if (result.response.headers.get('content-type')?.startsWith(protobufContentType) !== true)
-          throw createNotANodeError(url, 'an acknowledgment');
-        this.#recordAcknowledged(request, result.body);
-        return null;
-      }
-      const reason =
-        result instanceof Error
-          ? result.message
-          : `${url} returned ${result.response.status}${formatStatusDetail(result.body)}`;
-      if (!(result instanceof Error)) {
-        const { status } = result.response;
+      const result = await postExport(url, 'traces', request);
+      let reason: string;
+      if (result instanceof Error) reason = result.message;
+      else {
+        const { status, body } = result;
+        if (status === 200) {
+          this.#recordAcknowledged(request, body);
+          return null;
+        }
+        const message = readStatusMessage(body);
+        const statusText = message === '' ? String(status) : `${status} (${message})`;
+        reason = `${url} returned ${statusText}`;
         // The client has several tenants and has selected none, so every other request would fail too.
         if (status === 400 && reason.includes('--tenant')) throw new CommandError(reason);
-        if (status === 400 || status === 413) return `${status}${formatStatusDetail(result.body)}`;
+        if (status === 400 || status === 413) return statusText;
         if (![408, 429, 500, 502, 503, 504].includes(status))
           throw new CommandError(
             `${reason}: ${status < 404 ? 'pass a token with the "write" role in --token-file' : 'set --url to the HTTP address of a Quorate node'}`,
@@ -177,24 +164,10 @@ export class SpanSender {
     if (walkedExport === null) return;
     const { spanCount, spans, rejected } = walkedExport;
     this.acknowledgedSpanCount += spanCount + rejected.count - rejectedSpans;
-    if (rejectedSpans > 0) incrementCount(this.rejectedSpanCounts, message.replace(/^span \d+: /, ''), rejectedSpans);
+    countRejectedSpans(this.rejectedSpanCounts, { count: rejectedSpans, firstMessage: message });
     for (let row = 0; row < spanCount && this.#traceIds.size < maxCountedTraces; row += 1) {
       const offset = spans.traceIdOffset[row] as number;
       this.#traceIds.add(Buffer.from(request.buffer, request.byteOffset + offset, 16).toString('latin1'));
     }
   }
-}
-
-/** Returns the message of a google.rpc.Status body without its final period, or '' if there is none. */
-export function readStatusMessage(body: Uint8Array): string {
-  try {
-    return decodeRpcStatus(body).message.replace(/\.$/, '');
-  } catch {
-    return '';
-  }
-}
-
-function formatStatusDetail(body: Uint8Array): string {
-  const message = readStatusMessage(body);
-  return message === '' ? '' : ` (${message})`;
 }

@@ -1,11 +1,10 @@
 /** The HTTP client for the source of an import. It retries while the source is down or overloaded. */
-import { readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { ZodType } from 'zod';
 import { tenantHeader } from '../../common/tenants.ts';
 import { ConfigError } from '../../config/settings.ts';
-import { decodeTextFile } from '../../platform/text-file.ts';
 import { CommandError } from '../command.ts';
+import { readTextFile } from '../files.ts';
 
 const timeoutMs = 60_000;
 const retryDelayMs = 2_000;
@@ -127,7 +126,7 @@ export function readHeadersFile(filePath: string | null): Readonly<Record<string
   if (filePath === null) return {};
   let text: string;
   try {
-    text = decodeTextFile(readFileSync(filePath));
+    text = readTextFile(filePath);
   } catch (error) {
     throw new ConfigError(`--from-headers: failed to read ${filePath}: ${(error as Error).message}`);
   }

@@ -132,13 +132,11 @@ export class SourceReader {
       const olderHalf = yield* this.#readPeriod(service, { fromMs, toMs: middleMs });
       for (const id of newerHalf.ids.union(olderHalf.ids)) ids.add(id);
       if (traces !== null && ids.size > this.#maxListedCount) await this.#checkSuspectedGaps(service, period);
-      if (
-        listedCount < limit &&
-        ids.size > listedCount &&
-        Math.max(newerHalf.listedCount, olderHalf.listedCount) <= listedCount
-      )
+      const maxHalfCount = Math.max(newerHalf.listedCount, olderHalf.listedCount);
+      if (listedCount < limit && ids.size > listedCount && maxHalfCount <= listedCount)
+        // The halves had traces that this result lacked, so the store silently truncated it.
         this.#maxLimit = Math.min(this.#maxLimit, listedCount);
-      else if (listedCount < limit && Math.max(newerHalf.listedCount, olderHalf.listedCount) < listedCount)
+      else if (listedCount < limit && maxHalfCount < listedCount)
         // This result was complete, but its size may equal the store's limit, so only smaller results are safe.
         this.#maxCompleteCount = listedCount - 1;
     } else if (mayBeTruncated) {

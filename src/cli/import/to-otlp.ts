@@ -117,6 +117,7 @@ function fromValues(values: readonly JsonValue[], collectedSpans: CollectedSpans
   return requests;
 }
 
+/** The mutable form of `TranslatedRecords`, with the spans that are not encoded yet. */
 interface CollectedSpans {
   /** ResourceSpans messages in OTLP JSON. */
   readonly otlp: JsonValue[];
@@ -130,6 +131,15 @@ interface CollectedSpans {
 
 export const incrementCount = (counts: Map<string, number>, name: string, amount = 1): unknown =>
   counts.set(name, (counts.get(name) ?? 0) + amount);
+
+/** Strips the position of the span from the message, so that equal reasons share one count. */
+export function countRejectedSpans(
+  countsByReason: Map<string, number>,
+  { count, firstMessage }: Pick<WalkedExport['rejected'], 'count' | 'firstMessage'>,
+): void {
+  if (count > 0 && firstMessage !== null)
+    incrementCount(countsByReason, firstMessage.replace(/^span \d+: /, ''), count);
+}
 
 function collectValue(value: JsonValue | null, collectedSpans: CollectedSpans): void {
   if (Array.isArray(value)) {
@@ -158,6 +168,8 @@ function addResourceSpans(value: JsonValue, collectedSpans: CollectedSpans): voi
   collectedSpans.tenants.add(typeof tenant === 'string' ? tenant : defaultTenant);
 }
 
+const emptyResponseKeys = ['trace', 'result', 'data', 'traces', 'total', 'limit', 'offset', 'errors', 'metrics'];
+
 /** Counts another signal, ignores an empty response, and throws RecordError for anything else. */
 function handleValueWithoutSpans(value: JsonObject, { otherSignalCounts }: CollectedSpans): void {
   const signal = Object.entries(otherSignals).find(([name]) => name in value)?.[1];
@@ -165,18 +177,11 @@ function handleValueWithoutSpans(value: JsonObject, { otherSignalCounts }: Colle
     incrementCount(otherSignalCounts, signal);
     return;
   }
-  const names = Object.keys(value);
   const [error] = Array.isArray(value['errors']) ? (value['errors'] as JsonObject[]) : [];
   if (error !== undefined)
     throw new RecordError(`expected spans, but found an API error response: ${JSON.stringify(error['msg'])}`);
-  // An empty query response.
-  if (
-    names.every((name) =>
-      ['trace', 'result', 'data', 'traces', 'total', 'limit', 'offset', 'errors', 'metrics'].includes(name),
-    )
-  )
-    return;
-  throw new RecordError(describeUnsupported(value));
+  if (!Object.keys(value).every((key) => emptyResponseKeys.includes(key)))
+    throw new RecordError(describeUnsupported(value));
 }
 
 function addJaegerTrace(trace: JaegerTrace, collectedSpans: CollectedSpans): void {
@@ -231,13 +236,12 @@ function fromZipkin(spans: readonly JsonObject[], rejected: Map<string, number>)
   );
   try {
     const translated = runSync(translateZipkinSpans(Buffer.from(JSON.stringify(timestampedSpans)), false, 0));
-    if (translated.rejected.firstMessage !== null)
-      incrementCount(rejected, translated.rejected.firstMessage.replace(/^span \d+: /, ''), translated.rejected.count);
+    countRejectedSpans(rejected, translated.rejected);
     return translated.spanCount === 0 ? [] : [translated.request];
   } catch (error) {
     if (!(error instanceof QuorateError)) throw error;
     if (timestampedSpans.length > 1) return timestampedSpans.flatMap((span) => fromZipkin([span], rejected));
-    incrementCount(rejected, error.message.replace(/^span \d+: /, ''));
+    countRejectedSpans(rejected, { count: 1, firstMessage: error.message });
     return [];
   }
 }
@@ -265,8 +269,7 @@ function fromProtobuf(bytes: Buffer, collectedSpans: CollectedSpans): Uint8Array
   }
   try {
     const { request, rejected } = runSync(translateZipkinSpans(bytes, true, 0));
-    if (rejected.firstMessage !== null)
-      incrementCount(collectedSpans.rejected, rejected.firstMessage.replace(/^span \d+: /, ''), rejected.count);
+    countRejectedSpans(collectedSpans.rejected, rejected);
     return request;
   } catch (error) {
     if (!(error instanceof QuorateError)) throw error;
@@ -384,10 +387,7 @@ const unsupportedFormats: readonly (readonly [fields: readonly string[], hint: s
   [['msg'], logLineHint],
 ];
 
-/** Returns the hint for a recognized unsupported format, or null. */
-const findFormatHint = (value: JsonObject): string | null =>
-  unsupportedFormats.find(([fields]) => fields.every((field) => field in value))?.[1] ?? null;
-
 /** Recognizes JSON that users often mistake for an importable trace, and explains how to get a real one. */
 const describeUnsupported = (value: JsonObject): string =>
-  findFormatHint(value) ?? `unsupported trace format with the fields ${Object.keys(value).slice(0, 5).join(', ')}`;
+  unsupportedFormats.find(([fields]) => fields.every((field) => field in value))?.[1] ??
+  `unsupported trace format with the fields ${Object.keys(value).slice(0, 5).join(', ')}`;

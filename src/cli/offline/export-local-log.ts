@@ -41,8 +41,8 @@ export interface ExportedLog {
   /** An error message for each block that could not be read. */
   readonly corruptBlocks: readonly string[];
   /**
-   * The number of blocks that the hard state records beyond the end of the log (rule H12). Null if the hard state is
-   * lost, so that the end is unknown.
+   * The number of blocks missing from the end of the local log, whose true end the hard state records as `own`. Null if
+   * the hard state is lost.
    */
   readonly missingBlocks: number | null;
 }

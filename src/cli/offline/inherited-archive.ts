@@ -20,6 +20,7 @@ import { findMissingHolds } from '../../store/log/hold-list.ts';
 import { type EntryFinder, type JournalChain, readJournalChain } from '../../store/log/journal-chain.ts';
 import type { RecoveryEntryBuilder } from './recovery-entry-builder.ts';
 
+/** `to` is the last archived log index, and `holdsBack` is whether unarchived entries are kept from expiring. */
 export interface InheritedArchive extends Pick<ArchiveState, 'to' | 'holdsBack'> {
   /** The journal as of the end of the log, or null if not even its newest entry is available. */
   readonly chain: JournalChain | null;
@@ -66,7 +67,7 @@ async function readArchiveAtState(state: ArchiveState, findEntry: EntryFinder): 
 }
 
 /**
- * Returns the distinct holds whose traces are not deleted. These holds stay in force even if they were released after
+ * Returns the distinct holds whose traces are not deleted. Those holds stay in force even if they were released after
  * the end of the log: releasing a hold again is easy, but an expired trace cannot be recovered.
  */
 export function dropHoldsOnDeletedTraces(

@@ -103,12 +103,8 @@ export async function recoverDirectory(
         });
       const entry = entryBuilder.append('configuration', encodeRecovery(source, generateRandomHex()));
       const configuration = createVoterConfiguration(readConfiguration(entry).voters);
-      const base = {
-        ...oldBase,
-        clusterId,
-        configuration,
-        facts: deriveNewClusterMetadata(oldBase, carried, log.last),
-      };
+      const facts = deriveNewClusterMetadata(oldBase, carried, log.last);
+      const base = { ...oldBase, clusterId, configuration, facts };
       await kvStore.batch(
         [
           { type: 'put', key: baseKey, value: encodeBaseRecord(base) },
@@ -120,16 +116,12 @@ export async function recoverDirectory(
         ],
         { sync: true },
       );
-      return await finishRecovery(hardState, {
-        clusterId,
-        entry,
-        lastRetained: source.end,
-        level: Math.max(formatLevel, getCarriedFormatLevel(carried)),
-      });
+      const newFormatLevel = Math.max(formatLevel, getCarriedFormatLevel(carried));
+      return await finishRecovery(hardState, entry, newFormatLevel, { clusterId, lastRetained: source.end });
     }
     const entry = await log.read(log.last.index);
     const lastRetained = (await log.positionAt(asIndex(entry.index - 1))) ?? source.end;
-    return await finishRecovery(hardState, { clusterId: source.clusterId, entry, lastRetained, level: formatLevel });
+    return await finishRecovery(hardState, entry, formatLevel, { clusterId: source.clusterId, lastRetained });
   } finally {
     await kvStore.close();
     await slotFile.close();
@@ -137,9 +129,9 @@ export async function recoverDirectory(
 }
 
 /**
- * Drops the log metadata that the appended entries replace. A base from a backup or from the leader may refer to an
- * entry beyond the end of the log, which would shadow the entries of the new cluster. A local block at such a position
- * must be replicated again (rule H10).
+ * Drops the log metadata (`facts`) that the appended entries replace. A base from a backup or from the leader may refer
+ * to an entry beyond the end of the log, which would shadow the entries of the new cluster. `early` has each disk's
+ * newest replicated local block, which must be replicated again if it is beyond the end (rule H10 in docs/protocol.md).
  */
 function deriveNewClusterMetadata(
   { facts }: BaseRecord,
@@ -179,25 +171,16 @@ function encodeRecovery(source: RecoverySource, incarnation: string): Uint8Array
   const node = toNodeId(replica);
   const address = configuration.configuration.addresses[node];
   const addresses: Configuration['addresses'] = address === undefined ? {} : { [node]: address };
-  return encodeConfiguration(
-    { ...createVoterConfiguration([toReplicaId(node, incarnation)]), addresses },
-    configuration.index,
-    {
-      clusterId: source.clusterId,
-      replica,
-    },
-  );
+  const newConfiguration = { ...createVoterConfiguration([toReplicaId(node, incarnation)]), addresses };
+  return encodeConfiguration(newConfiguration, configuration.index, { clusterId: source.clusterId, replica });
 }
 
 /** Step 2: writes the hard state of the new incarnation, whose durable tail is the recovery entry. */
 async function finishRecovery(
   hardState: HardStateFile,
-  {
-    clusterId,
-    entry,
-    lastRetained,
-    level: formatLevel,
-  }: { clusterId: string; entry: Entry; lastRetained: LogPosition; level: number },
+  entry: Entry,
+  formatLevel: number,
+  { clusterId, lastRetained }: Omit<RecoveryResult, 'replica'>,
 ): Promise<RecoveryResult> {
   const configuration = readConfiguration(entry);
   const [replica] = configuration.voters;

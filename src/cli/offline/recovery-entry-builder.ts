@@ -4,18 +4,14 @@ import { hashPayload, sealEntry } from '../../store/log/entry.ts';
 import { encodeTombstoneRecord, type TombstoneRecord } from '../../store/log/tombstone-record.ts';
 
 export class RecoveryEntryBuilder {
-  readonly #previousLogEnd: LogPosition;
+  /** The last entry of the previous cluster. */
+  readonly previousLogEnd: LogPosition;
   readonly #header: Pick<Entry, 'term' | 'timeMs'>;
   readonly #entries: Entry[] = [];
 
   constructor(end: LogPosition, header: Pick<Entry, 'term' | 'timeMs'>) {
-    this.#previousLogEnd = end;
+    this.previousLogEnd = end;
     this.#header = header;
-  }
-
-  /** The last entry of the previous cluster. */
-  get previousLogEnd(): LogPosition {
-    return this.#previousLogEnd;
   }
 
   get entries(): readonly Entry[] {
@@ -23,7 +19,7 @@ export class RecoveryEntryBuilder {
   }
 
   append(kind: EntryKind, payload: Uint8Array): Entry {
-    const { index, hash } = this.#entries.at(-1) ?? this.#previousLogEnd;
+    const { index, hash } = this.#entries.at(-1) ?? this.previousLogEnd;
     const position = { index: asIndex(index + 1), previousHash: hash };
     const entry = sealEntry({ ...this.#header, ...position, kind, payload, payloadHash: hashPayload(payload) });
     this.#entries.push(entry);

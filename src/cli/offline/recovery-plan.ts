@@ -62,29 +62,24 @@ export function planRecovery<Source extends RecoverySource>(
   const newestConfigurationSource = sources.reduce((best, source) =>
     source.configuration.index > best.configuration.index ? source : best,
   );
-  const plan = {
+  return {
     chosen: chosenSource,
     longest: longestSource,
     voters,
     addresses: newestConfigurationSource.configuration.configuration.addresses,
-  };
-  return {
-    ...plan,
     losses: describeLosses(sources, chosenSource),
     rejectionReason:
       chosenSource.interruptedRecovery === null
-        ? findRejectionReason(sources, { chosen: chosenSource, longest: longestSource, acceptLoss })
+        ? findRejectionReason(sources, chosenSource, longestSource, acceptLoss)
         : null,
   };
 }
 
 function findRejectionReason(
   sources: readonly RecoverySource[],
-  {
-    chosen: chosenSource,
-    longest: longestSource,
-    acceptLoss,
-  }: Pick<RecoveryPlan, 'chosen' | 'longest'> & Pick<RecoveryOptions, 'acceptLoss'>,
+  chosenSource: RecoverySource,
+  longestSource: RecoverySource,
+  acceptLoss: boolean,
 ): string | null {
   const electableSource = sources.find((candidate) => canWinElection(candidate, sources));
   if (electableSource !== undefined) {
@@ -114,7 +109,7 @@ function findRejectionReason(
 
 /**
  * Whether the voters in `sources` would elect `candidate`. Each, including the candidate, votes according to its
- * durable tail (rule A2).
+ * durable tail, even if its log no longer reaches that far (rule A2).
  */
 function canWinElection(candidate: RecoverySource, sources: readonly RecoverySource[]): boolean {
   const votes = new Map<ReplicaId, boolean>();
@@ -161,16 +156,13 @@ function describeLosses(sources: readonly RecoverySource[], chosenSource: Recove
       );
   }
   const providedReplicas = new Set(sources.map(({ replica }) => replica));
-  const absentQuorums = getVoterSets(configuration.configuration)
-    .map((voters) => voters.filter((voter) => !providedReplicas.has(voter)))
-    .filter(
-      (absentVoters, setIndex) =>
-        absentVoters.length >= getQuorumSize(getVoterSets(configuration.configuration)[setIndex]?.length ?? 0),
-    );
-  for (const absentVoters of absentQuorums)
-    losses.push(
-      `${absentVoters.map(toNodeId).join(' and ')} could have acknowledged spans without the provided nodes: ` +
-        `any after ${formatEntry(end)} are lost, and their number is unknown`,
-    );
+  for (const voters of getVoterSets(configuration.configuration)) {
+    const absentVoters = voters.filter((voter) => !providedReplicas.has(voter));
+    if (absentVoters.length >= getQuorumSize(voters.length))
+      losses.push(
+        `${absentVoters.map(toNodeId).join(' and ')} could have acknowledged spans without the provided nodes: ` +
+          `any after ${formatEntry(end)} are lost, and their number is unknown`,
+      );
+  }
   return losses;
 }

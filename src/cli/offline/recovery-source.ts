@@ -5,9 +5,10 @@
  */
 import { PackedLogStore } from '../../store/packs/packed-log-store.ts';
 import { openLocalBlockLog, localStoreNames } from '../../replication/ap/local-log.ts';
+import type { KeyValueStore } from '../../platform/key-value.ts';
 import type { Disk, Platform } from '../../platform/platform.ts';
 import { listReplicas } from '../../raft/configuration.ts';
-import type { Configuration, IndexedConfiguration, LogPosition, ReplicaId } from '../../raft/types.ts';
+import type { IndexedConfiguration, LogPosition, ReplicaId } from '../../raft/types.ts';
 import { BlockLog } from '../../store/log/block-log.ts';
 import { decodeConfiguration, type RecoveryOrigin } from '../../store/log/configuration-record.ts';
 import type { HardState } from '../../store/log/hard-state.ts';
@@ -34,7 +35,7 @@ export interface RecoverySource {
   readonly configuration: IndexedConfiguration;
   /** The number of blocks that the node acknowledged in AP mode, and that the other nodes may lack. */
   readonly localBlockCount: number;
-  /** Whether the local log ends before the position in the hard state (rule H12). */
+  /** Whether the local log ends before the position that the hard state records as `own` (rule H12). */
   readonly isLocalLogIncomplete?: boolean;
   /** The marker left by an interrupted recovery of this directory, or null. */
   readonly interruptedRecovery: RecoveryOrigin | null;
@@ -63,10 +64,7 @@ export async function readRecoverySource(
  * Opens the log and verifies all of it, because after a recovery no other node can repair corruption that is found
  * later.
  */
-export function openVerifiedLog(
-  kvStore: Awaited<ReturnType<Disk['openKeyValue']>>,
-  state: HardState | null,
-): Promise<BlockLog> {
+export function openVerifiedLog(kvStore: KeyValueStore, state: HardState | null): Promise<BlockLog> {
   const durableTail = state && { tail: state.promised, commit: state.commit };
   return BlockLog.open({ kvStore, durableTail, verifyBytes: Infinity });
 }
@@ -130,10 +128,7 @@ export async function buildRecoverySource(
   };
 }
 
-function findReplica(
-  configurations: readonly { readonly configuration: Configuration }[],
-  incarnation: string,
-): ReplicaId | null {
+function findReplica(configurations: readonly IndexedConfiguration[], incarnation: string): ReplicaId | null {
   const replicas = configurations.flatMap(({ configuration }) => listReplicas(configuration));
   return replicas.find((replica) => replica.endsWith(`#${incarnation}`)) ?? null;
 }

@@ -60,7 +60,7 @@ export async function restoreBackup(options: RestoreOptions): Promise<RestoreRes
   const range = await findRestoreRange(options);
   const { base, endEntry } = range;
   const stateCollector = new BackupStateCollector({ files, base, endIndex: endEntry.index, journal, deletions });
-  const { level: formatLevel, modeEpoch } = await writeLog(options, range, stateCollector);
+  const { formatLevel, modeEpoch } = await writeLog(options, range, stateCollector);
   const carriedState = await stateCollector.finish();
   const isMissingHolds = carriedState.archive?.hasAllHolds === false;
   if (isMissingHolds && !acceptLoss)
@@ -95,13 +95,8 @@ export async function restoreBackup(options: RestoreOptions): Promise<RestoreRes
   };
   const recoveryResult = await recoverDirectory(platform, expected, carriedState);
   const losses = [...(isMissingHolds ? [missingHoldsMessage] : []), ...carriedState.losses];
-  return {
-    ...recoveryResult,
-    ...carriedState,
-    losses,
-    first: (base.position.index + 1) as LogIndex,
-    endTimeMs: endEntry.timeMs,
-  };
+  const first = (base.position.index + 1) as LogIndex;
+  return { ...recoveryResult, ...carriedState, losses, first, endTimeMs: endEntry.timeMs };
 }
 
 interface RestoreRange {
@@ -165,7 +160,7 @@ async function writeLog(
   { platform: { disk }, files, onProgress, deletions = null }: RestoreOptions,
   { base: backupBase, endEntry }: RestoreRange,
   stateCollector: BackupStateCollector,
-): Promise<{ level: number; modeEpoch: number }> {
+): Promise<{ formatLevel: number; modeEpoch: number }> {
   const hasDeletionList = deletions !== null && deletions.parts.length > 0;
   const base = prepareBase(backupBase, hasDeletionList);
   const kvStore = await disk.openKeyValue('log');
@@ -204,15 +199,15 @@ async function writeLog(
     }
     batch.push({ type: 'put', key: baseKey, value: encodeBaseRecord(base) });
     await flush();
-    return { level: formatLevel, modeEpoch: metadata.current.modeEpoch };
+    return { formatLevel, modeEpoch: metadata.current.modeEpoch };
   } finally {
     await kvStore.close();
   }
 }
 
 /**
- * The `erase` entries that the old cluster had trimmed are not in the backup's log files, so they must come from its
- * list of deletions.
+ * Removes the base's reference to the tombstone journal (`facts.erased`). The tombstones that the old cluster had
+ * trimmed are not in the backup's log files, so a new journal is built from the backup's list of deletions.
  */
 function prepareBase(base: BaseRecord, hasDeletionList: boolean): BaseRecord {
   if (base.facts?.erased === undefined && !hasDeletionList) return base;

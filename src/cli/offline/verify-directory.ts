@@ -90,16 +90,9 @@ export async function verifyDirectory(options: VerifyOptions): Promise<VerifiedD
           what: 'it is missing, although this node belongs to a cluster',
         });
       const { blockCount } = await checkLocalLog(options, state, new MutableTombstoneSet());
-      const zeroIndex = asIndex(0);
-      const zeroCounts = { entries: 0, blocks: 0, bytes: 0, deletedTraces: 0, uncleanBlocks: 0 };
-      return {
-        firstIndex: zeroIndex,
-        lastIndex: zeroIndex,
-        indexedTo: zeroIndex,
-        lacksDeletions: false,
-        ownBlocks: blockCount,
-        ...zeroCounts,
-      };
+      const indexes = { firstIndex: asIndex(0), lastIndex: asIndex(0), indexedTo: asIndex(0) };
+      const counts = { entries: 0, blocks: 0, bytes: 0, deletedTraces: 0, uncleanBlocks: 0 };
+      return { ...indexes, lacksDeletions: false, ownBlocks: blockCount, ...counts };
     }
     const indexVerifier =
       indexStore === null ? null : await IndexVerifier.open({ kvStore: indexStore, codec: options.codec, onFinding });
@@ -109,7 +102,7 @@ export async function verifyDirectory(options: VerifyOptions): Promise<VerifiedD
     // An index that is ahead of the log is rebuilt at the next start, so there is nothing to compare.
     const comparableIndex =
       indexVerifier !== null && (await isIndexAhead(node, indexVerifier.flushRecord)) ? null : indexVerifier;
-    const raftLog = await checkEntries(logVerifier, comparableIndex, { node, tombstones, ...options });
+    const raftLog = await checkEntries(logVerifier, comparableIndex, node, tombstones, options);
     return {
       ...raftLog,
       uncleanBlocks: raftLog.uncleanBlocks + localLog.unpurgedBlockCount,
@@ -141,7 +134,7 @@ async function checkDeletions(
 const hasDeletedSpans = ({ kind, payload }: Entry, tombstones: TombstoneSet, codec: Codec): boolean =>
   kind === 'block' && removeTracesSync(payload, tombstones, codec) !== payload;
 
-/** Checks and counts the blocks of the local log. */
+/** Checks and counts the blocks of the local log, which the hard state and the `--json` output call the "own log". */
 async function checkLocalLog(
   options: VerifyOptions,
   state: HardState | null,
@@ -198,13 +191,9 @@ function getRootCauseMessage(error: Error): string {
 async function checkEntries(
   log: LogVerifier,
   indexVerifier: IndexVerifier | null,
-  {
-    node,
-    tombstones,
-    codec,
-    onFinding,
-    onProgress,
-  }: VerifyOptions & { readonly node: StoredNode; readonly tombstones: TombstoneSet },
+  node: StoredNode,
+  tombstones: TombstoneSet,
+  { codec, onFinding, onProgress }: VerifyOptions,
 ): Promise<Omit<VerifiedDirectory, 'ownBlocks' | 'lacksDeletions'>> {
   const { base } = log;
   const { state } = node;
@@ -221,6 +210,7 @@ async function checkEntries(
       if (hasDeletedSpans(entry, tombstones, codec)) unpurgedBlockCount += 1;
     }
     if (neededIndexes.has(entryIndex)) positions.set(entryIndex, entry);
+    // During a purge, the index may still describe the previous contents of a rewritten block.
     const isComparable = !isPurging || entry?.rewritten === undefined;
     await indexVerifier?.addEntry(entryIndex, entry, isComparable ? (checked?.block ?? null) : null);
     onProgress?.(entryIndex, log.last);

@@ -25,13 +25,7 @@ export const sparklineTitle = 'CALLS OVER TIME';
  * Returns the width available for names on this terminal, and whether a sparkline fits beside the numeric columns,
  * whose total width is `statisticsWidth`.
  */
-export function computeColumnLayout({
-  minNameWidth,
-  statisticsWidth,
-}: Readonly<Record<'minNameWidth' | 'statisticsWidth', number>>): {
-  readonly nameWidth: number;
-  readonly hasSparkline: boolean;
-} {
+export function computeColumnLayout(minNameWidth: number, statisticsWidth: number) {
   const columns = (process.stdout.columns ?? Number.POSITIVE_INFINITY) - statisticsWidth;
   const columnsBesideSparkline = columns - sparklineTitle.length - 2;
   const hasSparkline = columnsBesideSparkline >= minNameWidth;

@@ -112,6 +112,7 @@ function hasGenAiName(bytes: Uint8Array, start: number, end: number): boolean {
 
 /** Classifies the KeyValue in bytes[start, end), including the entries of maps in its value. */
 export function classifyAttribute(bytes: Uint8Array, start: number, end: number): GenAiVerdict {
+  // In a plain KeyValue, the second byte is the length of the key, which follows it.
   if (isPlainKeyValue(bytes, start, end)) {
     if (!relevantNameSet.has(bytes, start + 2, bytes[start + 1])) return verdicts.ordinary;
     if (isGenAiName(bytes, start + 2, bytes[start + 1])) return verdicts.genAi;

@@ -117,7 +117,7 @@ export class Redactor {
     const isGenAiByScope: boolean[] = [];
     let bytesSinceYield = 0;
     for (const walkedScope of walked.scopes) {
-      // The rules would remove the marker as an unknown field, which would turn log records into spans.
+      // The marker that identifies a scope of log records is an unknown field, which the rules could remove.
       const isRecord = isRecordScope(walkedScope);
       const { resourceBytes, scopeBytes } = isRecord ? withoutRecordMarker(walkedScope) : walkedScope;
       // All scopes of a resource share the same bytes object, so each resource is redacted once.
@@ -128,7 +128,7 @@ export class Redactor {
       const isGenAi = genAiFilter !== null && (isRecord || isGenAiScope(scopeBytes));
       isGenAiByScope.push(isGenAi);
       let scope = this.#redactBuffer(scopeSpans, genAiFilter?.filterScope(scopeBytes, isGenAi) ?? scopeBytes);
-      // Dropping an unknown field can move a client's copy of the marker to the front, after ingest has checked for it.
+      // A client could forge the marker behind a field that was just removed, where ingest did not detect it.
       while (isRecordScope({ scopeBytes: scope })) scope = scope.subarray(recordScopeMarker.length);
       scopes.push({
         resourceBytes: resource,
@@ -160,7 +160,7 @@ export class Redactor {
       totalBytes += redactedSpan?.length ?? end - start;
     }
     if (changedSpans.size === 0) return { request, walked: { ...walked, scopes } };
-    return this.#repack(request, { ...walked, scopes }, { changed: changedSpans, bytes: totalBytes });
+    return this.#repack(request, { ...walked, scopes }, changedSpans, totalBytes);
   }
 
   /** Applies the rules that are specific to spans. Returns null if nothing changes. */
@@ -226,10 +226,8 @@ export class Redactor {
   #repack(
     request: Uint8Array,
     walked: WalkedExport,
-    {
-      changed: changedSpans,
-      bytes: totalBytes,
-    }: { readonly changed: ReadonlyMap<number, Uint8Array>; readonly bytes: number },
+    changedSpans: ReadonlyMap<number, Uint8Array>,
+    totalBytes: number,
   ): ExportWithSpans {
     const { spanCount, spans } = walked;
     const packedSpans = new Uint8Array(totalBytes);

@@ -54,7 +54,7 @@ export const archiveAccept = defineCommand({
 /** Returns the leader's URL. Falls back to `url`, which may be a gateway, if the leader cannot be reached directly. */
 async function findLeaderUrl(url: string): Promise<string> {
   const { status, headers } = await fetchClusterResponse(url);
-  // This is only the first of several cells, so the gateway must decide whether the request is ambiguous.
+  // The status describes only the first of several cells, whose leader may not have the file. Let the gateway decide.
   if (headers.has('quorate-skipped-cells')) return url;
   const { id, http } = status.members.find((member) => member.id === status.leader) ?? {};
   if (id === undefined || id === status.id || http == null) return url;
@@ -64,17 +64,12 @@ async function findLeaderUrl(url: string): Promise<string> {
   );
 }
 
-function describeInspection({ file: fileName, faults, stored: storedContents }: FileInspection): string {
+function describeInspection({ file, faults, stored }: FileInspection): string {
   const table = formatTable(
-    ['', 'BYTES', `${getRowNoun(fileName)}s`.toUpperCase(), 'SHA-256'],
+    ['', 'BYTES', `${getRowNoun(file)}s`.toUpperCase(), 'SHA-256'],
     [
-      ['in the log', String(fileName.bytes), String(fileName.spans), fileName.sha256],
-      [
-        'stored',
-        String(storedContents?.bytes ?? '-'),
-        String(storedContents?.spans ?? '-'),
-        storedContents?.sha256 ?? '-',
-      ],
+      ['in the log', String(file.bytes), String(file.spans), file.sha256],
+      ['stored', String(stored?.bytes ?? '-'), String(stored?.spans ?? '-'), stored?.sha256 ?? '-'],
     ],
   );
   return `${faults.map((fault) => `The ${describeFault(fault)}.`).join('\n')}\n\n${table}`;
@@ -90,16 +85,16 @@ function requireAcceptable({ stored }: FileInspection, isLost: boolean): void {
     );
 }
 
-function describeEffect({ file: fileName, faults, stored }: FileInspection): string {
+function describeEffect({ file, faults, stored }: FileInspection): string {
   if (stored === null)
-    return `This discards the file's ${pluralize(fileName.spans, getRowNoun(fileName))} and deletes any old versions of the file from the bucket.`;
-  const mayLoseProofs = fileName.tree !== undefined && faults.some(({ name }) => name === toFilterKey(fileName.name));
+    return `This discards the file's ${pluralize(file.spans, getRowNoun(file))} and deletes any old versions of the file from the bucket.`;
+  const mayLoseProofs = file.tree !== undefined && faults.some(({ name }) => name === toFilterKey(file.name));
   const proofWarning = mayLoseProofs ? ' If the hash tree in the filter is corrupt, they can no longer be proven.' : '';
-  if (stored.sha256 === fileName.sha256)
-    return `The ${getRowNoun(fileName)}s are intact. This rewrites them with a new filter.${proofWarning}`;
+  if (stored.sha256 === file.sha256)
+    return `The ${getRowNoun(file)}s are intact. This rewrites them with a new filter.${proofWarning}`;
   const warning =
-    stored.bytes === fileName.bytes
+    stored.bytes === file.bytes
       ? 'The size is unchanged, which suggests corruption rather than a deliberate rewrite. '
       : '';
-  return `${warning}The stored ${getRowNoun(fileName)}s will be served as they are, including any modifications, and all versions of the old file will be deleted.${proofWarning}`;
+  return `${warning}The stored ${getRowNoun(file)}s will be served as they are, including any modifications, and all versions of the old file will be deleted.${proofWarning}`;
 }

@@ -26,11 +26,11 @@ import { asIndex, type Entry, type LogIndex } from '../../../raft/types.ts';
 import { readRecordCount } from '../../../store/blocks/block-format.ts';
 import { getClusterEpoch } from '../../../store/epoch.ts';
 import type { ArchivedFile } from '../../../store/log/archive-record.ts';
-import { type LogSegment, readSegment } from '../../../store/log/log-segment.ts';
-import { fetchChunks } from '../../client/fetch-json.ts';
+import { readSegment } from '../../../store/log/log-segment.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 import { awaitCurrentLog } from '../data/backup-deletions.ts';
 import { formatRowCounts } from './row-counts.ts';
+import { LogDownload } from '../../client/log-download.ts';
 
 /**
  * This much log data produces a Parquet file of about 100 MB. One response of a node can hold more than that, so each
@@ -80,7 +80,7 @@ export async function addNewSpans(url: string, location: string): Promise<void> 
  * archive belongs to another cluster or writer.
  */
 async function findResumeIndex(url: string, store: ObjectStore): Promise<LogIndex | null> {
-  const { base, entries } = await fetchLog(url, null);
+  const { base, entries } = await readSegment(new LogDownload(url, null).chunks);
   // Start the iterator and stop it, or the request would stay open.
   for await (const _ of entries) break;
   const { lastArchivedIndex, incompleteKeys } = await surveyArchive(store);
@@ -97,7 +97,7 @@ async function findResumeIndex(url: string, store: ObjectStore): Promise<LogInde
 interface ArchiveSurvey {
   /** The index of the last archived log entry, or null if the archive is empty. */
   readonly lastArchivedIndex: LogIndex | null;
-  /** The objects of a range whose log records an interrupted run stored without the spans, in the order of removal. */
+  /** The objects to remove, in order, if an interrupted run stored the log records of a range but not its spans. */
   readonly incompleteKeys: readonly string[];
 }
 
@@ -135,9 +135,10 @@ interface AddedFile {
 
 /** Writes the files for one range of the entries that follow `afterIndex`. */
 async function addArchiveFile(url: string, store: ObjectStore, afterIndex: LogIndex | null): Promise<AddedFile> {
-  const { headers, base, entries } = await fetchLog(url, afterIndex);
+  const download = new LogDownload(url, afterIndex);
+  const { base, entries } = await readSegment(download.chunks);
   let lastIndex = base.position.index;
-  /** The response can be read only once. `maxLogBytesPerFile` bounds the size of these blocks. */
+  /** The blocks with log records, buffered because the response can be read only once. */
   const recordEntries: Entry[] = [];
   async function* readFileEntries(): AsyncGenerator<Entry, void, undefined> {
     let [hour, bytes] = [0, 0];
@@ -157,19 +158,5 @@ async function addArchiveFile(url: string, store: ObjectStore, afterIndex: LogIn
     entries: readFileEntries,
     recordEntries: () => recordEntries,
   });
-  return {
-    files,
-    lastIndex,
-    commitIndex: Number(headers.get('quorate-commit-index')),
-    mode: headers.get('quorate-mode') ?? '',
-  };
-}
-
-async function fetchLog(url: string, afterIndex: LogIndex | null): Promise<LogSegment & { readonly headers: Headers }> {
-  let headers = new Headers();
-  const path = `/api/v1/log${afterIndex === null ? '' : `?after=${afterIndex}`}`;
-  const segment = await readSegment(
-    fetchChunks(url, path, 'application/octet-stream', (responseHeaders) => (headers = responseHeaders)),
-  );
-  return { ...segment, headers };
+  return { files, lastIndex, commitIndex: download.commitIndex, mode: download.mode };
 }

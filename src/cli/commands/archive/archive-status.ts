@@ -27,8 +27,8 @@ export async function fetchMemberReports(url: string, status: ClusterStatus): Pr
 
 /**
  * Returns the archive status, merged from the reports of all members, or null if there is no archive. Warns on stderr
- * if the leader's report is missing. Cells that a gateway skipped are reported only if the command `isReadOnly` or
- * there is no archive to change, because a successful change must not exit with code 1.
+ * if the leader's report is missing. Reporting the cells that a gateway skipped sets exit code 1, which must not follow
+ * a successful change, so they are reported only if `isReadOnly` is set or there is no archive to change.
  */
 export async function fetchArchiveStatus(url: string, { isReadOnly = false } = {}): Promise<ArchiveStatus | null> {
   const { status, headers } = await fetchClusterResponse(url);
@@ -85,11 +85,11 @@ function formatArchiveSettings(archive: ArchiveStatus | null): string {
 }
 
 export function formatArchiveStatus(archive: ArchiveStatus): string {
-  const { place, files, bytes, spans, logRecords = 0, sinceMs, holdsBack, alarm, failure } = archive;
+  const { place, files, bytes, spans, logRecords = 0, sinceMs, holdsBack: isArchiving, alarm, failure } = archive;
   const sinceSuffix = sinceMs === null ? '' : ` since ${formatShortTime(sinceMs)}`;
   const lines = [
     `${place ?? 'archive'}: ${pluralize(files, 'file')}, ${formatBytes(bytes)}, ${formatRowCounts(spans, logRecords)}${sinceSuffix}`,
-    holdsBack ? formatProgress(archive) : 'Archiving is stopped. Spans expire without being archived.',
+    isArchiving ? formatProgress(archive) : 'Archiving is stopped. Spans expire without being archived.',
   ];
   if (archive.spansPerHour !== null)
     lines.push(`Estimated archive throughput: ${pluralize(roundToTwoDigits(archive.spansPerHour), 'span')} per hour.`);

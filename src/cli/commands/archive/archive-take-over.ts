@@ -1,4 +1,4 @@
-/** `quorate archive take-over`: makes a restored or recovered cluster the owner of its archive. docs/recover.md is the runbook. */
+/** `quorate archive take-over`: makes a restored or recovered cluster the owner of its archive (docs/recover.md). */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { pluralize } from '../../../common/format.ts';
 import type { OwnershipStatus } from '../../../archive/archive.ts';
@@ -9,7 +9,7 @@ import { getManualPagePath } from '../../../common/program-files.ts';
 import type { Hold, SkippedFile } from '../../../store/log/archive-record.ts';
 import { fetchArchiveStatus } from './archive-status.ts';
 import { defineCommand, CommandError } from '../../command.ts';
-import { fetchJson, ApiRequestError } from '../../client/fetch-json.ts';
+import { fetchJson, hasErrorCode } from '../../client/fetch-json.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 import { formatTenantSuffix } from '../../../store/log/hold-list.ts';
 
@@ -28,7 +28,7 @@ export const archiveTakeOver = defineCommand({
       (await fetchJson(url, `${takeOverPath}?acceptLoss=${acceptLoss}&inPlace=${inPlace}`, {
         shouldReportSkippedCells: !yes,
       }).catch((error: unknown) => {
-        if (!(error instanceof ApiRequestError && error.details.code === 'no-such-path')) throw error;
+        if (!hasErrorCode(error, 'no-such-path')) throw error;
         throw new CommandError(
           `the node at ${url} does not support archive takeover: upgrade all nodes to Quorate 0.10.0 or later`,
         );

@@ -28,8 +28,8 @@ const archiveSkip = defineCommand({
   command: 'skip',
   describe: 'Skip a pending archive file that cannot be written; its spans expire without being archived',
   settings: archiveChangeSettings,
-  run: ({ url, yes: isConfirmed }) =>
-    applyArchiveChange(url, isConfirmed, 'skip', {
+  run: ({ url, yes }) =>
+    applyArchiveChange(url, yes, 'skip', {
       previewMessage: 'This skips the oldest pending file. Its spans will expire without being archived.',
       successMessage: 'Skipped the file. Archiving continues with the next one.',
     }),
@@ -39,8 +39,8 @@ const archiveStop = defineCommand({
   command: 'stop',
   describe: 'Stop archiving; existing files are kept, but unarchived spans are lost when they expire',
   settings: archiveChangeSettings,
-  run: ({ url, yes: isConfirmed }) =>
-    applyArchiveChange(url, isConfirmed, 'stop', {
+  run: ({ url, yes }) =>
+    applyArchiveChange(url, yes, 'stop', {
       previewMessage: 'This stops archiving. Spans that have not been archived will expire. Existing files are kept.',
       successMessage: 'Archiving stopped. It resumes when a node is started with --archive.',
     }),

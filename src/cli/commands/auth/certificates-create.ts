@@ -3,17 +3,17 @@
  * run also creates the CA that signs them. Later runs reuse it, which is how certificates are renewed.
  */
 import { existsSync } from 'node:fs';
-import { mkdir, readFile, rename, writeFile } from 'node:fs/promises';
+import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { dayMs } from '../../../common/units.ts';
+import { dayMs, hourMs } from '../../../common/units.ts';
 import { certificateSettings } from '../../../config/auth-command-flags.ts';
 import { ConfigError } from '../../../config/settings.ts';
-import { decodeTextFile } from '../../../platform/text-file.ts';
 import { toDiskError } from '../../../platform/real/system-error.ts';
-import type { CertificateWithKey } from './certificate-authority.ts';
+import type { CertificateWithKey, ValidityPeriod } from './certificate-authority.ts';
 import { defineCommand, CommandError } from '../../command.ts';
 import { formatTable } from '../../output/table.ts';
 import { getManualPagePath } from '../../../common/program-files.ts';
+import { writeFileAtomically, readTextFile } from '../../files.ts';
 
 const authorityValidityDays = 3_650;
 const certificateValidityDays = 365;
@@ -67,14 +67,11 @@ interface CreatedCertificates {
 }
 
 /** Creates a subdirectory of `ca` for each node and client. */
-export async function createCertificates({
-  ca: directory,
-  nodes,
-  clients,
-}: CertificateSettings): Promise<CreatedCertificates> {
+export async function createCertificates(settings: CertificateSettings): Promise<CreatedCertificates> {
+  const { ca: directory, nodes, clients } = settings;
   // Loaded on demand, because the library is large and no other command needs it.
   const { createAuthority, issueCertificate } = await import('./certificate-authority.ts');
-  const existingAuthority = await readAuthority(directory);
+  const existingAuthority = readAuthority(directory);
   const authority = existingAuthority ?? (await createAuthority(createValidity(authorityValidityDays)));
   await mkdir(directory, { recursive: true, mode: 0o700 }).catch((error: unknown) => {
     throw toDiskError(error, directory, '--ca');
@@ -92,7 +89,7 @@ export async function createCertificates({
   for (const { id, names, purposes } of requests) {
     const subdirectory = join(directory, id);
     await mkdir(subdirectory, { recursive: true, mode: 0o700 });
-    await writeFileAtomically(join(subdirectory, 'ca.crt'), authority.certificate);
+    await writeFileAtomically(join(subdirectory, 'ca.crt'), authority.certificate, 0o644);
     await writeCertificateAndKey(subdirectory, 'tls', await issueCertificate(authority, { names, purposes, validity }));
   }
   return {
@@ -106,36 +103,29 @@ export async function createCertificates({
 }
 
 /** Returns the CA that an earlier run created, or null if there is none. */
-async function readAuthority(directory: string): Promise<CertificateWithKey | null> {
-  const [certificatePath, keyPath] = ['ca.crt', 'ca.key'].map((name) => join(directory, name));
-  if (certificatePath === undefined || keyPath === undefined || (!existsSync(certificatePath) && !existsSync(keyPath)))
-    return null;
-  // A directory with only one of the two files may belong to a node. Nothing would trust a new CA that is created
-  // there.
+function readAuthority(directory: string): CertificateWithKey | null {
+  const [certificatePath, keyPath] = [join(directory, 'ca.crt'), join(directory, 'ca.key')];
+  if (!existsSync(certificatePath) && !existsSync(keyPath)) return null;
+  // A directory with only one of the two files may belong to a node, whose peers would not trust a new CA.
   if (!existsSync(certificatePath) || !existsSync(keyPath))
     throw new CommandError(
       `${directory} must contain both ca.crt and ca.key: set --ca to the directory of an existing CA, or to a new directory`,
     );
-  return { certificate: decodeTextFile(await readFile(certificatePath)), key: decodeTextFile(await readFile(keyPath)) };
+  return { certificate: readTextFile(certificatePath), key: readTextFile(keyPath) };
 }
 
 /** Returns a validity period that starts an hour in the past, to allow for clock skew. */
-const createValidity = (days: number): { readonly notBefore: Date; readonly notAfter: Date } => ({
-  notBefore: new Date(Date.now() - dayMs / 24),
+const createValidity = (days: number): ValidityPeriod => ({
+  notBefore: new Date(Date.now() - hourMs),
   notAfter: new Date(Date.now() + days * dayMs),
 });
 
+/** A running node may reload these files at any time. */
 async function writeCertificateAndKey(
   directory: string,
   name: 'ca' | 'tls',
   { certificate, key }: CertificateWithKey,
 ): Promise<void> {
-  await writeFileAtomically(join(directory, `${name}.key`), key);
-  await writeFileAtomically(join(directory, `${name}.crt`), certificate);
-}
-
-/** A running node may reload the file at any time, and must never see a partial write. */
-async function writeFileAtomically(path: string, text: string): Promise<void> {
-  await writeFile(`${path}.new`, text, { mode: path.endsWith('.key') ? 0o600 : 0o644 });
-  await rename(`${path}.new`, path);
+  await writeFileAtomically(join(directory, `${name}.key`), key, 0o600);
+  await writeFileAtomically(join(directory, `${name}.crt`), certificate, 0o644);
 }

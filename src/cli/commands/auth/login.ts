@@ -4,7 +4,7 @@
  */
 import { connectionSettings } from '../../../config/client-flags.ts';
 import { defineCommand, CommandError } from '../../command.ts';
-import { fetchJson, ApiRequestError } from '../../client/fetch-json.ts';
+import { fetchJson, hasErrorCode } from '../../client/fetch-json.ts';
 import { formatShortTime } from '../../output/local-time.ts';
 import { printAll } from '../../output/print.ts';
 import { saveSession, type Session, findSession } from '../../client/sessions.ts';
@@ -28,26 +28,19 @@ export const loginCommand = defineCommand({
   settings: connectionSettings,
   examples: { '$0 login --url https://traces.example.com': '' },
   run: async ({ url }) => {
-    const deviceAuthorization = (await fetchJson(url, '/sign-in/device', { body: {} }).catch((error: unknown) => {
-      if (!(error instanceof ApiRequestError) || error.details.code !== 'no-such-path') throw error;
-      throw new CommandError(`single sign-on is not enabled at ${url}: start the nodes with --oidc`);
-    })) as DeviceAuthorization;
-    const {
-      device: deviceCode,
-      userCode,
-      address: verificationUrl,
-      addressWithCode: verificationUrlWithCode,
-    } = deviceAuthorization;
+    const { device, userCode, address, addressWithCode } = (await fetchJson(url, '/sign-in/device', { body: {} }).catch(
+      (error: unknown) => {
+        if (!hasErrorCode(error, 'no-such-path')) throw error;
+        throw new CommandError(`single sign-on is not enabled at ${url}: start the nodes with --oidc`);
+      },
+    )) as DeviceAuthorization;
     await printAll([
-      `Open ${sanitizeForTerminal(verificationUrlWithCode ?? verificationUrl)}\nand check that it shows the code ${sanitizeForTerminal(userCode)}\n`,
+      `Open ${sanitizeForTerminal(addressWithCode ?? address)}\nand check that it shows the code ${sanitizeForTerminal(userCode)}\n`,
     ]);
     let response: Session | { readonly session: null };
     do {
       const signal = AbortSignal.timeout(timeoutMs);
-      response = (await fetchJson(url, '/sign-in/device/session', {
-        body: { device: deviceCode },
-        signal,
-      })) as typeof response;
+      response = (await fetchJson(url, '/sign-in/device/session', { body: { device }, signal })) as typeof response;
     } while (response.session === null);
     saveSession(url, response);
     await printAll([

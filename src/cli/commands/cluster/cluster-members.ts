@@ -35,12 +35,8 @@ export const clusterReplace = defineCommand({
   run: async ({ url, force }, { id, by: replacementId }) => {
     if (force) await warnOfUnreplicatedSpans(url, String(id));
     const body = { id: replacementId, replaces: id, ...(force && { force }) };
-    await changeMembership(
-      url,
-      membersPath,
-      { body },
-      `${String(replacementId)} was added and will replace ${String(id)}`,
-    );
+    const message = `${String(replacementId)} was added and will replace ${String(id)}`;
+    await changeMembership(url, membersPath, { body }, message);
   },
 });
 

@@ -1,4 +1,5 @@
 /** `quorate cluster mode`: switches a running cluster between CP and AP mode. */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { connectionSettings } from '../../../config/client-flags.ts';
 import { type Mode, modes } from '../../../raft/types.ts';
 import { fetchClusterStatus, type ClusterStatus } from '../../client/cluster-api.ts';
@@ -61,9 +62,7 @@ async function waitForModeSwitch(url: string, targetModeEpoch: number): Promise<
       .join('; ');
     if (performance.now() - startMs > progressDelayMs && line !== lastLine)
       process.stdout.write(`${(lastLine = line)}\n`);
-    await new Promise((resolve) => {
-      setTimeout(resolve, pollIntervalMs);
-    });
+    await sleep(pollIntervalMs);
   }
 }
 

@@ -16,14 +16,8 @@ export const clusterOkToStop = defineCommand({
   epilogue: 'Exits with code 0 if the node may stop. The next node may stop once this one has restarted and is ready.',
   run: async ({ url, wait: waitMs, all: shouldStopAll }) => {
     if (shouldStopAll) {
-      const { nodes, forMs: gracePeriodMs } = (await requestOkToStop(url, {
-        all: shouldStopAll,
-      })) as OkToStopResponse & {
-        readonly nodes: readonly string[];
-      };
-      process.stdout.write(
-        `All nodes may stop within ${formatGracePeriod(gracePeriodMs)}. Notified: ${nodes.join(', ')}\n`,
-      );
+      const { nodes = [], forMs } = await requestOkToStop(url, { all: true });
+      process.stdout.write(`All nodes may stop within ${formatGracePeriod(forMs)}. Notified: ${nodes.join(', ')}\n`);
       return;
     }
     const deadlineMs = performance.now() + waitMs;
@@ -50,6 +44,8 @@ interface OkToStopResponse {
   readonly reason: string;
   /** How long the permission to stop remains valid. */
   readonly forMs: number;
+  /** With `all`, the nodes that were notified. */
+  readonly nodes?: readonly string[];
 }
 
 const requestOkToStop = async (url: string, body: object): Promise<OkToStopResponse> =>

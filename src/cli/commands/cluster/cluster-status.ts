@@ -140,8 +140,8 @@ function renderStatus(status: ClusterStatus, reports: ReadonlyMap<string, Cluste
     formatState(member),
     formatVoterRole(member, status.commitIndex),
     member.peer,
-    member.appliedIndex === null ? '-' : String(member.appliedIndex),
-    member.matchIndex === null ? '-' : String(member.matchIndex),
+    formatOptional(member.appliedIndex),
+    formatOptional(member.matchIndex),
     member.lagMs === null ? '-' : `${member.lagMs} ms`,
   ]);
   const jointSuffix = status.joint ? '; membership change in progress' : '';
@@ -187,7 +187,7 @@ function renderHealth(members: ClusterStatus['members'], reports: ReadonlyMap<st
   return formatTable(healthHeader, rows);
 }
 
-const formatOptional = (value: number | undefined): string => (value === undefined ? '-' : String(value));
+const formatOptional = (value: number | null | undefined): string => String(value ?? '-');
 
 function formatMs(value: number | undefined): string {
   return value === undefined ? '-' : `${value < 10 ? value.toFixed(1) : value.toFixed(0)} ms`;
@@ -207,10 +207,9 @@ function formatFreeSpace({ freeBytes, totalBytes, level }: Required<ClusterStatu
  * @param reports the status of each node that responded, by node ID
  */
 function renderRetention(queriedId: string, reports: ReadonlyMap<string, ClusterStatus>): string {
-  const settings = [...reports].flatMap(([id, { retention }]) =>
-    retention === undefined ? [] : [{ id, ...retention }],
+  const descriptions = [...reports].flatMap(([id, { retention }]) =>
+    retention === undefined ? [] : [{ id, text: formatRetention(retention) }],
   );
-  const descriptions = settings.map((setting) => ({ id: setting.id, text: formatRetention(setting) }));
   const [firstDescription] = descriptions;
   const areAllEqual = descriptions.every(({ text }) => text === firstDescription?.text);
   const queriedRetention = reports.get(queriedId)?.retention;

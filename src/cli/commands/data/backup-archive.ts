@@ -2,7 +2,7 @@
  * The `archive` file of a backup, which lists the archived files and the legal holds. Trimming drops these entries from
  * the log, so the other files of a backup may lack them.
  */
-import { readFile, rename, writeFile } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { syncDirectory } from '../../../platform/real/slot-file.ts';
 import { toDiskError, ignoreNotFound } from '../../../platform/real/system-error.ts';
@@ -11,16 +11,17 @@ import { CorruptionError } from '../../../store/storage-errors.ts';
 import { decodeJournal } from '../../../store/log/journal-chain.ts';
 import { fetchClusterStatus } from '../../client/cluster-api.ts';
 import { CommandError } from '../../command.ts';
-import { fetchResponse, ApiRequestError } from '../../client/fetch-json.ts';
+import { fetchResponse, hasErrorCode } from '../../client/fetch-json.ts';
+import { writeFileAtomically } from '../../files.ts';
 
 const fileName = 'archive';
 
-/** Replaces the file with the node's journal. Writes nothing if the cluster has no archive, or the node has no such route. */
+/** Replaces the file with the node's archive journal. Writes nothing if there is no archive, or the node is too old. */
 export async function backUpJournal(url: string, directory: string): Promise<void> {
   const response = await fetchResponse(url, '/api/v1/cluster/archive/journal', {
     accept: 'application/octet-stream',
   }).catch((error: unknown) => {
-    if (error instanceof ApiRequestError && error.details.code === 'no-such-path') return null;
+    if (hasErrorCode(error, 'no-such-path')) return null;
     throw error;
   });
   if (response === null) {
@@ -31,10 +32,8 @@ export async function backUpJournal(url: string, directory: string): Promise<voi
     return;
   }
   if (decodeJournal(response.body, `the archive journal from ${url}`).length === 0) return;
-  const path = join(directory, fileName);
   try {
-    await writeFile(`${path}.new`, response.body, { flush: true });
-    await rename(`${path}.new`, path);
+    await writeFileAtomically(join(directory, fileName), response.body);
     await syncDirectory(directory);
   } catch (error) {
     throw toDiskError(error, directory, '--to');

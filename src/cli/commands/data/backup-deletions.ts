@@ -5,7 +5,7 @@
  * A run marks the backup as dirty before it adds a file, so that the next run purges whatever an interrupted run left
  * behind.
  */
-import { readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pluralize } from '../../../common/format.ts';
 import { toError } from '../../../common/errors.ts';
@@ -26,8 +26,9 @@ import {
 } from '../../../store/log/deletion-list.ts';
 import { addBackupFile, listBackupFiles } from './backup-directory.ts';
 import { CommandError } from '../../command.ts';
-import { fetchResponse, ApiRequestError, reportSkippedCells } from '../../client/fetch-json.ts';
+import { fetchResponse, reportSkippedCells, hasErrorCode } from '../../client/fetch-json.ts';
 import { fetchLatest } from '../../client/fetch-latest.ts';
+import { writeFileAtomically } from '../../files.ts';
 
 const fileName = 'deletions';
 const staleBackupConsequence = 'the backup may lack recent legal holds, and may still contain deleted traces';
@@ -35,8 +36,7 @@ const staleBackupConsequence = 'the backup may lack recent legal holds, and may 
 /** Returns null if the file does not exist. Throws CorruptionError if it is corrupt. */
 export async function readDeletions(path: string): Promise<ReturnType<typeof decodeDeletions> | null> {
   const bytes = await readFile(path).catch((error: unknown) => {
-    // ENOTDIR means that the backup's path is a file. The backup command reports that, so treat the list as absent
-    // here.
+    // ENOTDIR means that the backup's path is a file, which the backup command reports later.
     if ((error as NodeJS.ErrnoException).code !== 'ENOTDIR') ignoreNotFound(error);
     return null;
   });
@@ -52,27 +52,19 @@ export const readBackupDeletions = (directory: string): ReturnType<typeof readDe
     );
   });
 
-async function writeFileAtomically(path: string, bytes: Uint8Array): Promise<void> {
-  const temporaryPath = `${path}.new`;
-  try {
-    await writeFile(temporaryPath, bytes, { flush: true });
-    await rename(temporaryPath, path);
-  } catch (error) {
-    await rm(temporaryPath, { force: true });
-    throw error;
-  }
-}
-
 const writeDeletions = (path: string, list: DeletionList, isPurged: boolean): Promise<void> =>
   writeFileAtomically(path, encodeDeletions(list, isPurged)).catch((error: unknown) => {
     throw toDiskError(error, path, 'directory');
   });
 
-/** Returns all deletions of the cluster, or null if the node's version does not support deletion. See `fetchLatest`. */
+/**
+ * Returns all deletions of the cluster, or null if the node's version does not support deletion. `consequence` appears
+ * in the warning if the node cannot confirm that it is up to date.
+ */
 async function fetchDeletions(url: string, consequence = staleBackupConsequence): Promise<DeletionList | null> {
   const download = (path: string) => fetchResponse(url, path, { accept: 'application/octet-stream' });
   const response = await fetchLatest('/api/v1/deletions/traces', download, consequence).catch((error: unknown) => {
-    if (error instanceof ApiRequestError && error.details.code === 'no-such-path') return null;
+    if (hasErrorCode(error, 'no-such-path')) return null;
     throw error;
   });
   if (response === null) return null;
@@ -132,7 +124,7 @@ export async function purgeDiscontinuedBackup(directory: string, options: Backup
   const [fetchedList, lastFile] = [await fetchDeletions(options.url), (await listBackupFiles(directory)).at(-1)];
   if (fetchedList === null || fetchedList.parts.length === 0 || lastFile === undefined) return 0;
   const { base } = await openBackupFile(lastFile, null);
-  // After `recover` or `restore`, the cluster has a new ID, but its deletions still apply to the backups of its predecessors.
+  // A recovered or restored cluster has a new ID, but its deletions still apply to the backups of its predecessors.
   return isSameLineage(base.clusterId ?? '', fetchedList.clusterId) ? purgeFiles(directory, fetchedList, options) : 0;
 }
 
@@ -183,8 +175,7 @@ async function purgeBackupFile(
       for await (const bytes of purger.streamPurgedFile(file, previousFile)) await output.writeFile(bytes);
     },
     check: async (read) => {
-      const rewrittenFile = { ...file, read };
-      if (await purger.needsPurge(rewrittenFile, previousFile))
+      if (await purger.needsPurge({ ...file, read }, previousFile))
         throw new CommandError(`failed to purge deleted traces from ${file.name}`);
       return file;
     },

@@ -50,20 +50,17 @@ const toBackupFile = (directory: string, name: string, range: BackupFileRange): 
   read: () => createReadStream(join(directory, name), { highWaterMark: readChunkBytes }),
 });
 
-/**
- * Adds a file to a backup. `write` produces it. `check` reads it back and returns its range, or null to discard an
- * empty file. Throws CommandError if another command is adding a file.
- */
+interface NewBackupFile {
+  readonly write: (file: FileHandle) => Promise<void>;
+  /** Reads the written file back, and returns its range, or null to discard an empty file. */
+  readonly check: (read: BackupFile['read']) => Promise<BackupFileRange | null>;
+}
+
+/** Adds a file to a backup, and returns the result of `check`. Throws CommandError if another command is adding one. */
 export async function addBackupFile(
   directory: string,
-  {
-    write,
-    check,
-  }: {
-    readonly write: (file: FileHandle) => Promise<void>;
-    readonly check: (read: BackupFile['read']) => Promise<BackupFileRange | null>;
-  },
-): Promise<void> {
+  { write, check }: NewBackupFile,
+): Promise<BackupFileRange | null> {
   const partialPath = join(directory, 'partial');
   const file = await createPartialFile(directory, partialPath);
   const onSignal = (): never => {
@@ -79,9 +76,10 @@ export async function addBackupFile(
       await file.close();
     }
     const range = await check(() => createReadStream(partialPath, { highWaterMark: readChunkBytes }));
-    if (range === null) return;
+    if (range === null) return null;
     await rename(partialPath, join(directory, formatBackupFileName(range)));
     await syncDirectory(directory);
+    return range;
   } catch (error) {
     throw error instanceof Error && 'syscall' in error ? toDiskError(error, directory, '--to') : error;
   } finally {

@@ -8,6 +8,7 @@ import { formatBytes, pluralize } from '../../../common/format.ts';
 import { MiB } from '../../../common/units.ts';
 import { backupSettings } from '../../../config/data-command-flags.ts';
 import { checkBackupFile, type BackupFileRange } from '../../offline/backup-file.ts';
+import { asIndex, type LogIndex } from '../../../raft/types.ts';
 import { CorruptionError } from '../../../store/storage-errors.ts';
 import { getPosition } from '../../../store/log/entry.ts';
 import { readSegment } from '../../../store/log/log-segment.ts';
@@ -21,9 +22,10 @@ import {
   readBackupDeletions,
 } from './backup-deletions.ts';
 import { defineCommand, CommandError } from '../../command.ts';
-import { fetchChunks, ApiRequestError } from '../../client/fetch-json.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 import { warnIfTenantIsSelected } from '../../client/tenant-selection.ts';
+import { hasErrorCode } from '../../client/fetch-json.ts';
+import { LogDownload } from '../../client/log-download.ts';
 
 const syncIntervalBytes = 8 * MiB;
 
@@ -48,12 +50,11 @@ const backupVerify = defineCommand({
     const directory = resolve(String(argv['dir']));
     const files = await requireBackupFiles(directory);
     const bar = new ProgressBar();
-    let [entryCount, bytes, endTimeMs, corruptFileCount] = [0, 0, 0, 0];
+    let [bytes, endTimeMs, corruptFileCount] = [0, 0, 0];
     for (const [index, file] of files.entries()) {
       bar.show('files', index, files.length);
       try {
         const checkedFile = await checkBackupFile(file, files[index - 1] ?? null);
-        entryCount += checkedFile.entries;
         bytes += checkedFile.bytes;
         ({ endTimeMs } = checkedFile);
       } catch (error) {
@@ -110,11 +111,11 @@ export const backupCommand = defineCommand({
       // Entries that are committed during this run are left for the next backup.
       targetIndex = Math.min(targetIndex, addedFile.commitIndex);
       ({ mode } = addedFile);
-      if (addedFile.range === null) break;
+      if (addedFile.lastIndex === null) break;
       addedFileCount += 1;
       bytes += addedFile.bytes;
       ({ endTimeMs } = addedFile);
-      if (addedFile.range.last >= targetIndex) break;
+      if (addedFile.lastIndex >= targetIndex) break;
     }
     const purgedFileCount = await purgeBackup(directory, purgeOptions).finally(() => bar.clear());
     // The purge has made a linearizable read, so the journal includes every hold that was placed before this run.
@@ -137,8 +138,8 @@ export const backupCommand = defineCommand({
 });
 
 interface AddedFile {
-  /** Null if the node has no new entries. */
-  readonly range: BackupFileRange | null;
+  /** The index of the file's last entry, or null if the node has no new entries. */
+  readonly lastIndex: LogIndex | null;
   readonly bytes: number;
   readonly endTimeMs: number;
   /** The node's commit index. */
@@ -152,23 +153,20 @@ async function downloadNextFile(
   directory: string,
   onProgress: (bytes: number) => void,
 ): Promise<AddedFile> {
-  let addedFile: AddedFile = { range: null, bytes: 0, endTimeMs: 0, commitIndex: 0, mode: '' };
+  let [bytes, endTimeMs, commitIndex, mode] = [0, 0, 0, ''];
   let previousRange: BackupFileRange | null = null;
-  await addBackupFile(directory, {
+  const range = await addBackupFile(directory, {
     write: async (file) => {
       previousRange = (await listBackupFiles(directory)).at(-1) ?? null;
-      const { headers, bytes } = await downloadLogEntries(url, {
-        afterIndex: previousRange?.last ?? null,
-        file,
-        onProgress,
-        directory,
+      const afterIndex = previousRange?.last ?? null;
+      const download = new LogDownload(url, afterIndex);
+      bytes = await writeChunks(file, download.chunks, onProgress).catch((error: unknown) => {
+        if (!hasErrorCode(error, 'expired')) throw error;
+        throw new BackupGapError(
+          `the backup in ${directory} ends at entry ${afterIndex}, and the entries that follow have expired: keep this backup, and start a new one in an empty directory`,
+        );
       });
-      addedFile = {
-        ...addedFile,
-        bytes,
-        commitIndex: Number(headers.get('quorate-commit-index')),
-        mode: headers.get('quorate-mode') ?? '',
-      };
+      ({ commitIndex, mode } = download);
     },
     check: async (read) => {
       const { base, entries } = await readSegment(read());
@@ -176,63 +174,36 @@ async function downloadNextFile(
         throw new BackupGapError(
           `entry ${previousRange.last} on ${url} differs from the backup in ${directory}: the node belongs to another cluster or was restored to an earlier point; start a new backup in an empty directory`,
         );
-      let endPosition = base.position;
+      let end = base.position;
       for await (const entry of entries) {
-        endPosition = getPosition(entry);
-        addedFile = { ...addedFile, endTimeMs: entry.timeMs };
+        end = getPosition(entry);
+        endTimeMs = entry.timeMs;
       }
-      if (endPosition.index === base.position.index) {
-        if (endPosition.index >= addedFile.commitIndex) return null;
-        throw new CommandError(
-          `the log entries after ${endPosition.index} expired on ${url} while they were being copied: run the command again`,
-        );
-      }
-      const range = {
-        first: base.position.index + 1,
-        last: endPosition.index,
-        hash: endPosition.hash,
-      } as BackupFileRange;
-      addedFile = { ...addedFile, range };
-      return range;
+      if (end.index > base.position.index)
+        return { first: asIndex(base.position.index + 1), last: end.index, hash: end.hash };
+      if (end.index >= commitIndex) return null;
+      throw new CommandError(
+        `the log entries after ${end.index} expired on ${url} while they were being copied: run the command again`,
+      );
     },
   });
-  return addedFile;
+  return { lastIndex: range?.last ?? null, bytes, endTimeMs, commitIndex, mode };
 }
 
-interface DownloadOptions {
-  readonly afterIndex: number | null;
-  readonly file: FileHandle;
-  readonly onProgress: (bytes: number) => void;
-  readonly directory: string;
-}
-
-/** Streams the log entries that follow `afterIndex` into `file`. */
-async function downloadLogEntries(
-  url: string,
-  { afterIndex, file, onProgress, directory }: DownloadOptions,
-): Promise<{ headers: Headers; bytes: number }> {
-  const path = `/api/v1/log${afterIndex === null ? '' : `?after=${afterIndex}`}`;
-  let [headers, bytes] = [new Headers(), 0];
-  try {
-    for await (const chunk of fetchChunks(
-      url,
-      path,
-      'application/octet-stream',
-      (responseHeaders) => (headers = responseHeaders),
-    )) {
-      await file.writeFile(chunk);
-      // Sync periodically, because one large sync at the end would stall a node on the same disk.
-      if (Math.floor((bytes + chunk.length) / syncIntervalBytes) > Math.floor(bytes / syncIntervalBytes))
-        await file.datasync();
-      bytes += chunk.length;
-      onProgress(bytes);
-    }
-    return { headers, bytes };
-  } catch (error) {
-    if (error instanceof ApiRequestError && error.details.code === 'expired')
-      throw new BackupGapError(
-        `the backup in ${directory} ends at entry ${afterIndex}, and the entries that follow have expired: keep this backup, and start a new one in an empty directory`,
-      );
-    throw error;
+/** Returns the number of bytes written. */
+async function writeChunks(
+  file: FileHandle,
+  chunks: AsyncIterable<Uint8Array>,
+  onProgress: (bytes: number) => void,
+): Promise<number> {
+  let bytes = 0;
+  for await (const chunk of chunks) {
+    await file.writeFile(chunk);
+    // Sync periodically, because one large sync at the end would stall a node on the same disk.
+    if (Math.floor((bytes + chunk.length) / syncIntervalBytes) > Math.floor(bytes / syncIntervalBytes))
+      await file.datasync();
+    bytes += chunk.length;
+    onProgress(bytes);
   }
+  return bytes;
 }

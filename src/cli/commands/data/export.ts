@@ -14,16 +14,13 @@ import type { Signal } from '../../../otlp/constants.ts';
 import { decodeExportResponse } from '../../../otlp/responses.ts';
 import { withDirectoryCopy } from '../../../platform/real/directory-copy.ts';
 import { openRealPlatform } from '../../../platform/real/platform.ts';
-import { getAuthHeaders } from '../../client/credentials.ts';
-import { createNotANodeError } from '../../client/fetch-json.ts';
 import { defineCommand, CommandError } from '../../command.ts';
-import { readStatusMessage } from '../../import/send-spans.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 import { sanitizeForTerminal } from '../../output/terminal-text.ts';
+import { postExport, readStatusMessage } from '../../client/post-export.ts';
 
 const maxAttempts = 10;
 const retryDelayMs = 1_000;
-const timeoutMs = 30_000;
 const logsUnsupportedMessage =
   'the cluster does not accept log records: upgrade it, or start its nodes without --logs off';
 const logsForwardedMessage = 'the gateway sends log records only to its --logs-to backend: set --url to a node';
@@ -123,24 +120,11 @@ class TenantSender {
 async function sendExport(url: string, { tenant, signal, request, count }: LocalExport): Promise<Rejection> {
   const items = `${itemNames[signal]}s`;
   for (let attempt = 1; ; attempt += 1) {
-    const response = await fetch(`${url}/v1/${signal}`, {
-      method: 'POST',
-      headers: {
-        ...(await getAuthHeaders(url)),
-        [tenantHeader]: tenant,
-        [strictTenantsHeader]: '1',
-        'content-type': 'application/x-protobuf',
-      },
-      body: Buffer.from(request),
-      signal: AbortSignal.timeout(timeoutMs),
-    }).catch(() => null);
+    const response = await postExport(url, signal, request, { [tenantHeader]: tenant });
     let reason = 'no response';
-    if (response !== null) {
-      const { status, headers } = response;
-      const body = new Uint8Array(await response.arrayBuffer());
+    if (!(response instanceof Error)) {
+      const { status, headers, body } = response;
       if (status === 200) {
-        if (headers.get('content-type')?.startsWith('application/x-protobuf') !== true)
-          throw createNotANodeError(url, 'an acknowledgment');
         if (tenant !== defaultTenant && !headers.has(strictTenantsHeader))
           return { count, reason: tenantsUnsupportedMessage };
         if (signal === 'logs' && !headers.has('quorate-mode')) return { count, reason: logsForwardedMessage };
@@ -152,7 +136,7 @@ async function sendExport(url: string, { tenant, signal, request, count }: Local
       reason = message === '' ? `HTTP ${status}` : `HTTP ${status}: ${sanitizeForTerminal(message)}`;
       if (status === 403) return { count, reason };
     }
-    const isTransient = response === null || [429, 502, 503, 504].includes(response.status);
+    const isTransient = response instanceof Error || [429, 502, 503, 504].includes(response.status);
     if (!isTransient || attempt === maxAttempts)
       throw new CommandError(
         `failed to send ${items} to ${url} (${reason}): retry the command; ${items} that are sent twice are deduplicated`,

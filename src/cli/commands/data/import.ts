@@ -7,11 +7,11 @@ import { basename, join, resolve } from 'node:path';
 import { importSettings } from '../../../config/data-command-flags.ts';
 import { fetchClusterStatus } from '../../client/cluster-api.ts';
 import { defineCommand, CommandError, getArgumentValues } from '../../command.ts';
-import { ApiRequestError } from '../../client/fetch-json.ts';
 import { maxOutageMs, type InputFile, ImportRun } from '../../import/import-run.ts';
 import { SourceReader } from '../../import/source-reader.ts';
 import { readHeadersFile, SourceClient } from '../../import/source-client.ts';
 import { assertServerHonorsTenant, fetchSelectedTenants } from '../../client/tenant-selection.ts';
+import { hasErrorCode } from '../../client/fetch-json.ts';
 
 export const importTraces = defineCommand({
   command: 'import [file..]',
@@ -22,10 +22,8 @@ export const importTraces = defineCommand({
     '$0 import traces*.json --url http://10.0.0.2:4318': '',
     '$0 import --from http://jaeger:16686 --url http://10.0.0.2:4318': '',
   },
-  run: async (
-    { url, from: sourceUrl, 'from-headers': fromHeaders, last: lookbackMs, tenant: selectedTenants },
-    argv,
-  ) => {
+  run: async (settings, argv) => {
+    const { url, from: sourceUrl, 'from-headers': fromHeaders, last: lookbackMs, tenant: selectedTenants } = settings;
     const paths = getArgumentValues(argv, 'file', 1);
     if (paths.length === 0 && sourceUrl === null)
       throw new CommandError(
@@ -45,12 +43,10 @@ export const importTraces = defineCommand({
     for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.once(signal, () => importRun.stop());
     try {
       if (sourceUrl === null) await importRun.importFiles(files);
-      else
-        await importRun.importStore(
-          await SourceReader.open(new SourceClient(sourceUrl, headers, maxOutageMs)),
-          sourceUrl,
-          lookbackMs,
-        );
+      else {
+        const reader = await SourceReader.open(new SourceClient(sourceUrl, headers, maxOutageMs));
+        await importRun.importStore(reader, sourceUrl, lookbackMs);
+      }
     } catch (error) {
       importRun.saveCheckpoints();
       throw error;
@@ -109,8 +105,7 @@ async function fetchClusterId(url: string): Promise<string | null> {
   try {
     return (await fetchClusterStatus(url)).clusterId ?? null;
   } catch (error) {
-    if (error instanceof ApiRequestError && ['forbidden', 'no-such-path'].includes(String(error.details.code)))
-      return null;
+    if (hasErrorCode(error, 'forbidden', 'no-such-path')) return null;
     throw error;
   }
 }

@@ -58,9 +58,9 @@ export const recoverCommand = defineCommand({
 
 /** Reads a copy, because opening a corrupt log modifies it. Rejects if the directory is in use. */
 function readDirectoryCopy(directory: string): Promise<Source> {
-  return withDirectoryCopy(directory, async (path) => {
-    return readRecoverySource(await openRealPlatform({ dataDir: path }), directory);
-  });
+  return withDirectoryCopy(directory, async (dataDir) =>
+    readRecoverySource(await openRealPlatform({ dataDir }), directory),
+  );
 }
 
 const formatPosition = ({ term, index }: LogPosition): string => `${term}/${index}`;
@@ -162,12 +162,8 @@ export const formatNextSteps = (node: string, dataDir: string): string =>
 Finally, list all members in the --cluster flag of ${node}. Otherwise, it would start a new cluster if it lost its disk.
 `;
 
-function formatCommandLine({
-  data: directories,
-  keep: keptNodeId,
-  cluster,
-  'accept-loss': acceptLoss,
-}: RecoverSettings): string {
+function formatCommandLine(settings: RecoverSettings): string {
+  const { data: directories, keep: keptNodeId, cluster, 'accept-loss': acceptLoss } = settings;
   const members = [...(cluster ?? [])].map(([id, address]) => `${id}=${formatAddress(address)}`).join(',');
   return [
     `quorate recover --data ${directories.join(',')}`,

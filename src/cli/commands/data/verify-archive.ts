@@ -30,6 +30,7 @@ export async function verifyArchive(url: string): Promise<ArchiveVerdict | null>
   if (archive === null || (archive.files === 0 && archive.archivedTo === 0)) return null;
   const reports = await fetchMemberReports(url, status);
   const reportsWithArchive = reports.filter((report) => report.status.archive?.place != null);
+  // Nodes that report `faults` also support verification.
   const capableReport = reportsWithArchive.find((report) => report.status.archive?.faults !== undefined);
   if (capableReport !== undefined) return verifyOnNode(capableReport.url, archive.bytes);
   if (reportsWithArchive.length > 0)

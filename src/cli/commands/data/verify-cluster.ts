@@ -6,7 +6,7 @@ import { limits } from '../../../common/limits.ts';
 import type { MemberStatus } from '../../../replication/membership/status.ts';
 import { fetchClusterStatus, fetchMemberStatus, WrongNodeError } from '../../client/cluster-api.ts';
 import { CommandError } from '../../command.ts';
-import { ApiRequestError, fetchJson } from '../../client/fetch-json.ts';
+import { ApiRequestError, fetchJson, hasErrorCode } from '../../client/fetch-json.ts';
 import { formatTable } from '../../output/table.ts';
 
 interface NodeDigest {
@@ -27,7 +27,6 @@ interface NodeComparison {
   /** Why this node differs or could not be compared, or null if it matches the others. */
   readonly fault: string | null;
 }
-type MemberDigest = MemberStatus & { readonly digest: NodeDigest | null; readonly fault: string | null };
 export interface ClusterVerdict {
   readonly index: number;
   readonly nodes: readonly NodeComparison[];
@@ -38,7 +37,7 @@ export interface ClusterVerdict {
 /** How long failures are retried, to allow for a node that is lagging or busy. It does not limit a node's index scan. */
 const defaultTimeoutMs = 20_000;
 const retryDelayMs = 500;
-/** Starts the fault of a node whose digest differs for a reason that does not indicate damage. */
+/** The prefix of `fault` if the digests differ for a reason that does not indicate damage. */
 const inconclusivePrefix = 'could not be compared';
 
 /** Throws CommandError if the cluster is unreachable. */
@@ -47,9 +46,9 @@ export async function compareCluster(url: string, timeoutMs = defaultTimeoutMs):
   const { appliedIndex: index, clusterId } = status;
   // A node that is listed in `--cluster` but is not a member has no data.
   const members = status.members.filter(({ voter, learner }) => voter || learner);
-  const fetchAllDigests = (): Promise<MemberDigest[]> =>
+  const fetchAllDigests = (): Promise<NodeComparison[]> =>
     Promise.all(
-      members.map(async (member) => ({ ...member, ...(await fetchDigest(member, { index, clusterId, timeoutMs })) })),
+      members.map(async (member) => ({ id: member.id, ...(await fetchDigest(member, index, clusterId, timeoutMs)) })),
     ).then(dropIncomparableRollups);
   let responses = await fetchAllDigests();
   let nodes = compareResponses(responses, false);
@@ -64,13 +63,13 @@ export async function compareCluster(url: string, timeoutMs = defaultTimeoutMs):
     nodes = compareResponses(responses, isStable);
     if (performance.now() >= deadlineMs) break;
   }
-  return { index, nodes, sound: nodes.length > 0 && nodes.every(({ fault: problem }) => problem === null) };
+  return { index, nodes, sound: nodes.length > 0 && nodes.every(({ fault }) => fault === null) };
 }
 
 const isInconclusive = ({ fault }: NodeComparison): boolean => fault?.startsWith(inconclusivePrefix) === true;
 
 /** `isStable` is true if the previous round returned the same digests. */
-function compareResponses(responses: readonly MemberDigest[], isStable: boolean): NodeComparison[] {
+function compareResponses(responses: readonly NodeComparison[], isStable: boolean): NodeComparison[] {
   // The most common digest is the reference. In a tie, the digest that appears first wins.
   const responsesByDigest = Map.groupBy(
     responses.filter(({ digest }) => digest !== null),
@@ -78,17 +77,17 @@ function compareResponses(responses: readonly MemberDigest[], isStable: boolean)
   );
   const [largestGroup = []] = [...responsesByDigest.values()].sort((a, b) => b.length - a.length);
   const reference = largestGroup[0];
-  return responses.map(({ id, digest, fault: problem }) => ({
+  return responses.map(({ id, digest, fault }) => ({
     id,
     digest,
-    fault: problem ?? describeDifference(digest, reference, isStable),
+    fault: fault ?? describeDifference(digest, reference, isStable),
   }));
 }
 
 /**
  * Drops the rollup digests unless all nodes have one in the same format, because the nodes may run different versions.
  */
-function dropIncomparableRollups(responses: readonly MemberDigest[]): MemberDigest[] {
+function dropIncomparableRollups(responses: readonly NodeComparison[]): NodeComparison[] {
   const versions = responses.flatMap(({ digest }) =>
     digest === null ? [] : [digest.rowsDigest?.split('-')[0] ?? null],
   );
@@ -101,11 +100,9 @@ function dropIncomparableRollups(responses: readonly MemberDigest[]): MemberDige
 
 async function fetchDigest(
   { id, http }: MemberStatus,
-  {
-    index,
-    clusterId,
-    timeoutMs,
-  }: { readonly index: number; readonly clusterId: string | null; readonly timeoutMs: number },
+  index: number,
+  clusterId: string | null,
+  timeoutMs: number,
 ): Promise<{ digest: NodeDigest | null; fault: string | null }> {
   if (http === null)
     return {
@@ -121,7 +118,7 @@ async function fetchDigest(
     } catch (error) {
       if (!(error instanceof CommandError)) throw error;
       if (error instanceof WrongNodeError) return { digest: null, fault: error.message };
-      const isForbidden = error instanceof ApiRequestError && error.details.code === 'forbidden';
+      const isForbidden = hasErrorCode(error, 'forbidden');
       deadlineMs ??= performance.now() + timeoutMs;
       if (isForbidden || performance.now() >= deadlineMs || error.message.startsWith('failed to connect'))
         return { digest: null, fault: `${id} could not be compared: ${error.message}` };
@@ -146,11 +143,7 @@ async function waitForDigest(url: string, index: number): Promise<NodeDigest> {
   }
 }
 
-function describeDifference(
-  digest: NodeDigest | null,
-  reference: { readonly id: string; readonly digest: NodeDigest | null } | undefined,
-  isStable: boolean,
-) {
+function describeDifference(digest: NodeDigest | null, reference: NodeComparison | undefined, isStable: boolean) {
   if (digest === null || reference === undefined || reference.digest === null) return null;
   const { id } = reference;
   if (digest.begins !== reference.digest.begins)
@@ -166,15 +159,15 @@ function describeDifference(
 }
 
 export function renderVerdict({ index, nodes, sound }: ClusterVerdict): string {
-  const rows = nodes.map(({ id, digest, fault: problem }) => [
+  const rows = nodes.map(({ id, digest, fault }) => [
     id,
     digest?.logHash ?? '-',
     digest?.indexDigest ?? '-',
     digest === null ? '-' : String(digest.references),
-    problem ?? 'equal',
+    fault ?? 'equal',
   ]);
   const uncomparedIds = nodes.filter((node) => node.digest === null || isInconclusive(node)).map(({ id }) => id);
-  const isDifferent = nodes.some(({ id, fault: problem }) => problem !== null && !uncomparedIds.includes(id));
+  const isDifferent = nodes.some(({ id, fault }) => fault !== null && !uncomparedIds.includes(id));
   const problemSummary = isDifferent ? 'they differ' : `${uncomparedIds.join(' and ')} could not be compared`;
   const headline = `Checked ${pluralize(nodes.length, 'node')} at entry ${index}: ${sound ? 'no differences' : problemSummary}.`;
   return `${headline}\n\n${formatTable(['ID', 'LOG', 'INDEX', 'REFERENCES', 'RESULT'], rows)}`;

@@ -37,7 +37,7 @@ export const verifyCommand = defineCommand({
       );
     // A flag overrides the environment, even when one sets `--data` and the other `--url`.
     if (url !== null && argv['data'] === undefined && (dataDir === null || argv['url'] !== undefined))
-      await verifyCluster(url, { json, skipsArchive: shouldSkipArchive });
+      await verifyCluster(url, json, shouldSkipArchive);
     else if (dataDir !== null) await verifyData(dataDir, json);
     else
       throw new ConfigError(
@@ -46,10 +46,7 @@ export const verifyCommand = defineCommand({
   },
 });
 
-async function verifyCluster(
-  url: string,
-  { json, skipsArchive: shouldSkipArchive }: { readonly json: boolean; readonly skipsArchive: boolean },
-): Promise<void> {
+async function verifyCluster(url: string, json: boolean, shouldSkipArchive: boolean): Promise<void> {
   const skippedCells = reportSkippedCells((await fetchResponse(url, '/api/v1/cluster')).headers);
   const verdict = { ...(await compareCluster(url)), ...(skippedCells.length > 0 && { skippedCells }) };
   // Print this now, because verifying the archive can take hours.
@@ -106,9 +103,7 @@ async function checkContents(
   const findings: Finding[] = [];
   let summary: VerifiedDirectory | null = null;
   let failure: string | null = null;
-  const child = fork(verifyWorkerUrl, [path], {
-    stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
-  });
+  const child = fork(verifyWorkerUrl, [path], { stdio: ['ignore', 'ignore', 'pipe', 'ipc'] });
   let stderr = '';
   child.stderr?.setEncoding('utf8').on('data', (text: string) => (stderr += text));
   child.on('message', (message: WorkerMessage) => {
@@ -129,11 +124,8 @@ async function checkContents(
   return { findings, verified: summary };
 }
 
-function formatDeletionStatus({
-  deletedTraces,
-  uncleanBlocks: unpurgedBlockCount,
-  lacksDeletions,
-}: VerifiedDirectory): string {
+function formatDeletionStatus(summary: VerifiedDirectory): string {
+  const { deletedTraces, uncleanBlocks: unpurgedBlockCount, lacksDeletions } = summary;
   if (lacksDeletions)
     return '\nThe list of deleted traces is incomplete, so blocks may still contain deleted traces. The node will fetch the list from its peers when it starts.';
   if (deletedTraces === 0) return '';

@@ -1,12 +1,11 @@
 /** `quorate gateway`: runs one gateway until SIGTERM. */
-import { readFileSync } from 'node:fs';
 import type { CommandModule } from 'yargs';
 import { gatewaySettings, readGatewayConfig } from '../../../config/gateway-flags.ts';
 import type { RunningGateway } from '../../../gateway.ts';
-import { decodeTextFile } from '../../../platform/text-file.ts';
 import { controlHeapHeadroom } from '../../../platform/real/heap-headroom.ts';
 import { extractFlags, toYargsOptions, warnAboutRepeatedLists } from '../../command.ts';
 import { waitForStopSignal, stopAndExit } from '../../shutdown.ts';
+import { readTextFile } from '../../files.ts';
 
 export const gatewayCommand: CommandModule = {
   command: 'gateway',
@@ -27,7 +26,7 @@ export const gatewayCommand: CommandModule = {
     const config = readGatewayConfig({
       flags: extractFlags(argv),
       environment: process.env,
-      readFile: (path) => decodeTextFile(readFileSync(path)),
+      readFile: readTextFile,
     });
     // Loaded on demand, so that invalid settings are reported without delay.
     const { createLogger } = await import('../../log.ts');
@@ -41,6 +40,6 @@ export const gatewayCommand: CommandModule = {
     );
     const { startGateway } = await import('../../../gateway.ts');
     runningGateway = await startGateway(config, log);
-    await stopAndExit('gateway', { running: runningGateway, signal: await stopSignal, log });
+    await stopAndExit('gateway', runningGateway, await stopSignal, log);
   },
 };

@@ -1,14 +1,14 @@
 /** `quorate start`: runs one node until SIGTERM. */
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import type { CommandModule } from 'yargs';
 import { readNodeConfig } from '../../../config/node-config.ts';
 import { flagGroups, startSettings } from '../../../config/node-flags.ts';
 import { limits } from '../../../common/limits.ts';
 import type { RunningNode } from '../../../node.ts';
-import { decodeTextFile } from '../../../platform/text-file.ts';
 import { enableAdaptiveHeapTuning } from '../../../platform/real/heap-growth.ts';
 import { extractFlags, toYargsOptions, warnAboutRepeatedLists } from '../../command.ts';
 import { waitForStopSignal, stopAndExit } from '../../shutdown.ts';
+import { readTextFile } from '../../files.ts';
 
 export const startCommand: CommandModule = {
   command: 'start',
@@ -35,7 +35,7 @@ export const startCommand: CommandModule = {
     const { config, warnings } = readNodeConfig({
       flags: extractFlags(argv),
       environment: process.env,
-      readFile: (path) => decodeTextFile(readFileSync(path)),
+      readFile: readTextFile,
       exists: existsSync,
     });
     // Loaded on demand, so that other commands start faster and invalid settings are reported without delay.
@@ -62,7 +62,7 @@ export const startCommand: CommandModule = {
       process.exit(0);
     });
     runningNode = node;
-    void stopSignal.then((signal) => stopAndExit('node', { running: node, signal, log }));
+    void stopSignal.then((signal) => stopAndExit('node', node, signal, log));
     void node.failed.then((error) => {
       log.fatal(error, 'node stopped after an unrecoverable error');
       process.stderr.write(`${error.message}\n`);

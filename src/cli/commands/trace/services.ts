@@ -43,10 +43,7 @@ interface Series {
   /** One count per time step. */
   readonly calls: readonly number[];
   readonly errors: readonly number[];
-  /**
-   * One histogram per time step. Bucket k counts durations in (2^(k-1), 2^k] nanoseconds, and bucket 0 those up to 1
-   * ns.
-   */
+  /** One histogram per time step. Bucket k counts durations in (2^(k-1), 2^k] ns, and bucket 0 those up to 1 ns. */
   readonly durations: readonly (readonly number[])[];
   /** Like `durations`, with finer buckets. Nodes older than 0.4.0 omit it. */
   readonly fineDurations?: readonly (DurationHistogram | null)[];
@@ -79,13 +76,8 @@ export const servicesCommand = defineCommand({
     } = (await fetchJson(url, path + parameters)) as RedMetricsResponse;
     const rows = series.map((item) => summarizeSeries(item, lookbackMs)).toSorted((a, b) => b.calls - a.calls);
     if (json) {
-      const output = {
-        lastMs: lookbackMs,
-        stepMs,
-        [name === null ? 'services' : 'operations']: rows,
-        more: hasMoreNames,
-      };
-      await printAll([formatJsonLine(output)]);
+      const rowsKey = name === null ? 'services' : 'operations';
+      await printAll([formatJsonLine({ lastMs: lookbackMs, stepMs, [rowsKey]: rows, more: hasMoreNames })]);
     } else if (rows.length === 0) {
       const subject = name === null ? 'No service' : `No operation of ${sanitizeForTerminal(name)}`;
       const period = `in the last ${formatDurationFlag(lookbackMs)}`;
@@ -147,7 +139,7 @@ function summarizeSeries(
 }
 
 function renderRows(rows: readonly SeriesSummary[], title: string): string {
-  const { nameWidth, hasSparkline } = computeColumnLayout({ minNameWidth, statisticsWidth });
+  const { nameWidth, hasSparkline } = computeColumnLayout(minNameWidth, statisticsWidth);
   const names = rows.map(({ name }) => name);
   /** Appends the span kind if an operation has several kinds. */
   const formatName = ({ name, kind }: SeriesSummary): string => {
@@ -156,12 +148,12 @@ function renderRows(rows: readonly SeriesSummary[], title: string): string {
   };
   return formatTable(
     [title, 'CALLS/S', 'ERRORS', 'P50', 'P95', 'P99', ...(hasSparkline ? [sparklineTitle] : [])],
-    rows.map(({ calls, errors, callsPerSecond, p50Ns, p95Ns, p99Ns, overTime }, rowIndex) => [
-      truncateToWidth(formatName(rows[rowIndex] as SeriesSummary), nameWidth),
-      formatRate(callsPerSecond),
-      formatErrorRate(errors, calls),
-      ...[p50Ns, p95Ns, p99Ns].map((ns) => (ns === null ? '-' : formatDuration(BigInt(ns)))),
-      ...(hasSparkline ? [renderSparkline(downsample(overTime, sparklineTitle.length))] : []),
+    rows.map((row) => [
+      truncateToWidth(formatName(row), nameWidth),
+      formatRate(row.callsPerSecond),
+      formatErrorRate(row.errors, row.calls),
+      ...[row.p50Ns, row.p95Ns, row.p99Ns].map((ns) => (ns === null ? '-' : formatDuration(BigInt(ns)))),
+      ...(hasSparkline ? [renderSparkline(downsample(row.overTime, sparklineTitle.length))] : []),
     ]),
   );
 }

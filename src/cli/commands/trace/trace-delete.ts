@@ -11,7 +11,6 @@ import { deleteSettings } from '../../../config/trace-command-flags.ts';
 import { ConfigError } from '../../../config/settings.ts';
 import type { DeletionPreviewChunk, DeletionPreview, DeletionGap, DeletionResult } from '../../../common/api-types.ts';
 import { limits } from '../../../common/limits.ts';
-import { invalidTraceIdMessage, extractTraceId } from '../../../otlp/trace-id.ts';
 import { TraceIdList } from '../../../service/trace-id-list.ts';
 import { promptUser } from '../../output/prompt.ts';
 import { defineCommand, CommandError } from '../../command.ts';
@@ -23,6 +22,7 @@ import { reportQueryError } from './query-error.ts';
 import { sanitizeForTerminal } from '../../output/terminal-text.ts';
 import { formatQueryString } from '../../client/trace-pages.ts';
 import { assertServerHonorsTenant } from '../../client/tenant-selection.ts';
+import { parseTraceIdArgument, traceIdArgs } from './trace-id-argument.ts';
 
 type DeleteSettings = ResolvedSettings<typeof deleteSettings>;
 
@@ -37,15 +37,14 @@ const examples = `Examples:
 export const traceDelete = defineCommand({
   command: 'delete [trace-id]',
   describe: 'Delete a trace, or all traces that match --where, from every node and the archive',
-  args: { 'trace-id': 'Trace ID as hex digits, a UUID or a traceparent header' },
+  args: traceIdArgs,
   settings: deleteSettings,
   epilogue: examples,
   run: async (settings, argv) => {
-    const traceIdArgument = typeof argv['trace-id'] === 'string' ? argv['trace-id'] : null;
     const { where: condition } = settings;
     if (Array.isArray(argv['where']))
       throw new ConfigError('--where must be specified only once: combine the conditions in one query');
-    if ((traceIdArgument === null) === (condition === null))
+    if ((typeof argv['trace-id'] === 'string') === (condition !== null))
       throw new ConfigError('specify either a trace ID or --where CONDITION');
     await assertServerHonorsTenant(settings.url);
     if (condition !== null) return deleteWhere(condition, settings);
@@ -53,18 +52,13 @@ export const traceDelete = defineCommand({
       throw new ConfigError(
         '--from, --to and --confirm require --where: a trace ID deletes the whole trace immediately',
       );
-    const traceId = extractTraceId(traceIdArgument ?? '');
-    if (traceId === null)
-      throw new CommandError(
-        `${JSON.stringify(traceIdArgument)} ${invalidTraceIdMessage}; to delete by condition, use --where`,
-      );
+    const traceId = parseTraceIdArgument(argv, '; to delete by condition, use --where');
     const { url, ticket } = settings;
     // Only a server older than 0.7.0 responds with 404.
     const notFoundMessage = formatTraceNotFound(traceId);
     const body = { traceId, ...(ticket === null ? {} : { ticket }) };
     const result = (await fetchJson(url, deletionsPath, { body, notFoundMessage, idleTimeoutMs })) as DeletionResult;
-    // An older server reports no gaps. If it has no archive, its tombstone covers the whole cluster, so none are
-    // assumed.
+    // An older server does not report gaps, so `readGaps` assumes one. Without an archive, there cannot be any.
     const { complete: isComplete, gaps } = summarizeGaps(
       result.archive === null ? (result.gaps ?? []) : readGaps(result),
     );
@@ -96,11 +90,8 @@ async function deleteWhere(condition: string, settings: DeleteSettings): Promise
   }
   process.stdout.write(`${isEmpty ? formatNoMatch(searchGaps) : formatMatches(preview)}\n`);
   printGaps(searchGaps);
-  if (
-    isEmpty ||
-    (confirmedCount === null &&
-      !(await promptForConfirmation(traces === 0 ? (unfinishedDeletion?.confirm ?? 0) : traces)))
-  ) {
+  const countToConfirm = traces === 0 ? (unfinishedDeletion?.confirm ?? 0) : traces;
+  if (isEmpty || (confirmedCount === null && !(await promptForConfirmation(countToConfirm)))) {
     requireCompleteDeletion(searchGaps);
     return;
   }
@@ -159,12 +150,8 @@ function formatNoMatch(gaps: readonly DeletionGap[]): string {
   return 'No trace matches, so there is nothing to delete.';
 }
 
-function formatMatches({
-  traces,
-  spans,
-  matching: matchingSpanCount,
-  unfinished: unfinishedDeletion,
-}: DeletionPreview): string {
+function formatMatches(preview: DeletionPreview): string {
+  const { traces, spans, matching: matchingSpanCount, unfinished: unfinishedDeletion } = preview;
   const lines: string[] = [];
   if (traces > 0 && spans === 0)
     lines.push(

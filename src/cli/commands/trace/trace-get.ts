@@ -8,17 +8,17 @@ import { streamLogsJson, streamTracesJson } from '../../../otlp/json/json-encode
 import { isPlaceholder, joinRecords } from '../../../otlp/logs/record-joiner.ts';
 import { restoreLogs } from '../../../otlp/logs/restore-logs.ts';
 import { iterateSpans, type DecodedSpan } from '../../../otlp/read-trace.ts';
-import { invalidTraceIdMessage, extractTraceId } from '../../../otlp/trace-id.ts';
 import { runSync } from '../../../platform/executor.ts';
 import { formatQuery } from '../../../query/language/format-query.ts';
 import { spanKinds } from '../../../query/language/keywords.ts';
 import { formatQueryString } from '../../client/trace-pages.ts';
-import { defineCommand, CommandError } from '../../command.ts';
+import { defineCommand } from '../../command.ts';
 import { fetchJson, archiveRepairHint } from '../../client/fetch-json.ts';
 import { fetchTrace } from '../../client/fetch-trace.ts';
 import { printAll } from '../../output/print.ts';
 import { sanitizeForTerminal, shouldUseColor } from '../../output/terminal-text.ts';
 import { renderTrace } from './trace-tree.ts';
+import { parseTraceIdArgument, traceIdArgs } from './trace-id-argument.ts';
 
 const defaultWidth = 120;
 const incompleteMessages = {
@@ -29,12 +29,10 @@ const incompleteMessages = {
 export const traceGet = defineCommand({
   command: 'get <trace-id>',
   describe: 'Show a trace',
-  args: { 'trace-id': 'Trace ID as hex digits, a UUID or a traceparent header' },
+  args: traceIdArgs,
   settings: traceGetSettings,
   run: async ({ url, consistency, format, json }, argv) => {
-    const argument = String(argv['trace-id']);
-    const traceId = extractTraceId(argument);
-    if (traceId === null) throw new CommandError(`${JSON.stringify(argument)} ${invalidTraceIdMessage}`);
+    const traceId = parseTraceIdArgument(argv);
     await showTrace(url, { traceId, consistency, format: json && format === 'tree' ? 'json' : format });
   },
 });

@@ -74,7 +74,7 @@ export async function showGroups(
     'P50',
     'P95',
     'LONGEST',
-    ...(computeColumnLayout({ minNameWidth, statisticsWidth }).hasSparkline ? [sparklineTitle] : []),
+    ...(computeColumnLayout(minNameWidth, statisticsWidth).hasSparkline ? [sparklineTitle] : []),
   ];
   await printAll([
     `${formatTable(header, rows)}\n\n${describeCoverage(response, shownGroups.length)} ${sinceText}.${fromMs > response.fromMs ? incompleteCountsHint : ''}\n`,
@@ -89,7 +89,7 @@ function summarizeGroup(group: GroupStatistics): object {
 function formatRow(title: string, group: GroupStatistics): string[] {
   const { calls, longestNs, p50Ns, p95Ns } = group;
   const [callCount, errorCount] = [sumCalls(group), sumErrors(group)];
-  const { nameWidth, hasSparkline } = computeColumnLayout({ minNameWidth, statisticsWidth });
+  const { nameWidth, hasSparkline } = computeColumnLayout(minNameWidth, statisticsWidth);
   return [
     truncateToWidth(title, nameWidth),
     String(callCount),

@@ -4,8 +4,7 @@ import type { Hold } from '../../../store/log/archive-record.ts';
 import { formatTenantSuffix } from '../../../store/log/hold-list.ts';
 import { defaultTenant } from '../../../common/tenants.ts';
 import { holdSettings, holdsSettings, releaseSettings } from '../../../config/trace-command-flags.ts';
-import { invalidTraceIdMessage, extractTraceId } from '../../../otlp/trace-id.ts';
-import { defineCommand, CommandError } from '../../command.ts';
+import { defineCommand } from '../../command.ts';
 import { fetchJson, type FetchOptions, getPartialResult } from '../../client/fetch-json.ts';
 import { fetchLatest } from '../../client/fetch-latest.ts';
 import { formatShortTime } from '../../output/local-time.ts';
@@ -13,6 +12,7 @@ import { printAll } from '../../output/print.ts';
 import { formatTable } from '../../output/table.ts';
 import { sanitizeForTerminal } from '../../output/terminal-text.ts';
 import { assertServerHonorsTenant } from '../../client/tenant-selection.ts';
+import { parseTraceIdArgument, traceIdArgs } from './trace-id-argument.ts';
 
 interface HoldsResponse {
   /** Only a gateway with --cells reports `cells`. */
@@ -20,12 +20,11 @@ interface HoldsResponse {
 }
 
 const holdsPath = '/api/v1/cluster/holds';
-const args = { 'trace-id': 'Trace ID as hex digits, a UUID or a traceparent header' };
 
 export const traceHold = defineCommand({
   command: 'hold <trace-id>',
   describe: 'Place a legal hold that keeps a trace in the archive regardless of --archive-keep',
-  args,
+  args: traceIdArgs,
   settings: holdSettings,
   run: async ({ url, ticket }, argv) => {
     const traceId = parseTraceIdArgument(argv);
@@ -39,7 +38,7 @@ export const traceHold = defineCommand({
 export const traceRelease = defineCommand({
   command: 'release <trace-id>',
   describe: 'Release a legal hold, so that --archive-keep applies to the trace again',
-  args,
+  args: traceIdArgs,
   settings: releaseSettings,
   run: async ({ url, ticket }, argv) => {
     const traceId = parseTraceIdArgument(argv);
@@ -90,13 +89,6 @@ async function printHolds(holds: HoldsResponse['holds'], json: boolean): Promise
   ]);
   const header = ['TRACE', ...(hasTenant ? ['TENANT'] : []), 'SINCE', 'BY', 'TICKET', ...(hasCells ? ['CELLS'] : [])];
   await printAll([`${formatTable(header, rows)}\n`]);
-}
-
-function parseTraceIdArgument(argv: Readonly<Record<string, unknown>>): string {
-  const argument = String(argv['trace-id']);
-  const traceId = extractTraceId(argument);
-  if (traceId === null) throw new CommandError(`${JSON.stringify(argument)} ${invalidTraceIdMessage}`);
-  return traceId;
 }
 
 const requestHolds = async (url: string, requestPath: string, options: FetchOptions): Promise<HoldsResponse['holds']> =>

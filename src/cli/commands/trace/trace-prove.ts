@@ -2,19 +2,20 @@
 import { formatTraceNotFound } from '../../client/fetch-trace.ts';
 import { describeFaults, type FileFault } from '../../../common/archive-faults.ts';
 import { connectionSettings } from '../../../config/client-flags.ts';
-import { invalidTraceIdMessage, extractTraceId } from '../../../otlp/trace-id.ts';
 import { defineCommand, CommandError } from '../../command.ts';
 import { fetchJson, archiveRepairHint } from '../../client/fetch-json.ts';
 import { formatShortTime } from '../../output/local-time.ts';
 import { printAll } from '../../output/print.ts';
 import { sanitizeForTerminal } from '../../output/terminal-text.ts';
 import { formatRowCounts } from '../archive/row-counts.ts';
+import { parseTraceIdArgument, traceIdArgs } from './trace-id-argument.ts';
 
 interface ProofResponse {
   readonly proof: string | null;
   /** The number of spans of the trace that the proof does not cover. */
   readonly unproven: number;
   readonly unprovenRecords?: number;
+  /** When the uncovered spans can be proven, or null if they never can. */
   readonly provableFromMs: number | null;
   /** Archive files that could not be read, and may contain more spans. */
   readonly skippedFiles?: readonly FileFault[];
@@ -25,20 +26,16 @@ interface ProofResponse {
 export const traceProve = defineCommand({
   command: 'prove <trace-id>',
   describe: 'Print an integrity proof for an archived trace, for offline verification',
-  args: { 'trace-id': 'Trace ID as hex digits, a UUID or a traceparent header' },
+  args: traceIdArgs,
   settings: connectionSettings,
   examples: { '$0 trace prove TRACE_ID > trace.proof': '' },
   run: async ({ url }, argv) => {
-    const argument = String(argv['trace-id']);
-    const traceId = extractTraceId(argument);
-    if (traceId === null) throw new CommandError(`${JSON.stringify(argument)} ${invalidTraceIdMessage}`);
+    const traceId = parseTraceIdArgument(argv);
     const notFoundMessage = formatTraceNotFound(traceId);
-    const response = (await fetchJson(url, `/api/v1/cluster/proofs/${traceId}`, {
-      notFoundMessage,
-    })) as ProofResponse;
+    const response = (await fetchJson(url, `/api/v1/cluster/proofs/${traceId}`, { notFoundMessage })) as ProofResponse;
     const {
       proof,
-      unproven: unprovenSpanCount,
+      unproven: unprovenSpans,
       unprovenRecords = 0,
       provableFromMs,
       skippedFiles = [],
@@ -59,9 +56,9 @@ export const traceProve = defineCommand({
         `${proof === null ? 'no proof was found in the readable archive files' : 'parts of this trace may be missing from the proof'}: ${sanitizeForTerminal(describeFaults(skippedFiles))}. ${archiveRepairHint}`,
       );
     if (proof === null) throw new CommandError(`trace ${traceId} ${provabilityClause}`);
-    if (unprovenSpanCount + unprovenRecords > 0)
+    if (unprovenSpans + unprovenRecords > 0)
       process.stderr.write(
-        `${formatRowCounts(unprovenSpanCount, unprovenRecords, 'more')} of this trace${location} ${provabilityClause}.\n`,
+        `${formatRowCounts(unprovenSpans, unprovenRecords, 'more')} of this trace${location} ${provabilityClause}.\n`,
       );
   },
 });

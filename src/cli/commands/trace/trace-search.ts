@@ -112,11 +112,9 @@ async function printJson(pager: TracePager, { limit }: SearchSettings, bar: Prog
   const generateLines = async function* (): AsyncGenerator<string> {
     for await (const trace of fetchWithProgress(pager, limit, bar)) yield formatJsonLine(trace);
   };
+  if (!(await printAll(generateLines()))) return;
   // Written to stderr, because programs parse stdout.
-  if (
-    (await printAll(generateLines())) &&
-    (pager.hasMore || pager.patternBytes !== null || pager.olderTracesState === 'archived')
-  )
+  if (pager.hasMore || pager.patternBytes !== null || pager.olderTracesState === 'archived')
     process.stderr.write(`${describeCoverage(pager)}${pager.hasMore ? moreHint : ''}\n`);
 }
 
@@ -188,13 +186,8 @@ async function browseResults(pager: TracePager, { settings, parameters, bar }: B
 }
 
 /** Describes how much of the time range was searched. */
-function describeCoverage({
-  searchedBackToMs,
-  hasMore,
-  patternBytes,
-  olderTracesState,
-  skippedFiles,
-}: TracePager): string {
+function describeCoverage(pager: TracePager): string {
+  const { searchedBackToMs, hasMore, patternBytes, olderTracesState, skippedFiles } = pager;
   const patternNote =
     patternBytes === null ? '' : ` The pattern was matched against only the first ${patternBytes} bytes of each value.`;
   if (skippedFiles.length > 0)

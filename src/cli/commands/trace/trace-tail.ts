@@ -16,7 +16,9 @@ const examples = `Examples:
 /** A message of `GET /api/v1/tail`. */
 interface TailMessage {
   readonly traces: readonly TraceOverview[];
+  /** The number of matching traces that the message omits. */
   readonly skipped: number;
+  /** Set if the node fell behind, and skipped an unknown number of traces. */
   readonly truncated?: true;
 }
 
@@ -28,31 +30,26 @@ export const traceTail = defineCommand({
   epilogue: examples,
   run: async ({ url, json }, argv) => {
     const query = getArgumentValues(argv, 'query').join(' ');
-    // Programs parse stdout, so everything except traces goes to stderr.
-    const notify = (message: string): void => void process.stderr.write(`${message}\n`);
     const messages = followStream(url, '/api/v1/tail', { q: query }, notify) as AsyncGenerator<TailMessage>;
     try {
-      await printAll(json ? renderJsonLines(messages, notify) : renderRows(messages, notify));
+      await printAll(json ? renderJsonLines(messages) : renderRows(messages));
     } catch (error) {
       reportQueryError(query, error);
     }
   },
 });
 
-async function* renderJsonLines(
-  messages: AsyncGenerator<TailMessage>,
-  notify: (message: string) => void,
-): AsyncGenerator<string, void, void> {
+/** Programs parse stdout, so everything except traces goes to stderr. */
+const notify = (message: string): void => void process.stderr.write(`${message}\n`);
+
+async function* renderJsonLines(messages: AsyncGenerator<TailMessage>): AsyncGenerator<string, void, void> {
   for await (const message of messages) {
     for (const trace of message.traces) yield formatJsonLine(trace);
-    reportSkipped(message, notify);
+    reportSkipped(message);
   }
 }
 
-async function* renderRows(
-  messages: AsyncGenerator<TailMessage>,
-  notify: (message: string) => void,
-): AsyncGenerator<string, void, void> {
+async function* renderRows(messages: AsyncGenerator<TailMessage>): AsyncGenerator<string, void, void> {
   const width = process.stdout.columns ?? defaultTableWidth;
   const table = new SearchTable({ width, color: shouldUseColor(process.stdout), isCompact: false });
   let rowCount = 0;
@@ -65,14 +62,11 @@ async function* renderRows(
       rowCount += 1;
       yield `${table.renderRow(rowCount, trace)}\n`;
     }
-    reportSkipped(message, notify);
+    reportSkipped(message);
   }
 }
 
-function reportSkipped(
-  { skipped: skippedCount, truncated: isTruncated }: TailMessage,
-  notify: (message: string) => void,
-): void {
+function reportSkipped({ skipped: skippedCount, truncated: isTruncated }: TailMessage): void {
   if (isTruncated === true) notify('     ... some traces were skipped, because the node could not keep up');
   else if (skippedCount > 0) notify(`     ... ${pluralize(skippedCount, 'more trace')}`);
 }

@@ -1,8 +1,10 @@
 /**
  * Renders a trace as text: a tree of spans, each with its service, its duration and a bar on a shared timeline. Every
  * span is shown exactly once, even if its parent is missing or the parent links form a cycle. Log records are listed
- * below their span. A placeholder for a missing span has no duration, and is not counted. Tenants and writers are listed
- * above the tree. If they differ between spans, each span starts with the number of its entry, where no name can appear.
+ * below their span. A placeholder for a missing span has no duration, and is not counted.
+ *
+ * A legend above the tree lists the tenants and writers. If they differ between spans, each row starts with the number
+ * of its legend entry. That column never holds text from a span, so a span name cannot forge the number.
  */
 import { formatDuration, pluralize } from '../../../common/format.ts';
 import { defaultTenant } from '../../../common/tenants.ts';
@@ -149,7 +151,7 @@ export function renderTrace(trace: Uint8Array, { width: terminalWidth, color }: 
     ...(services.length === 0 ? [] : [pluralize(services.length, 'service')]),
     ...(errorCount === 0 ? [] : [pluralize(errorCount, 'error')]),
     formatDuration(endNs - startNs),
-    `from ${formatTime(startNs)}`,
+    `from ${formatZonedTime(Number(startNs / nsPerMs))}`,
   ];
   return [`${colorize('bold', 'trace')} ${firstSpan.traceId}`, summary.join(', '), ...legend, '', ...lines].join('\n');
 }
@@ -199,6 +201,3 @@ function layOutBar(span: TreeSpan, startNs: bigint, endNs: bigint, columns: numb
   const length = Math.round((Math.max(0, Number(span.endNs - span.startNs)) / totalNs) * columns);
   return { offset, bar: length === 0 ? '▏' : '█'.repeat(Math.min(length, columns - offset)) };
 }
-
-/** Uses the local time zone, as trace lists do. */
-const formatTime = (ns: bigint): string => formatZonedTime(Number(ns / nsPerMs));

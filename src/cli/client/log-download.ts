@@ -1,0 +1,18 @@
+/** Streams a node's committed log entries as a log segment (src/store/log/log-segment.ts). */
+import { fetchChunks } from './fetch-json.ts';
+
+export class LogDownload {
+  readonly chunks: AsyncGenerator<Uint8Array, void, undefined>;
+  /** The node's commit index and mode, which are known once the first chunk has arrived. */
+  commitIndex = 0;
+  mode = '';
+
+  /** If `afterIndex` is null, the download starts at the first entry that has not expired. */
+  constructor(url: string, afterIndex: number | null) {
+    const path = `/api/v1/log${afterIndex === null ? '' : `?after=${afterIndex}`}`;
+    this.chunks = fetchChunks(url, path, 'application/octet-stream', (headers) => {
+      this.commitIndex = Number(headers.get('quorate-commit-index'));
+      this.mode = headers.get('quorate-mode') ?? '';
+    });
+  }
+}

@@ -1,0 +1,13 @@
+/** The `<trace-id>` argument of the `quorate trace` commands. */
+import { extractTraceId, invalidTraceIdMessage } from '../../../otlp/trace-id.ts';
+import { CommandError } from '../../command.ts';
+
+export const traceIdArgs = { 'trace-id': 'Trace ID as hex digits, a UUID or a traceparent header' };
+
+/** Returns 32 hex digits. Throws CommandError with a message that ends in `hint`. */
+export function parseTraceIdArgument(argv: Readonly<Record<string, unknown>>, hint = ''): string {
+  const argument = String(argv['trace-id']);
+  const traceId = extractTraceId(argument);
+  if (traceId === null) throw new CommandError(`${JSON.stringify(argument)} ${invalidTraceIdMessage}${hint}`);
+  return traceId;
+}
