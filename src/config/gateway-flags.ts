@@ -1,19 +1,20 @@
 /** The flags of `quorate gateway`. Flags that are shared with `quorate start` have the same meaning. */
-import type { ClientLimits } from '../common/limits.ts';
-import type { Address } from '../platform/pipe.ts';
 import { parseUrl, splitList, createFileSetting } from './flag-values.ts';
 import { credentialSettings, type NodeCredentials, readNodeCredentials } from './node-credentials.ts';
 import { resolveLimits } from './limit-flags.ts';
 import { rejectOidcWithoutAuth, rejectPortConflicts, type NodeConfig } from './node-config.ts';
-import { type LogLevel, nodeSettings } from './node-flags.ts';
+import { nodeSettings } from './node-flags.ts';
 import { ConfigError, toVariableName, readSettings, InvalidValue, getDefaultValue } from './settings.ts';
 import type { Settings, SettingSources } from './settings.ts';
-import { type ClientTlsConfig, resolveClientTls } from './tls-flags.ts';
+import { resolveClientTls } from './tls-flags.ts';
 
 type Headers = Readonly<Record<string, string>>;
 
 /** The validated settings of `quorate gateway`. */
-export interface GatewayConfig {
+export interface GatewayConfig extends Pick<
+  NodeConfig,
+  'http' | 'grpc' | 'corsOrigins' | 'maxConnectionAgeMs' | 'auth' | 'oidc' | 'tls' | 'logLevel' | 'limits'
+> {
   /** HTTP addresses of the nodes of a single cluster, or null if `cells` is set. */
   readonly members: readonly string[] | null;
   /** Path of the file that lists several clusters, or null if `members` is set. */
@@ -26,20 +27,8 @@ export interface GatewayConfig {
     readonly logs: string | null;
     readonly headers?: { readonly metrics: Headers; readonly logs: Headers };
   };
-  readonly http: Address;
-  readonly grpc: Address;
-  readonly corsOrigins: readonly string[];
-  /** Approximate time after which clients are asked to reconnect. */
-  readonly maxConnectionAgeMs: number;
-  /** Path of the `--auth` file, or null if the gateway does not authenticate clients. */
-  readonly auth: string | null;
-  /** Path of the `--oidc` file, or null if there are no identity providers. */
-  readonly oidc: string | null;
-  readonly tls: ClientTlsConfig | null;
   /** The credentials with which the gateway connects to the nodes. */
   readonly nodeCredentials: NodeCredentials;
-  readonly logLevel: LogLevel;
-  readonly limits: ClientLimits;
 }
 
 function parseUrls(text: string): readonly string[] | InvalidValue {

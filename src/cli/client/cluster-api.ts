@@ -36,7 +36,7 @@ export interface ClusterStatus extends Partial<Pick<HealthStatus, 'disk' | 'logW
   readonly lastHandOver?: (Readonly<Record<'from' | 'to' | 'why', string>> & { readonly atMs: number }) | null;
   readonly retention?: RetentionStatus;
   readonly packing?: PackingStatus | null;
-  /** Why the node does not trust its clock, or null if it does. */
+  /** A description of a clock problem and its remedy, or null if there is none. */
   readonly clockAlarm?: string | null;
   readonly archive?: ArchiveStatus | null;
 }

@@ -11,7 +11,7 @@ import { createTruncatedResponseError, fetchJson, fetchLines, clientTimeoutMs } 
 
 /** The last line of a search response. */
 interface PageTrailer {
-  /** How far back the search has got, in Unix nanoseconds. Null once it has covered the whole time range. */
+  /** How far back the search has reached, in Unix nanoseconds. Null once it has covered the whole time range. */
   readonly searchedTo: string | null;
   /** The cursor of the next page. */
   readonly next: string | null;

@@ -64,10 +64,7 @@ const statusCodes = new Map<string, number>([
 
 /** Returns one ResourceSpans for each combination of process and scope. */
 export function convertJaegerTrace({ spans, processes }: JaegerTrace): JsonObject[] {
-  const groups = new Map<
-    string,
-    { readonly resource: JsonObject; readonly scope: JsonObject; readonly spans: JsonValue[] }
-  >();
+  const groups = new Map<string, { resource: JsonObject; scope: JsonObject; spans: JsonValue[] }>();
   for (const span of spans) {
     const process = span.process ?? processes?.[span.processID ?? ''] ?? {};
     const tags = new TagList(listTags(span));
@@ -115,12 +112,12 @@ function convertSpan(span: JaegerSpan, tags: TagList): JsonObject {
   const warnings = (span.warnings ?? []).flatMap((text) =>
     clockSkewWarningPattern.test(text) ? [] : [{ stringValue: text }],
   );
-  const kind = spanKinds.findIndex((name) => name === tags.getString('span.kind'));
+  const kind = spanKinds.findIndex((name) => name === tags.getValueAsString('span.kind'));
   if (kind > 0) tags.remove('span.kind');
   return {
     traceId,
     spanId: span.spanID.padStart(16, '0'),
-    traceState: tags.getText('w3c.tracestate'),
+    traceState: tags.getStringValue('w3c.tracestate'),
     parentSpanId: /^0*$/.test(parentSpanId) ? '' : parentSpanId,
     name: span.operationName ?? '',
     kind: Math.max(kind, 0),
@@ -133,7 +130,7 @@ function convertSpan(span: JaegerSpan, tags: TagList): JsonObject {
     ],
     events: (span.logs ?? []).map(({ timestamp, fields }) => ({
       timeUnixNano: String(parseMicrosToNs(timestamp) - adjustmentNs),
-      name: new TagList(fields ?? []).getText('event'),
+      name: new TagList(fields ?? []).getStringValue('event'),
       attributes: (fields ?? []).map(convertTag),
     })),
     links: links
@@ -162,12 +159,12 @@ function parseClockAdjustmentNs(warnings: readonly string[]): bigint {
 }
 
 function extractStatus(tags: TagList): JsonObject {
-  const explicitCode = statusCodes.get(tags.getString('otel.status_code').toUpperCase());
+  const explicitCode = statusCodes.get(tags.getValueAsString('otel.status_code').toUpperCase());
   if (explicitCode !== undefined) tags.remove('otel.status_code');
-  const code = explicitCode ?? (tags.getString('error') === 'true' ? statusCode.error : statusCode.unset);
+  const code = explicitCode ?? (tags.getValueAsString('error') === 'true' ? statusCode.error : statusCode.unset);
   // Jaeger derives this tag from the status.
-  if (code === statusCode.error && tags.getString('error') === 'true') tags.remove('error');
-  return { code, message: code === statusCode.unset ? '' : tags.getText('otel.status_description') };
+  if (code === statusCode.error && tags.getValueAsString('error') === 'true') tags.remove('error');
+  return { code, message: code === statusCode.unset ? '' : tags.getStringValue('otel.status_description') };
 }
 
 /** The tags that have not yet been moved into an OTLP field. */
@@ -179,13 +176,13 @@ class TagList {
   }
 
   /** Returns the value of the first tag with this key that becomes a string attribute, or '' if there is none. */
-  getText(key: string): string {
+  getStringValue(key: string): string {
     const values = this.remaining.filter((tag) => tag.key === key).map((tag) => convertTag(tag)['value'] as JsonObject);
     return values.map((value) => value['stringValue']).find((text) => typeof text === 'string') ?? '';
   }
 
   /** Returns a value of any type as a string, or '' if the tag is absent. */
-  getString(key: string): string {
+  getValueAsString(key: string): string {
     const value = this.remaining.find((tag) => tag.key === key)?.value ?? '';
     return typeof value === 'string' ? value : JSON.stringify(value);
   }

@@ -20,19 +20,23 @@ export class RecordError extends Error {
   override readonly name = 'RecordError';
 }
 
-export interface TranslatedRecords {
+/** What a translation found, apart from the spans themselves. */
+interface TranslationReport {
+  /** The number of spans that cannot be sent, by reason. */
+  readonly rejected: Map<string, number>;
+  /** The number of exports of other signals, by signal. */
+  readonly otherSignalCounts: Map<string, number>;
+  /** The number of spans that are sent with a modified value, by modification. */
+  readonly warnings: Map<string, number>;
+  /** IDs of traces that their source marked as truncated. */
+  readonly truncated: Set<string>;
+  /** The tenants that the spans had in Quorate. Spans from other programs count as the default tenant. */
+  readonly tenants: Set<string>;
+}
+
+export interface TranslatedRecords extends TranslationReport {
   /** The encoded ExportTraceServiceRequest messages. */
   readonly requests: readonly Uint8Array[];
-  /** The number of spans that cannot be sent, by reason. */
-  readonly rejected: ReadonlyMap<string, number>;
-  /** The number of exports of other signals, by signal. */
-  readonly otherSignalCounts: ReadonlyMap<string, number>;
-  /** The number of spans that are sent with a modified value, by modification. */
-  readonly warnings: ReadonlyMap<string, number>;
-  /** IDs of traces that their source marked as truncated. */
-  readonly truncated: ReadonlySet<string>;
-  /** The tenants that the spans had in Quorate. Spans from other programs count as the default tenant. */
-  readonly tenants: ReadonlySet<string>;
 }
 
 /** The field of a ResourceSpans in which Quorate's JSON has the tenant. */
@@ -117,16 +121,11 @@ function fromValues(values: readonly JsonValue[], collectedSpans: CollectedSpans
   return requests;
 }
 
-/** The mutable form of `TranslatedRecords`, with the spans that are not encoded yet. */
-interface CollectedSpans {
+/** The state of a translation in progress. */
+interface CollectedSpans extends TranslationReport {
   /** ResourceSpans messages in OTLP JSON. */
   readonly otlp: JsonValue[];
   readonly zipkin: JsonObject[];
-  readonly rejected: Map<string, number>;
-  readonly otherSignalCounts: Map<string, number>;
-  readonly warnings: Map<string, number>;
-  readonly truncated: Set<string>;
-  readonly tenants: Set<string>;
 }
 
 export const incrementCount = (counts: Map<string, number>, name: string, amount = 1): unknown =>

@@ -5,9 +5,8 @@
  */
 import { asHash, asIndex, type Entry, type EntryHash, type LogIndex } from '../../raft/types.ts';
 import { CorruptionError } from '../../store/storage-errors.ts';
-import type { BaseRecord } from '../../store/log/base-record.ts';
 import { entryPrefixBytes } from '../../store/log/entry.ts';
-import { readSegment } from '../../store/log/log-segment.ts';
+import { type LogSegment, readSegment } from '../../store/log/log-segment.ts';
 
 /** The fields of a backup file's name. */
 export interface BackupFileRange {
@@ -51,13 +50,8 @@ export function sortBackupFiles<File extends BackupFileRange & { readonly name: 
   return sortedFiles;
 }
 
-export interface OpenedFile {
-  readonly base: BaseRecord;
-  readonly entries: AsyncGenerator<Entry, void, undefined>;
-}
-
 /** Opens a file, and verifies it as it is read. Throws `CorruptionError`, which names the file and the entry. */
-export async function openBackupFile(file: BackupFile, previousFile: BackupFileRange | null): Promise<OpenedFile> {
+export async function openBackupFile(file: BackupFile, previousFile: BackupFileRange | null): Promise<LogSegment> {
   const { base, entries } = await readSegment(file.read()).catch((error: unknown) => {
     throw error instanceof CorruptionError ? new CorruptionError(`the beginning of ${file.name}`, error.reason) : error;
   });
@@ -67,7 +61,7 @@ export async function openBackupFile(file: BackupFile, previousFile: BackupFileR
   return { base, entries: readFileEntries(file, entries) };
 }
 
-async function* readFileEntries(file: BackupFile, entries: OpenedFile['entries']): OpenedFile['entries'] {
+async function* readFileEntries(file: BackupFile, entries: LogSegment['entries']): LogSegment['entries'] {
   let lastEntry: Entry | null = null;
   try {
     for await (const entry of entries) {
@@ -75,19 +69,14 @@ async function* readFileEntries(file: BackupFile, entries: OpenedFile['entries']
       lastEntry = entry;
     }
   } catch (error) {
-    throw addFileContext(file, error);
+    if (!(error instanceof CorruptionError)) throw error;
+    throw new CorruptionError(`${error.location} of ${file.name}`, error.reason, { cause: error });
   }
   if (lastEntry?.index !== file.last || lastEntry.hash !== file.hash)
     throw new CorruptionError(
       `entry ${file.last} of ${file.name}`,
       lastEntry !== null && lastEntry.index >= file.last ? 'it does not match the file name' : 'it is missing',
     );
-}
-
-function addFileContext({ name }: BackupFile, error: unknown): unknown {
-  return error instanceof CorruptionError
-    ? new CorruptionError(`${error.location} of ${name}`, error.reason, { cause: error })
-    : error;
 }
 
 export interface CheckedFile {

@@ -22,8 +22,8 @@ import { getExemptNames, type RedactionRules } from './redaction-rules.ts';
 import { keyValue, type MessageSchema, resourceSpans, scopeSpans, span } from '../schema.ts';
 import { encodeBytesField, WireReader, wireTypes } from '../wire.ts';
 
-/** The new value of a field. null removes the field, and undefined leaves it unchanged. */
-type Replacement = Uint8Array | null | undefined;
+/** The new value of a field. Null removes the field, and undefined leaves it unchanged. */
+export type Replacement = Uint8Array | null | undefined;
 
 type StringRule = (text: Uint8Array) => Replacement;
 

@@ -13,7 +13,7 @@ import { mayContainCardNumber, maskCardNumbers } from './card-numbers.ts';
 import { bodyKey, isRecordScope, recordScopeMarker, withoutRecordMarker } from '../logs/stored-record.ts';
 import { decodeLatin1, readFields, readFieldValues } from '../encoded-fields.ts';
 import { isGenAiScope } from './genai-detection.ts';
-import { GenAiFilter, redactedName } from './genai-filter.ts';
+import { GenAiFilter, redactedName, type Replacement } from './genai-filter.ts';
 import { computeRedactionHash, type RedactionRules } from './redaction-rules.ts';
 import { keyValue, type MessageSchema, resourceSpans, scopeSpans, span as spanSchema } from '../schema.ts';
 import { attributesTag, eventAttributesTag, eventsTag, nameTag, statusTag, traceStateTag } from '../span-tags.ts';
@@ -30,9 +30,6 @@ export interface ExportWithSpans {
   readonly request: Uint8Array;
   readonly walked: WalkedExport;
 }
-
-/** The new value of a field. Null removes the field, and undefined leaves it unchanged. */
-type Replacement = Uint8Array | null | undefined;
 
 /** A byte range. `path` is the name of the attribute whose value contains it, and is empty outside attribute values. */
 interface FieldRange {

@@ -14,9 +14,7 @@ interface NodeDigest {
   readonly begins: number;
   readonly logHash: string;
   readonly indexDigest: string;
-  /**
-   * The version of the rollup format, a dash, and the digest of the rollups. Null or absent if there is no such digest.
-   */
+  /** The digest of the rollups, as `FORMAT_VERSION-DIGEST`. Null or absent if the node has none. */
   readonly rowsDigest?: string | null;
   /** The number of references from traces to blocks in the index. */
   readonly references: number;
@@ -84,9 +82,7 @@ function compareResponses(responses: readonly NodeComparison[], isStable: boolea
   }));
 }
 
-/**
- * Drops the rollup digests unless all nodes have one in the same format, because the nodes may run different versions.
- */
+/** Drops the rollup digests unless all have the same format, which may not be the case during an upgrade. */
 function dropIncomparableRollups(responses: readonly NodeComparison[]): NodeComparison[] {
   const versions = responses.flatMap(({ digest }) =>
     digest === null ? [] : [digest.rowsDigest?.split('-')[0] ?? null],

@@ -44,9 +44,7 @@ export interface ShowTraceOptions {
   readonly format: 'tree' | 'json' | 'logs';
 }
 
-/**
- * Fetches and prints a trace. Sets the exit code to 1 if part of the archive could not be read. Throws CommandError.
- */
+/** Fetches and prints a trace. Sets the exit code to 1 if part of the archive is unreadable. Throws CommandError. */
 export async function showTrace(url: string, { traceId, consistency, format }: ShowTraceOptions): Promise<void> {
   const { trace, incompleteReason, skippedFiles } = await fetchTrace(url, {
     traceId,
