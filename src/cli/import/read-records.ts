@@ -108,9 +108,11 @@ function decompressMessage(message: Buffer, location: string): InputRecord {
 /** Streams the fields of one message that may hold spans, each as a separate message. */
 async function* readMessageFields(reader: ChunkReader): AsyncGenerator<InputRecord, void, undefined> {
   for (;;) {
-    const location = `byte ${reader.offset}`;
+    const { offset } = reader;
+    const location = `byte ${offset}`;
     const tag = await reader.readVarint();
-    if (tag === null) return;
+    if (reader.offset === offset) return;
+    if (tag === null) throw new SourceError(`is corrupt (${location})`);
     const wireType = tag % 8;
     const sizeBytes = wireType === wireTypes.bytes ? await reader.readVarint() : { 0: 0, 1: 8, 5: 4 }[wireType];
     const value = wireType === wireTypes.varint ? await reader.readVarint() : null;
@@ -122,6 +124,7 @@ async function* readMessageFields(reader: ChunkReader): AsyncGenerator<InputReco
     const problem = content.length < sizeBytes ? 'the file ends in the middle of a message' : null;
     if (tag === recordTag)
       yield { format: 'protobuf', bytes: Buffer.from(encodeBytesField(1, content)), location, problem };
+    else if (problem !== null) throw new SourceError(`is corrupt or truncated (${location})`);
   }
 }
 

@@ -268,6 +268,14 @@ test.each<[string, Uint8Array | string, number, readonly string[]]>([
     2,
     ['message 3: the file ends in the middle of this message'],
   ],
+  ...Object.entries({ tag: 'ff'.repeat(10), 'field length': '12ff7f' }).map(
+    ([part, hex]): [string, Buffer, number, string[]] => [
+      `a corrupt ${part} between two resources`,
+      Buffer.concat([...messages.slice(0, 1), Buffer.from(hex, 'hex'), ...messages.slice(1)]),
+      1,
+      [containing('is corrupt')],
+    ],
+  ),
   ['truncated gzip', Buffer.concat([gzipSync(text), gzipSync(text).subarray(0, -60)]), 3, ['is truncated']],
   ['an empty file', '', 0, []],
   ['only whitespace', ' \n\n', 0, []],
