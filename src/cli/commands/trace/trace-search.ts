@@ -61,10 +61,6 @@ export const traceSearch = defineCommand({
       return;
     }
     if (settings.sort !== 'calls') throw new ConfigError('--sort requires --by, for example --by service');
-    if (archive)
-      await printArchiveScanEstimate(settings.url, { q: query, from, to }).catch((error: unknown) =>
-        reportQueryError(query, error),
-      );
     const pager = new TracePager(settings.url, parameters);
     const bar = new ProgressBar();
     process.once('SIGINT', () => {
@@ -72,6 +68,7 @@ export const traceSearch = defineCommand({
       process.kill(process.pid, 'SIGINT');
     });
     try {
+      if (archive) await printArchiveScanEstimate(settings.url, parameters);
       await (settings.json ? printJson(pager, settings, bar) : browseResults(pager, { settings, parameters, bar }));
     } catch (error) {
       bar.clear();
