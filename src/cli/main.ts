@@ -79,6 +79,9 @@ const defineGroup = (
   handler: () => undefined,
 });
 
+/** The first word of the command, once the arguments have been parsed. */
+let commandName: unknown;
+
 const parser = yargs(escapeArguments(process.argv.slice(2)))
   .scriptName('quorate')
   // Otherwise yargs reports the version of the enclosing project.
@@ -159,7 +162,10 @@ const parser = yargs(escapeArguments(process.argv.slice(2)))
   .command(backupCommand)
   .command(restoreCommand)
   .demandCommand(1, 'a command is required: run `quorate --help` to list them')
-  .middleware(registerCredentialFlags)
+  .middleware((argv) => {
+    [commandName] = argv._;
+    registerCredentialFlags(argv);
+  })
   .strictCommands()
   .recommendCommands()
   .epilogue(
@@ -206,7 +212,7 @@ function suggestFullCommand([first = '', second = '']: readonly string[]): strin
 
 /** Whether a restart would fail in the same way, which calls for exit code 78 (EX_CONFIG in sysexits.h). */
 function isServerConfigError(error: unknown): boolean {
-  return error instanceof ConfigError && process.argv.some((arg) => ['start', 'gateway'].includes(arg));
+  return error instanceof ConfigError && (commandName === 'start' || commandName === 'gateway');
 }
 
 /** Formats an operator error as one line, but keeps the stack trace of a bug. */

@@ -188,6 +188,17 @@ There is no term "eror". Did you mean error?
     });
   });
 
+  it('prints an error in the query only once with --archive', async () => {
+    const respond = respondWithJson(400, { error: { code: 'bad-request', message: 'unknown term', position: 0 } });
+    const { url } = await startMockNode([respond], { '/api/v1/traces/archived': respond });
+    expect(await search(url, 'x', '--archive')).toEqual({ code: 1, stdout: '', stderr: 'x\n^\nunknown term.\n' });
+  });
+
+  it('exits with 1 for an invalid flag, even if the query is the name of a server command', async () => {
+    const { url } = await startMockNode([]);
+    expect((await search(url, 'gateway', '--limit', 'x')).code).toBe(1);
+  });
+
   deepTest('prints a hint when nothing matches', async () => {
     const { url } = await startMockNode([respondWithLines(finalTrailer), respondWithLines(finalTrailer)]);
     expect((await search(url, 'error', '--from', '1h')).stdout).toBe(
