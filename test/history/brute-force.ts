@@ -25,6 +25,7 @@ function canLinearize(operations: History, state: ReadonlySet<string>): boolean 
   });
 }
 
+/** A stale read may return any earlier state, so it can take effect before it started. */
 function getEarliestLinearizationPoint(operation: HistoryOperation): number {
   return operation.kind === 'read' && operation.consistency === 'stale' ? -Infinity : operation.start;
 }

@@ -5,7 +5,10 @@ import { checkHistory, HistoryRecorder } from '../support/history.ts';
 
 const retentionMs = 10_000;
 
-/** Adds `old` at 0 s and `young` at 5 s, and checks a read at 12 s that returns `elements`. */
+/**
+ * Adds the spans `old` at 0 s and `young` at 5 s, and checks a read at 12 s that returns `elements`. `expired` is the
+ * flag with which a response reports that part of the trace has expired.
+ */
 function checkRead(elements: readonly string[], expired: boolean): ReturnType<typeof checkHistory> {
   let nowMs = 0;
   const recorder = new HistoryRecorder(() => nowMs);

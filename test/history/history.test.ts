@@ -1,3 +1,7 @@
+/**
+ * Tests the linearizability checker, which models a trace as a grow-only set: an export adds a span, and a read returns
+ * the set. Each span is one letter here, so `read('ab', 8, 9)` returns spans a and b, and lasts from time 8 to 9.
+ */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { assertLinearizable, checkHistory, HistoryRecorder } from '../support/history.ts';
@@ -123,7 +127,7 @@ const smallHistory: fc.Arbitrary<History> = fc.boolean().chain((hasRandomReads) 
   );
   return fc.tuple(adds, reads).map(([addSpecs, readSpecs]) => {
     const operations = addSpecs.map(([name, [start, length], result]) => add(name, start, start + length, result));
-    // The correct result if every add takes effect at its start, and every read at a random instant in its interval.
+    // `visible` is the correct result if every add takes effect at its start, and the read at a random instant.
     for (const [[start, length], kind, instant, randomElements] of readSpecs) {
       const readTime = start + instant * length;
       const visible = new Set(

@@ -1,3 +1,4 @@
+/** Tests the generator of synthetic OTLP exports that tests and benchmarks send. */
 import { constants, zstdCompressSync } from 'node:zlib';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { OtlpWorkload, createSmallExport } from '../support/otlp-workload.ts';
@@ -47,6 +48,7 @@ interface Span {
   readonly attributes: number;
   readonly service: string;
 }
+/** The field numbers are those of `ExportTraceServiceRequest` in the OTLP protobuf schema. */
 function parseSpans(body: Buffer): Span[] {
   return getChildren(body, 1).flatMap((resourceSpans) => {
     const resource = getChildren(resourceSpans, 1).at(0) ?? Buffer.alloc(0);
@@ -125,7 +127,7 @@ describe('OTLP workload', () => {
     expect(secondWorkload.body(77).equals(workload.body(77))).toBe(true);
   });
 
-  it('repeats the same structure in later rounds, with new IDs and later timestamps', () => {
+  it('repeats its 24 batches in later rounds, with new IDs and later timestamps', () => {
     const first = parseSpans(workload.body(2));
     const later = parseSpans(workload.body(2 + 24 * 3));
     const ids = new Set(spans.map((span) => span.id));

@@ -26,7 +26,7 @@ test('reports a full disk, and later records how many lines were lost', async ()
   const { totalDroppedCount } = file;
   expect(totalDroppedCount).toBeGreaterThan(0);
   rmSync(path);
-  await eventually('the end of the fault', async () => !file.isFailing);
+  await eventually('writes to succeed again', async () => !file.isFailing);
   file.info({ line: 'last' });
   await file.close();
   const written = readFileSync(path, 'utf8').trim().split('\n');

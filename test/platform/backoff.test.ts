@@ -12,7 +12,7 @@ test('grows by a custom factor', () => {
   expect(takeDelays(new Backoff(200, Infinity, 4), 3)).toEqual([200, 800, 3_200]);
 });
 
-test('saturate skips to the maximum, and reset returns to the minimum', () => {
+test('`saturate` skips to the maximum delay, and `reset` returns to the minimum', () => {
   const backoff = new Backoff(100, 500);
   backoff.saturate();
   expect(backoff.delayMs).toBe(500);

@@ -3,14 +3,14 @@ import { expect, test } from 'vitest';
 import { limits } from '../../src/common/limits.ts';
 import { BatchDelayEstimator } from '../../src/platform/batch-delay-estimator.ts';
 
-const { returnMsMin, returnMsMax } = limits;
+const { returnMsMin: minWaitMs, returnMsMax: maxWaitMs } = limits;
 
 function setUp() {
   const time = { nowMs: 1_000 };
   const monotonicMs = (): number => time.nowMs;
   const estimator = new BatchDelayEstimator({ nowMs: monotonicMs, monotonicMs, after: () => () => undefined });
   /** Acknowledges two senders, whose next requests arrive after `ms`. */
-  const returnAfter = (ms: number): void => {
+  const sendAgainAfter = (ms: number): void => {
     estimator.recordAcknowledged(2);
     time.nowMs += ms;
     estimator.recordArrival();
@@ -24,7 +24,7 @@ function setUp() {
     estimator.recordArrival();
     return ms;
   };
-  return { time, estimator, returnAfter, measureWaitMs };
+  return { time, estimator, sendAgainAfter, measureWaitMs };
 }
 
 test('a single sender never waits, and the arrival of the last sender ends the wait', () => {
@@ -35,37 +35,37 @@ test('a single sender never waits, and the arrival of the last sender ends the w
   expect(estimator.waitMs).toBe(0);
   estimator.recordAcknowledged(2);
   estimator.recordArrival();
-  expect(estimator.waitMs).toBe(returnMsMin);
+  expect(estimator.waitMs).toBe(minWaitMs);
   estimator.recordArrival();
   expect(estimator.waitMs).toBe(0);
 });
 
-test('waits twice as long as the senders recently took, within bounds', () => {
-  const { estimator, time, returnAfter, measureWaitMs } = setUp();
-  returnAfter(1);
-  expect(measureWaitMs()).toBe(returnMsMin);
-  returnAfter(5);
+test('waits twice as long as the senders recently took to send again, within bounds', () => {
+  const { estimator, time, sendAgainAfter, measureWaitMs } = setUp();
+  sendAgainAfter(1);
+  expect(measureWaitMs()).toBe(minWaitMs);
+  sendAgainAfter(5);
   estimator.recordAcknowledged(2);
   time.nowMs += 2;
   estimator.recordArrival();
   expect(estimator.waitMs).toBe(8);
-  returnAfter(returnMsMax);
-  expect(measureWaitMs()).toBe(returnMsMax);
+  sendAgainAfter(maxWaitMs);
+  expect(measureWaitMs()).toBe(maxWaitMs);
 });
 
 test.each([
-  ['return too late', ({ returnAfter }: ReturnType<typeof setUp>) => returnAfter(returnMsMax + 1)],
+  ['send again too late', ({ sendAgainAfter }: ReturnType<typeof setUp>) => sendAgainAfter(maxWaitMs + 1)],
   [
-    'do not return',
+    'do not send again',
     ({ estimator, time }: ReturnType<typeof setUp>) => {
       estimator.recordAcknowledged(2);
       estimator.recordArrival();
-      time.nowMs += returnMsMax + 1;
+      time.nowMs += maxWaitMs + 1;
     },
   ],
 ])('stops waiting after senders %s, until they are on time four times in a row', (_name, delaySenders) => {
   const fixture = setUp();
   delaySenders(fixture);
   for (let round = 0; round < 4; round += 1) expect(fixture.measureWaitMs()).toBe(0);
-  expect(fixture.measureWaitMs()).toBe(returnMsMin);
+  expect(fixture.measureWaitMs()).toBe(minWaitMs);
 });

@@ -86,10 +86,11 @@ test('keeps the current certificate if its replacement has expired', async () =>
 test('reports no error if the key and the certificate are replaced one at a time', async () => {
   const files = await open();
   const { certificate, key } = await authority.issueNodeCertificate('n1');
+  const isManual = false;
   writeFileSync(join(directory, 'tls.key'), key);
-  await files.reload(false);
+  await files.reload(isManual);
   writeFileSync(join(directory, 'tls.crt'), certificate);
-  await files.reload(false);
+  await files.reload(isManual);
   expect(lines).toEqual([expect.stringContaining('reloaded the --peer-tls certificates')]);
   expect(files.failureCount).toBe(0);
 });
@@ -101,6 +102,7 @@ test('warns once, 14 days before the certificate expires', async () => {
   const files = await open();
   files.startWatching();
   expect(lines).toEqual([]);
+  // Two days later, run two periodic checks. Each schedules the next timer when it has finished.
   for (nowMs += 2 * dayMs; timers.length < 3;) {
     const due = timers.at(-1);
     const count = timers.length;

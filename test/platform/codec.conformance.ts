@@ -61,7 +61,7 @@ export function describeCodecConformance(name: string, codec: Codec): void {
 
 export function describeRandomConformance(name: string, random: Random): void {
   describe(`Random: ${name}`, () => {
-    it('below stays in range, and returns both extremes', () => {
+    it('`below` returns integers from 0 up to its bound, including both extremes', () => {
       const seenValues = new Set(Array.from({ length: 500 }, () => random.below(7)));
       expect([...seenValues].sort((a, b) => a - b)).toEqual([0, 1, 2, 3, 4, 5, 6]);
       expect(random.below(1)).toBe(0);
@@ -71,7 +71,7 @@ export function describeRandomConformance(name: string, random: Random): void {
       }
     });
 
-    it('bytes returns distinct values of the requested length', () => {
+    it('`bytes` returns distinct values of the requested length', () => {
       expect(random.bytes(0)).toEqual(new Uint8Array(0));
       const distinctValues = new Set(Array.from({ length: 100 }, () => Buffer.from(random.bytes(16)).toString('hex')));
       expect(distinctValues.size).toBe(100);

@@ -2,10 +2,11 @@ import { expect, test } from 'vitest';
 import { createContentionDetector } from '../../src/platform/real/cpu-contention.ts';
 import { ManualClock } from '../support/manual-clock.ts';
 
-test('reports contention while the last interval had a long wait for a CPU', () => {
+test('reports contention if the process waited long for a CPU in the last complete sampling interval', () => {
   const clock = new ManualClock();
   let waitMs = 5_000;
   const isContended = createContentionDetector(clock, () => waitMs);
+  /** Advances the clock by `elapsedMs`, of which the process spent `waitedMs` waiting for a CPU. */
   const observe = (elapsedMs: number, waitedMs: number): boolean => {
     clock.advance(elapsedMs);
     waitMs += waitedMs;

@@ -1,7 +1,10 @@
 /**
  * A differential test of the simulated disk. Real LevelDB files are truncated, zeroed, bit-flipped and deleted, and the
- * simulated disk must be able to reproduce every outcome, so that the simulator's results hold on real disks (rule I2).
- * `SEED=n` repeats a run.
+ * simulated disk must be able to reproduce every outcome, so that the simulator's results hold on real disks (rule I2
+ * in docs/protocol.md). damage/possible-faults.ts describes the faults, such as `cutLog` and `forget`. `SEED=n` repeats
+ * a run.
+ *
+ * Cited invariants are in test/sim/invariants.ts.
  */
 import { cpSync, existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -28,8 +31,8 @@ import { buildStores, type RealStore } from './damage/stores.ts';
 const damagesPerFile = Number(process.env['DAMAGES'] ?? (isDeep ? 9 : 2));
 const setupTimeoutMs = 600_000 + damagesPerFile * 10_000;
 /**
- * `all` verifies these small logs completely, like the newest part of a real log. `end` leaves most of each log
- * unverified.
+ * How many bytes at the end of a log are verified when it is opened. `all` covers these small logs completely, and
+ * `end` leaves most of each log unverified, as in production.
  */
 const verifyBytes = { all: limits.logVerifyBytes, end: 8 * 1024 };
 
@@ -114,7 +117,7 @@ function formatOutcomeCounts(allCases: readonly Case[]): string {
     const row = counts.get(`${kind} ${method}`) ?? new Map<string, number>();
     counts.set(`${kind} ${method}`, row);
     const storeOutcomes =
-      faults === null ? ['unexplained'] : faults.length === 0 ? ['whole'] : faults.map(({ fault }) => fault);
+      faults === null ? ['unexplained'] : faults.length === 0 ? ['intact'] : faults.map(({ fault }) => fault);
     const wrongEntryLabels =
       log?.wrongEntry === null || log === null
         ? []
@@ -175,12 +178,12 @@ describe(`damaged LevelDB files, seed ${seed}`, () => {
     expect(cases.filter(({ faults }) => faults?.length === 0).length).toBeGreaterThanOrEqual(5);
   });
 
-  it('show more faults than lost batches and flipped bits', () => {
+  it('sometimes produce outcomes that lost batches and flipped bits alone cannot explain', () => {
     expect(listImpossibleOutcomes(() => ['lose', 'cutLog', 'vanish', 'flipBit'])).not.toEqual([]);
   });
 });
 
-describe('the classification of a real store', () => {
+describe('explainOutcome on a real store', () => {
   const getStore = (name: string): RealStore => {
     const store = stores.find((candidate) => candidate.name === name);
     if (store === undefined) throw new Error(`there is no store ${name}`);
@@ -258,8 +261,8 @@ describe('the block log on damaged files', () => {
     ).toEqual([]);
   });
 
-  // The log can still return a replaced entry before its verified tail, or if a damaged table makes get and scans
-  // disagree. Raft detects that from the entry's term: see test/store/log/replaced-entry.test.ts.
+  // The log can still return a replaced entry from below its verified tail, or if a damaged table makes point lookups
+  // and scans disagree. Raft detects such an entry by its term: see test/store/log/replaced-entry.test.ts.
   it('never returns an entry that a conflict replaced, if the log was fully verified and no table is damaged', () => {
     const verified = listOpenedLogs().filter(({ kind, log }) => kind !== 'table' && log.verified === 'all');
     expect(
@@ -267,7 +270,7 @@ describe('the block log on damaged files', () => {
     ).toEqual([]);
   });
 
-  deepTest('returns no entries without its base record', () => {
+  deepTest('returns no entries if its base record is lost', () => {
     const withoutBase = listOpenedLogs().filter(({ outcome }) => !outcome.isBootstrapped);
     expect(withoutBase.length).toBeGreaterThan(0);
     expect(withoutBase.filter(({ outcome }) => outcome.entries.length > 0)).toEqual([]);

@@ -231,6 +231,7 @@ export function describeSlotFileConformance(name: string, open: () => Promise<Di
 
 export function describeDiskSpaceConformance(name: string, open: () => Promise<DiskSubject>): void {
   describe(`DiskSpace: ${name}`, () => {
+    // The ballast is a file that reserves space. A node deletes it to recover from a full disk.
     it('the ballast grows by the requested size, survives a restart, and is released all at once', async () => {
       const subject = await open();
       await subject.drive(async () => {

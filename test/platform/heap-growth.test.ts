@@ -1,4 +1,4 @@
-/** Tests a node's heap tuning. It changes V8's flags, so it runs in a child process. */
+/** Tests a node's heap tuning. The tuning changes V8's flags, so the test runs in a child process. */
 import { execFileSync } from 'node:child_process';
 import { expect, test } from 'vitest';
 import { MiB } from '../../src/common/units.ts';
@@ -18,6 +18,6 @@ test('allocates short-lived objects in the young generation after the same code 
     process.stdout.write(String(getOldBytes() - startBytes));`;
   const flags = ['--max-semi-space-size=4', '--single-threaded', '--expose-gc', '--input-type=module'];
   const growthBytes: unknown = JSON.parse(String(execFileSync(process.execPath, [...flags, '--eval', script])));
-  // With pretenuring, the old generation grows by 8 MB.
+  // With V8's allocation-site pretenuring, the objects of `decode` would go straight to the old generation: 8 MB.
   expect(growthBytes).toBeLessThan(1 * MiB);
 });

@@ -1,4 +1,7 @@
-/** Tests how the heap's headroom follows the allocation rate. */
+/**
+ * Tests how the heap's headroom follows the allocation rate. The headroom is the percentage by which the heap may grow
+ * before V8 starts the next full collection.
+ */
 import { execFileSync } from 'node:child_process';
 import { expect, test } from 'vitest';
 import { limits } from '../../src/common/limits.ts';
@@ -7,7 +10,7 @@ import { HeapHeadroom } from '../../src/platform/real/heap-headroom.ts';
 const maxPercent = 300;
 const stepMs = 100;
 
-/** Models V8, which starts a full collection when the heap has grown by the headroom that the previous one read. */
+/** Models V8, which reads the headroom setting at each full collection, and uses it to schedule the next one. */
 class HeapModel {
   #setting = 0;
   readonly headroom = new HeapHeadroom(maxPercent, (percent) => {
@@ -15,7 +18,7 @@ class HeapModel {
   });
   #cyclePercent = this.#setting;
 
-  /** Allocates garbage for `cycles` full collections, and returns the headroom that the last one chose. */
+  /** Allocates garbage until `cycles` full collections have run, and returns the headroom for the next cycle. */
   allocate(percentPerSecond: number, cycles: number): number {
     for (let cycle = 0; cycle < cycles; cycle += 1) {
       const steps = Math.floor((1_000 * this.#cyclePercent) / percentPerSecond / stepMs);

@@ -43,7 +43,8 @@ test('damage is reported for exactly the tables that LevelDB uses', async () => 
   await store.close();
   const used = Array.from(listing.matchAll(/^ (\d+):/gm), ([, number = '']) => `${number.padStart(6, '0')}.ldb`);
   expect(used.length).toBeGreaterThan(0);
-  // Most of these numbers belong to tables that a compaction has replaced.
+  // Write a corrupt table under every file number. Most numbers are unused, or belong to tables that were compacted
+  // away.
   for (let number = 1; number <= 500; number += 1)
     writeFileSync(join(path, `${String(number).padStart(6, '0')}.ldb`), 'x');
   expect(await listFaultyFiles(path)).toEqual(used.toSorted());

@@ -9,7 +9,7 @@ const respondWith = (text: string): Server =>
   createServer((_, response) => response.setHeader('connection', 'close').end(text));
 const getPort = (server: Server): number => (server.address() as AddressInfo).port;
 const [origin, proxy] = [respondWith('direct'), respondWith('proxied')];
-// Every tunnel ends at the proxy itself.
+// The proxy connects every CONNECT tunnel back to itself, so a tunneled request also gets the response `proxied`.
 proxy.on('connect', (_, socket) => {
   const inner = connect(getPort(proxy), '127.0.0.1').on('error', () => socket.destroy());
   socket.on('error', () => inner.destroy()).write('HTTP/1.1 200 OK\r\n\r\n');

@@ -95,12 +95,13 @@ describe('data directory', () => {
 
   it('completes a store removal that a crash interrupted', async () => {
     const { disk } = await openRealPlatform({ dataDir });
+    // A store is renamed to NAME.gone before its files are deleted.
     await (await disk.openKeyValue('index.gone')).close();
     await openRealPlatform({ dataDir });
     expect(await readdir(dataDir)).toEqual([]);
   });
 
-  it('has a ballast file that is neither sparse nor compressible', async () => {
+  it('reserves space with a ballast file that is neither sparse nor compressible', async () => {
     const { disk } = await openRealPlatform({ dataDir });
     await disk.space.addBallast(1 << 20);
     const path = join(dataDir, 'ballast');
@@ -179,7 +180,7 @@ describe('behavior outside the conformance suites', () => {
   });
 
   it('listens on all interfaces, even if the port is taken at another address', async () => {
-    // A port that the kernel chooses for one address may be in use at another.
+    // The port must be free at every address, which listening on port 0 at one address would not guarantee.
     const port = await allocatePort();
     const other = createServer().listen(port, '127.0.0.53');
     await once(other, 'listening');
@@ -252,7 +253,8 @@ describe('a LevelDB store without a valid CURRENT file', () => {
       code: 'damaged',
       message: expect.stringMatching(/CURRENT file is missing or invalid.*Write the line MANIFEST-\d+ to/),
     });
-    // If a handle had been created anyway, it would open itself during this delay.
+    // A `Level` instance opens automatically. If one had been created anyway, it would modify the files during this
+    // delay.
     await new Promise((resolve) => setTimeout(resolve, 50));
     expect((await readdir(path)).toSorted()).toEqual(before);
     await writeFile(join(path, 'CURRENT'), originalContent);

@@ -60,7 +60,10 @@ test('a limiter skips a task whose deadline expired in the queue', async () => {
 });
 
 describe('tenants', () => {
-  /** Queues one request for each selection, releases the oldest permit repeatedly, and returns the order of grants. */
+  /**
+   * Queues one request for each space-separated selection of tenants, where `a|x` selects tenants a and x. Then
+   * releases the oldest permit repeatedly, and returns the selections in the order in which they were granted.
+   */
   async function listGrants(permits: number, selections: string, method: string): Promise<string> {
     const { semaphore } = createSemaphore(permits);
     const grants: string[] = [];
@@ -80,9 +83,14 @@ describe('tenants', () => {
 
   describe.each(['acquire', 'createLimiter'])('%s', (method) => {
     test.each([
-      ['a tenant gets at most half while another waits', 4, 'a a a a a a a a b b b', 'a a a a b b a a b a a'],
+      [
+        'a tenant gets at most half of the permits while another waits',
+        4,
+        'a a a a a a a a b b b',
+        'a a a a b b a a b a a',
+      ],
       ['tenants take turns on a single permit', 1, 'a a a b b c', 'a b a c b a'],
-      ['selecting more tenants gains no permits', 2, 'a a a|x a|y b', 'a a b a|x a|y'],
+      ['a tenant gets no extra permits by selecting other tenants too', 2, 'a a a|x a|y b', 'a a b a|x a|y'],
     ])('%s', async (_, permits, selections, grants) => {
       expect(await listGrants(permits, selections, method)).toBe(grants);
     });

@@ -2,9 +2,14 @@
  * Regression tests for the read and liveness bugs of other Raft implementations (known-bugs.ts). The parts that the
  * core cannot guarantee alone are tested elsewhere:
  *
- *   bug r6   a pause between check and response   read-gate test: no lease; the index is confirmed after the request
- *   bug r8   lost requests and replies            read-gate test: retried under a new leader, rejected at the deadline
- *   bug l12  every proposal ends exactly once     proposals test: committed, lost (and proposed again) or unknown
+ *   bug r6   a read is paused past its deadline     test/replication/replica/read-index-queue.test.ts
+ *   bug r8   read requests or replies are lost      test/replication/replica/read-index-queue.test.ts
+ *   bug l12  every proposal resolves exactly once   test/replication/replica/proposals.test.ts
+ *
+ * A *round* is a numbered heartbeat that confirms reads (ReadIndex). A *session* numbers a leader's replication to one
+ * follower, so that replies from before the follower's restart are ignored.
+ *
+ * Cited rules are in docs/protocol.md.
  */
 import { describe, expect, test } from 'vitest';
 import {
@@ -250,7 +255,7 @@ describe('liveness', () => {
     expect(takeSent(replica)).toMatchObject([{ type: 'heartbeat', to: '2', commit: 2 }]);
   });
 
-  test('notifies the sender of a block of its commit immediately, and other followers with the next heartbeat', () => {
+  test('sends a commit immediately to the follower that forwarded the entry, and to others with the next heartbeat', () => {
     const { replica, term } = createEstablishedLeader();
     replica.proposeFrom('3', 'a');
     persist(replica);

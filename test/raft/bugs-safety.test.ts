@@ -2,14 +2,15 @@
  * Regression tests for the election and persistence bugs of other Raft implementations (known-bugs.ts). The parts that
  * the core cannot guarantee alone are tested elsewhere:
  *
- *   bug e2   term, vote and tail in one write      hard-state test: a crash at every write boundary
- *   bug e3   no vote is sent before it is durable  driver test: held messages (here the harness enforces it)
- *   bug e7   entries never outlive their term      driver and recovery tests: log batch, crash, hard state
- *   bug e8   batches complete in order             driver test: only one log batch is in flight
- *   bug e10  acknowledgement by a single node      driver test: a crash after the acknowledgement
- *   bug e14  unreadable entries                    append-sender test: a failed read sends nothing
- *   bug e15  a wiped disk under the same ID        bootstrap and handshake tests: a new incarnation
- *   bug e16  acknowledgement without fsync         block-log test on a disk that loses unsynced writes; simulator
+ *   bug e2   the term and vote are written atomically    test/store/log/hard-state.test.ts
+ *   bug e3   no vote is sent before it is durable        the simulator (test/sim/plants.ts)
+ *   bug e10  only durable entries are committed          the simulator
+ *   bug e14  unreadable entries are never skipped        test/replication/replica/append-sender.test.ts
+ *   bug e15  a wiped disk never returns as its voter     the simulator
+ *   bug e16  entries are acknowledged only after fsync   the simulator
+ *
+ * A replica's *durable tail* is the last log position that it has acknowledged. If its disk loses entries up to there,
+ * that position becomes its *lost tail* until the log has caught up again (rule A2 in docs/protocol.md).
  */
 import { describe, expect, test } from 'vitest';
 import {

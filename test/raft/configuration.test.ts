@@ -1,4 +1,8 @@
-/** Tests configuration changes, and which configuration is in effect at each point of a log (rule G4). */
+/**
+ * Tests configuration changes, and which configuration is in effect at each point of a log (rule G4 in
+ * docs/protocol.md). A replica ID such as `n3#c` is a node ID and the incarnation of its data directory, so `n3#d` is
+ * node n3 with a new disk.
+ */
 import { describe, expect, test } from 'vitest';
 import {
   applyConfigurationChange,
@@ -107,19 +111,20 @@ describe('configurations in the log', () => {
     payload: Uint8Array.of(index),
     hash: asHash(`${index}`),
   });
-  const openLog = (withLearner: number): RaftLog =>
+  /** Opens an empty log whose latest committed configuration has the given index. */
+  const openLog = (committedIndex: number): RaftLog =>
     new RaftLog({
       base: {
         position: { ...emptyLog, hash: asHash('0') },
         timeMs: 0,
-        configuration: configurationAt(withLearner),
-        configurationIndex: asIndex(withLearner),
+        configuration: configurationAt(committedIndex),
+        configurationIndex: asIndex(committedIndex),
         formatLevel: 1,
       },
       last: { ...emptyLog, hash: asHash('0') },
       runs: [],
       commit: asIndex(0),
-      configurations: [{ index: asIndex(withLearner), configuration: configurationAt(withLearner) }],
+      configurations: [{ index: asIndex(committedIndex), configuration: configurationAt(committedIndex) }],
       formatLevel: { level: 1, written: 1, raises: [] },
       decodeConfiguration: ([index = 0]) => configurationAt(index),
     });

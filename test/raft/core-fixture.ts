@@ -110,9 +110,13 @@ export const heartbeatReply = (message: SenderOptions & { round: number; session
   round: message.round,
 });
 
-/** When replica 1 becomes the leader, it assigns sessions 1, 2, ... to followers 2, 3, ... */
+/**
+ * A leader ignores replies that do not echo its current replication session with the follower. When replica 1 becomes
+ * the leader, it assigns sessions 1, 2, ... to followers 2, 3, ...
+ */
 const getDefaultSession = (from = '2'): number => Number(from) - 1;
 
+/** `last` is the [index, term] of the candidate's last entry. */
 export const voteRequest = (
   message: SenderOptions & { last: readonly [number, number]; type?: 'vote' | 'pre-vote'; transfer?: boolean },
 ): Vote | PreVote => {
@@ -149,6 +153,7 @@ export function makeCandidate(replica: TestReplica, preVoters: readonly string[]
   return replica.raft.term;
 }
 
+/** Wins an election with the given voters, and returns the term. */
 export function makeLeader(replica: TestReplica, voters: readonly string[] = ['2']): number {
   const term = makeCandidate(replica, voters);
   for (const from of voters) replica.step(voteReply({ from, term }));

@@ -1,4 +1,9 @@
-/** Tests when a raised format level takes effect, and how truncation undoes it (rule B4). */
+/**
+ * The format level is the cluster-wide version of the entry and message formats. A *raise* is a log entry that
+ * increases it. Tests when a raise takes effect, and how truncation undoes it (rule B4 in docs/protocol.md).
+ *
+ * Cited invariants are in test/sim/invariants.ts.
+ */
 import { expect, test } from 'vitest';
 import { asHash, asReplicaId } from '../../src/raft/types.ts';
 import { encodeMode } from '../../src/store/log/log-metadata.ts';
@@ -34,15 +39,15 @@ test('a raise takes effect on each replica once committed, and blocks membership
 test('a leader appends no entry of a newer kind before the raise to its level is committed (invariant U2)', () => {
   const cluster = createCluster();
   const leader = cluster.at(1);
-  const toAp = { kind: 'mode', payload: encodeMode(1), payloadHash: asHash('00000001') } as const;
-  expect(() => leader.raft.propose([toAp])).toThrow('cannot append a mode entry at format level 1');
+  const modeSwitch = { kind: 'mode', payload: encodeMode(1), payloadHash: asHash('00000001') } as const;
+  expect(() => leader.raft.propose([modeSwitch])).toThrow('cannot append a mode entry at format level 1');
   leader.raiseFormatLevel(2);
-  expect(() => leader.raft.propose([toAp])).toThrow('cannot append a mode entry at format level 1');
+  expect(() => leader.raft.propose([modeSwitch])).toThrow('cannot append a mode entry at format level 1');
   cluster.stabilize();
-  expect(leader.raft.propose([toAp])).toBe('appended');
+  expect(leader.raft.propose([modeSwitch])).toBe('appended');
 });
 
-test("the next leader discards an uncommitted raise, but the old leader's highest written level remains", () => {
+test('the next leader discards an uncommitted raise, but the old leader still records that it wrote the higher level', () => {
   const cluster = createCluster();
   cluster.setDisconnected(2, 3);
   cluster.at(1).raiseFormatLevel(2);

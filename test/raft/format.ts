@@ -1,4 +1,7 @@
-/** Formats replicas, messages and entries for scenario output, one line each. A position is written as `index@term`. */
+/**
+ * Formats replicas, messages and entries for scenario output, one line each. `5@2` is index 5 in term 2, `t2` is a
+ * term, and `s1` is a replication session. The files in scenarios/ contain this output, so it must not change.
+ */
 import type { Message } from '../../src/raft/message.ts';
 import type { Entry, LogIndex, Term, LogWrite } from '../../src/raft/types.ts';
 import { formatMembers, type TestReplica, getTail, formatPayload } from './test-replica.ts';
@@ -53,6 +56,7 @@ function formatMessageBody(message: Message): string {
   return `${message.requestId} ${message.index === null ? 'not confirmed' : `index=${message.index}`}`;
 }
 
+/** `begin anew` means that a snapshot replaces the whole log. */
 export function formatWrite(write: LogWrite): string {
   if ('base' in write)
     return `${write.replacesLog ? 'begin anew' : 'trim'} after ${formatPosition(write.base.position)}`;

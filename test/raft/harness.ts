@@ -2,8 +2,10 @@
  * Runs scripted scenarios against real Raft cores. The script delivers each message and completes each disk write
  * explicitly. The commands are described in scenarios/README.md.
  *
- * Like the real driver, the harness holds back a message until the term and vote that it depends on are durable (bug
- * e3). An attempt to deliver it prints `held: ballot not durable`.
+ * Like a real node, the harness holds back a message until the term and vote that it depends on are durable (bug e3 in
+ * known-bugs.ts). An attempt to deliver such a message prints `held: ballot not durable`. In commands and output,
+ * `ballot` means the term and vote, and `promise` means the durable tail: the last log position that a replica has
+ * acknowledged.
  */
 import type { Message } from '../../src/raft/message.ts';
 import { InvariantError } from '../../src/raft/invariant.ts';
@@ -254,7 +256,8 @@ export class Harness {
 
   #delay(messages: readonly SentMessage[]): void {
     for (const sent of messages) {
-      if (this.#isHeld(sent)) throw new Error(`held, so it is not on its way: ${formatMessage(sent.message)}`);
+      if (this.#isHeld(sent))
+        throw new Error(`cannot delay a message that is still held back: ${formatMessage(sent.message)}`);
       this.#remove(sent);
       this.#delayed.push(sent);
     }
@@ -287,7 +290,7 @@ export class Harness {
       if (writing.length === 0 && ready.length === 0) return;
       for (const sent of ready) this.#deliver(sent);
     }
-    throw new Error('it does not become stable');
+    throw new Error('the cluster did not stabilize within 1,000 rounds');
   }
 
   #propose(replica: TestReplica, payloads: readonly string[]): void {

@@ -19,10 +19,12 @@ export interface Coverage {
   transfers: number;
   committed: number;
   truncations: number;
-  /** Base changes, by a trim or by a snapshot that replaced the log. */
+  /** Log prefixes that were discarded by a trim entry. */
   trims: number;
+  /** Snapshots that replaced a follower's log. */
   installs: number;
   crashes: number;
+  /** Restarts at which a disk lost entries, and the number of times that such a replica caught up again. */
   entryLosses: number;
   recovered: number;
   readsConfirmed: number;
@@ -138,7 +140,7 @@ export class InvariantChecker implements Checker {
     const { match } = message.result;
     assertInvariant(
       match <= replica.disk.entries.length,
-      () => `${formatMessage(message)} acknowledges what is not durable`,
+      () => `${formatMessage(message)} acknowledges an entry that is not durable`,
     );
     assertInvariant(
       match === 0 || replica.disk.entries[match - 1]?.hash === replica.entries[match - 1]?.hash,
@@ -161,7 +163,7 @@ export class InvariantChecker implements Checker {
     this.#transferTerms.add(message.term);
     assertInvariant(
       this.#timeoutNowSent.has(`${replica.id} ${message.term - 1} ${lastIndex}`),
-      () => `${formatMessage(message)}: no leader of the term before asked for it`,
+      () => `${formatMessage(message)}: the leader of the previous term sent no matching TimeoutNow`,
     );
   }
 
@@ -197,7 +199,7 @@ export class InvariantChecker implements Checker {
     );
     assertInvariant(
       raft.last.index === replica.entries.length,
-      () => `${replica.id}: the core and its log disagree about the end`,
+      () => `${replica.id}: the last index of the core differs from that of its log`,
     );
     if (before !== undefined) {
       assertInvariant(

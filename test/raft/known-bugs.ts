@@ -2,15 +2,17 @@
  * Bugs that have occurred in other Raft implementations and in the systems built on them. Code and tests cite them as
  * `bug e1`.
  *
- * Each must be cited by a test title, a scenario or a planted bug (test/sim/plants.ts) that shows that Quorate does not
- * have it. The terms are explained in docs/architecture.md.
+ * To show that Quorate does not have them, each must be cited by a test title, a scenario or a planted bug
+ * (test/sim/plants.ts). docs/architecture.md explains the terms.
+ *
+ * Cited rules are in docs/protocol.md.
  */
 export const knownBugs = {
   // Elections and persistence
   e1: 'an entry from an earlier term was committed because a majority held it, although a later leader could still replace it',
   e2: 'the term and vote were written separately, so a crash between the writes allowed a second vote in one term',
   e3: "a vote request was sent before the candidate's own vote was durable, or even though writing it had failed",
-  e4: 'a candidate that stepped down within its term lost its record of its vote',
+  e4: 'a candidate that stepped down within its term cleared its vote',
   e5: 'the up-to-date check was wrong: it used only the index, or rejected a log only if both index and term were behind',
   e6: 'a fast path for heartbeats changed the term in the middle of an append, which resulted in two leaders',
   e7: 'the term reached the disk after entries of that term',
@@ -40,8 +42,8 @@ export const knownBugs = {
   // Membership
   m1: 'two changes made by two leaders from the same configuration were both committed',
   m2: 'a single count was used for both majorities of a joint configuration',
-  m3: 'the end of a joint configuration was proposed twice',
-  m4: 'a new leader ended a joint configuration that was not committed',
+  m3: 'the entry that leaves a joint configuration was proposed twice',
+  m4: 'a new leader left a joint configuration that was not committed',
   m5: 'voters could not elect a leader because they had not learned that their latest configuration was committed',
   m6: 'a learner that had not learned of its promotion refused to vote',
   m7: 'a removed leader kept sending heartbeats while it dropped proposals',

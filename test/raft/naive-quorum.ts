@@ -8,7 +8,7 @@ export function getNaiveQuorumValue(values: readonly number[]): number {
   return 0;
 }
 
-/** The election is decided if every combination of the missing votes gives the same result. */
+/** `undefined` is a missing vote. The election is decided if all outcomes of the missing votes give the same result. */
 export function countVotesNaively(votes: readonly (boolean | undefined)[]): 'won' | 'lost' | 'pending' {
   const missingIndex = votes.indexOf(undefined);
   if (missingIndex < 0) return votes.filter((vote) => vote === true).length * 2 > votes.length ? 'won' : 'lost';

@@ -3,13 +3,13 @@
  * already make. The remaining statements are covered elsewhere:
  *
  *   leaders send heartbeats; silence starts an election    figure 2, paper.test.ts
- *   an election: new term, own vote, requests to all       figure 2; here a pre-vote comes first (thesis 9.6)
+ *   a candidate increments its term and requests votes     figure 2; here a pre-vote comes first (thesis 9.6)
  *   the winner becomes leader and notifies all servers     figure 2, "upon election"
  *   a candidate follows a leader of the same term          figure 2
  *   at most one leader in a term                           figure 3, paper-safety.test.ts
  *   a split vote lasts until the candidates time out       differs: a candidate that cannot win becomes a follower,
  *                                                          and one candidate retries early (split-votes.test.ts)
- *   ranking the candidates was tried and abandoned         no candidate defers to another (split-votes.test.ts)
+ *   the authors tried ranking candidates, and gave it up   no candidate defers to another (split-votes.test.ts)
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
@@ -91,7 +91,7 @@ describe('5.2 followers', () => {
 });
 
 describe('5.2 candidates', () => {
-  test('does not increase its term while a majority ignores or rejects its pre-vote (differs: thesis 9.6)', () => {
+  test('does not increase its term while a majority ignores or rejects its pre-vote (thesis 9.6, unlike the paper)', () => {
     const replica = createReplica(createDisk({ term: 3 }));
     advanceTicks(replica, 40);
     for (const from of ['2', '3']) replica.step(preVoteReply({ from, term: 3, granted: false }));
@@ -207,7 +207,7 @@ describe('5.2 candidates', () => {
       }
     }
     expect(Math.max(...wins)).toBe(1);
-    // A candidate needs two of the three other votes, which it gets in 7 of the 27 combinations.
+    // Each of the two candidates gets the two other votes that it needs in 7 of the 27 combinations.
     expect(wins.filter((count) => count === 1)).toHaveLength(14);
   });
 
@@ -261,7 +261,7 @@ describe('5.2 messages from a leader', () => {
     expect(makeCandidate(replica)).toBe(5);
     takeSent(replica);
     replica.step(message);
-    // The rejection carries only the newer term, so the old leader cannot count it for anything.
+    // The reply carries the newer term and no session, so the old leader cannot mistake it for an acknowledgement.
     expect(takeSent(replica)).toMatchObject([{ to: '3', type: 'heartbeat-reply', term: 5, session: 0 }]);
     expect(replica.raft).toMatchObject({ role: 'candidate', term: 5, vote: '1' });
     replica.step(voteReply({ term: 5 }));
@@ -339,7 +339,7 @@ describe('5.2 split votes', () => {
     expect(cluster.replicas.map(({ raft }) => [raft.term, raft.vote])).toEqual(createEmptyDisks(4).map(() => [1, '3']));
   });
 
-  test('draws a new timeout for each election, and waits for all of it', () => {
+  test('draws a new timeout for each election, and campaigns only when it has elapsed', () => {
     const draws = [0, 3, 1, 2, 0];
     const replica = createReplica(createDisk({}), 3, { randomBelow: () => draws.shift() ?? 0 });
     const campaigns: number[] = [];

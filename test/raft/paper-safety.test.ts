@@ -11,14 +11,14 @@
  *   5.4.2  other algorithms renumber entries and send more of them    about other algorithms
  *   5.4.3  step 1: leaders never remove entries                       figure 3, leader append-only
  *   5.4.3  step 2: the holders and the voters overlap                 properties.test.ts, quorum
- *   5.4.3  steps 7, 8: the leader of the later last term had it       figure 3, leader completeness and log matching
- *   5.4.3  entries are applied in log order                           differs: the core reports a monotonic commit
- *                                                                     index, and the driver applies (invariant O3)
+ *   5.4.3  steps 7, 8: a log with a later last term has the entry     figure 3, leader completeness and log matching
+ *   5.4.3  entries are applied in log order                           the simulator, because the core only reports a
+ *                                                                     commit index and applies nothing
  *
  * Two leaders in one term require a rare race: only about one random schedule in 400 exposes a planted double vote. The
  * exhaustive vote test in paper-elections.test.ts finds it every time.
  *
- * Voters that compare candidates with a lost tail (rule A2) are covered by scenarios/recovering-*.txt.
+ * scenarios/recovering-*.txt cover voters whose disk has lost acknowledged entries (rule A2 in docs/protocol.md).
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
@@ -75,7 +75,7 @@ function assertAlwaysHolds(createProperty: (replicas: readonly TestReplica[]) =>
     }),
     { numRuns: 60, interruptAfterTimeLimit: hangTimeoutMs, markInterruptAsFailure: true },
   );
-  // Even truncations, the rarest case, occur about 40 times.
+  // Guard against schedules that never exercise the property. The rarest event, a truncation, occurs about 40 times.
   expect(checked).toBeGreaterThan(5);
 }
 
@@ -294,7 +294,8 @@ describe('5.4.3 safety argument', () => {
     assertAlwaysHolds((replicas) => new SameLastTermIsPrefix(replicas)));
 
   test('an indirectly committed entry is also present in the logs of later leaders', () => {
-    // Figure 8 (e): replica 1 commits 2@2 together with 3@4, so replica 5, which has 2@3, can no longer win.
+    // Figure 8 (e), with entries as index@term: replica 1 commits 2@2 together with 3@4, so replica 5, which has 2@3,
+    // can no longer win.
     const cluster = new SmallCluster(
       [[1, 2], [1, 2], [1], [1], [1, 3]].map((entryTerms) => createDisk({ terms: entryTerms, term: 3, commit: 1 })),
     );

@@ -25,7 +25,7 @@ describe('AppendEntries, receiver', () => {
   test('1. reply false if term < currentTerm', () => {
     const replica = createReplica(createDisk({ terms: [1], term: 3 }));
     replica.step(appendRequest({ term: 2, previous: [1, 1], entries: createLog([1, 2]).slice(1) }));
-    // The reply carries only the newer term, so the old leader cannot count it for anything.
+    // The reply carries the newer term and no session, so the old leader cannot mistake it for an acknowledgement.
     expect(takeSent(replica)).toMatchObject([{ type: 'heartbeat-reply', term: 3, round: 0, session: 0 }]);
     expect(replica.raft.last.index).toBe(1);
   });

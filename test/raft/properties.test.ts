@@ -1,4 +1,7 @@
-/** Property-based tests that compare the pure parts of the core with naive implementations. */
+/**
+ * Property-based tests that compare the pure parts of the core with naive implementations.
+ * Cited bugs are in known-bugs.ts.
+ */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { createVoterConfiguration } from '../../src/raft/configuration.ts';
@@ -81,7 +84,7 @@ const openLog = (entries: readonly Entry[], base: LogPosition = emptyLog, commit
   });
 
 describe('log', () => {
-  test('termAt and lastIndexWithTermAtMost agree with a plain array of terms, for any base', () => {
+  test('termAt and lastIndexWithTermAtMost agree with a plain array of terms, wherever the log is trimmed', () => {
     fc.assert(
       fc.property(
         arbitraryTerms(12),

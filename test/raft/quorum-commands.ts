@@ -10,8 +10,8 @@ import { getNaiveQuorumValue, countVotesNaively } from './naive-quorum.ts';
  */
 export function runCommitIndexCommand(tokens: readonly string[]): string {
   const voterSets = splitVoterSets(tokens).map(parseMatchIndexes);
-  const core = getJointQuorumValue(voterSets, (match) => match);
-  return formatIfEqual(core, Math.min(...voterSets.map(getNaiveQuorumValue)));
+  const commitIndex = getJointQuorumValue(voterSets, (match) => match);
+  return formatCheckedResult(commitIndex, Math.min(...voterSets.map(getNaiveQuorumValue)));
 }
 
 /** A `|` separates the two voter sets of a joint configuration. */
@@ -41,7 +41,7 @@ export function runVoteResultCommand(tokens: readonly string[]): string {
   );
   const naive = voterSets.map(countVotesNaively);
   const joint = naive.includes('lost') ? 'lost' : naive.includes('pending') ? 'pending' : 'won';
-  return formatIfEqual(countJointVotes(voters, votesByVoter), joint);
+  return formatCheckedResult(countJointVotes(voters, votesByVoter), joint);
 }
 
 function parseVotes(tokens: readonly string[]): (boolean | undefined)[] {
@@ -51,7 +51,8 @@ function parseVotes(tokens: readonly string[]): (boolean | undefined)[] {
   });
 }
 
-function formatIfEqual<Value extends number | string>(core: Value, naive: Value): string {
-  if (core !== naive) throw new Error(`the core says ${core}, the definition ${naive}`);
+/** Throws if the core's result differs from the oracle's. */
+function formatCheckedResult<Value extends number | string>(core: Value, naive: Value): string {
+  if (core !== naive) throw new Error(`the core returned ${core}, but the oracle returned ${naive}`);
   return `${core}`;
 }

@@ -10,8 +10,8 @@ import { defaultOptions, createDisk, TestReplica, type TestReplicaOptions, type 
 import { Violation, type Checker } from './checker.ts';
 
 /**
- * Generates schedules of any length up to twice `meanLength`, so that failures shrink to a few actions. Bias is
- * disabled, because small numbers are not special.
+ * Generates schedules of any length up to twice `meanLength`, so that failures shrink to a few actions. fast-check's
+ * bias toward small numbers is disabled, because it would only make some actions more likely.
  */
 export const arbitrarySchedule = (meanLength: number): fc.Arbitrary<readonly number[]> =>
   fc.noBias(fc.array(fc.nat({ max: 2 ** 31 - 1 }), { maxLength: 2 * meanLength, size: 'max' }));
@@ -52,7 +52,7 @@ export class RandomCluster {
     for (const replica of this.#replicas) this.#collectOutput(replica);
   }
 
-  /** Performs the action that `choice` encodes. */
+  /** The last three digits of `choice` select the kind of action. The others, `pick`, select its replica or message. */
   step(choice: number): void {
     this.coverage.steps += 1;
     const kind = choice % 1000;
@@ -79,8 +79,8 @@ export class RandomCluster {
   }
 
   /**
-   * Ends all faults, and requires the cluster to elect a leader and converge on one committed log. Do not use it if
-   * disks can lose entries.
+   * Ends all faults, and requires the cluster to elect a leader and converge on one committed log. That is not
+   * guaranteed if disks can lose entries.
    */
   heal(): void {
     this.#cutLinks.clear();
@@ -154,6 +154,7 @@ export class RandomCluster {
     if (replica !== undefined) this.#persist(replica, Math.floor(pick / 8));
   }
 
+  /** Depending on `pick`, completes all pending writes, only the oldest log write, or only the term and vote. */
   #persist(replica: TestReplica, pick: number): void {
     this.#act(replica, () => {
       const part = pick % 3;
@@ -196,7 +197,7 @@ export class RandomCluster {
 
   #findLatestLeader(): TestReplica | undefined {
     const leaders = this.#replicas.filter((replica) => replica.isRunning && replica.raft.role === 'leader');
-    return leaders.toSorted((remaining, right) => right.raft.term - remaining.raft.term)[0];
+    return leaders.toSorted((left, right) => right.raft.term - left.raft.term)[0];
   }
 
   #isolate({ id }: TestReplica): void {

@@ -1,4 +1,7 @@
-/** Tests the hard state of a replica while a new base is waiting for a slow disk (rules A1, G4). */
+/**
+ * Tests the hard state of a replica that has applied a trim, but whose slow disk has not yet stored the new base: the
+ * record after which the trimmed log starts (rules A1, G4 in docs/protocol.md).
+ */
 import { expect, test } from 'vitest';
 import { silentLogger } from '../../src/common/logger.ts';
 import type { KeyValueStore } from '../../src/platform/key-value.ts';
@@ -90,10 +93,10 @@ class Follower {
           incarnation: 'b',
           term: asTerm(0),
           vote: null,
-          promised: emptyLog,
+          promised: emptyLog, // The durable tail.
           commit: emptyLog.index,
           modeEpoch: 0,
-          own: null,
+          own: null, // The end of the local log, which only `ap` mode uses.
           configuration: null,
           formatLevel: 1,
           formatLevelWritten: 1,
@@ -156,8 +159,8 @@ test('keeps the committed configuration in the hard state if a trim is applied b
   await follower.start();
   const noop = createEntryAfter(emptyLog, 'noop', new Uint8Array(0));
   const change = createEntryAfter(getPosition(noop), 'configuration', encodeConfiguration(withLearner, emptyLog.index));
-  // The configuration entry was not yet known to be committed when its hard state was written, and no entry follows for
-  // a while.
+  // The follower learns that the configuration is committed only after it has written the entry. No further write
+  // follows, so the hard state does not record the commit.
   await follower.receiveAppend(emptyLog, [noop, change], 0);
   await follower.receiveAppend(getPosition(change), [], 2);
   expect(follower.hardState?.state).toMatchObject({ commit: 0, configuration: null });

@@ -28,15 +28,16 @@ export class EntriesFlowOneWay implements SafetyProperty {
       this.checkCount += 1;
       assertInvariant(
         isLeader(replica) && message.term === replica.raft.term,
-        () => `${replica.id} sends entries and does not lead`,
+        () => `${replica.id} sent entries, but is not the leader`,
       );
     }
   }
 }
 
 /**
- * 5.4.1: a log that is at least as up to date as those of a majority holds every committed entry. A replica that has
- * lost entries is represented by the durable tail in its hard state, and cannot be a candidate (differs: rule A2).
+ * 5.4.1: a log that is at least as up to date as those of a majority holds every committed entry. Unlike in the paper,
+ * a disk can lose entries. Such a replica cannot be a candidate, and votes by the last position that it acknowledged,
+ * its durable tail (rule A2 in docs/protocol.md).
  */
 export class UpToDateIsComplete implements SafetyProperty {
   checkCount = 0;

@@ -8,7 +8,7 @@ import { formatEntries, formatPosition } from './format.ts';
 import { filterAppendWrites, type TestReplica, formatPayload } from './test-replica.ts';
 import { assertInvariant, type Effects, type Checker } from './checker.ts';
 
-/** `checkCount` counts the cases in which the property could have been violated. A run without any proves nothing. */
+/** `checkCount` counts the cases in which the property could have been violated. If it is 0, the run proves nothing. */
 export interface SafetyProperty extends Checker {
   readonly checkCount: number;
 }
@@ -93,7 +93,7 @@ export class LogMatching implements SafetyProperty {
     assertInvariant(
       isPrefix(left.slice(0, lastCommonOffset + 1), right),
       () =>
-        `${formatEntries(left)} and ${formatEntries(right)} share a term at ${lastCommonOffset + 1}, yet not all up to it`,
+        `${formatEntries(left)} and ${formatEntries(right)} share a term at ${lastCommonOffset + 1}, but differ up to that index`,
     );
   }
 }

@@ -66,7 +66,7 @@ export class SmallCluster {
   /** Delivers rounds until no messages remain. */
   stabilize(): void {
     for (let round = 0; round < 100; round += 1) if (this.deliverRound() === 0) return;
-    throw new Error('they do not stop talking');
+    throw new Error('the cluster did not stabilize within 100 rounds');
   }
 
   /** Runs a whole election among the connected replicas, and returns whether the given replica won. */

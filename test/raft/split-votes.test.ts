@@ -1,7 +1,9 @@
 /**
- * Tests elections that do not succeed on the first attempt. A split vote is retried after two ticks, and a pre-vote
- * that arrives a tick too early is resent. No replica may be delayed in favor of another, because the other may be
- * unable to win.
+ * Tests elections that do not succeed on the first attempt. After a split vote, the best-ranked candidate retries after
+ * two ticks. A pre-vote is resent on every tick, in case the voters had not yet timed out their old leader. No replica
+ * extends its timeout in favor of another, because the other may be unable to win.
+ *
+ * Cited rules are in docs/protocol.md.
  */
 import { describe, expect, test } from 'vitest';
 import {
@@ -38,9 +40,9 @@ function countTicksUntilCampaign(replica: TestReplica): number {
     takeSentOfType(replica, 'pre-vote');
     replica.tick();
     if (replica.raft.role === 'pre-candidate') return tick;
-    if (replica.raft.term !== term) throw new Error('no pre-vote');
+    if (replica.raft.term !== term) throw new Error('the term increased without a pre-vote');
   }
-  throw new Error('it never campaigns');
+  throw new Error('the replica did not campaign');
 }
 
 /** Returns replica 1 as a candidate in term 2, with the maximum election timeout. Its log ends at index 2 in term 1. */
@@ -92,7 +94,7 @@ describe('two candidates in the same term', () => {
     expect(countTicksUntilCampaign(alone)).toBe(maxElectionTicks);
   });
 
-  test('a candidate that stalled as leader keeps its backoff (rule G2)', () => {
+  test('a candidate that stepped down as leader because it could not commit does not retry early (rule G2)', () => {
     const replica = createReplica(createDisk({ terms: [1, 1] }));
     makeLeader(replica);
     for (let tick = 0; tick < 2 * maxElectionTicks; tick += 1) {
@@ -162,7 +164,7 @@ describe('a pre-candidate', () => {
     expect(takeSentOfType(replica, 'pre-vote')).toEqual([]);
   });
 
-  test('is elected one tick later if it started one tick too early', () => {
+  test('is elected on the next tick if it campaigned one tick before the voters timed out their leader', () => {
     const cluster = new SmallCluster([1, 2, 3].map(() => createDisk({})));
     expect(cluster.campaign(1)).toBe(true);
     cluster.setDisconnected(1);
@@ -194,11 +196,11 @@ function measureFailoverTicks(cluster: SmallCluster, isSlow: boolean): number {
 
 describe('elects a new leader within slightly more than one election timeout', () => {
   test.each([
-    { voters: 3, isSlow: false, extra: 2 },
-    { voters: 5, isSlow: false, extra: 2 },
-    { voters: 3, isSlow: true, extra: 8 },
-    { voters: 5, isSlow: true, extra: 8 },
-  ])('$voters voters, slow messages: $isSlow', ({ voters, isSlow, extra }) => {
+    { voters: 3, isSlow: false, extraTicks: 2 },
+    { voters: 5, isSlow: false, extraTicks: 2 },
+    { voters: 3, isSlow: true, extraTicks: 8 },
+    { voters: 5, isSlow: true, extraTicks: 8 },
+  ])('$voters voters, slow messages: $isSlow', ({ voters, isSlow, extraTicks }) => {
     const options = { minElectionTicks: 6, maxElectionTicks: 12 };
     for (let seed = 0; seed < 300; seed += 1) {
       const randomBelow = createSeededRandom(seed);
@@ -208,7 +210,7 @@ describe('elects a new leader within slightly more than one election timeout', (
       cluster.tick(1 + (seed % 3));
       cluster.stabilize();
       expect(measureFailoverTicks(cluster, isSlow), `seed ${seed}`).toBeLessThanOrEqual(
-        options.maxElectionTicks + extra,
+        options.maxElectionTicks + extraTicks,
       );
     }
   });
@@ -218,7 +220,7 @@ test('a candidate that can send but not receive does not prevent its rival from 
   const cluster = new SmallCluster([1, 2, 3].map(() => createDisk({})));
   cluster.setDisconnected(1);
   const [, replica2, replica3] = cluster.replicas;
-  if (replica2 === undefined || replica3 === undefined) throw new Error('three replicas');
+  if (replica2 === undefined || replica3 === undefined) throw new Error('expected three replicas');
   for (const replica of [replica2, replica3]) replica.campaign();
   cluster.stabilize();
   expect(cluster.leaders).toEqual([]);

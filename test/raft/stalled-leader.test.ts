@@ -1,6 +1,6 @@
 /**
  * A leader that cannot commit steps down even if its heartbeats succeed, because its appends may be getting lost or its
- * disk may be stalled (rule G2, invariant L4, bug l3).
+ * disk may be stalled (rule G2 in docs/protocol.md, invariant L4 in test/sim/invariants.ts, bug l3 in known-bugs.ts).
  */
 import { describe, expect, test } from 'vitest';
 import {
@@ -86,7 +86,7 @@ test('backs off longer than any follower before campaigning, and longer after ea
   tickWithHeartbeats(stalledTwice, stallTimeoutTicks);
   makeLeader(stalledTwice);
   tickWithHeartbeats(stalledTwice, 2 * stallTimeoutTicks - 1);
-  // The second attempt gets more time, because large entries may need it.
+  // The stall timeout has doubled, because large entries may simply need more time.
   expect(stalledTwice.raft.role).toBe('leader');
   tickWithHeartbeats(stalledTwice, 1);
   expect(stalledTwice.raft.role).toBe('follower');

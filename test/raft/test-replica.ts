@@ -2,8 +2,10 @@
  * A replica for tests: the real Raft core with a fake disk, on which writes become durable only when the test requests
  * it.
  *
- * It performs the driver's duties: it loads entries into appends, tracks which term and vote each message depends on,
- * and preserves the term, vote, durable tail and entries across a crash (rules A1, A2). It never acts unless called.
+ * It does the I/O that a real node does for the core: it loads entries into appends, tracks which term and vote each
+ * message depends on, and preserves the term, vote, durable tail and entries across a crash (rules A1, A2 in
+ * docs/protocol.md). The *durable tail* is the last log position that the replica has acknowledged. The *base* is the
+ * last entry that was trimmed.
  */
 import { type ConfigurationChange, createVoterConfiguration } from '../../src/raft/configuration.ts';
 import { decodeFormatLevel, supportedFormatLevels, type StoredFormatLevel } from '../../src/raft/format-level.ts';
@@ -321,7 +323,7 @@ export class TestReplica {
     return writes.at(-1)?.sequence ?? null;
   }
 
-  /** The term, vote, durable tail and commit index are written atomically (rule A1, bug e2). */
+  /** The term, vote, durable tail and commit index are written atomically (rule A1, bug e2 in known-bugs.ts). */
   #writeHardState(): void {
     const { entries } = this.disk;
     if (this.#pendingTermAndVote !== null) this.disk.termAndVote = this.#pendingTermAndVote;
@@ -329,8 +331,8 @@ export class TestReplica {
     this.#durableVersion = this.#requestedVersion;
     const tail = getTail(entries);
     const lostTail = this.raft.lostTail;
-    // The durable tail never moves back to a shorter log (rule A2), but must cover a longer one before that is
-    // acknowledged.
+    // If the disk has lost entries, keep the old durable tail until the log has caught up with it (rule A2). From then
+    // on, the durable tail must cover new entries before they are acknowledged.
     this.disk.durableTail = lostTail !== null && !RaftLog.isUpToDate(tail, lostTail) ? lostTail : tail;
     // Do not use the end of the log on disk: while a truncation is pending, it still holds entries that the leader has
     // replaced.
@@ -439,7 +441,7 @@ export class TestReplica {
     const entries: Entry[] = [];
     for (let currentHash = hash; entries.length < index;) {
       const entry = this.#history.get(currentHash);
-      if (entry === undefined) throw new Error(`nobody ever had the entry ${currentHash} below the base at ${index}`);
+      if (entry === undefined) throw new Error(`unknown entry ${currentHash} below the base at ${index}`);
       entries.push(entry);
       currentHash = entry.previousHash;
     }
@@ -468,7 +470,7 @@ function listConfigurations(voters: readonly ReplicaId[], entries: readonly Entr
   return [{ index: emptyLog.index, configuration: createVoterConfiguration(voters) }, ...logged];
 }
 
-/** Includes every raise in the log. `RaftLog` determines which of them are committed. */
+/** Includes every entry that raises the format level. `RaftLog` determines which of them are committed. */
 function readFormatLevel(entries: readonly Entry[], bootstrapLevel: number): StoredFormatLevel {
   const raises = entries
     .filter(({ kind }) => kind === 'format-level')

@@ -1,6 +1,9 @@
 /**
- * Tests leadership transfer in the core (thesis 3.10, 4.2.3, rule G2). Covers bug l10 (writes during a transfer, a
- * failed transfer that never ends, a target that has not caught up) and bug r5 (reads during a transfer).
+ * Tests leadership transfer in the core (thesis 3.10, 4.2.3, rule G2 in docs/protocol.md). Covers bug l10 (writes
+ * during a transfer, a failed transfer that never ends, a target that has not caught up) and bug r5 (reads during a
+ * transfer).
+ *
+ * Cited bugs are in known-bugs.ts.
  */
 import { describe, expect, test } from 'vitest';
 import { asReplicaId } from '../../src/raft/types.ts';
@@ -44,7 +47,7 @@ describe('the leader', () => {
     expect(replica.raft.transferTarget).toBe('2');
   });
 
-  test('bug l10: sends TimeoutNow only once its last entry is durable on the target', () => {
+  test("bug l10: sends TimeoutNow only once the leader's last entry is durable on the target", () => {
     const { replica, term } = createEstablishedLeader();
     replica.propose('a', 'b');
     takeSent(replica);
@@ -188,7 +191,7 @@ describe('the target', () => {
     expect(replica.raft).toMatchObject({ role: 'follower', term: 1 });
   });
 
-  test('ignores TimeoutNow while it is recovering (rule A2)', () => {
+  test('ignores TimeoutNow while it is recovering entries that its disk has lost (rule A2)', () => {
     const replica = createFollower(2, createDisk({ terms: [1], durableTail: getTail(createLog([1, 1, 1])) }));
     expect(replica.raft.lostTail).not.toBeNull();
     replica.step(timeoutNow({ from: '2', term: 1, last: 2 }));

@@ -1,4 +1,7 @@
-/** Tests digests whose scan of the index outlasts a request. */
+/**
+ * `computeDigest` hashes a node's data, so that `quorate verify` can compare replicas. Tests what happens when its scan
+ * of the index takes longer than one request may wait.
+ */
 import { afterEach, expect, test, vi } from 'vitest';
 import { limits } from '../../src/common/limits.ts';
 import { asIndex } from '../../src/raft/types.ts';
@@ -15,7 +18,7 @@ async function startScanningNode() {
   await node.runFor(2_000);
   const { promise, resolve } = Promise.withResolvers<IndexDigest>();
   const scan = vi.spyOn(TraceIndexer.prototype, 'digest').mockReturnValueOnce(promise);
-  /** Resolves with the digest or the error. */
+  /** Requests the digest up to entry `index`. Resolves with the digest or the error. */
   const request = (index = 1): Promise<unknown> =>
     store.cluster.computeDigest(asIndex(index)).catch((error: unknown) => error);
   return { node, store, scan, request, finishScan: () => resolve(new IndexDigest()) };
@@ -25,6 +28,7 @@ test('a repeated request waits for the scan in progress, and a later request sta
   const { node, scan, request, finishScan } = await startScanningNode();
   const first = request();
   await node.runFor(1_000);
+  // Only one scan runs at a time, so a request for another entry is rejected.
   expect(await node.machine.wait(request(0))).toMatchObject({ code: 'overloaded' });
   await node.runFor(limits.digestWaitMs);
   const second = request();

@@ -89,7 +89,7 @@ describe('when all nodes are far apart', () => {
       await cluster.write(follower, [trace]);
     }
     await cluster.runFor(limits.forwardRetryMs);
-    // An `early` message forwards a locally acknowledged block to the leader.
+    // A message of the kind `early` forwards a locally acknowledged block to the leader.
     expect(cluster.sentMessages.filter((message) => message.endsWith(' early'))).toHaveLength(traces.length);
   });
 });

@@ -1,3 +1,4 @@
+/** The tracker loads the tombstones of deleted traces from their journal, which outlives the trimmed log entries. */
 import { expect, test } from 'vitest';
 import { silentLogger } from '../../src/common/logger.ts';
 import { asIndex, zeroHash } from '../../src/raft/types.ts';
@@ -5,7 +6,7 @@ import { TombstoneTracker } from '../../src/replication/tombstone-tracker.ts';
 import type { TombstonePart } from '../../src/store/log/tombstone-record.ts';
 import { makeTraceId } from '../store/export-fixtures.ts';
 
-test('adds the tombstones that another reader of the journal has already loaded', async () => {
+test('loads the tombstones even if the journal was already read for another caller', async () => {
   const newest = { index: asIndex(7), hash: zeroHash };
   const part: TombstonePart = {
     ...newest,
@@ -20,6 +21,7 @@ test('adds the tombstones that another reader of the journal has already loaded'
   };
   const tracker = new TombstoneTracker({
     tombstoneJournal: { hasLoaded: () => true, loadThrough: async () => [part] },
+    // `erased` is the head of the tombstone journal. `early` is used only in AP mode.
     metadata: { current: { modeEpoch: 0, early: {}, erased: { newest } } },
     logger: silentLogger,
   });

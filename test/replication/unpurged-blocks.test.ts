@@ -1,4 +1,7 @@
-/** A large deletion can leave every block of the log unpurged, which must not make each query expensive. */
+/**
+ * A block is *unpurged* while it still contains spans of deleted traces. A large deletion can leave every block of the
+ * log unpurged, which must not make each query expensive.
+ */
 import { expect, test } from 'vitest';
 import { createReadView, type PinnedLog } from '../../src/query/read-view.ts';
 import { allTime } from '../../src/query/time-range.ts';
@@ -11,7 +14,7 @@ import { MutableTombstoneSet } from '../../src/store/tombstone-set.ts';
 import { makeTraceId } from '../store/export-fixtures.ts';
 import { SimulatedMachine } from '../store/simulated-machine.ts';
 
-test('the list of unpurged blocks is sorted only after it has grown', () =>
+test('reads share one sorted list of unpurged blocks until it changes, and a returned list is never modified', () =>
   new SimulatedMachine(1).run(async ({ platform }) => {
     const tombstones = new MutableTombstoneSet();
     const deleteTrace = (deletion: number): void =>
@@ -41,7 +44,7 @@ test('the list of unpurged blocks is sorted only after it has grown', () =>
     expect(blocks).toEqual([4, 10, 20, 30]);
   }));
 
-test('a query examines a logarithmic number of unpurged blocks for each window', () =>
+test('a query examines a logarithmic number of unpurged blocks for each index window', () =>
   new SimulatedMachine(1).run(async ({ platform }) => {
     const [windowCount, blocksPerWindow] = [64, 256];
     const windows = Array.from({ length: windowCount }, (_, number) => ({

@@ -1,9 +1,12 @@
-/** Only disk damage excuses a read that lacks a span which the same node acknowledged (invariant N3). */
+/**
+ * In AP mode, a node must return every span that it has acknowledged, unless its disk was damaged (invariant N3 in
+ * invariants.ts).
+ */
 import { expect, test } from 'vitest';
 import { ApChecker } from './ap-checker.ts';
 import type { DiskView } from './disk-view.ts';
 
-/** Checks a read that lacks the node's own span, and that finishes while the node is healthy. */
+/** Checks an empty read on a node that has acknowledged a span. `wasDamaged` applies only to the start of the read. */
 function checkEmptyRead({
   wasDamaged,
   isCommitted,

@@ -1,6 +1,9 @@
 /**
- * Checks the guarantees of AP mode (invariants N1 to N8). A span that a node has acknowledged locally is always
- * readable on that node, and on every node once the cluster has healed. Only damage to that node's disk excuses a loss.
+ * Checks the guarantees of AP mode (invariants N1 to N8 in invariants.ts). A span that a node has acknowledged locally
+ * is always readable on that node, and on every node once the cluster has healed. Only damage to that node's disk
+ * excuses a loss.
+ *
+ * The mode *epoch* counts mode switches, and is odd in AP mode. A *boot* is one run of a node's process.
  */
 import type { Entry, NodeId } from '../../src/raft/types.ts';
 import { readLocalBlockId } from '../../src/store/blocks/block-format.ts';
@@ -11,10 +14,11 @@ import { assertInvariant } from './invariant-checker.ts';
 
 /** A snapshot taken when a read starts. */
 export interface ReadStart {
+  /** Orders the read relative to local acknowledgements. */
   readonly sequence: number;
   /** The latest mode epoch in which any node had acknowledged locally. */
   readonly epoch: number;
-  /** A read that starts on a damaged node can wait for the last repair, and so finish after the node has caught up. */
+  /** Recorded at the start, because a read can wait for a repair, and finish when the node is no longer damaged. */
   readonly isNodeDamaged: boolean;
 }
 
@@ -24,7 +28,7 @@ export interface ObservedRead {
   readonly node: string;
   readonly start: ReadStart;
   readonly consistency: Consistency;
-  /** Includes the spans that have expired. */
+  /** The returned spans, plus those that were omitted because they have expired. */
   readonly spanIds: ReadonlySet<string>;
   /** The members that the response lists as having an undrained local log. */
   readonly undrainedMembers: ReadonlySet<string>;
@@ -47,8 +51,8 @@ export interface ApCheckerOptions {
 
 interface LocallyAckedSpan {
   /**
-   * True if the node's local log has since been damaged. Other nodes may then have the span before this one has it
-   * again.
+   * True if the node's local log has since been damaged. The node may then lack the span until it receives it through
+   * the Raft log.
    */
   isLostLocally?: true;
   readonly node: string;
@@ -60,7 +64,7 @@ export class ApChecker {
   readonly #options: ApCheckerOptions;
   /** Locally acknowledged spans, by trace and span ID. */
   readonly #acked = new Map<string, Map<string, LocallyAckedSpan>>();
-  /** The latest committed local block of each origin. */
+  /** The latest committed local block of each origin, the data directory that wrote it. */
   readonly #latestBlocks = new Map<string, { readonly start: number; readonly number: number }>();
   /** The latest epoch that each boot has applied. */
   readonly #appliedEpochs = new Map<string, { readonly epoch: number; readonly step: number }>();
@@ -81,8 +85,8 @@ export class ApChecker {
       epoch % 2 === 1,
       () => `N1: ${node} acknowledged locally, but its hard state records epoch ${epoch}`,
     );
-    // The response may have been sent in the same step in which the node applied the switch, just before it did so. A
-    // later epoch in the hard state arrived with an installed base, which is not observed as an applied entry.
+    // There are two exceptions. The hard state can have a later epoch from an installed base, which is not observed as
+    // an applied entry. And the node may have responded just before it applied the switch, within the same step.
     assertInvariant(
       lastSwitch.epoch % 2 === 1 || lastSwitch.epoch < epoch || lastSwitch.step === this.#options.getStep(),
       () => `N1: ${node} acknowledged locally, but has applied epoch ${lastSwitch.epoch}`,
@@ -102,7 +106,7 @@ export class ApChecker {
     }
   }
 
-  /** The mode that a node reports must survive a crash (rule H6). */
+  /** The mode that a node reports must survive a crash (rule H6 in docs/protocol.md). */
   checkReportedEpoch(node: string, epoch: number): void {
     const persistedEpoch = this.#options.disks.get(node)?.hardState()?.modeEpoch ?? 0;
     assertInvariant(

@@ -1,4 +1,7 @@
-/** Runs seeds derived from SEED, and tests how a campaign reports failures. */
+/**
+ * Runs a campaign of simulator seeds that starts at `SEED`, and tests how a campaign reports failures. A *coverage
+ * mark* is a situation, such as a leader change, that enough seeds must reach.
+ */
 import { availableParallelism } from 'node:os';
 import { expect, test } from 'vitest';
 import { deepTest, isDeep } from '../support/depth.ts';

@@ -1,5 +1,6 @@
 /**
- * Runs many seeds, in this process or in several workers, and aggregates the results.
+ * Runs many simulator seeds, in this process or in several workers, and aggregates the results. A *coverage mark* is a
+ * situation, such as a leader change, that enough seeds must reach.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
@@ -14,6 +15,7 @@ import {
 } from './simulation.ts';
 
 export interface CampaignOptions {
+  /** The first seed. */
   readonly from: number;
   /** Maximum number of seeds. */
   readonly seeds: number;
@@ -163,7 +165,9 @@ export function findRareMarks(
   return seeds < 100 ? [] : reachableMarks.filter((mark) => (marks.get(mark) ?? 0) < seeds * minMarkShare);
 }
 
-/** One paragraph per violated invariant, the most frequent first: its seeds, and the verdict of the lowest one. */
+/**
+ * Lists each violated invariant, the most frequent first, with its failing seeds and the message of the lowest seed.
+ */
 export function formatFailures(failures: readonly SeedFailure[]): string {
   const groups = Map.groupBy(
     failures.toSorted((left, right) => left.seed - right.seed),

@@ -1,7 +1,7 @@
 /**
- * Publishes detected changes in a simulated cluster, as nodes do once a minute with `--watch-changes`, and compares the
- * log and the event stream with what was published (invariant Q7). The changes are synthetic, and each has its own
- * service.
+ * Publishes change events, such as a rise in errors, in a simulated cluster, as nodes do once a minute with
+ * `--watch-changes`. Compares the log and the event stream with what was published (invariant Q7 in invariants.ts). In
+ * the log, a change event has the kind `notice`, and a deletion the kind `erase`.
  */
 import { retainedMinutes } from '../../src/service/changes/call-table.ts';
 import { QuorateError } from '../../src/common/errors.ts';
@@ -38,8 +38,9 @@ export class ChangeClients {
   readonly #published = new Set<number>();
   /** Stores with a poll in progress. Each runs only one at a time. */
   readonly #polling = new WeakSet<TraceStore>();
-  /** Indexes of the entries that completed a deletion in the default tenant, which has all changes. Ascending. */
+  /** Indexes of the entries that completed a deletion in the default tenant, to which all changes belong. Ascending. */
   readonly #deletions: number[] = [];
+  /** The last trimmed index. */
   #base = 0;
   readonly counts = { published: 0 };
 
@@ -83,6 +84,7 @@ export class ChangeClients {
       createChange(number),
     );
     try {
+      // Skip a node that is still scanning the last few hours of its log.
       if ((await store.changes.read(null)).isReading) return;
       for await (const event of store.changePublisher.publish(changes))
         if (process.alive) this.#onPublished(id, event.id);
@@ -143,6 +145,7 @@ export class ChangeClients {
 
 const parseEntryIndex = (eventId: string): number => Number(eventId.split('-')[1]);
 
+/** The checks identify a change by its service. All other fields are arbitrary. */
 const createChange = (number: number): DetectedChange => ({
   kind: 'failed',
   service: `changed ${number}`,

@@ -5,6 +5,9 @@ import type { ViolationMessage } from './invariants.ts';
 import type { SimProcess } from './platform/process.ts';
 import type { SimScheduler } from './platform/scheduler.ts';
 
+/** The name of the client that runs the final checks, after all faults have ended. It is part of the trace hash. */
+export const finalCheckClient = 'at last';
+
 export interface ClientOptions {
   readonly scheduler: SimScheduler;
   /** Returns the running nodes. A node may die right after a client has picked it. */

@@ -1,6 +1,6 @@
 /**
  * Tracks every cluster configuration that has been written to a disk, and those that may still take effect. The
- * invariant checker uses it to compute quorums, and the fault atlas to decide which disks may be damaged.
+ * invariant checker uses it to compute quorums, and `FaultAtlas` to decide which disks may be damaged.
  */
 import {
   applyConfigurationChange,
@@ -25,7 +25,7 @@ export class ConfigurationTracker {
   /** In index order. Empty until the cluster is bootstrapped. */
   readonly #committed: IndexedConfiguration[] = [];
   readonly #written = new Map<string, IndexedConfiguration>();
-  /** The initial voters, used until their incarnations are known. */
+  /** The nodes that bootstrap the cluster. They stand in for the voters until the first configuration is known. */
   readonly #initialVoters: readonly NodeId[];
   /** Changes that operators have requested and that may still reach a log. */
   readonly #requestedChanges = new Set<(configuration: Configuration) => ConfigurationChange | null>();
@@ -116,7 +116,7 @@ export class ConfigurationTracker {
   getPossibleVoterSets(
     extraChange: ((configuration: Configuration) => ConfigurationChange | null) | null = null,
   ): NodeId[][] {
-    // The callbacks of requested changes read live state, so the result cannot be cached.
+    // A requested change depends on the current disk of its node, so the result cannot be cached.
     if (extraChange !== null || this.#requestedChanges.size > 0) return this.#computeVoterSets(extraChange);
     return (this.#cachedVoterSets ??= this.#computeVoterSets(null));
   }

@@ -1,8 +1,11 @@
-/** Simulated clients that send spans across several minutes, and query their counts on any node (invariant Q6). */
+/**
+ * Simulated clients that send spans across several minutes, and query their counts on any node (invariant Q6 in
+ * invariants.ts).
+ */
 import { serviceGrouping } from '../../src/query/aggregate/call-rates.ts';
 import { minuteMs } from '../../src/common/units.ts';
 import { createStepsWithin } from '../../src/query/scan/time-steps.ts';
-import type { ClientOptions, ClientTarget } from './client.ts';
+import { type ClientOptions, type ClientTarget, finalCheckClient } from './client.ts';
 import {
   allMinutes,
   type CountedExport,
@@ -17,7 +20,7 @@ export interface CountClientsOptions extends ClientOptions {
   /** Waits for a response until the client's timeout. Resolves to null on a timeout or a rejection. */
   readonly awaitResponse: <Result>(target: ClientTarget, response: Promise<Result>) => Promise<Result | null>;
   readonly spans: CountedSpans;
-  /** True if a block can hold spans with more distinct names than its rollups keep. */
+  /** True if blocks are large enough to exceed the limit on distinct span names in their per-minute statistics. */
   readonly hasLargeBlocks: boolean;
 }
 
@@ -72,14 +75,14 @@ export class CountClients {
   async countAll(target: ClientTarget): Promise<true | null> {
     const { random } = this.#options;
     for (const time of [allMinutes, pickTimeRange(random), pickTimeRange(random)])
-      if ((await this.#count('at last', target, time)) === null) return null;
+      if ((await this.#count(finalCheckClient, target, time)) === null) return null;
     return true;
   }
 
   async #count(client: string, target: ClientTarget, time: CountedRange): Promise<true | null> {
     const { awaitResponse, apObserver, random, spans, reportViolation, recordOperation, scheduler } = this.#options;
     const startMs = scheduler.nowMs;
-    const isFinalCheck = client === 'at last';
+    const isFinalCheck = client === finalCheckClient;
     const consistency = apObserver === null || (!isFinalCheck && random.below(4) === 0) ? 'linearizable' : null;
     const { replica, retention } = target.store.cluster.status;
     const snapshots = {
@@ -90,6 +93,7 @@ export class CountClients {
       target,
       target.store.statistics.computeCallRates(consistency, createStepsWithin(time, minuteMs), serviceGrouping),
     );
+    // `summarisedFrom` is set if the counts cover only part of the time range.
     const isComplete = response !== null && response.result.summarisedFrom === null;
     recordOperation({ client, node: target.id, action: 'count', startMs, outcome: isComplete ? 'ok' : 'refused' });
     if (!isComplete) return null;

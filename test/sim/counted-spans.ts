@@ -1,7 +1,7 @@
 /**
- * The reference model for span statistics (invariant Q6). It generates spans that start within a few minutes, including
- * late spans and spans in the first nanosecond of a minute, and tracks the committed entries that contain them. It
- * finds spans by scanning payloads for their IDs, and shares no code with what it checks.
+ * The reference model for span statistics (invariant Q6 in invariants.ts). It generates spans that start within a few
+ * minutes, including late spans and spans in the first nanosecond of a minute, and tracks the committed entries that
+ * contain them. It finds spans by scanning payloads for their IDs, and shares no code with what it checks.
  */
 import type { Entry } from '../../src/raft/types.ts';
 import { decodeTrim } from '../../src/store/log/trim-record.ts';
@@ -18,7 +18,7 @@ const firstMinute = BigInt(epochMs) / 60_000n;
 const startMinutes = [-200n, -1n, 0n, 0n, 1n, 2n] as const;
 /** The ID of a counted span is this prefix followed by the span's number. */
 const spanIdPrefix = Buffer.from('c0047ed5', 'hex');
-/** More than the 1,024 series that a block keeps by name. The rest go into an "others" series per service. */
+/** More than the 1,024 span names that a block counts separately. The rest go into an overflow series per service. */
 const wideExportSpans = 1_100;
 
 export interface CountedExport {
@@ -48,10 +48,12 @@ export interface CountedBounds {
 export interface QuerySnapshot {
   /** The node had applied at least up to this index. */
   readonly applied: number;
+  /** The last index that the applied trims had expired. */
   readonly trimmed: number;
   /**
-   * The queried node, if it had not applied the trim that set its base. Such a node cannot determine which blocks of its
-   * local log precede the base, so it may count their spans although they have expired (rule H10).
+   * The queried node, if it had received a snapshot but not yet applied the trim entry behind it. Such a node cannot
+   * tell which blocks of its local log were replicated and have since expired, so it may still count their spans
+   * (rule H10 in docs/protocol.md).
    */
   readonly nodeBehindTrim: string | null;
 }

@@ -1,6 +1,6 @@
 /**
  * Tracks which traces the committed log has deleted, and finds their spans in raw bytes, independently of the purge
- * code.
+ * code. A trace's *key* is its ID together with its tenant. A deletion is a log entry of the kind `erase`.
  */
 import { defaultTenant } from '../../src/common/tenants.ts';
 import { spanIdBytes, traceIdBytes } from '../../src/otlp/constants.ts';
@@ -36,7 +36,7 @@ export function scanTraceKeys(payload: Uint8Array): readonly string[] {
   return traces;
 }
 
-/** Like `scanTraces`, without the tenants. */
+/** Like `scanTraceKeys`, without the tenants. */
 export const scanTraceIds = (payload: Uint8Array): readonly string[] => [
   ...new Set(scanTraceKeys(payload).map((key) => parseTraceKey(key).traceId)),
 ];

@@ -1,6 +1,7 @@
 /**
- * Simulated clients that delete traces, resend them, and check that they stay hidden (invariant Y1). They use separate
- * traces, so the traces of other clients only ever grow, even those with the same ID in another tenant (invariant Y4).
+ * Simulated clients that delete traces, resend them, and check that they stay hidden (invariant Y1 in invariants.ts).
+ * They delete only traces of their own. The traces of all other clients must therefore only grow, even if a deleted
+ * trace in another tenant has the same ID (invariant Y4).
  */
 import { toError, QuorateError } from '../../src/common/errors.ts';
 import { traceIdBytes } from '../../src/otlp/constants.ts';
@@ -8,7 +9,7 @@ import type { LogIndex } from '../../src/raft/types.ts';
 import type { NodeReadApi } from '../../src/service/trace-store.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { parseTraceKey } from '../support/trace-keys.ts';
-import type { ClientOptions, ClientTarget } from './client.ts';
+import { type ClientOptions, type ClientTarget, finalCheckClient } from './client.ts';
 import { sendExport } from './export-request.ts';
 import { scanTraceKeys } from './deleted-traces.ts';
 import type { RecordGenerator } from './log-records.ts';
@@ -67,7 +68,7 @@ export class DeletionClients {
 
   constructor(options: DeletionClientsOptions) {
     this.#options = options;
-    // Draw in any case, so that an override does not shift the later draws.
+    // Draw the random number even if the option overrides it, so that later draws stay the same.
     const isDrawn = options.random.chance(deletingShare[options.tenants.isEnabled ? 'withTenants' : 'withoutTenants']);
     this.#isEnabled = options.hasDeletions ?? isDrawn;
     this.#spanRandom = new SeededRandom(options.random.below(2 ** 31));
@@ -115,7 +116,7 @@ export class DeletionClients {
     if (target !== undefined) this.#delete(target, this.#findTraces(keys));
   }
 
-  /** Sends more spans of these traces through `node`, if it is running. */
+  /** Sends more spans of these traces through `node`, if it is running, as a collector's retry queue would. */
   resend(node: string, keys: readonly string[]): void {
     const { getTargets, reportViolation } = this.#options;
     const target = getTargets().find(({ id }) => id === node);
@@ -218,7 +219,7 @@ export class DeletionClients {
     const startMs = scheduler.nowMs;
     const isHidden = trace.hiddenOn.has(getDurableState(target.id)?.replica ?? '');
     // In the final check, every node has the whole log, and the cluster may be in AP mode.
-    const isFinalCheck = client === 'at last';
+    const isFinalCheck = client === finalCheckClient;
     const isStale = (isHidden || isFinalCheck) && (apObserver !== null || random.below(2) === 0);
     const consistency = isStale ? 'stale' : 'linearizable';
     const isSearch = random.below(3) === 0;
@@ -276,7 +277,8 @@ export class DeletionClients {
 
   /** The final check: queries the node for every deleted trace. Resolves to null if the node rejects a read. */
   async checkAllHidden(target: ClientTarget): Promise<true | null> {
-    for (const trace of this.#deleted) if ((await this.#checkHidden('at last', target, trace)) === null) return null;
+    for (const trace of this.#deleted)
+      if ((await this.#checkHidden(finalCheckClient, target, trace)) === null) return null;
     return true;
   }
 }

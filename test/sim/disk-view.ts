@@ -1,6 +1,9 @@
 /**
  * The durable state of one simulated disk: what would survive a power loss now. It is read directly from the disk,
- * without relying on the node under test. Packed entries appear like all others.
+ * without relying on the node under test.
+ *
+ * An entry is stored either in the log store or in a *pack*, a run of entries stored as columns, which the *catalog* in
+ * the log store lists. Packed entries appear here like all others. The *base* is the last entry that was trimmed.
  */
 import { localStoreNames } from '../../src/replication/ap/local-log.ts';
 import { asIndex, type LogIndex } from '../../src/raft/types.ts';
@@ -46,7 +49,7 @@ export class DiskView {
     null;
   /** The record last decoded from each half of the hard-state file. */
   readonly #slotRecords: { readonly record: string; readonly newest: CountedHardState | null }[] = [];
-  /** Decoded entries by stored value, valid as of `#inPlaceChanges`. */
+  /** Decoded entries by stored value. Cleared when a fault has modified a value in place. */
   readonly #decoded = new Map<Uint8Array, EntryOnDisk>();
   #inPlaceChanges = 0;
   #version = 0;
@@ -118,7 +121,7 @@ export class DiskView {
     const entries = this.#loadEntries();
     if (this.#packs !== null) return this.#packs;
     const log = this.#disk.keyValue('log');
-    // A corrupt record also shows that the pack never replaced its entries, or that damage has undone that.
+    // An entry counts as unpacked even if its record is corrupt, because packing would have deleted the record.
     const hasCorruptRecord = (key: ByteKey): boolean =>
       log.contents.get(key) !== undefined && !log.listUnsyncedKeys().has(key);
     const isUnpacked = (index: LogIndex): boolean => entries.has(index) || hasCorruptRecord(toByteKey(entryKey(index)));
@@ -142,7 +145,9 @@ export class DiskView {
     return this.#base;
   }
 
-  /** The log starts after this index. Entries up to it have expired, and count as present (rule E1). */
+  /**
+   * The log starts after this index. Entries up to it have expired, and count as present (rule E1 in docs/protocol.md).
+   */
   get base(): LogIndex {
     return this.baseRecord?.position.index ?? asIndex(0);
   }
@@ -208,7 +213,7 @@ export class DiskView {
   }
 
   #onBeforeBatch({ writes, durable }: Readonly<Batch>, isLogStore: boolean): void {
-    // The observer is told of a batch's entries only if the earlier ones are loaded.
+    // Load the existing entries first, because `#onLogChanged` reports new entries only if they are loaded.
     if (durable && isLogStore) this.#loadEntries();
     const ranges = durable ? writes.flatMap(({ key }) => parseRange(key) ?? []) : [];
     if (ranges.length === 0) return;
@@ -260,9 +265,9 @@ export class DiskView {
   }
 
   /**
-   * Whether the current batch unpacks the pack that holds `index`, although that pack is corrupt on disk. A node can do
-   * so if it opened the pack before the damage. A trim unpacks only the end of the pack, which a reader has pinned. If
-   * that is a single entry of a longer pack, it is indistinguishable from a repair, and does not count.
+   * Returns whether the current batch writes entry `index` by unpacking a pack that is corrupt on disk. A node can do
+   * so if it cached the pack before the damage. Such a batch writes every entry from `index` to the end of the pack. A
+   * batch that writes only the last entry of a longer pack is indistinguishable from a repair, so it does not count.
    */
   #isUnpackedFromCache(index: LogIndex): boolean {
     const change = this.#packChange;

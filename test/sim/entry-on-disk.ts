@@ -24,7 +24,7 @@ export interface EntryOnDisk {
   readonly isRewritten: boolean;
   /** The format level that a binary needs to read this entry. */
   readonly formatLevel: number;
-  /** The entry's record. For a packed entry, it is rebuilt. */
+  /** The encoded entry, as the log store holds it. For a packed entry, it is rebuilt from the pack. */
   readonly record: Uint8Array;
   /** Size of the record. */
   readonly bytes: number;
@@ -33,7 +33,10 @@ export interface EntryOnDisk {
   readonly previousConfiguration: LogIndex | null;
 }
 
-/** Blocks list their exports since the format level that introduced rollups, so the list identifies that level. */
+/**
+ * Derives the format level of a block from its contents. The level that introduced rollups also introduced the export
+ * list, which is easier to detect.
+ */
 function getFormatLevel(entry: Pick<Entry, 'kind' | 'payload'>): number {
   if (entry.kind === 'block' && containsProvenance(entry.payload)) return minFormatLevelForTenants;
   if (entry.kind === 'block' && containsRecords(entry.payload)) return minFormatLevelForLogRecords;

@@ -15,11 +15,10 @@ export interface ExportRequest {
 
 export type Contents = 'spans' | 'records';
 
-/** The checkers treat the records of a trace as a grow-only set of its own, under this name. */
+/** The checkers track a trace's spans and its log records as two separate grow-only sets. Returns the name of one. */
 export const toSetName = (trace: string, contents: Contents): string =>
   contents === 'spans' ? trace : `${trace}/logs`;
 
-/** Simulated nodes always accept logs. */
 export function sendExport(
   store: TraceStore,
   { trace, body, contents = 'spans' }: ExportRequest,

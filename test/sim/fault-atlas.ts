@@ -1,7 +1,7 @@
 /**
- * Decides which disks may be damaged (rule I3). Every committed entry keeps an intact copy on a voter that can rejoin,
- * so every violation is a bug rather than unrecoverable data loss. Damaged and replaced disks together remain a
- * minority.
+ * Tracks the injected damage, and decides which disks may be damaged next, like TigerBeetle's fault atlas (rule I3 in
+ * docs/protocol.md). Every committed entry keeps an intact copy on a voter that can rejoin, so every violation is a bug
+ * rather than unrecoverable data loss. Damaged and replaced disks together remain a minority.
  */
 import type { ConfigurationChange } from '../../src/raft/configuration.ts';
 import { asIndex, type Configuration, type NodeId, toNodeId, toReplicaId } from '../../src/raft/types.ts';
@@ -10,11 +10,11 @@ import { listIndexes } from './pack-view.ts';
 import type { SimNode } from './sim-node.ts';
 
 export class FaultAtlas {
-  /** Nodes that may have lost entries covered by their hard state, and have not caught up since. */
+  /** Nodes that may have lost acknowledged entries, and have not caught up since. */
   readonly damaged = new Set<NodeId>();
   /** Nodes that were damaged at any time, and may therefore hold older versions of their entries. */
   readonly everDamaged = new Set<NodeId>();
-  /** Boots whose disk altered a pack before it was verified. */
+  /** The process runs, by boot name, during which a fault corrupted a new pack before the node had verified it. */
   readonly bootsWithAlteredPack = new Set<string>();
   /** Nodes that were damaged while they were not potential voters. */
   readonly damagedNonVoters = new Set<NodeId>();
@@ -23,7 +23,10 @@ export class FaultAtlas {
    * them.
    */
   readonly lostVoters = new Set<NodeId>();
-  /** Lost voters that must not be restarted, because the peers that would reject them may have restarted too. */
+  /**
+   * Lost voters that must stay down. Peers keep the evidence for rejecting them only in memory, and may have lost it in
+   * a restart.
+   */
   readonly banned = new Set<NodeId>();
   /** Old committed entries that were corrupted on an otherwise intact node, as `node index`. */
   readonly holes = new Set<string>();
@@ -101,8 +104,9 @@ export class FaultAtlas {
   }
 
   /**
-   * Called while `node` is recovering, with the end of its log. A corrupt old entry normally remains a hole. However, if
-   * it may hide a term boundary and the log lacks its durable tail, the node truncates its log there (rule A2).
+   * Called while the log of `node` ends before the last entry that the node has acknowledged. A corrupt old entry is
+   * normally repaired in place. But if a term may start at that entry, a recovering node truncates its log there (rule
+   * A2), and then counts as damaged.
    */
   onRecovering(node: SimNode, lastIndex: number): void {
     if (!this.holes.has(`${node.id} ${lastIndex + 1}`)) return;

@@ -18,7 +18,7 @@ const unknown = only?.filter((id) => !plantedBugs.some((bug) => bug.id === id)) 
 if (unknown.length > 0) throw new Error(`unknown planted bug ${unknown.join(', ')}: \`make sim PLANT=\` lists them`);
 
 const seeds = readPlantSeeds();
-const controls = new Map<string, Promise<SeedOutcome>>();
+const controlRuns = new Map<string, Promise<SeedOutcome>>();
 
 /** Runs the seed without the bug. Many bugs share a seed, so each result is cached. */
 function runControl(seed: number, bug: PlantedBug): Promise<SeedOutcome> {
@@ -26,13 +26,13 @@ function runControl(seed: number, bug: PlantedBug): Promise<SeedOutcome> {
   const features = getFeatureOverrides(bug);
   const key = JSON.stringify([seed, modes, features, faultMs]);
   const outcome =
-    controls.get(key) ??
+    controlRuns.get(key) ??
     runSeed(seed, {
       features,
       ...(modes && { modes }),
       ...(faultMs !== undefined && { faultMs }),
     });
-  controls.set(key, outcome);
+  controlRuns.set(key, outcome);
   return outcome;
 }
 

@@ -1,6 +1,7 @@
 /**
- * Checks the invariants of a rolling upgrade to a binary that reads a newer format level (rule B4; invariants U1, U3
- * and U4). It observes only which binary each machine runs, what is on its disk, and which messages reach it.
+ * Checks the invariants of a rolling upgrade to a binary that reads a newer format level (rule B4 in docs/protocol.md;
+ * invariants U1, U3 and U4 in invariants.ts). It observes only which binary each machine runs, what is on its disk, and
+ * which messages reach it.
  */
 import {
   type FormatRange,
@@ -16,16 +17,16 @@ import type { SimRandom } from './platform/random.ts';
 import type { SimNode } from './sim-node.ts';
 import { assertInvariant } from './invariant-checker.ts';
 
-/** Returns the binary that the nodes run after any upgrade. Level 10 adds only the transfer of packs. */
+/** Returns the format levels that nodes support after any upgrade. Level 10 adds only the transfer of packs. */
 export const getNewFormats = (hasPackTransfer: boolean): FormatRange =>
   hasPackTransfer ? supportedFormatLevels : { ...supportedFormatLevels, newest: minFormatLevelForPackTransfer - 1 };
 
 const oldestSimulatedLevel = 2;
 
 /**
- * Draws the binary from which a cluster is upgraded. About half of the clusters come from the previous level, and the
- * others skip releases. Level 8 adds only log records, and level 9 only tenants, so a run without the feature has
- * nothing to upgrade at the level below.
+ * Draws the format levels of the binary from which a cluster is upgraded. About half of the clusters start one level
+ * behind, and the others skip releases. Level 8 adds only log records, and level 9 only tenants, so a run without that
+ * feature never starts at the level just below it.
  */
 export function drawOldFormats(
   random: SimRandom,

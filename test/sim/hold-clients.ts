@@ -1,4 +1,7 @@
-/** Simulated clients that place and release holds on traces while archive files expire (invariants V2, V5). */
+/**
+ * Simulated clients that place and release legal holds on traces while archive files expire (invariants V2, V5 in
+ * invariants.ts).
+ */
 import type { ArchiveChange } from '../../src/replication/transport/transport.ts';
 import type { Hold } from '../../src/store/log/archive-record.ts';
 import { formatHoldKey, toHeldTrace } from '../../src/store/log/hold-list.ts';
@@ -10,9 +13,9 @@ export interface HoldClientsOptions extends ClientOptions {
   readonly random: SimRandom;
   /** Whether this seed uses holds. */
   readonly isEnabled: boolean;
-  /** See `toTraceKey`. */
+  /** The keys of the traces that can be held (see `toTraceKey`). */
   readonly traces: readonly string[];
-  /** See `SimArchive.holdHistory`. */
+  /** Every committed version of the set of holds, oldest first. */
   readonly holdHistory: readonly (readonly Hold[])[];
   readonly awaitResponse: (target: ClientTarget, response: Promise<void>) => Promise<void | null>;
 }
@@ -43,6 +46,7 @@ export class HoldClients {
     const ticket = `case ${random.below(3)}`;
     const { traceId, tenant } = parseTraceKey(random.pick(traces));
     const trace = toHeldTrace(traceId, tenant);
+    // The leader rejects the hold if any file has expired since the archive entry `seen`.
     await awaitResponse(
       target,
       this.#submit(target, { what: 'hold', ...trace, ticket, by: 'a client', seen: archive.latestEntryIndex }),

@@ -1,8 +1,10 @@
 /**
  * Checks the invariants that must hold after every step (see invariants.ts, and rules A1, A2 and I2 in
  * docs/protocol.md). The checker observes every message as it is sent, every entry as it is applied, and every node's
- * status. It inspects the disks directly, and never trusts what the code under test reports about durability. A *boot*
- * is one run of a node's process.
+ * status. It inspects the disks directly, and never trusts what the code under test reports about durability.
+ *
+ * A *boot* is one run of a node's process. The *base* is the last trimmed entry. The *durable tail*, `promised` in the
+ * hard state, is the last log position that a replica has acknowledged.
  */
 import { getVoterSets } from '../../src/raft/configuration.ts';
 import {
@@ -75,7 +77,7 @@ export class InvariantChecker {
   >();
   readonly #lastAppliedByBoot = new Map<string, LogIndex>();
   readonly #lastTermByBoot = new Map<string, number>();
-  /** By incarnation. */
+  /** By incarnation, the random ID of a data directory. */
   readonly #persisted = new Map<string, PersistedState>();
   /** Every entry that was ever durable, by index and term. */
   readonly #written = new Map<string, EntryOnDisk>();
@@ -514,8 +516,8 @@ export class InvariantChecker {
   }
 
   /**
-   * A trim must name a committed entry that has reached the retention age in virtual time, which no skew affects (rule
-   * E3).
+   * A trim must name a committed entry that has reached the retention age. Age is measured in the scheduler's virtual
+   * time, which the nodes' clock skew does not affect (rule E3).
    */
   #checkTrim(entry: Entry): void {
     const base = decodeTrim(entry.payload);
@@ -537,7 +539,10 @@ export class InvariantChecker {
     );
   }
 
-  /** A base on disk must match a committed trim, and hold no state newer than its position (rule E1, bug m8). */
+  /**
+   * A base on disk must match a committed trim, and hold no state newer than its position (rule E1, bug m8 in
+   * test/raft/known-bugs.ts).
+   */
   #checkBase(id: NodeId): void {
     const disk = this.#disks.get(id);
     assertInvariant(

@@ -82,7 +82,7 @@ export const invariants = {
   Q2: 'The summary of a block depends only on its spans and its block time. All nodes therefore have the same summary, whether the block builder or the index computed it.',
   Q3: 'Together, the pages of a search are the complete, ordered result as of the first page, with each trace once, whichever nodes serve them. If spans of a trace expire between two pages, the rest of that trace can appear again.',
   Q4: 'A linearizable search finds every span that was acknowledged, or returned by any linearizable read or search, before the search started. In AP mode, N3 and N5 also hold for the first page of a search.',
-  Q5: 'Every page but the last reports that there are more, and how far the search has progressed. The next page makes further progress.',
+  Q5: 'Every page but the last reports that more pages follow, and how far the search has progressed. The next page makes further progress.',
 
   // Statistics
   Q6: 'On every node, the count for each minute and service includes all spans that were acknowledged and have not expired. Exports without a response may be counted too, and resent ones twice.',
@@ -93,7 +93,7 @@ export const invariants = {
   // AP mode
   N1: 'A node acknowledges locally only while its applied mode is AP, and its hard state records the same epoch.',
   N2: 'A locally acknowledged span is on the disk of that node, in its local log or in a committed block.',
-  N3: 'From then on, that node returns the span in every lookup: in both modes, after a restart, and while isolated.',
+  N3: 'Once a node has acknowledged a span locally, it returns the span in every lookup: in both modes, after a restart, and while isolated.',
   N4: 'No read is reported as linearizable in an epoch in which any node had acknowledged locally before the read started.',
   N5: 'A linearizable response may lack an unreplicated span only if it names the node that acknowledged the span.',
   N6: 'The local blocks of a node enter the Raft log in the order of its local log, and each of them once.',
@@ -146,7 +146,7 @@ export const invariants = {
   // Liveness
   L1: 'When the faults end for a majority, its nodes become ready and converge, accept writes, and serve every read within a bounded time, regardless of the other nodes. When the faults end for all nodes, all nodes do so.',
   L2: 'A running node responds to a write, a read or a leadership transfer request within its deadline, regardless of other faults.',
-  L3: 'There is no livelock: no node keeps another one busy without a reason.',
+  L3: 'There is no livelock: nodes never exchange messages indefinitely without making progress.',
   L4: 'A leader steps down when its oldest uncommitted entry has waited for two election timeouts, even if its heartbeats succeed. It also steps down when its own disk has completed no write for that long and it can accept no more entries. It then lets the other voters campaign first. Each time that this does not help, it waits longer before it steps down again.',
   L5: 'A node stops on its own only after a failed write, when a majority rejects it, or when the cluster was recovered without it.',
   L6: 'A client receives either a result or one of the errors in docs/http.md, and never any other error.',

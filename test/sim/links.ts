@@ -1,6 +1,6 @@
 /**
- * The network between simulated nodes, as used by the nodes and the nemesis. There are two implementations:
- * `MessageLinks` loses and reorders messages as no stream would, and `TcpLinks` runs the real transport over simulated
+ * The network between simulated nodes, as used by the nodes and by injected faults. There are two implementations:
+ * `MessageLinks` loses and reorders individual messages, and `TcpLinks` runs the real transport over simulated
  * streams.
  */
 import type { NodeId } from '../../src/raft/types.ts';
@@ -15,7 +15,7 @@ import type { CrashKind } from './platform/disk-io.ts';
 import type { SimProcess } from './platform/process.ts';
 import type { SimRandom } from './platform/random.ts';
 
-/** What a cut blocks: everything, one channel, or large messages (rule I4). */
+/** What a cut blocks: everything, one channel, or large messages (rule I4 in docs/protocol.md). */
 export type CutKind = 'all' | Channel | 'large';
 
 export interface NetworkFaults {

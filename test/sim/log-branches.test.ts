@@ -1,4 +1,7 @@
-/** Invariant Z3 lets a durable tail move back only in the one case in which Raft requires it. */
+/**
+ * A replica's last acknowledged position may move back only if a later leader has replaced its entries (invariant Z3 in
+ * invariants.ts). Positions are written as `index@term`.
+ */
 import { expect, test } from 'vitest';
 import { isConflictTruncation, type Position } from './log-branches.ts';
 
@@ -24,7 +27,7 @@ test.for<[string, string, string, string[], boolean]>([
   ['a conflicting entry without a later leader', '4@3', '2@2', [], false],
   ['a conflicting entry that the later leader lacks', '4@3', '2@2', ['4@3'], false],
   ['a conflicting entry when the old log is unknown', '9@3', '2@2', ['3@4'], false],
-])('classifies a move to %s', ([, oldTail, newTail, leaderTails, expected]) => {
+])('determines whether a move back to %s is a conflict truncation', ([, oldTail, newTail, leaderTails, expected]) => {
   expect(
     isConflictTruncation(entries, parsePosition(oldTail), parsePosition(newTail), leaderTails.map(parsePosition)),
   ).toBe(expected);

@@ -1,6 +1,7 @@
 /**
- * Generates log records, and recognizes them in stored bytes independently of the product's parser. The ID of a record
- * is its event name. The name is 8 bytes, like a span ID, so the checkers can track records and spans in the same way.
+ * Generates OpenTelemetry log records, and recognizes them in stored bytes independently of the product's parser. The
+ * ID of a record is its event name. The name is 8 bytes, like a span ID, so the checkers can track records and spans in
+ * the same way.
  */
 import { bytesField, fixed64Field, messageField } from '../support/protobuf-writer.ts';
 import { encodeAttribute } from '../support/shop-model.ts';

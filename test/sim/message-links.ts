@@ -1,8 +1,8 @@
 /**
  * A message-level network, harsher than the simulated TCP: each boot of a node gets a `Transport` with no stream
  * beneath it. Messages are lost, delayed, duplicated, reordered or corrupted according to the seed. A link can be cut
- * in both directions, in one, for bulk traffic only, or for large messages only (rule I4). Cuts are silent: as with
- * TCP, a dead connection is detected only after a timeout.
+ * in both directions, in one, for bulk traffic only, or for large messages only (rule I4 in docs/protocol.md). Cuts are
+ * silent: as with TCP, a dead connection is detected only after a timeout.
  */
 import { limits } from '../../src/common/limits.ts';
 import type { NodeId } from '../../src/raft/types.ts';
@@ -24,7 +24,7 @@ import type { SimRandom } from './platform/random.ts';
 import type { SimScheduler } from './platform/scheduler.ts';
 import { FrameError } from '../../src/replication/transport/frame-header.ts';
 
-/** The largest payload that passes a cut for large messages. */
+/** On a link that blocks large messages, payloads up to this size still get through. */
 const maxSmallPayloadBytes = 256;
 const reconnectMs = 40;
 /** A blocked connection is closed after this long. */

@@ -1,6 +1,6 @@
 /**
- * Injects faults drawn from the seed until the fault phase ends. Each fault has its own ID and random stream, so a run
- * can be repeated without some of them. That is how a failing seed is minimized.
+ * Like Jepsen's nemesis, injects faults drawn from the seed until the fault phase ends. Each fault has its own ID and
+ * random stream, so a run can be repeated without some of them. That is how a failing seed is minimized.
  */
 import type { LogIndex, NodeId } from '../../src/raft/types.ts';
 import type { ConfigurationTracker } from './configuration-tracker.ts';
@@ -37,7 +37,10 @@ export interface NemesisOptions {
   readonly recordFault: (fault: string, nodes: readonly NodeId[]) => void;
 }
 
-/** How a node stays unavailable while the majority must make progress without it. */
+/**
+ * How a node stays unavailable while the majority must make progress without it. A `mute` node cannot send, and a
+ * `deaf` one cannot receive.
+ */
 type Absence = 'dead' | 'paused' | 'cut off' | 'mute' | 'deaf';
 
 export class Nemesis {
@@ -114,18 +117,18 @@ export class Nemesis {
 
   /** Called when `node` starts to bootstrap the cluster, or to join the bootstrap. */
   onBootstrapStarted(node: SimNode): void {
-    this.#injectTriggered('crash while founding', (context) => crashDuringBootstrap(context, node));
+    this.#injectTriggered('crash during bootstrap', (context) => crashDuringBootstrap(context, node));
   }
 
   /** Called when `node` has replaced conflicting entries. */
   onEntriesReplaced(node: SimNode): void {
     if (!this.#hasEnded)
-      this.#injectTriggered('replaced entries back', (context) => restoreReplacedEntries(context, node));
+      this.#injectTriggered('replaced entries restored', (context) => restoreReplacedEntries(context, node));
   }
 
   /** Called when a block that contains deleted traces has been committed. */
   onDeletedTracesCommitted(): void {
-    if (!this.#hasEnded) this.#injectTriggered('stop before cleaning', stopBeforePurge);
+    if (!this.#hasEnded) this.#injectTriggered('stop before purge', stopBeforePurge);
   }
 
   #injectTriggered(name: string, inject: (context: FaultContext) => void): void {
@@ -207,7 +210,8 @@ export class Nemesis {
   }
 
   /**
-   * Heals the remaining nodes. A banned node returns with an empty disk, as its error message instructs the operator.
+   * Heals the remaining nodes. A node that its peers have rejected returns with an empty disk, as its error message
+   * instructs the operator.
    */
   healAll(): void {
     const { nodes, atlas, recordFault } = this.#options;
@@ -240,10 +244,13 @@ export class Nemesis {
     this.#inject({ name: 'unread entry damaged', weight: 0, inject: damageUnreadEntry }, 'last', random.fork('last'));
   }
 
-  /** The same for a rewritten entry. `getOriginalPayload` returns a block's payload from before any purge. */
+  /**
+   * Reverts an entry that a purge has rewritten, so that only the scrub can find the damage. `getOriginalPayload`
+   * returns a block's payload from before any purge.
+   */
   restoreOriginalPayload(getOriginalPayload: (index: LogIndex) => Uint8Array | undefined): void {
     const inject = (context: FaultContext): void => restoreOriginalPayload(context, getOriginalPayload);
-    this.#inject({ name: 'payload mixed up', weight: 0, inject }, 'mixed', this.#options.random.fork('mixed'));
+    this.#inject({ name: 'original payload restored', weight: 0, inject }, 'mixed', this.#options.random.fork('mixed'));
   }
 
   #endFaults(): void {
@@ -258,6 +265,7 @@ export class Nemesis {
     node.disk.heal();
     node.skew.resync(scheduler.nowMs);
     atlas.skewed.delete(node.id);
+    // Cancel any crash that a fault has armed.
     node.boot?.process.armCrashPoint(Infinity, () => undefined);
     node.boot?.process.resume();
     if (atlas.banned.has(node.id) || node.isStopping) node.crash('process');

@@ -1,4 +1,7 @@
-/** Checks every durable change to a node's packs against the entries that its disk held before (invariants X13 and X14). */
+/**
+ * Checks every durable change to a node's packs against the entries that its disk held before (invariants X13 and X14
+ * in invariants.ts).
+ */
 import { minFormatLevelForPacks } from '../../src/raft/format-level.ts';
 import type { PackInfo } from '../../src/store/packs/pack-catalog.ts';
 import { describePack } from '../../src/store/packs/pack-format.ts';

@@ -1,6 +1,7 @@
 /**
- * The packs on one simulated disk, unpacked for the checkers. A pack holds its entries if the catalog lists it, or if it
- * has lost its catalog record and is their only copy (rule P3).
+ * The packs on one simulated disk, unpacked for the checkers. A pack is a run of entries stored as columns, and the
+ * *catalog* lists the packs. A pack's entries count as durable if the catalog lists the pack, or if its catalog record
+ * is lost and it is their only copy (rule P3 in docs/protocol.md).
  */
 import { runSync } from '../../src/platform/executor.ts';
 import { asIndex, type LogIndex } from '../../src/raft/types.ts';
@@ -31,8 +32,8 @@ export const parseRange = (key: ByteKey): EntryRange | null =>
   key.charCodeAt(0) === packCatalogPrefix ? parsePackKey(fromByteKey(key)) : null;
 
 /**
- * Unlisted packs that a resurrected catalog record has covered. Startup cannot find them, so their entries count as lost
- * to that damage, even after the record is gone.
+ * Unlisted packs that overlap an obsolete catalog record, which damage has brought back. A node cannot find such a pack
+ * at startup, so its entries count as lost, even after the obsolete record is gone.
  */
 const hiddenPacks = new WeakSet<Uint8Array>();
 
@@ -76,12 +77,13 @@ export class PackView {
     return this.#packsByIndex.get(index) ?? null;
   }
 
+  /** Returns whether the node has left this entry unpacked on purpose, because a pack would save too little space. */
   isSkipped(index: LogIndex): boolean {
     return this.#skipped.some(({ first, last }) => first <= index && index <= last);
   }
 }
 
-/** Returns every version of every pack in the files of the store: also those that are unlisted, or deleted but not compacted. */
+/** Returns every version of every pack in the store's files, even if it is unlisted, or deleted but not compacted. */
 export function listPackVersions(packStore: KeyValueState | undefined): PackOnDisk[] {
   if (packStore === undefined) return [];
   const { contents, obsoleteValues } = packStore;
@@ -119,7 +121,7 @@ export function tryDecodeInfo(record: Uint8Array, inPlaceChanges: number): PackI
   return info;
 }
 
-/** Faults replace the bytes of a pack instead of modifying them, so they identify its contents. */
+/** A cache by stored buffer. That is safe, because faults replace a pack's buffer instead of modifying it. */
 const unpackedPacks = new WeakMap<Uint8Array, PackOnDisk>();
 const rebuilder = new EntryRebuilder(simCodec);
 

@@ -1,4 +1,6 @@
-/** Planted bugs test the simulator itself: an expected invariant must catch each of them. */
+/**
+ * Tests the simulator itself: each bug in plants.ts is patched into the source, and must violate an expected invariant.
+ */
 import { describe, expect, test } from 'vitest';
 import { isDeep } from '../support/depth.ts';
 import { plantedBugs } from './plants.ts';
@@ -16,7 +18,7 @@ test('every planted bug has a recorded seed', () => {
 });
 
 describe('planted bugs are caught', { concurrent: true }, () => {
-  // The quick tier runs one bug, to show that the simulator can fail.
+  // Outside the deep test tier, run only one bug, to show that the simulator can fail.
   const bugs = plantedBugs.filter((bug) => bug.id === 'ack-before-sync' || (isDeep && selected.includes(bug)));
   test.each(bugs)('$id: $name', async (bug) => {
     const { caught, verdict, output } = await runPlantedBug(bug);

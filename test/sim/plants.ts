@@ -1,6 +1,10 @@
 /**
- * Known bugs that are patched into the source one at a time (rule I5). The seed recorded for each in plant-seeds.json
- * must catch it.
+ * Known bugs that are patched into the source one at a time (rule I5 in docs/protocol.md). The seed recorded for each
+ * in plant-seeds.json must catch it.
+ *
+ * IDs are stable, and some abbreviate the terms in `name`: `own` and `lone` refer to the local log of AP mode, `rows`
+ * to rollups, `clean` to a purge, `promise` to the durable tail, `ballot` to the term and vote, and `founding` to
+ * bootstrap.
  */
 import type { Plant } from '../support/plant.ts';
 import type { Feature } from './features.ts';
@@ -170,7 +174,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'mark-not-checked',
-    name: 'a rewritten payload is not verified against the hash in its mark',
+    name: 'a payload that a purge has rewritten is not verified against its new hash',
     from: 'invariant X7',
     file: 'src/store/log/entry.ts',
     find: 'if (hashPayload(entry.payload) !== (rewritten?.payloadHash ?? payloadHash))',
@@ -572,7 +576,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: '      throw error;\n    }\n    this.#windows.stored.push(...storedWindows);',
     replace:
       '      this.#windows.full = this.#windows.full.slice(windows.length);\n      throw error;\n    }\n    this.#windows.stored.push(...storedWindows);',
-    // The pages of one search come from several nodes.
+    // Q3 applies because the pages of one search come from several nodes, whose indexes then differ.
     caughtBy: ['R7', 'L5', 'Q3', 'Q6'],
   },
   {
@@ -614,7 +618,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     id: 'frame-unchecked',
     name: 'the checksum of a frame is not verified',
-    from: 'bytes altered on the way',
+    from: 'corruption in transit',
     file: 'src/replication/transport/frame.ts',
     find: "if (view.getUint32(8) !== computeChecksum(buffered.subarray(0, 8), header))\n      throw new FrameError('frame checksum mismatch');",
     replace: '',
@@ -1055,7 +1059,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     id: 'pack-faulty-writer',
-    name: 'a faulty pack writer is not verified',
+    name: 'a pack from a faulty writer replaces its entries without being verified',
     from: 'rule P2',
     file: packRound,
     find: 'record: isWorthwhile ? record : null,\n    verify: (storedRecord) => runner.run(verifyPack(storedRecord, entries, codec)).catch(rejectAsWriterError),',

@@ -1,4 +1,8 @@
-/** Checks each node's reports about purged traces against the log on its disk (invariants Y2 and Y3). */
+/**
+ * Checks each node's reports about purged traces against the log on its disk (invariants Y2 and Y3 in invariants.ts). A
+ * deletion is a tombstone in a log entry of the kind `erase`. `cleanTo` is a node's purge watermark: the log index up
+ * to which it has purged all deletions.
+ */
 import { asIndex, type Entry, type LogIndex, type NodeId } from '../../src/raft/types.ts';
 import { decodeTrim } from '../../src/store/log/trim-record.ts';
 import { describePack } from '../../src/store/packs/pack-format.ts';
@@ -41,6 +45,7 @@ export class PurgeChecker {
   }
 
   #checkTrim({ index, payload }: Entry): void {
+    // `facts` is the metadata that survives the trim, and `erased` its reference to the newest tombstone.
     const { position, facts } = decodeTrim(payload);
     const latestTombstone = this.#tombstoneIndexes.findLast((tombstoneIndex) => tombstoneIndex <= position.index) ?? 0;
     if ((facts?.erased?.newest.index ?? 0) < latestTombstone)

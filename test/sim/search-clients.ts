@@ -1,13 +1,13 @@
 /**
- * Simulated clients that check searches (invariants Q3 and Q4): a search for an acknowledged span or log record finds
- * its trace, and pages fetched from different nodes contain every trace once. Expired spans may be missing. No search
- * finds a trace of another tenant (invariant R14).
+ * Simulated clients that check searches (invariants Q3 and Q4 in invariants.ts): a search for an acknowledged span or
+ * log record finds its trace, and pages fetched from different nodes contain every trace once. Expired spans may be
+ * missing. No search finds a trace of another tenant (invariant R14).
  */
 import type { SpanCondition, TraceCondition } from '../../src/query/language/query.ts';
 import type { Consistency } from '../../src/service/consistency.ts';
 import type { SearchService, SearchPageRequest } from '../../src/service/searches.ts';
 import { parseTraceKey, toTraceKey } from '../support/trace-keys.ts';
-import type { ClientOptions, ClientTarget } from './client.ts';
+import { type ClientOptions, type ClientTarget, finalCheckClient } from './client.ts';
 import { type Contents, toSetName } from './export-request.ts';
 import type { RecordGenerator } from './log-records.ts';
 import type { SimRandom } from './platform/random.ts';
@@ -19,7 +19,7 @@ export interface SearchClientsOptions extends ClientOptions {
   readonly awaitResponse: <Result>(target: ClientTarget, response: Promise<Result>) => Promise<Result | null>;
   /** The IDs of all spans that were sent, by trace. */
   readonly sent: ReadonlyMap<string, readonly string[]>;
-  /** The same for log records. */
+  /** The IDs of all log records that were sent, by trace. */
   readonly sentRecords: ReadonlyMap<string, readonly string[]>;
   readonly records: RecordGenerator | null;
   readonly tenants: SimTenants;
@@ -107,7 +107,7 @@ export class SearchClients {
     const isCommitted = this.#committed[contents].get(trace)?.has(spanId) === true;
     const start = apObserver?.beginRead(target.id);
     const requestedConsistency = apObserver === null || random.below(4) === 0 ? 'linearizable' : null;
-    // If the span of a record must be visible too, require one span to have the attributes of both.
+    // If the log record belongs to a committed span, also match that span's attribute, which tests the join of the two.
     const ownerId = requestedConsistency === null ? undefined : records?.getSpanId(spanId);
     const ownerIds = ownerId !== undefined && this.#committed.spans.get(trace)?.has(ownerId) === true ? [ownerId] : [];
     const operands = [hasId(key, spanId), ...ownerIds.map((id) => hasId('span', id))];
@@ -168,7 +168,7 @@ export class SearchClients {
   ): Promise<true | null> {
     const { random, filterExpired, reportViolation, sent, apObserver, tenants } = this.#options;
     // In the final check, the cluster may be in AP mode, but every local log has been replicated.
-    const requestedConsistency = client === 'at last' && apObserver !== null ? null : 'linearizable';
+    const requestedConsistency = client === finalCheckClient && apObserver !== null ? null : 'linearizable';
     const committedBefore = new Map(
       [...this.#committed.spans]
         .filter(([trace]) => parseTraceKey(trace).tenant === tenant)

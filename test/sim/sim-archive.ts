@@ -2,6 +2,9 @@
  * A simulated object store for the archive, which also checks the log's guarantees about it (invariants V1 to V4). It
  * has no conditional writes. Uploads can fail, succeed without a response, or complete late, even after their process
  * has died.
+ *
+ * In an archive record, `what` is the kind: `files` adds files, `clean` replaces files with purged versions, `expire`
+ * removes files, and `holds` changes the legal holds. `cleanTo` is the log index up to which deletions are purged.
  */
 import type { ArchiveOptions } from '../../src/archive/archiver.ts';
 import type { PurgeTask, WriteTask } from '../../src/archive/archive-worker.ts';
@@ -61,7 +64,7 @@ const archiveShare = 0.2;
 const expiryShare = 0.5;
 /** In seeds with deletions, the fraction of uploads during which traces of the file are deleted. */
 const racingDeletionShare = 0.4;
-/** Some of those files cannot be purged for this long, so that other files are purged first. */
+/** Some files whose upload races with a deletion cannot be purged for this long, so that others are purged first. */
 const busyMs = 6_000;
 const uploadOutcomes = ['stored', 'stored', 'stored', 'stored', 'refused', 'no answer', 'late'];
 
@@ -103,7 +106,7 @@ export class SimArchive {
 
   constructor(options: SimArchiveOptions) {
     this.#options = options;
-    // Draw in any case, so that an override does not shift the later draws.
+    // Draw the random number even if the option overrides it, so that later draws stay the same.
     const isDrawn = options.random.chance(archiveShare);
     this.#isEnabled = options.isEnabled ?? isDrawn;
     this.#hasRetentionRules = options.random.fork('minute').chance(0.5);

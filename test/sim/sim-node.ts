@@ -28,7 +28,7 @@ export interface SimNodeOptions {
   readonly retention: SimRetention;
   /** Use the production block size. Otherwise blocks are so small that most exports with dozens of spans are split. */
   readonly hasLargeBlocks: boolean;
-  /** Whether the node packs its log in most of its boots. */
+  /** Whether the node rewrites old entries as columnar packs. Even then, one boot in ten has packing disabled. */
   readonly hasPacks: boolean;
   /** The value of `--mode`. */
   readonly mode: Mode;
@@ -68,7 +68,7 @@ export const clockToleranceMs = 1_000;
 /** Scaled down, so that most traces are read in several pages and exports are split across blocks. */
 const smallLimits = {
   lookupBlocksMax: 24,
-  // Short enough that the last `archive` entry is often still unapplied at the next poll (rule J2).
+  // Short enough that the last `archive` entry is often still unapplied at the next poll (rule J2 in docs/protocol.md).
   archivePollMs: 50,
   archiveExpireEveryMs: 1_000,
   archiveRawBytesMax: 16_384,
@@ -86,7 +86,7 @@ const smallLimits = {
 export const maxUnflushedEntries = 2 * smallLimits.indexFlushEntries;
 export const maxPackAfterMs = 4_000;
 
-/** Each boot has its own settings, so pack boundaries differ between nodes, and some ranges are skipped. */
+/** Each boot has its own settings, so pack boundaries differ between nodes, and some ranges are not worth packing. */
 function drawPacking(random: SimRandom): Partial<Tuning> & { readonly packAfterMs: number | null } {
   return {
     packAfterMs: random.chance(0.1) ? null : random.between(100, maxPackAfterMs),
@@ -103,6 +103,7 @@ function drawPacking(random: SimRandom): Partial<Tuning> & { readonly packAfterM
 export class SimNode {
   readonly id: NodeId;
   readonly disk: SimDiskState;
+  /** The durable state of `disk`, decoded for the checkers. */
   readonly view: DiskView;
   readonly skew = new ClockSkew();
   /** The format levels that this machine's binary reads. A change takes effect at the next start. */

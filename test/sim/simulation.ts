@@ -15,7 +15,7 @@ import { ApChecker } from './ap-checker.ts';
 import { SimArchive } from './sim-archive.ts';
 import { PurgeChecker } from './purge-checker.ts';
 import { FaultAtlas } from './fault-atlas.ts';
-import type { ApObserver, ClientTarget } from './client.ts';
+import { type ApObserver, type ClientTarget, finalCheckClient } from './client.ts';
 import { toSetName } from './export-request.ts';
 import { CountedSpans } from './counted-spans.ts';
 import { scanTraceKeys } from './deleted-traces.ts';
@@ -226,7 +226,7 @@ class Simulation {
   /** The activity count of each node's process at its last inspection. */
   readonly #lastInspected = new Map<NodeId, { readonly boot: Boot | null; readonly activityCount: number }>();
   readonly #states = new Map<NodeId, string>();
-  /** The hard-state counters that each boot has received from its peers. */
+  /** The hard-state write counters that each boot has received from its peers, by which it detects a rollback. */
   readonly #observedCounters = new Map<string, Map<NodeId, number>>();
   /** When each boot last transferred leadership because of its disk. */
   readonly #healthTransferTimesMs = new Map<string, number>();
@@ -424,7 +424,7 @@ class Simulation {
           this.#recordCounter(from, to, message);
           if (this.#isUpgrading) this.#captureViolation(() => checkReceivedFormat(this.#getNode(to), message));
           if (message.kind === 'packed-append') this.#marks.add('pack transferred');
-          if (this.#isFedFromPacks(from, to, message)) this.#marks.add('new member catch-up from packs');
+          if (this.#isCatchUpFromPacks(from, to, message)) this.#marks.add('new member catch-up from packs');
           this.#journal.add({ kind: 'message', from, to, name: getMessageName(message), sentMs });
         },
         onWritten: (entry) => {
@@ -465,7 +465,7 @@ class Simulation {
   }
 
   /** Returns whether the message carries entries from a pack to a node that is not a voter yet. */
-  #isFedFromPacks(from: NodeId, to: NodeId, peerMessage: PeerMessage): boolean {
+  #isCatchUpFromPacks(from: NodeId, to: NodeId, peerMessage: PeerMessage): boolean {
     if (peerMessage.kind === 'packed-append') return !this.#voters.includes(this.#getNode(to));
     if (peerMessage.kind !== 'raft' || peerMessage.message.type !== 'append') return false;
     const [entry] = peerMessage.message.entries;
@@ -599,9 +599,9 @@ class Simulation {
   }
 
   /**
-   * Waits until the available members are ready and equal, then checks that each accepts a write and that all
-   * acknowledged data is readable. Since they are equal, one reader stands in for a majority; for the whole cluster,
-   * every member is read.
+   * Waits until the available members are ready and have applied the same entries. Then checks that each accepts a
+   * write, and that all acknowledged data is readable: on every member if `isWholeCluster`, and otherwise on a random
+   * one.
    */
   async #converge(
     isAvailable: (node: SimNode) => boolean,
@@ -610,24 +610,26 @@ class Simulation {
   ): Promise<void> {
     if (!isWholeCluster) this.#marks.add('majority-only convergence');
     const members = (): readonly SimNode[] => this.#members.filter(isAvailable);
-    const areEqual = (): boolean =>
+    const haveConverged = (): boolean =>
       members().every(({ store }) => store?.ready === true && store.getAdmissionError() === null) &&
       new Set(members().map(({ store }) => store?.cluster.replicaStatus?.applied)).size === 1;
-    await this.#runUntil(convergenceTimeoutMs, description, areEqual);
+    await this.#runUntil(convergenceTimeoutMs, description, haveConverged);
     const nodes = members();
     for (const node of nodes) await this.#checkFinalWrite(node);
     if (this.#apChecker !== null)
       await this.#runUntil(
         convergenceTimeoutMs,
         'every available member to replicate the writes that it accepted in AP mode',
-        () => members().every(({ store }) => store?.cluster.unreplicated.blocks === 0) && areEqual(),
+        () => members().every(({ store }) => store?.cluster.unreplicated.blocks === 0) && haveConverged(),
       );
     for (const node of isWholeCluster ? nodes : [this.#random.pick(nodes)]) {
       const { searches, counters, changes, deletions, tenants } = this.#workload;
       // A node that is being replaced can leave the cluster now, and then rejects every page.
       const others = (): readonly ClientTarget[] => toTargets(nodes).filter((other) => this.#isMember(other));
       for (const tenant of tenants.names)
-        await this.#retryFinalCheck(node, 'search', (target) => searches.listAll('at last', tenant, target, others));
+        await this.#retryFinalCheck(node, 'search', (target) =>
+          searches.listAll(finalCheckClient, tenant, target, others),
+        );
       await this.#retryFinalCheck(node, 'count spans', (target) => counters.countAll(target));
       await this.#retryFinalCheck(node, 'list its events', (target) => changes.checkEvents(target));
       await this.#retryFinalCheck(node, 'query deleted traces', (target) => deletions.checkAllHidden(target));
@@ -635,7 +637,7 @@ class Simulation {
         for (const trace of this.#workload.traces) {
           const setName = toSetName(trace, contents);
           const read = (target: ClientTarget): Promise<ReadonlySet<string> | null> =>
-            this.#workload.read('at last', target, trace, contents);
+            this.#workload.read(finalCheckClient, target, trace, contents);
           const spanIds = await this.#retryFinalCheck(node, `read trace ${setName}`, read);
           if (isWholeCluster && spanIds !== null) this.#apChecker?.checkFinalRead(node.id, setName, spanIds);
         }
@@ -752,7 +754,7 @@ class Simulation {
     for (let attempt = 0; attempt < 2; attempt += 1) {
       const target = await this.#awaitTarget(node);
       if (target === null) return;
-      if (await this.#complete(this.#workload.write('at last', target, this.#workload.nextRequest()))) return;
+      if (await this.#complete(this.#workload.write(finalCheckClient, target, this.#workload.nextRequest()))) return;
       if (node.store === target.store) break;
     }
     if (this.#isMember(node))
@@ -926,7 +928,10 @@ class Simulation {
       this.#failure ??= createViolation(`X15: a pack of ${id} failed verification: ${JSON.stringify(fields)}`);
   }
 
-  /** A leader may transfer leadership because of its disk at most once a minute, by its own clock (rule G3). */
+  /**
+   * A leader may transfer leadership because of its disk at most once a minute, by its own clock (rule G3 in
+   * docs/protocol.md).
+   */
   #onLeadershipTransferred(id: NodeId, fields: object): void {
     this.#marks.add('leadership transfer');
     const reason = 'why' in fields ? fields.why : null;
@@ -962,7 +967,10 @@ function drawRetention(random: SimRandom): SimRetention {
   };
 }
 
-/** Clock skew and a delayed reading can each make an entry time early by the tolerance, and clocks can run 10% fast. */
+/**
+ * Returns the minimum true age at which an entry may expire, or null if there is none. Clocks can run 10% fast, and
+ * clock skew and a delayed clock reading can each backdate an entry by the clock tolerance.
+ */
 function computeMinAgeMs({ ageMs, bytes }: SimRetention): number | null {
   return ageMs === null || bytes !== null ? null : 0.9 * ageMs - 2 * clockToleranceMs;
 }

@@ -18,7 +18,10 @@ const [prefixBytes, counterBytes] = [5, 3];
 /** Fraction of new traces that reuse the ID of a recent trace, if another tenant has one. */
 const reuseShare = 0.7;
 const recentTraceCount = 8;
-/** The tags of the two fields that record the writer and the tenant (rule C9). */
+/**
+ * The protobuf tags of the two fields in which a node records the writer and the tenant of spans (rule C9 in
+ * docs/protocol.md).
+ */
 const provenanceTags = ['8ac7ffff0f', '92c7ffff0f'].map((tag) => Buffer.from(tag, 'hex'));
 
 /** Returns the tenant to which the span with the ID at `offset` was sent. */
@@ -35,7 +38,7 @@ export function containsProvenance({ buffer, byteOffset, length }: Uint8Array): 
 export class SimTenants {
   /** Null if the seed has no tenants. Every trace then belongs to the default tenant, and has no writer. */
   readonly #random: SimRandom | null;
-  /** The keys of all traces, oldest first. */
+  /** The keys of all traces, oldest first. A key is a trace ID together with its tenant. */
   readonly #traces: string[] = [];
   #spanCount = 0;
 

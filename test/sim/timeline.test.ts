@@ -5,6 +5,7 @@ import { type TimedEvent, formatEvent } from './journal.ts';
 import { simulate } from './simulation.ts';
 import { renderTimeline, type TimelineOptions } from './timeline.ts';
 
+/** An event in Chrome's Trace Event Format. `tid` is the row, and `ph: 'M'` marks metadata such as a row's name. */
 interface TraceEvent {
   readonly name: string;
   readonly cat?: string;
@@ -26,7 +27,7 @@ function renderAndParse(options: TimelineOptions): { rows: Map<number, string | 
   };
 }
 
-test('gives nodes and clients rows, shows a message at its sender and receiver, and ends with the violation', () => {
+test('has a row for each node and client, shows a message at its sender and receiver, and ends with the violation', () => {
   const [n1, n2] = [asNodeId('n1'), asNodeId('n2')];
   const events: TimedEvent[] = [
     { kind: 'state', node: n2, state: 'down', term: 0, timeMs: 0 },

@@ -2,6 +2,8 @@
  * The concurrent clients of a simulated cluster. Writers and readers use all nodes, and share a few traces at a time so
  * that they conflict. They run in bursts, and whenever a fault has just been injected. All results go into one history
  * for the linearizability check. An operation that times out has an unknown outcome.
+ *
+ * Violations are named after the invariants in invariants.ts.
  */
 import { toError, QuorateError } from '../../src/common/errors.ts';
 import { defaultTenant } from '../../src/common/tenants.ts';
@@ -17,7 +19,7 @@ import type { HistoryRecorder } from '../support/history.ts';
 import { createSmallExport } from '../support/otlp-workload.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { parseTraceKey } from '../support/trace-keys.ts';
-import type { ClientOptions, ClientTarget } from './client.ts';
+import { type ClientOptions, type ClientTarget, finalCheckClient } from './client.ts';
 import { type Contents, type ExportRequest, sendExport, toSetName } from './export-request.ts';
 import type { SimRandom } from './platform/random.ts';
 import { CountClients } from './count-clients.ts';
@@ -44,7 +46,7 @@ export interface WorkloadOptions
   readonly hasTenants: boolean;
   /** Whether the cluster starts at an older format level. */
   readonly isUpgraded: boolean;
-  /** See `SimNodeOptions`. */
+  /** Whether the nodes use the production block size. */
   readonly hasLargeBlocks: boolean;
 }
 
@@ -104,8 +106,9 @@ export class SimWorkload {
     splitExports: 0,
     refusedForSpace: 0,
     recordsRead: 0,
-    /** Lookups that returned spans of a trace whose ID is also in use, or was deleted, in another tenant. */
+    /** Lookups that returned spans of a trace whose ID is also in use in another tenant. */
     sharedIdReads: 0,
+    /** Lookups that returned spans of a trace whose ID was deleted in another tenant. */
     deletedIdReads: 0,
   };
 
@@ -292,7 +295,7 @@ export class SimWorkload {
         ({ mode, accepted }) => {
           if (accepted < request.spanIds.length)
             reportViolation(`Y4: ${target.id} rejected ${contents} of trace ${request.trace}, which was never deleted`);
-          return mode === 'ap' ? ('alone' as const) : ('ok' as const);
+          return mode === 'ap' ? ('local-ack' as const) : ('ok' as const);
         },
         (error: unknown) => {
           if (!(error instanceof QuorateError)) throw error;
@@ -303,11 +306,12 @@ export class SimWorkload {
       'unknown' as const,
       target,
     );
-    // A linearizable read returns a locally acknowledged span eventually, but not necessarily at once (rule H7).
-    for (const add of pendingAdds) add.finish(outcome === 'alone' ? 'unknown' : outcome);
-    const journalOutcome = outcome === 'fail' ? 'refused' : outcome === 'alone' ? 'ok' : outcome;
+    // A linearizable read returns a locally acknowledged span eventually, but not necessarily at once (rule H7 in
+    // docs/protocol.md).
+    for (const add of pendingAdds) add.finish(outcome === 'local-ack' ? 'unknown' : outcome);
+    const journalOutcome = outcome === 'fail' ? 'refused' : outcome === 'local-ack' ? 'ok' : outcome;
     recordOperation({ client, node: target.id, action: 'write', startMs, outcome: journalOutcome });
-    if (outcome === 'ok' || outcome === 'alone') {
+    if (outcome === 'ok' || outcome === 'local-ack') {
       this.counts.acked += 1;
       if (request.spanIds.length >= 30) this.counts.splitExports += 1;
       if (outcome === 'ok') {
@@ -318,7 +322,7 @@ export class SimWorkload {
       this.counts.unknown += 1;
       this.#pendingRetries.push(request);
     }
-    return outcome === 'ok' || outcome === 'alone';
+    return outcome === 'ok' || outcome === 'local-ack';
   }
 
   async #readRandom(client: string): Promise<void> {
@@ -353,7 +357,7 @@ export class SimWorkload {
     const response = await this.#readPages(
       target,
       trace,
-      client === 'at last' && apObserver ? null : requestedConsistency,
+      client === finalCheckClient && apObserver ? null : requestedConsistency,
       contents,
     );
     this.counts.reads += 1;
@@ -416,7 +420,7 @@ export class SimWorkload {
     if (contents === 'records') this.counts.recordsRead += visibleIds.length;
     const expiredIds = base === 0 ? [] : filterExpired(this.#getSentIds(contents).get(trace) ?? [], base);
     if (expired) this.counts.expiredReads += 1;
-    // The index lists blocks by trace ID alone, so the flag also covers other tenants (docs/security.md).
+    // The index lists blocks by trace ID alone, so `expired` also covers other tenants (docs/security.md).
     const listSentIds = (key: string): readonly string[] =>
       [this.#spanIds.get(key), this.#recordIds.get(key), this.deletions.listSentIds(key)].flatMap((ids) => ids ?? []);
     if (

@@ -1,5 +1,6 @@
 /**
- * The batches written to a store. Bytes are encoded as strings, as on the simulated disk, so that they can be compared.
+ * The batches written to a key-value store. Keys and values are strings with one character per byte (`ByteKey`), so
+ * that `===` compares them.
  */
 import type { KeyValueStore, KeyValueOperation } from '../../../src/platform/key-value.ts';
 import { toByteKey, type ByteKey } from '../../sim/platform/ordered-bytes.ts';

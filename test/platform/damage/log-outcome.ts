@@ -14,12 +14,15 @@ export type LogOutcome =
   | {
       readonly kind: 'opened';
       readonly isBootstrapped: boolean;
+      /** Why the log was truncated on opening, or null if it was not. */
       readonly reason: string | null;
       /** The hash of the last entry, as verified on opening. */
       readonly lastHash: EntryHash;
       readonly entries: readonly EntryReadResult[];
     }
+  /** Opening failed with a `DiskError`. */
   | { readonly kind: 'refused'; readonly message: string }
+  /** LevelDB aborted the process. */
   | { readonly kind: 'died' };
 
 /** An entry's hashes, or the error that reading it caused. */

@@ -1,5 +1,6 @@
 /**
  * `explainOutcome` finds the faults behind the results of a damaged store, and rejects outcomes that no fault explains.
+ * possible-faults.ts describes the faults, such as `cutLog` and `forget`.
  */
 import { describe, expect, it } from 'vitest';
 import { replayHistory, type StoreContents, type WriteHistory } from './history.ts';
@@ -15,7 +16,7 @@ const parseBatch = (text: string) =>
   });
 const history: WriteHistory = ['a=a1 b=b1', 'c=c1', 'a=a2 b=b2', 'c', 'd=d1 e=e1'].map(parseBatch);
 
-/** Creates the outcome of a store whose views all contain `text`, such as `a=1 b=2`. */
+/** Creates the outcome of a store in which `get` and both scans return the pairs in `text`, such as `a=1 b=2`. */
 function createOutcome(text: string, changes: Partial<ReadResults> = {}): StoreOutcome {
   const contents: StoreContents = replayHistory([text === '' ? [] : parseBatch(text)]);
   const pairs = [...contents].sort(([a], [b]) => (a < b ? -1 : 1));
@@ -24,7 +25,7 @@ function createOutcome(text: string, changes: Partial<ReadResults> = {}): StoreO
 }
 const overrideGet = (text: string, key: string, result: string | undefined | { failed: 'damaged' }): StoreOutcome => {
   const intact = createOutcome(text);
-  if (intact.kind !== 'opened') throw new Error('it was made to open');
+  if (intact.kind !== 'opened') throw new Error('expected an opened store');
   return createOutcome(text, { get: new Map([...intact.results.get, [key, result]]) });
 };
 const written = 'a=a2 b=b2 d=d1 e=e1';
@@ -99,7 +100,7 @@ describe('a damaged write-ahead log', () => {
   const classify = (text: string) =>
     findImpossibleFault(explainOutcome(history, createOutcome(text)), possibleFaults.wal);
 
-  it.each([written, '', 'a=a1 b=b1', 'c=c1 d=d1 e=e1', 'a=a1 b=b1 d=d1 e=e1'])('may leave %s', (text) => {
+  it.each([written, '', 'a=a1 b=b1', 'c=c1 d=d1 e=e1', 'a=a1 b=b1 d=d1 e=e1'])('can leave the contents %j', (text) => {
     expect(classify(text)).toBeNull();
   });
 

@@ -1,7 +1,7 @@
 /**
  * Explains the read results of a damaged store in terms of the simulated disk's faults (rule I2 in docs/protocol.md).
  * Given the write history and the read results, these pure functions return the faults that would produce those
- * results, or null if no faults can.
+ * results, or null if no faults can. A *view* is one way to read a store: `get`, a forward scan or a reverse scan.
  */
 import type { DiskErrorCode } from '../../../src/platform/disk-error.ts';
 import { storeViews, type StoreView } from '../../sim/platform/key-value-state.ts';
@@ -21,6 +21,7 @@ export interface ReadFailure {
 
 export type StoreOutcome =
   | { readonly kind: 'opened'; readonly results: ReadResults }
+  /** Opening failed with a `DiskError`. */
   | { readonly kind: 'refused'; readonly code: DiskErrorCode; readonly message: string }
   /** LevelDB aborted the process. */
   | { readonly kind: 'died' };
@@ -29,9 +30,13 @@ export type StoreOutcome =
 export type Fault =
   | { readonly fault: 'refuse'; readonly code: DiskErrorCode }
   | { readonly fault: 'crash' }
+  /** All batches are lost. */
   | { readonly fault: 'lose' }
+  /** The newest `count` batches are lost. */
   | { readonly fault: 'cutLog'; readonly count: number }
+  /** One earlier batch is lost. */
   | { readonly fault: 'vanish'; readonly batch: number }
+  /** The newest `count` writes of `key` are lost. */
   | { readonly fault: 'forget'; readonly key: ByteKey; readonly count: number }
   | { readonly fault: 'flipBit' | 'garble' | 'misplace'; readonly key: ByteKey; readonly value: ByteKey }
   /** In this view, `key` has an older value, a garbled value, or none. */
@@ -88,7 +93,10 @@ function explainResults(history: WriteHistory, results: ReadResults): Fault[] {
   return faults;
 }
 
-/** Returns the newest value of each key in any view. A view can miss a write, but never returns a lost one. */
+/**
+ * Returns the newest value that any view has for each key. That is the store's actual content, because a view can miss
+ * a stored write but cannot return a lost one.
+ */
 function findNewestValues(
   history: WriteHistory,
   viewContents: readonly (StoreContents | null)[],

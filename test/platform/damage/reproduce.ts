@@ -28,7 +28,7 @@ export async function reproduceFaults(history: WriteHistory, faults: readonly Fa
     );
   }
   if (state.history.length !== history.length)
-    throw new Error('the simulated disk no longer remembers the first batch');
+    throw new Error('the history has more batches than the simulated disk can undo');
   for (const fault of faults) injectFault(disk, fault);
   if (faults.some(({ fault }) => fault === 'crash')) return { kind: 'died' };
   const { disk: handle } = bootSimPlatform({ scheduler, disk, skew: new ClockSkew() }, random.fork('boot'));
@@ -36,8 +36,8 @@ export async function reproduceFaults(history: WriteHistory, faults: readonly Fa
 }
 
 /**
- * Compares two outcomes, ignoring scan order: the position of a stray key depends on the table's blocks and on the scan
- * direction.
+ * Compares two outcomes, ignoring scan order: the position of a corrupted key depends on the table's blocks and on the
+ * scan direction.
  */
 export function isSameOutcome(real: StoreOutcome, simulated: StoreOutcome): boolean {
   return isDeepStrictEqual(toComparable(real), toComparable(simulated));
@@ -103,8 +103,8 @@ function injectFault(disk: SimDiskState, fault: Fault): void {
 }
 
 /**
- * Returns how many of the newest writes a view must miss to return `value`, or the value itself if the key never had
- * it.
+ * Returns how many of the newest writes to `key` a read must miss to return `value`. If the key never had that value,
+ * returns its bytes instead.
  */
 function computeMisses(state: KeyValueState, key: ByteKey, value: ByteKey | undefined): ReadFault['misses'] {
   if (value === undefined) return 'all';

@@ -19,7 +19,7 @@ export interface RealStore {
   readonly kind: 'log' | 'index';
 }
 
-/** The simulated disk tracks only a limited number of batches individually. */
+/** The simulated disk can undo only its 64 newest batches, so a history must be shorter than that. */
 const maxBatches = 60;
 
 /** Small enough that a few batches produce many tables. */

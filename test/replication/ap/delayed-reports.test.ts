@@ -1,4 +1,7 @@
-/** A status report that was delayed in transit must not prove that a node has no unreplicated spans (rule H11). */
+/**
+ * In AP mode, each node periodically reports whether it has acknowledged spans that are not yet in the Raft log. A
+ * report that was delayed in transit must not count as proof that there are none (rule H11 in docs/protocol.md).
+ */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { asIndex, type LogIndex } from '../../../src/raft/types.ts';
 import { PeerLink } from '../../../src/replication/transport/peer-link.ts';
@@ -27,7 +30,7 @@ async function startClusterWithSlowFollower() {
   return { cluster, leader, follower };
 }
 
-test("a deletion's search waits for a span that was acknowledged after the reports in flight", async () => {
+test('the search for traces to delete waits for a span that a follower acknowledged after sending its last report', async () => {
   const { cluster, leader, follower } = await startClusterWithSlowFollower();
   await cluster.write(follower, [1]);
   const barrier = await cluster.scheduler.complete(leader.runningStore.deletions.prepareSearch());
@@ -35,13 +38,14 @@ test("a deletion's search waits for a span that was acknowledged after the repor
   expect((await cluster.read(leader, 1, 'stale')).trace).not.toBeNull();
 });
 
-test('removing a member waits for a span that it acknowledged after an earlier pause had expired', async () => {
+test('removing a member waits for a span that the member acknowledged after an earlier, failed removal', async () => {
   const { cluster, leader, follower } = await startClusterWithSlowFollower();
   const remove = (expected: LogIndex | null) =>
     cluster.scheduler.complete(
       leader.runningStore.cluster.changeMembers({ kind: 'remove', node: follower.id, replaces: null, expected }),
     );
-  // This attempt pauses the follower for ten seconds, and then fails its compare-and-swap.
+  // This attempt suspends the follower's local acknowledgements for ten seconds. It then fails, because the current
+  // configuration does not have the expected index.
   await expect(remove(asIndex(999))).rejects.toMatchObject({ code: 'conflict' });
   await cluster.runFor(10_100);
   await cluster.write(follower, [1]);

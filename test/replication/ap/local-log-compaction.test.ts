@@ -1,4 +1,7 @@
-/** In AP mode, a crash can occur after a replicated block is deleted from the local log but before it is compacted. */
+/**
+ * In AP mode, a node stores blocks in its local log until they are replicated. If it crashes after deleting a block but
+ * before compacting LevelDB, the block's bytes must still leave the disk after the restart.
+ */
 import { expect, test } from 'vitest';
 import { LocalLog } from '../../../src/replication/ap/local-log.ts';
 import { silentLogger } from '../../../src/common/logger.ts';

@@ -1,4 +1,7 @@
-/** Replication of the local log into the Raft log when a block is unreadable or slow to read. */
+/**
+ * In AP mode, a node stores acknowledged blocks in its local log, and replicates them into the Raft log afterward.
+ * Tests a block that is unreadable or slow to read, and the reported age of the oldest unreplicated block.
+ */
 import { expect, test, vi } from 'vitest';
 import { LocalLogReplicator } from '../../../src/replication/ap/local-log-replicator.ts';
 import type { LocalLog } from '../../../src/replication/ap/local-log.ts';
@@ -85,7 +88,8 @@ test.each([
   localLog.end = { ...emptyLog, index: newEntry.index };
   replicator.onAppended(newEntry);
   await advanceClock();
-  // An age of 0 means unknown. Any other small age would let a deletion's search skip the older block.
+  // An age of 0 means unknown. The search for traces to delete waits only for blocks that are older than the search, so
+  // any other small age would let it miss the older block.
   expect(replicator.unreplicated.ageMs).toSatisfy((ageMs: number) => ageMs === 0 || ageMs > oldBlockAgeMs);
 
   slowRead.resolve();

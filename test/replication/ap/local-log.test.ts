@@ -1,4 +1,8 @@
-/** The block IDs that a local log reports, across restarts and incarnations (rules H4, S3). */
+/**
+ * The block IDs that the local log of AP mode reports across restarts (rules H4, S3 in docs/protocol.md). An ID
+ * consists of the origin, which identifies the incarnation of the data directory, a counter for the process start, and
+ * the block's number.
+ */
 import { expect, test } from 'vitest';
 import { LocalLog } from '../../../src/replication/ap/local-log.ts';
 import { silentLogger } from '../../../src/common/logger.ts';

@@ -1,4 +1,10 @@
-/** AP mode and live mode switches, tested with real stores on a simulated cluster (rules H1 to H13). */
+/**
+ * AP mode and live mode switches, tested with real stores on a simulated cluster (rules H1 to H13 in docs/protocol.md).
+ *
+ * In AP mode, a node acknowledges a write from its *local log*, without a quorum. That log is *drained* once all its
+ * blocks are in the Raft log. `mode.unsettled` lists the members that may not be drained yet, and `mode.epoch` counts
+ * the mode switches.
+ */
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { LocalLog, localStoreNames } from '../../../src/replication/ap/local-log.ts';
 import { LocalWriteService } from '../../../src/replication/ap/local-writes.ts';
@@ -60,7 +66,7 @@ async function describeRejection(work: Promise<unknown>): Promise<string> {
     () => null,
     (thrown: unknown) => thrown,
   );
-  return error instanceof QuorateError ? `${error.code}: ${error.message}` : `no refusal: ${String(error)}`;
+  return error instanceof QuorateError ? `${error.code}: ${error.message}` : `not a QuorateError: ${String(error)}`;
 }
 
 describe('in AP mode', () => {
@@ -99,14 +105,14 @@ describe('in AP mode', () => {
     const cluster = await startCluster('cp');
     const [n1] = cluster.nodes;
     await write(cluster, n1, [1]);
-    const round = Promise.withResolvers<LogIndex>();
-    const linearize = vi.spyOn(Replica.prototype, 'linearize').mockReturnValueOnce(round.promise);
+    const readIndex = Promise.withResolvers<LogIndex>();
+    const linearize = vi.spyOn(Replica.prototype, 'linearize').mockReturnValueOnce(readIndex.promise);
     onTestFinished(() => linearize.mockRestore());
     const rejection = describeRejection(n1.runningStore.read(makeTraceId(1), 'linearizable'));
     await cluster.runFor(10);
     expect(linearize).toHaveBeenCalledTimes(1);
     await switchTo(cluster, n1, 'ap');
-    round.resolve(asIndex(1));
+    readIndex.resolve(asIndex(1));
     expect(await cluster.scheduler.complete(rejection)).toMatch(
       /^conflict: linearizable reads are unavailable in ap mode/,
     );
@@ -255,7 +261,7 @@ describe('--mode', () => {
     );
   });
 
-  test('only causes a warning once the cluster is in a different mode (H13)', async () => {
+  test('is ignored with a warning once the cluster has switched to another mode (H13)', async () => {
     const cluster = await startCluster('cp');
     const [n1, n2, n3] = cluster.nodes;
     await switchTo(cluster, n1, 'ap');
@@ -323,7 +329,7 @@ test('a node that lost its hard state serves no linearizable read while it opens
 describe('removing a member in AP mode (H11)', () => {
   const removal = { kind: 'remove', node: asNodeId('n3'), replaces: null, expected: null } as const;
 
-  test('drains the member first, after which it rejects writes', async () => {
+  test("replicates the member's local log first, and the removed member then rejects writes", async () => {
     const cluster = await startCluster('ap');
     const [n1, , n3] = cluster.nodes;
     await write(cluster, n3, [1]);
@@ -336,7 +342,7 @@ describe('removing a member in AP mode (H11)', () => {
   test.each([
     ['removing', removal],
     ['replacing', { kind: 'add', node: asNodeId('n4'), replaces: asNodeId('n3'), expected: null } as const],
-  ])('refuses %s a connected member until it has opened its local log', async (_, change) => {
+  ])('%s a connected member is rejected until the member has opened its local log', async (_, change) => {
     const cluster = await startCluster('ap');
     const [n1, , n3] = cluster.nodes;
     await cluster.start(cluster.createJoiningNode('n4'));
@@ -359,7 +365,7 @@ describe('removing a member in AP mode (H11)', () => {
     expect(await readSpanNames(cluster, n1, [1])).toEqual(expectedNames([1]));
   });
 
-  test('refuses a member whose last report precedes the switch to AP mode', async () => {
+  test("is rejected if the member's last report precedes the switch to AP mode", async () => {
     const cluster = await startCluster('ap');
     const leader = cluster.leader ?? expect.unreachable();
     const follower = cluster.nodes.find((node) => node !== leader) ?? expect.unreachable();
@@ -375,7 +381,7 @@ describe('removing a member in AP mode (H11)', () => {
     expect(await describeRejection(cluster.scheduler.complete(change))).toMatch(/^conflict: /);
   });
 
-  test('refuses a member that has applied the switch to AP mode before the leader', async () => {
+  test('is rejected if the member has applied the switch to AP mode, but the leader has not', async () => {
     const cluster = await startCluster('ap');
     const leader = cluster.leader ?? expect.unreachable();
     const follower = cluster.nodes.find((node) => node !== leader) ?? expect.unreachable();
@@ -404,7 +410,7 @@ describe('removing a member in AP mode (H11)', () => {
       return { cluster, leader, follower, requestChange };
     }
 
-    test('fails if the member restarts before it has stored the change, and acknowledges more spans', async () => {
+    test('fails if the member restarts without having stored the change, and then acknowledges more spans', async () => {
       const { cluster, leader, follower, requestChange } = await prepareChange();
       const rejection = describeRejection(requestChange(leader, follower));
       await cluster.runUntil(() => leader.runningStore.cluster.replicaStatus?.configuration.index !== 0);
@@ -420,15 +426,18 @@ describe('removing a member in AP mode (H11)', () => {
       ['follower', 'follower'],
       ['leader', 'leader'],
       ['leader', 'follower'],
-    ] as const)('of the %s through the %s stops local acknowledgements across a restart', async (role, requester) => {
-      const { cluster, requestChange, ...nodes } = await prepareChange();
-      const departingNode = nodes[role];
-      await cluster.scheduler.complete(requestChange(nodes[requester], departingNode));
-      isolate(cluster, departingNode);
-      for (const node of [departingNode, ...cluster.joiningNodes]) node.crash();
-      await cluster.start(departingNode);
-      expect(await describeRejection(write(cluster, departingNode, [1]))).toMatch(/^unavailable: /);
-    });
+    ] as const)(
+      'a departing %s rejects writes even after a restart, if the change was sent to the %s',
+      async (role, requester) => {
+        const { cluster, requestChange, ...nodes } = await prepareChange();
+        const departingNode = nodes[role];
+        await cluster.scheduler.complete(requestChange(nodes[requester], departingNode));
+        isolate(cluster, departingNode);
+        for (const node of [departingNode, ...cluster.joiningNodes]) node.crash();
+        await cluster.start(departingNode);
+        expect(await describeRejection(write(cluster, departingNode, [1]))).toMatch(/^unavailable: /);
+      },
+    );
   });
 
   test('requires force if the member is unreachable', async () => {

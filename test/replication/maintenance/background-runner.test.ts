@@ -1,11 +1,12 @@
+/** Background work sleeps between its steps while clients are writing and the CPU is contended, unless it is urgent. */
 import { expect, test } from 'vitest';
 import { synchronousExecutor } from '../../../src/platform/executor.ts';
 import { BackgroundRunner } from '../../../src/replication/maintenance/background-runner.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 
-const quantumCount = 50;
+const stepCount = 50;
 
-/** A clock whose timers fire at once, after skipping their delay. */
+/** A clock that jumps ahead to each new timer, so that a sleep ends at once. */
 class SkippingClock extends ManualClock {
   sleepCount = 0;
 
@@ -17,7 +18,7 @@ class SkippingClock extends ManualClock {
 }
 
 test.each([
-  { isContended: true, hasWrites: true, isUrgent: false, sleeps: quantumCount },
+  { isContended: true, hasWrites: true, isUrgent: false, sleeps: stepCount },
   // The runner treats its first reading of the log index as a write, and backs off for 250 ms: three sleeps of 100 ms.
   { isContended: true, hasWrites: false, isUrgent: false, sleeps: 3 },
   { isContended: false, hasWrites: true, isUrgent: false, sleeps: 0 },
@@ -32,7 +33,7 @@ test.each([
     isUrgent: () => row.isUrgent,
   });
   function* work(): Generator<void, string, void> {
-    for (let count = 0; count < quantumCount; count += 1) yield clock.advance(1);
+    for (let count = 0; count < stepCount; count += 1) yield clock.advance(1);
     return 'done';
   }
   expect(await runner.run(work())).toBe('done');

@@ -1,4 +1,11 @@
-/** Which clocks are trusted for timestamping entries and for expiry by age (rule E3). */
+/**
+ * Which clocks are trusted for timestamping entries and for expiry by age (rule E3 in docs/protocol.md). A node
+ * compares its clock with the median of all voters' clocks. Some clocks may be unknown, so it computes a lower and an
+ * upper bound for that median. The *expiry time* is the trusted current time against which the leader measures the age
+ * of entries.
+ *
+ * Cited invariants are in test/sim/invariants.ts.
+ */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
@@ -95,7 +102,8 @@ class Fixture {
   }
 
   /**
-   * Updates the guard as the leader of a log whose entries before `expiredMs` have expired. Returns the expiry time.
+   * Updates the guard as the leader of a log that has already been trimmed up to the time `expiredMs`. Returns the
+   * expiry time.
    */
   pollAsLeader(expiredMs: number | null = this.trueMs - 7 * day): number | null {
     this.guard.update(this.now, { expiredMs });
@@ -162,15 +170,15 @@ describe('entry time', () => {
     expect(fixture.guard.computeEntryTimeMs(fixture.now, 0)).toBe(fixture.trueMs + 8 * day);
   });
 
-  test("falls back to another voter's clock if the local clock is behind the log", () => {
+  test("falls back to another voter's clock if the local clock is behind the last entry's time", () => {
     const fixture = new Fixture();
     fixture.skewMs = -8 * day;
     fixture.receiveReading(n2);
     const { trueMs } = fixture;
-    // One of the three voters is down, so only the log can break the tie.
+    // n3 is down, so only the time of the last entry, the second argument, shows which of the other clocks is wrong.
     expect(fixture.guard.computeEntryTimeMs(fixture.now, trueMs - 10 * second)).toBe(trueMs);
     expect(fixture.guard.computeEntryTimeMs(fixture.now, trueMs - 9 * day)).toBe(trueMs - 8 * day);
-    // No clock is ahead of the log. The Raft core keeps entry times from decreasing.
+    // No clock is ahead of the last entry, so the local one is used. The Raft core keeps entry times from decreasing.
     expect(fixture.guard.computeEntryTimeMs(fixture.now, trueMs + second)).toBe(trueMs - 8 * day);
     // A clock beyond the upper bound of the median is not used.
     fixture.receiveReading(n2, 0);
@@ -233,7 +241,7 @@ describe('expiry time (invariant K2)', () => {
     }
   });
 
-  test("starts from the log's expired time, and catches up at ten seconds per second", () => {
+  test('resumes from the time of the last trim, and catches up at ten seconds per second', () => {
     const fixture = new Fixture();
     const expiredMs = fixture.trueMs - 8 * day;
     for (const replica of [n2, n3]) fixture.receiveReading(replica);
@@ -256,7 +264,7 @@ describe('expiry time (invariant K2)', () => {
     expect(after).toBeLessThanOrEqual(before + 11 * 10 * second);
   });
 
-  test('skips ahead without throttling when the base advances externally', () => {
+  test('skips ahead without throttling if the log has already been trimmed further', () => {
     const fixture = new Fixture();
     const expiredMs = fixture.trueMs - 100 * day;
     fixture.runFor(second, [n2, n3], expiredMs);
@@ -282,7 +290,7 @@ describe('expiry time (invariant K2)', () => {
   });
 });
 
-describe('a clock jumps while the last report of a stopped voter is still wrong', () => {
+describe('the local clock jumps, and a stopped voter last reported a wrong clock too', () => {
   function jumpAfterStaleReport(staleSkewMs: number, localSkewMs: number): Fixture {
     const fixture = new Fixture();
     fixture.runFor(second);

@@ -1,4 +1,8 @@
-/** Free space watermarks for disks of all sizes (rule A5). */
+/**
+ * Free space watermarks for disks of all sizes (rule A5 in docs/protocol.md). At the level `low`, a node rejects
+ * exports. At `reserve`, it has only the space left that it needs to start, and stores no blocks at all. The *ballast*
+ * is a file that a node deletes to recover from a full disk.
+ */
 import { describe, expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import type { SpaceLevel } from '../../../src/platform/disk-space.ts';
@@ -65,7 +69,7 @@ test.each([MiB, 64 * MiB, GiB, 10_000 * GiB])('the watermarks of a disk of %i by
   expect(getBallastBytes(totalBytes)).toBeLessThanOrEqual(limits.ballastBytes);
 });
 
-test('space that the missing ballast needs does not count as free', () => {
+test('if the ballast is missing, the space needed to recreate it does not count as free', () => {
   expect(computeLevel(64 * MiB, { hasBallast: false })).toBe('reserve');
   expect(computeLevel(32 * MiB, { totalBytes: GiB })).toBe('low');
   expect(computeLevel(32 * MiB + 64 * MiB, { totalBytes: GiB, hasBallast: false })).toBe('low');

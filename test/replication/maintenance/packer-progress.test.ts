@@ -1,4 +1,7 @@
-/** One unusual entry must not keep a node from packing the others. */
+/**
+ * The packer rewrites runs of old entries as columnar packs. One entry that is corrupt, dated in the future, or still
+ * waiting for deleted traces to be purged must not keep it from packing the others.
+ */
 import { expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
@@ -37,6 +40,7 @@ function runPacker({ ageMs, corruptIndex, unpurgedIndex = corruptIndex, pollCoun
       platform,
       packs,
       logger: silentLogger,
+      // Keep every pack, even if it is larger than its entries.
       limits: { ...limits, packSavingsPercentMin: -1_000 },
       packAfterMs: limits.packAfterMs,
       log: log as unknown as PackerOptions['log'],

@@ -1,4 +1,7 @@
-/** A pack from the leader replaces only the entries that it reproduces (rule P6). */
+/**
+ * A pack is a run of log entries stored as columns. A follower reuses a pack that it received from the leader only if
+ * the pack still matches the entries on the follower's disk (rule P6 in docs/protocol.md).
+ */
 import { expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import { asIndex, type Entry } from '../../../src/raft/types.ts';
@@ -18,7 +21,10 @@ function createLog(): LogBuilder {
   return log;
 }
 
-/** Packs the entries up to `last`, after the leader has sent entries 3 to 6. Returns the contents of each pack. */
+/**
+ * Packs the `stored` entries up to `last`, after the leader has sent entries 3 to 6 as one pack. Returns the contents
+ * of each installed pack.
+ */
 function packAfterTransfer(stored: readonly Entry[], last: number): Promise<string[][]> {
   return new SimulatedMachine(1).run(async ({ platform }) => {
     const packs = await PackedLogStore.open(platform);
@@ -30,6 +36,7 @@ function packAfterTransfer(stored: readonly Entry[], last: number): Promise<stri
       packs,
       receivedPacks,
       codec: simCodec,
+      // The negative savings threshold keeps every pack, even if it is larger than its entries.
       limits: { ...limits, packEntriesMax: 3, packSavingsPercentMin: -1_000 },
       logReader: { readStoredEntry: async (index) => stored[index - 1] ?? null },
       runner: new BackgroundRunner({
@@ -46,13 +53,13 @@ function packAfterTransfer(stored: readonly Entry[], last: number): Promise<stri
   });
 }
 
-test('a received pack is not installed if one of its entries has been purged since', async () => {
+test('a received pack is not installed if deleted traces have since been purged from its entries', async () => {
   const { entries } = createLog().purge(allTraces);
   const records = entries.map(formatRecord);
   expect(await packAfterTransfer(entries, 6)).toEqual([records.slice(0, 2), records.slice(2)]);
 });
 
-test('packing waits until all entries of a received pack are eligible', async () => {
+test('a received pack is not installed until all of its entries are due for packing', async () => {
   const { entries } = createLog();
   expect(await packAfterTransfer(entries, 5)).toEqual([entries.slice(0, 2).map(formatRecord)]);
 });

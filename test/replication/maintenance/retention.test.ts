@@ -1,4 +1,10 @@
-/** Which entries the leader trims, and the base record that it proposes (rules E1, E3). */
+/**
+ * Which entries the leader trims, and the base that it proposes (rules E1, E3 in docs/protocol.md). The *base*
+ * describes the last trimmed entry, like a Raft snapshot. The index groups consecutive entries into *windows*, which
+ * expire as a unit.
+ *
+ * Cited invariants are in test/sim/invariants.ts, and bugs in test/raft/known-bugs.ts.
+ */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { limits, type RetentionLimits } from '../../../src/common/limits.ts';
@@ -30,7 +36,7 @@ const makeConfiguration = (name: string | number): Configuration =>
 const initialBase: LogBase = {
   position: emptyLog,
   timeMs: 0,
-  configuration: makeConfiguration('founding'),
+  configuration: makeConfiguration('initial'),
   configurationIndex: emptyLog.index,
   formatLevel: 1,
 };
@@ -158,6 +164,7 @@ function createLeaderWithTenEntries(retentionLimits: Partial<RetentionLimits>, i
 }
 const entryBytes = createLeaderWithTenEntries({}).sumStats(1, 1).bytes;
 
+// The initial log, up to `initialLastIndex`, is what the node had at startup. Packing may shrink it below the limit.
 test.each([
   ['waits while an oversized initial log is being packed', 8, 4, true, null],
   ['resumes once packing has finished or stopped', 8, 4, false, 6],
@@ -236,6 +243,8 @@ test('with both limits, the one that trims more wins', async () => {
   expect(await older.poll()).toBe(6);
 });
 
+// The next archive file also reads the blocks of the two seconds before it. `c` is a configuration entry, without
+// spans.
 describe('with an archive', () => {
   test.each<[string, (number | string)[], number | null]>([
     ['spans follow immediately, so the windows of the last two seconds are kept', [100, 100, 100, 100, 100], 2],
@@ -337,7 +346,7 @@ describe('trim proposal', () => {
     expect(leader.proposed).toEqual([]);
   });
 
-  test('is skipped for a range without blocks, or each trim entry would trigger another trim', async () => {
+  test('is skipped for a range without blocks, so that trim entries do not trigger further trims', async () => {
     const leader = new FakeLeader({ ageMs: 10 * second, bytes: null });
     leader.append(100, 0, 'c', 0);
     leader.setWindows(1, 3);
@@ -409,6 +418,7 @@ describe('proposed base', () => {
             configurationIndex: findNewestConfiguration(isConfiguration, base),
           };
         leader.nowMs = (end + 10) * second + 1;
+        // A range without blocks is not trimmed, but one of more than 16 entries is assumed to contain a block.
         const shouldTrim = isConfiguration.slice(base, end).includes(false) || end - base > 16;
         expect(await leader.poll()).toBe(shouldTrim ? end : null);
         if (!shouldTrim) return;

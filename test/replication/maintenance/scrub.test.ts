@@ -1,4 +1,7 @@
-/** The scrub finds corruption in data that is never read, while peers can still repair it (rules F2, F3). */
+/**
+ * The scrub finds corruption in data that is never read, while peers can still repair it (rules F2, F3 in
+ * docs/protocol.md).
+ */
 import { expect, test } from 'vitest';
 import { bucketKey, verifyRecord, addRecordChecksum } from '../../../src/store/index/index-records.ts';
 import { decodePostings, encodePostings } from '../../../src/store/index/postings.ts';
@@ -162,7 +165,7 @@ test('starts at different entries after restarts, and reads every entry once per
   expect(startIndexes.size).toBeGreaterThan(2);
 });
 
-/** Empties the posting lists of the index's first bucket, keeping its checksum valid. */
+/** Empties the posting lists in the first stored hash bucket of the trace index, and keeps the checksum valid. */
 function clearFirstBucket(node: ClusterNode): void {
   const index = node.disk.keyValue('index');
   for (let window = 0; window < traces.length; window += 1) {

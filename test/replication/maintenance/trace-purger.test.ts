@@ -1,4 +1,9 @@
-/** Deleted traces must leave no bytes on a node's disk. The first test searches the files of a real LevelDB. */
+/**
+ * Deleted traces must leave no bytes on a node's disk. The first test searches the files of a real LevelDB.
+ *
+ * A deletion is a tombstone in a log entry of the kind `erase`. `cleanTo` is the purge watermark: the log index up to
+ * which all deletions have been purged. `uncleanBlocks` counts the blocks that still contain deleted traces.
+ */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -146,7 +151,6 @@ test.each([
   purger.poll();
   expect(purger.state.cleanTo).toBe(0);
   tombstones.apply({ ...record, index: tombstoneEntry.index });
-  // Rewritten entries also stay in memory, for other nodes.
   purger.poll();
   await purger.idle();
   expect(purger.state.cleanTo).toBe(21);
@@ -161,7 +165,7 @@ test.each([
   expect(await verifyDeletions(dataDir)).toEqual({ deletedTraces: 1, uncleanBlocks: 0 });
 });
 
-/** Creates a purger over in-memory entries. */
+/** Creates a purger over in-memory entries. `addTombstone(n)` deletes trace n, with a tombstone at log index 10 + n. */
 function createPurger(
   machine: SimulatedMachine,
   stored: Map<LogIndex, Entry>,
@@ -306,7 +310,7 @@ test('a corrupt block does not prevent purging the others, but keeps the purge i
   expect(purger.state).toEqual({ cleanTo: 0, sinceMs: null });
 });
 
-test('does not unpack when only the reserve of the disk is left, and keeps the purge incomplete', async () => {
+test('does not unpack entries while the disk is almost full, and keeps the purge incomplete', async () => {
   const machine = new SimulatedMachine(1);
   const entries = buildEntries(machine.platform, 1);
   const catalog = new PackCatalog();
@@ -326,43 +330,46 @@ test('does not unpack when only the reserve of the disk is left, and keeps the p
 test.each([
   ['ample', limits.purgeBatchPacksMax],
   ['low', 1],
-] as const)('a purge that a full disk interrupted resumes in small batches when space is %s', async (level, most) => {
-  const machine = new SimulatedMachine(1);
-  const entries = buildEntries(machine.platform, limits.purgeBatchPacksMax + 2);
-  // Every block has a pack of its own, and a span of a deleted trace.
-  const catalog = new PackCatalog();
-  for (const entry of entries) catalog.add(createPackInfo([entry], { bytes: 1, entryBytes: 3 }));
-  const batchSizes: number[] = [];
-  let unpackedCount = 0;
-  const diskMonitor = { level: 'reserve' as SpaceLevel };
-  const { purger, addTombstone, unpurgedBlocks } = createPurger(
-    machine,
-    new Map(entries.map((entry) => [entry.index, entry])),
-    {
-      packs: { ...noPacks.packs, catalog, unpack: async () => void (unpackedCount += 1) },
-      packer: {
-        repackGaps: async () => {
-          batchSizes.push(unpackedCount);
-          unpackedCount = 0;
+] as const)(
+  'a purge that a full disk interrupted resumes in bounded batches when space is %s',
+  async (level, maxBatchSize) => {
+    const machine = new SimulatedMachine(1);
+    const entries = buildEntries(machine.platform, limits.purgeBatchPacksMax + 2);
+    // Every block has a pack of its own, and a span of a deleted trace.
+    const catalog = new PackCatalog();
+    for (const entry of entries) catalog.add(createPackInfo([entry], { bytes: 1, entryBytes: 3 }));
+    const batchSizes: number[] = [];
+    let unpackedCount = 0;
+    const diskMonitor = { level: 'reserve' as SpaceLevel };
+    const { purger, addTombstone, unpurgedBlocks } = createPurger(
+      machine,
+      new Map(entries.map((entry) => [entry.index, entry])),
+      {
+        packs: { ...noPacks.packs, catalog, unpack: async () => void (unpackedCount += 1) },
+        packer: {
+          repackGaps: async () => {
+            batchSizes.push(unpackedCount);
+            unpackedCount = 0;
+          },
         },
+        diskMonitor,
       },
-      diskMonitor,
-    },
-  );
-  for (const { index } of entries) addTombstone(index);
-  purger.poll();
-  await machine.wait(purger.idle());
+    );
+    for (const { index } of entries) addTombstone(index);
+    purger.poll();
+    await machine.wait(purger.idle());
 
-  diskMonitor.level = level;
-  await machine.wait(new Sleeper(machine.platform.clock).sleep(limits.summaryRetryMs));
-  purger.poll();
-  await machine.wait(purger.idle());
-  expect(Math.max(...batchSizes)).toBe(most);
-  expect(unpurgedBlocks.size).toBe(0);
-  expect(purger.state.cleanTo).toBe(10 + entries.length);
-});
+    diskMonitor.level = level;
+    await machine.wait(new Sleeper(machine.platform.clock).sleep(limits.summaryRetryMs));
+    purger.poll();
+    await machine.wait(purger.idle());
+    expect(Math.max(...batchSizes)).toBe(maxBatchSize);
+    expect(unpurgedBlocks.size).toBe(0);
+    expect(purger.state.cleanTo).toBe(10 + entries.length);
+  },
+);
 
-test('a block that expires and leaves the index between two batches is pending until it is deleted', async () => {
+test('if a block expires between two batches, the purge stays incomplete until the block is deleted', async () => {
   const machine = new SimulatedMachine(1);
   const entries = buildEntries(machine.platform, 2);
   const catalog = new PackCatalog();
@@ -391,7 +398,7 @@ test('a block that expires and leaves the index between two batches is pending u
   expect(purger.state.cleanTo).toBe(12);
 });
 
-test('a block that expires during a purge is pending until it and its window are deleted and compacted', async () => {
+test('if a block expires during a purge, the purge stays incomplete until the block and its index window are compacted away', async () => {
   const machine = new SimulatedMachine(1);
   const built = buildEntries(machine.platform, 3);
   const log = { base: null as { position: LogPosition } | null, deletedTo: 0 };

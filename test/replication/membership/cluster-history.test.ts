@@ -1,4 +1,7 @@
-/** The recent cluster history that a node keeps for status pages. */
+/**
+ * The recent cluster history that a node keeps for status pages. In a record of a leader change, `before` is the
+ * previous leader, `gapMs` is the time without a working leader, and `why` is the reason for a leadership transfer.
+ */
 import { beforeEach, expect, test } from 'vitest';
 import { ClusterHistory, type Observation } from '../../../src/replication/membership/cluster-history.ts';
 import { asTerm, type Entry, type ReplicaId } from '../../../src/raft/types.ts';
@@ -80,6 +83,7 @@ test('records the reason for a leadership transfer, and when this node became th
   setTime(500);
   history.onLeaderChange(replica1, asTerm(2));
   history.apply(makeEntry(2));
+  // `asked` means that an operator requested the transfer.
   history.update([], { from: n2, to: n1, why: 'asked', term: asTerm(1), atMs: 490 });
   expect(history.snapshot.leaders.at(-1)).toMatchObject({ leader: 'n1', why: 'asked' });
   expect(history.leaderSinceMs).toBe(wallMs + 500);
@@ -104,7 +108,7 @@ test('counts spans in the second in which they were written, for ten minutes', (
   expect(history.snapshot.spans.filter((count) => count > 0)).toEqual([15, 9]);
 });
 
-test('records each member change once, and ignores first observations', () => {
+test("records each change of a member's state once, but not its initial state", () => {
   const observe = (subject: Observation['subject'], state: string): Observation => ({ subject, node: n2, state });
   history.update([observe('member', 'voter'), observe('connection', 'up')], null);
   history.update([observe('member', 'voter'), observe('connection', 'down'), observe('space', 'ample')], null);

@@ -1,4 +1,7 @@
-/** The format level of a cluster during a rolling upgrade (rule B4). */
+/**
+ * The format level during a rolling upgrade (rule B4 in docs/protocol.md). The level is the cluster-wide version of the
+ * entry and message formats. It is raised once every member has announced that it supports the new level.
+ */
 import { expect, test } from 'vitest';
 import { asReplicaId } from '../../../src/raft/types.ts';
 import { createVoterConfiguration } from '../../../src/raft/configuration.ts';

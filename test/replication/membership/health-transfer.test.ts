@@ -1,4 +1,4 @@
-/** Whether a leader transfers leadership because of its disk, and to which voter (rule G3). */
+/** Whether a leader transfers leadership because of its disk, and to which voter (rule G3 in docs/protocol.md). */
 import { describe, expect, test } from 'vitest';
 import { asIndex, asReplicaId } from '../../../src/raft/types.ts';
 import {

@@ -1,4 +1,7 @@
-/** A leader with a slow disk transfers leadership once, and only to a voter with a better disk (rule G3). */
+/**
+ * A leader with a slow disk transfers leadership once, and only to a voter with a better disk (rule G3 in
+ * docs/protocol.md).
+ */
 import { describe, expect, test } from 'vitest';
 import { encodeTestExport } from '../../store/export-fixtures.ts';
 import { deepTest, isDeep } from '../../support/depth.ts';
@@ -60,6 +63,7 @@ describe('a leader with a slow disk', () => {
     expect(getTransferWarnings(fixture)).toEqual([
       `${leader.id} warn: transferring leadership because of a disk problem`,
     ]);
+    // `lastHandOver` is the most recent leadership transfer.
     for (const node of cluster.nodes)
       expect(node.runningStore.cluster.status.lastHandOver).toMatchObject({
         from: leader.id,

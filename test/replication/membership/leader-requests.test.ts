@@ -1,4 +1,8 @@
-/** An operator's change succeeds only if the committed log reflects it (rule G5). */
+/**
+ * An operator's change succeeds only if the committed log reflects it (rule G5 in docs/protocol.md). Besides mode
+ * switches and membership changes, an operator can place or release a legal hold on a trace, skip a range that cannot
+ * be archived, stop the archive, or take over the archive of another cluster. `what` names the kind of archive change.
+ */
 import { describe, expect, test } from 'vitest';
 import type { QuorateError } from '../../../src/common/errors.ts';
 import { asIndex, type Mode, type NodeId } from '../../../src/raft/types.ts';
@@ -10,6 +14,7 @@ import { type ClusterNode, StoreCluster } from '../../service/store-cluster.ts';
 type Change = (store: TraceStore) => Promise<unknown>;
 
 const traceId = '1'.repeat(32);
+/** The interval between archive files. */
 const everyMs = 2_000;
 const hold =
   (tenant?: string): Change =>
@@ -19,6 +24,7 @@ const hold =
       ...toHeldTrace(traceId, tenant),
       ticket: 'case 12',
       by: 'ada',
+      // The newest archive entry at the time when the trace was confirmed to exist.
       seen: archive.latestEntryIndex,
     });
 const release =
@@ -45,7 +51,7 @@ const submit = (node: ClusterNode, change: Change): Promise<string> =>
 
 async function startCluster(): Promise<StoreCluster> {
   const worker = new MemoryWorker();
-  // A file stays pending, so that there is a range to skip.
+  // Uploads fail, so that there is an unarchived range to skip.
   worker.failureMessage = 'the bucket is full';
   const cluster = new StoreCluster({
     logVerifyBytes: 1e6,
@@ -109,7 +115,7 @@ test.each<{ name: string; change: Change; prepare?: (cluster: StoreCluster) => P
   await commit(cluster, change, leader);
 });
 
-test('an overwritten mode switch fails although later switches have passed its epoch', async () => {
+test('an overwritten mode switch fails, even if other switches have advanced the mode epoch in the meantime', async () => {
   const cluster = await startCluster();
   const { leader, followers } = isolateLeader(cluster);
   const outcome = submit(leader, switchTo('ap'));
@@ -120,25 +126,28 @@ test('an overwritten mode switch fails although later switches have passed its e
 });
 
 test.each([
-  { name: 'a replacement fails if a plain addition', isReplacement: true, expected: 'unavailable' },
-  { name: 'an addition succeeds if another addition', isReplacement: false, expected: 'ok' },
-])('$name of the same node overwrites it', async ({ isReplacement, expected }) => {
-  const cluster = await startCluster();
-  const newcomer = cluster.createJoiningNode('n4');
-  await cluster.start(newcomer);
-  await cluster.runUntil(() => cluster.nodes.every((node) => node.runningStore.cluster.status.applicants.length > 0));
-  const add =
-    (replaces: NodeId | null): Change =>
-    (store) =>
-      store.cluster.changeMembers({ kind: 'add', node: newcomer.id, replaces, expected: null });
-  const { leader, followers } = isolateLeader(cluster);
-  cluster.network.cut(leader.id, newcomer.id);
-  const outcome = submit(leader, add(isReplacement ? leader.id : null));
-  await cluster.runFor(1_500);
-  await commit(cluster, add(null), followers[0]);
-  cluster.network.heal();
-  expect(await cluster.scheduler.complete(outcome)).toBe(expected);
-});
+  { name: 'a replacement fails', isReplacement: true, expected: 'unavailable' },
+  { name: 'an addition succeeds', isReplacement: false, expected: 'ok' },
+])(
+  '$name if a new leader overwrites it with a plain addition of the same node',
+  async ({ isReplacement, expected }) => {
+    const cluster = await startCluster();
+    const newcomer = cluster.createJoiningNode('n4');
+    await cluster.start(newcomer);
+    await cluster.runUntil(() => cluster.nodes.every((node) => node.runningStore.cluster.status.applicants.length > 0));
+    const add =
+      (replaces: NodeId | null): Change =>
+      (store) =>
+        store.cluster.changeMembers({ kind: 'add', node: newcomer.id, replaces, expected: null });
+    const { leader, followers } = isolateLeader(cluster);
+    cluster.network.cut(leader.id, newcomer.id);
+    const outcome = submit(leader, add(isReplacement ? leader.id : null));
+    await cluster.runFor(1_500);
+    await commit(cluster, add(null), followers[0]);
+    cluster.network.heal();
+    expect(await cluster.scheduler.complete(outcome)).toBe(expected);
+  },
+);
 
 const countHolds = ({ archive }: TraceStore): number => archive.holds.length;
 const getMode = ({ cluster }: TraceStore): Mode => cluster.mode.mode;

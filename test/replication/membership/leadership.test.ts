@@ -1,4 +1,7 @@
-/** Leadership transfer with real stores, on request through any node and at shutdown (thesis 3.10, rule G2). */
+/**
+ * Leadership transfer with real stores, on request through any node and at shutdown (thesis 3.10, rule G2 in
+ * docs/protocol.md). Cited invariants are in test/sim/invariants.ts, and bugs in test/raft/known-bugs.ts.
+ */
 import { describe, expect, test } from 'vitest';
 import { QuorateError } from '../../../src/common/errors.ts';
 import { limits } from '../../../src/common/limits.ts';
@@ -74,6 +77,7 @@ describe('a requested transfer', () => {
     const fixture = await startCluster();
     const { cluster, leader, followers } = fixture;
     const [behind, upToDate] = followers;
+    // Entries travel on the bulk channel, and heartbeats on the control channel.
     cluster.network.cut(leader.id, behind.id, 'bulk');
     await cluster.write(leader, [1]);
     expect(await transfer(fixture, leader, null)).toBe(`${upToDate.id} leads term ${getTerm(upToDate)}`);
@@ -91,7 +95,7 @@ describe('a requested transfer', () => {
     expect(await transfer(withIsolated, withIsolated.leader, null)).toContain(`${withIsolated.followers[1].id} leads`);
   });
 
-  test('is executed once if the request is duplicated', async () => {
+  test('succeeds if the network duplicates every message', async () => {
     const fixture = await startCluster();
     const { cluster, followers } = fixture;
     cluster.network.setFaults({ duplicatePpm: 1_000_000 });
@@ -135,7 +139,7 @@ describe('a requested transfer', () => {
       const fixture = await startCluster();
       const { cluster, leader, followers } = fixture;
       const [target, other] = followers;
-      // The partition is so brief that its connections still count as open.
+      // The partition has only just begun, so the target still counts as connected.
       isolate(fixture, target);
       const outcome = await transfer(fixture, receiverRole === 'leader' ? leader : other, target.id);
       expect(outcome).toBe(

@@ -1,4 +1,8 @@
-/** The membership components of a single node, tested without a cluster. */
+/**
+ * The membership components of a single node, tested without a cluster. A *hello* is a peer's handshake message, in
+ * which `founded: false` marks a node that has not joined a cluster. In a rejection, `sentence` is the error message,
+ * and the code `stranger` means that the peer is not listed in `--cluster`.
+ */
 import { expect, test } from 'vitest';
 import { silentLogger } from '../../../src/common/logger.ts';
 import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
@@ -37,12 +41,12 @@ test('an empty or joining node learns member addresses from existing members', (
   addresses.recordHello(makeHello('n1', { members: { n1: 'elsewhere:1', n5: 'n5:1' } as Record<NodeId, string> }));
   addresses.recordHello(makeHello('n9', { clusterId: null, members: { n9: 'n9:1' } as Record<NodeId, string> }));
   expect(Object.fromEntries(addresses.preferredByNode)).toEqual({ n1: 'n1:4319', n4: 'n4:1', n5: 'n5:1' });
-  // The address that n1 advertises comes first, then the configured one. Nodes outside the cluster cannot vouch for
-  // others.
+  // The address that n1 advertises comes first, then the configured one. The member list of n9 is ignored, because n9
+  // is not in the cluster.
   expect(addresses.candidatesByNode.get(asNodeId('n1'))).toEqual(['n1:4319', 'n1:1', 'elsewhere:1']);
 });
 
-test('keeps the address of a cluster node that connects, even if the local log does not list it yet', () => {
+test('keeps the address of a cluster node that connects, even if no known configuration lists it yet', () => {
   const members = createVoterConfiguration([asReplicaId('n1#a'), asReplicaId('n4#a')]);
   const logged = { n1: 'n1:1', n4: 'n4:1' } as Record<NodeId, string>;
   const replica = { configuration: { index: asIndex(3), configuration: { ...members, addresses: logged } } };

@@ -1,4 +1,10 @@
-/** Adding, removing and replacing members, tested with real stores (rules B2, G4). */
+/**
+ * Adding, removing and replacing members, tested with real stores (rules B2, G4 in docs/protocol.md). An *applicant* is
+ * a connected node that is waiting to be added. Cutting the `bulk` channel blocks entries, and cutting `control` blocks
+ * heartbeats and replies.
+ *
+ * Cited bugs are in test/raft/known-bugs.ts.
+ */
 import { describe, expect, test } from 'vitest';
 import { QuorateError } from '../../../src/common/errors.ts';
 import { limits } from '../../../src/common/limits.ts';
@@ -93,7 +99,7 @@ describe('a new node', () => {
     const newcomer = await fixture.startApplicant('n4');
     await fixture.changeMembers(fixture.leader, 'add', 'n4');
     await fixture.cluster.runUntil(() => newcomer.runningStore.ready);
-    // Move the configuration entry out of the tail that is scanned on open.
+    // Append more entries, so that the configuration entry is not the last one in the log.
     await fixture.cluster.write(fixture.leader, [3, 4, 5]);
     await fixture.cluster.runFor(500);
     for (const node of [newcomer, ...fixture.cluster.nodes]) node.crash();
@@ -236,7 +242,7 @@ describe('removing a member', () => {
     expect(staying[1]?.runningStore.cluster.replicaStatus?.leader).toBeNull();
   });
 
-  test('a removed leader is succeeded without an election timeout', async () => {
+  test('a removed leader is replaced without waiting for an election timeout', async () => {
     const fixture = await startCluster();
     const { cluster, leader, followers } = fixture;
     const startMs = cluster.scheduler.nowMs;

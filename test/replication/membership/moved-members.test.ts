@@ -1,6 +1,6 @@
 /**
- * Members that restart at different addresses, tested with the real transport over simulated streams (rules B2, G4;
- * invariant M6).
+ * Members that restart at different addresses, tested with the real transport over simulated streams (rules B2, G4 in
+ * docs/protocol.md; invariant M6 in test/sim/invariants.ts).
  */
 import { expect, test } from 'vitest';
 import { parseHostPort } from '../../../src/platform/pipe.ts';

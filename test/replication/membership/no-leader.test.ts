@@ -1,4 +1,8 @@
-/** The explanation that a node gives when there is no leader because a disk lost its durable tail (rule A2). */
+/**
+ * The explanation that a node gives when there is no leader because a disk has lost acknowledged entries (rule A2 in
+ * docs/protocol.md). The hard state records the last acknowledged position, the *durable tail*, under the key
+ * `promised`.
+ */
 import { expect, test } from 'vitest';
 import { asHash, asIndex, asNodeId, asTerm } from '../../../src/raft/types.ts';
 import type { ReplicaStatus } from '../../../src/replication/replica/replica.ts';

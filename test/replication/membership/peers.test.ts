@@ -1,4 +1,8 @@
-/** What a node infers about time from the reports of its peers. */
+/**
+ * What a node infers about time from the periodic status reports of its peers. A report has the sender's wall clock,
+ * and echoes the last timestamp that the sender received from this node, which bounds how long the report was in
+ * transit.
+ */
 import { expect, test } from 'vitest';
 import { silentLogger } from '../../../src/common/logger.ts';
 import { asBootId, asIndex, asReplicaId } from '../../../src/raft/types.ts';
@@ -41,7 +45,7 @@ test.each([
   ['echoes nothing yet', { timestamp }, -Infinity],
   ['echoes an earlier boot', { timestamp, echo: { ...ownTimestamp, boot: asBootId('earlier') } }, -Infinity],
   ['comes from a release without timestamps', {}, 100],
-])('bounds the creation time of a report that %s', (_, fields, expectedMs) => {
+])('computes the earliest possible creation time of a report that %s', (_, fields, expectedMs) => {
   let monotonicMs = 100;
   const peers = createRegistry(() => monotonicMs);
   const hello = makeHello('n2');
@@ -57,7 +61,8 @@ const echoing = (monotonicMs: number, echoedBoot = boot): Partial<PeerReport> =>
   echo: { boot: echoedBoot, monotonicMs },
 });
 
-// Simulator seed 63300536: a leader with a slow clock relied on a delayed reading, so an entry expired early.
+// A delayed reading makes the peer's clock appear slow. A leader whose own clock is slow would then trust that clock,
+// backdate its entries, and let them expire early.
 test.each([
   ['accepts', 'has a round trip at the limit', echoing(4_000), 5_000],
   ['discards', 'has a longer round trip', echoing(3_999), 5_000],

@@ -1,4 +1,7 @@
-/** Stop permits are granted to one node at a time, and only while the others form a majority. */
+/**
+ * Before a planned restart, a node asks the leader for a stop permit. Permits are granted to one node at a time, and
+ * only while the others form a majority.
+ */
 import { expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import { type ClusterNode, startReadyCluster, type ClusterFixture, StoreCluster } from '../../service/store-cluster.ts';
@@ -21,7 +24,7 @@ test('grants one of several concurrent requests, and the next only after that no
   expect(responses.filter((response) => response === granted)).toHaveLength(1);
   const first = cluster.nodes[responses.indexOf(granted)];
   const next = followers.find((node) => node !== first);
-  if (first === undefined || next === undefined) throw new Error('one of three may go');
+  if (first === undefined || next === undefined) throw new Error('expected one granted request and another follower');
   expect(await requestStopAndWait(fixture, next)).toBe(deniedBecauseOf(first));
   await cluster.scheduler.complete(first.stop());
   expect(await requestStopAndWait(fixture, next)).toMatch(/^no: /);
@@ -49,7 +52,7 @@ test('a new leader honors the permit of a node that has disconnected, until that
   expect(await requestStopAndWait(fixture, leader)).toBe(granted);
   await cluster.scheduler.complete(leader.stop());
   await cluster.runFor(500);
-  // With five voters, the quorum check alone would not deny these requests.
+  // The reason must be the permit: with five voters, the quorum check would not deny these requests.
   for (const node of followers) expect(await requestStopAndWait(fixture, node)).toBe(deniedBecauseOf(leader));
   await cluster.start(leader);
   await cluster.waitUntilCaughtUp();
@@ -78,7 +81,7 @@ test('denies a permit while another node is behind or down', async () => {
   const { cluster, leader, followers } = fixture;
   const [missing, other] = followers;
   const reason = `no: ${missing.id} must be ready first, or the cluster would lose quorum`;
-  // Its last report still shows it as ready, and its connections still count as open.
+  // The paused node still counts as connected and ready, so only its replication lag reveals the problem.
   missing.pauseFor(limits.stopLagMs + 500);
   await cluster.write(leader, [1]);
   await cluster.runFor(limits.stopLagMs);

@@ -1,4 +1,4 @@
-/** An append carries either all of its entries in order, or is not sent (bug e14). */
+/** An append carries either all of its entries in order, or is not sent (bug e14 in test/raft/known-bugs.ts). */
 import { expect, test } from 'vitest';
 import { silentLogger } from '../../../src/common/logger.ts';
 import { AppendSender } from '../../../src/replication/replica/append-sender.ts';

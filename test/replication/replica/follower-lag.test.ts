@@ -4,7 +4,7 @@ import { asIndex, type ReplicaId } from '../../../src/raft/types.ts';
 import { FollowerLagTracker } from '../../../src/replication/replica/follower-lag.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 
-test('a leader does not measure lag from its previous term', () => {
+test("a re-elected leader does not use the samples of its previous term to measure a follower's lag", () => {
   const follower = 'n2#1' as ReplicaId;
   const progress = new Map([[follower, { match: asIndex(5) }]]) as unknown as Raft['progress'];
   const core = { commit: asIndex(5), progress };
@@ -15,6 +15,7 @@ test('a leader does not measure lag from its previous term', () => {
   core.commit = asIndex(9);
   expect(tracker.getLagMs(follower, asIndex(5))).toBe(100);
 
+  // The node steps down, and is elected again a minute later.
   core.progress = null;
   tracker.tick();
   clock.advance(60_000);

@@ -1,4 +1,7 @@
-/** Which received blocks the leader appends to its log (rules C1, H2). */
+/**
+ * Which of the blocks that nodes forward to it the leader appends to its log (rules C1, H2 in docs/protocol.md). A
+ * *local block* is one that a node has already acknowledged in AP mode.
+ */
 import { beforeEach, describe, expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import { walkExportSync } from '../../../src/otlp/walk.ts';
@@ -39,6 +42,7 @@ let inbox: Inbox;
 beforeEach(() => {
   core = new FakeCore();
   const clock = new SimClock(new SimProcess(new SimScheduler()));
+  // `early` holds the newest replicated local block of each node.
   const metadata = { current: { modeEpoch: 0, early: {} } };
   const link = { send: () => false };
   const driver = { isWriting: () => false, onBatchReady: () => undefined };
@@ -89,7 +93,10 @@ describe('a block', () => {
 });
 
 describe('local blocks', () => {
-  /** Returns block `number` from process start `start`. It depends on the preceding block, unless `first` is set. */
+  /**
+   * Returns the local block with this number. `start` counts the restarts of the node that wrote it. The block must be
+   * appended after its predecessor, unless `first` is set.
+   */
   function localBlock(number: number, { start = 1, first = false } = {}): ReceivedBlock {
     const payload = buildPayload(number);
     setLocalBlockId(payload, { origin: 'ab'.repeat(8), start, number });
@@ -104,7 +111,7 @@ describe('local blocks', () => {
     expect(submit(localBlock(2), localBlock(3))).toEqual([]);
   });
 
-  test('from a later process start follow earlier ones, even with lower numbers', () => {
+  test('written after a restart are ordered after all earlier ones, even if their numbers are lower', () => {
     expect(submit(localBlock(7, { first: true }))).toEqual([7]);
     expect(submit(localBlock(6, { start: 2, first: true }))).toEqual([6]);
     expect(submit(localBlock(7))).toEqual([]);

@@ -1,4 +1,7 @@
-/** Each caller that waits for a new leader is notified exactly once, and only of a later term (bug l12). */
+/**
+ * Each caller that waits for a new leader is notified exactly once, and only of a later term (bug l12 in
+ * test/raft/known-bugs.ts).
+ */
 import { beforeEach, expect, test } from 'vitest';
 import { QuorateError } from '../../../src/common/errors.ts';
 import { limits } from '../../../src/common/limits.ts';

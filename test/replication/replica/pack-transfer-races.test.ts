@@ -1,4 +1,7 @@
-/** The cluster changes while a replaced node is rebuilding a pack that it received from the leader (rule P6). */
+/**
+ * The leader catches up a new node with packs: runs of entries stored as columns. Tests leader changes, deletions and
+ * expiry that occur while the node is rebuilding the entries of such a pack (rule P6 in docs/protocol.md).
+ */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { Pack } from '../../../src/store/packs/pack.ts';
 import { PackStore, packStoreName } from '../../../src/store/packs/pack-store.ts';

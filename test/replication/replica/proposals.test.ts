@@ -1,4 +1,4 @@
-/** Each proposed block resolves exactly once (rules C1, C2; bug l12). */
+/** Each proposed block resolves exactly once (rules C1, C2 in docs/protocol.md; bug l12 in test/raft/known-bugs.ts). */
 import { beforeEach, expect, test } from 'vitest';
 import { asTerm, type Term } from '../../../src/raft/types.ts';
 import { ProposalTracker, type ProposalOutcome } from '../../../src/replication/replica/proposals.ts';
@@ -45,7 +45,7 @@ test('bug l12: resends a block to the new leader once an entry of a later term p
   submit('a');
   proposals.onLeaderChange(null);
   proposals.onLeaderChange(t2);
-  // Not yet: the leader of term 1 may have appended it.
+  // The block is not resent yet, because the leader of term 1 may have appended it.
   expect(sent).toEqual([t1]);
   proposals.onApplied(t1, ['another block']);
   expect(sent).toEqual([t1]);

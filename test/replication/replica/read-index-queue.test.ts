@@ -1,4 +1,7 @@
-/** Readers wait until their read index is known and applied (rule D1; bugs r2, r6, r8). */
+/**
+ * Readers wait until their read index is known and applied (rule D1 in docs/protocol.md; bugs r2, r6, r8 in
+ * test/raft/known-bugs.ts).
+ */
 import { beforeEach, expect, test } from 'vitest';
 import { QuorateError } from '../../../src/common/errors.ts';
 import { limits } from '../../../src/common/limits.ts';

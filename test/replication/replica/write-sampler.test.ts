@@ -1,4 +1,6 @@
-/** One write per second is tracked until it reaches every disk, including the slowest. */
+/**
+ * The leader samples one log write per second, and measures when it is committed and when each replica has synced it.
+ */
 import { beforeEach, expect, test } from 'vitest';
 import { asIndex, asReplicaId } from '../../../src/raft/types.ts';
 import { WriteSampler } from '../../../src/replication/replica/write-sampler.ts';
@@ -6,6 +8,7 @@ import { WriteSampler } from '../../../src/replication/replica/write-sampler.ts'
 const [replica1, replica2, replica3] = ['n1#a', 'n2#b', 'n3#c'].map(asReplicaId) as [never, never, never];
 let nowMs = 0;
 let sampler: WriteSampler;
+/** Sets the clock, and returns the sampler. */
 const samplerAt = (ms: number): WriteSampler => {
   nowMs = ms;
   return sampler;
@@ -16,7 +19,7 @@ beforeEach(() => {
   sampler = new WriteSampler({ nowMs: () => 0, monotonicMs: () => nowMs, after: () => () => undefined });
 });
 
-test("records the commit at the second disk, and the third disk's later write", () => {
+test('records the commit latency and the sync latency of every replica, including one that syncs after the commit', () => {
   samplerAt(100).onAppend(asIndex(7));
   samplerAt(100.6).onDurable(replica1, asIndex(7));
   // This disk is still completing an earlier write.

@@ -36,7 +36,7 @@ test('reports queue time and sync time separately', async () => {
   expect(fixture.tracker.count).toBe(3);
 });
 
-test('measures queue time from when a write arrives during another write', async () => {
+test('counts the time that a write waits for the previous one as queue time', async () => {
   const fixture = new Fixture();
   fixture.tracker.recordQueued();
   await fixture.tracker.measure(async () => {

@@ -1,4 +1,8 @@
-/** Frames and messages round-trip, and malformed input causes nothing worse than a `FrameError`. */
+/**
+ * Frames and messages round-trip, and malformed input causes nothing worse than a `FrameError`. *Signals* are the
+ * frames of the handshake and the keepalive. On the wire, `sentence` is an error message. The other keys and message
+ * kinds are documented in src/replication/transport/transport.ts.
+ */
 import fc from 'fast-check';
 import { Packr } from 'msgpackr';
 import { describe, expect, it } from 'vitest';
@@ -81,7 +85,7 @@ describe('messages', () => {
     expect(decodeMessage(makeFrame(oldReport))).toEqual(makeReport());
   });
 
-  it('rejects a base with a malformed hash or replica ID', () => {
+  it('rejects a log base with a malformed hash or replica ID', () => {
     const position = { index: asIndex(1), term: asTerm(1), hash: zeroHash };
     const base = { position, timeMs: 0, configurationIndex: asIndex(0), formatLevel: 1 };
     const makeMessage = (hash: string, voter: string): PeerMessage => {
@@ -313,6 +317,7 @@ describe('untrusted frames', () => {
     if (frame === undefined) throw new Error('no frame');
     return frame;
   };
+  // Headers are MessagePack. These bytes start an array of 16,128 elements.
   const arrayHeader = [0xdc, 0x3f, 0x00];
   it.each([
     ['nested arrays that declare gigabytes', Array.from({ length: 3000 }, () => arrayHeader).flat()],
@@ -330,7 +335,7 @@ describe('untrusted frames', () => {
     expect(() => decodeMessage(makeRawFrame(bytes))).toThrow(FrameError);
   });
 
-  it('rejects a kind of deeply nested arrays without formatting it into the error', () => {
+  it('throws a FrameError, not a stack overflow, if the `kind` field is a deeply nested array', () => {
     for (let depth = 1_000; depth < 16_000; depth += 500) {
       const header = [0x81, 0xa4, ...Buffer.from('kind'), ...Array<number>(depth).fill(0x91), 1];
       expect(() => decodeMessage(makeRawFrame(header))).toThrow(FrameError);

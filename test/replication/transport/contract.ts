@@ -1,4 +1,10 @@
-/** The contract tests that every `Transport` must pass (src/replication/transport/transport.ts). */
+/**
+ * The contract tests that every `Transport` must pass (src/replication/transport/transport.ts). Peers have a `control`
+ * channel for small messages and a `bulk` channel for entries, and identify themselves with a *hello*. In a rejection,
+ * `sentence` is the error message.
+ *
+ * Cited rules are in docs/protocol.md.
+ */
 import { describe, expect, it } from 'vitest';
 import type { Clock } from '../../../src/platform/clock.ts';
 import { crc32 } from '../../../src/platform/digest.ts';
@@ -89,6 +95,7 @@ const summarizeMessage = (message: PeerMessage): string =>
     value instanceof Uint8Array ? `${value.length} bytes, ${crc32(value)}` : value,
   );
 
+/** A small message, which tests tell apart by `clusterId`. On the wire, a bootstrap message has the kind `found`. */
 export const makeBootstrapMessage = (clusterId: string): PeerMessage => ({
   kind: 'found',
   founding: { clusterId, voters: [], formatLevel: 1, modeEpoch: 0 },
@@ -146,7 +153,7 @@ export function testTransportContract(name: string, open: () => TransportSubject
       expect(right.received[0]?.from).toEqual(left.hello);
     });
 
-    scenario('drops messages above the format level of the peer (B4)', async (fixture) => {
+    scenario('drops messages above the format level of the peer (rule B4)', async (fixture) => {
       const [left, right] = await connectPair(
         fixture,
         { formats: { oldest: 1, newest: 2 }, formatLevel: 1 },

@@ -1,4 +1,10 @@
-/** Rejection of peers by format level, and the level that a message requires (rules B3, B4). */
+/**
+ * The format level is the cluster-wide version of the entry and message formats. Tests which level a message requires,
+ * and which peers are rejected because of it (rules B3, B4 in docs/protocol.md). In a rejection, `sentence` is the
+ * error message.
+ *
+ * Cited invariants are in test/sim/invariants.ts.
+ */
 import { describe, expect, test } from 'vitest';
 import { encodeFormatLevel } from '../../../src/raft/format-level.ts';
 import { checkFormatLevel, checkPeerCompatibility } from '../../../src/replication/transport/handshake.ts';

@@ -1,3 +1,4 @@
+/** The message kinds here are arbitrary examples: `hand-over` is a leadership transfer, and `found` a bootstrap. */
 import { expect, test } from 'vitest';
 import { asIndex, asTerm } from '../../../src/raft/types.ts';
 import { PeerLink } from '../../../src/replication/transport/peer-link.ts';

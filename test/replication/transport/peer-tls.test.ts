@@ -39,6 +39,7 @@ afterEach(async () => {
 afterAll(() => rmSync(directory, { recursive: true }));
 
 type TlsSettings = Partial<Omit<PeerTlsOptions, 'certificateFiles'>> & {
+  /** The contents of the node's `ca.crt`. */
   readonly trusted?: string;
   /** With `clients`, the node does not validate its own certificate, so it can present an invalid one. */
   readonly trusts?: 'peers' | 'clients';
@@ -207,7 +208,7 @@ test('with --peer-tls-mode prefer, nodes with and without TLS can communicate', 
   expect(preferring.log.at(-1)).toBe('connected to n3');
 });
 
-test('names that every certificate contains do not authenticate a node', async () => {
+test('rejects the node IDs localhost and 127.0.0.1, although every certificate has those names', async () => {
   const honest = await start('n1', await authority.issueNodeCertificate('n1'));
   for (const id of ['localhost', '127.0.0.1']) {
     const impostor = await start(id, await authority.issueNodeCertificate('n2'));
@@ -226,6 +227,7 @@ test('with --peer-san, all nodes can share one certificate', async () => {
 
 test('evicts the oldest idle connection, so that idle clients cannot lock out a node', async () => {
   const { address } = await start('n1', await authority.issueNodeCertificate('n1'));
+  // `strangersMax` limits the connections that have not completed the handshake.
   const idleSockets = Array.from({ length: limits.strangersMax + 1 }, () => connect(address.port, address.host));
   const [oldest, newest] = [idleSockets[0], idleSockets.at(-1)] as [Socket, Socket];
   await once(oldest, 'close');

@@ -1,4 +1,19 @@
-/** Sample hellos and reports, and fast-check generators for peer messages. */
+/**
+ * Sample handshake messages (hellos) and status reports, and fast-check generators for peer messages.
+ *
+ * The keys and message kinds are part of the wire format, and src/replication/transport/transport.ts documents them
+ * all. These differ from the terms in the code:
+ *
+ *   found, founding, founded   the bootstrap message, the bootstrap record, and whether a node has that record
+ *   early, acksEarly           a block that was acknowledged locally in AP mode, and whether a node does so
+ *   uncopied                   the locally acknowledged spans that are not replicated yet
+ *   settle                     a request to stop acknowledging locally
+ *   hand-over, handOver        a leadership transfer
+ *   erase, clean, cleanTo      a deletion, the progress of its purge, and the purge watermark
+ *   lacking                    the sender does not have the requested entry
+ *   begun, waits, sentence     the change was proposed, the change must be retried, and an error message
+ *   facts, vitals              the log metadata, and a node's statistics
+ */
 import { supportedFormatLevels } from '../../../src/raft/format-level.ts';
 import { version } from '../../../src/common/version.ts';
 import fc from 'fast-check';

@@ -1,6 +1,9 @@
 /**
  * Runs the transport contract over real and simulated sockets, and tests the failures that are specific to byte
  * streams.
+ *
+ * A dialer sends a `hello`, and the listener replies with a `welcome` or a rejection. In a rejection, `sentence` is the
+ * error message. The code `stranger` means an unknown node, and `disk-went-back` an old copy of a data directory.
  */
 import { describe, expect, it } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
@@ -128,21 +131,24 @@ describe('admission', () => {
     expect(left.events).toContain('n2 refused (disk-went-back): n1 is an old copy');
   });
 
-  scenario('rejects a node of another cluster for its cluster, even if its ID is also a duplicate', async (subject) => {
-    const [listener] = await connectPair(subject);
-    listener.admit = ({ clusterId }) =>
-      clusterId === listener.hello.clusterId ? null : { code: 'other-cluster', sentence: 'another cluster' };
-    const listen = { host: 'elsewhere', port: 4319 };
-    const network = subject.pipes.view('elsewhere', subject.processes.get(n1) ?? throwNoProcess());
-    const { clock } = subject;
-    const transport = new TcpTransport({ self: n2, listen, network, clock, random: realRandom });
-    transport.setPeers(new Map([[n1, ['n1:4319']]]));
-    const overrides = { clusterId: 'cluster-b', boot: makeHello('later').boot, peer: 'elsewhere:4319' };
-    const duplicate = new TestPeer(transport, makeHello('n2', overrides));
-    await duplicate.start();
-    await waitUntil(clock, () => duplicate.events.length > 0);
-    expect(duplicate.events[0]).toMatch(/^n1 refused \(other-cluster\)/);
-  });
+  scenario(
+    'rejects a node of another cluster as other-cluster, even if it also duplicates a node ID',
+    async (subject) => {
+      const [listener] = await connectPair(subject);
+      listener.admit = ({ clusterId }) =>
+        clusterId === listener.hello.clusterId ? null : { code: 'other-cluster', sentence: 'another cluster' };
+      const listen = { host: 'elsewhere', port: 4319 };
+      const network = subject.pipes.view('elsewhere', subject.processes.get(n1) ?? throwNoProcess());
+      const { clock } = subject;
+      const transport = new TcpTransport({ self: n2, listen, network, clock, random: realRandom });
+      transport.setPeers(new Map([[n1, ['n1:4319']]]));
+      const overrides = { clusterId: 'cluster-b', boot: makeHello('later').boot, peer: 'elsewhere:4319' };
+      const duplicate = new TestPeer(transport, makeHello('n2', overrides));
+      await duplicate.start();
+      await waitUntil(clock, () => duplicate.events.length > 0);
+      expect(duplicate.events[0]).toMatch(/^n1 refused \(other-cluster\)/);
+    },
+  );
 
   scenario('detects a connection to itself', async (subject) => {
     const left = createPeer(subject, 'n1', new Map([[n2, { host: 'n1', port: 4319 }]]));
@@ -272,6 +278,7 @@ describe('malformed input', () => {
       const dialer = subject.pipes.view('n9', subject.processes.get(n1) ?? throwNoProcess());
       const pipes: Pipe[] = [];
       const closed: number[] = [];
+      // `strangersMax` limits the connections that have not completed the handshake.
       for (let n = 0; n < limits.strangersMax + 10; n++) {
         const pipe = await dialer.connect({ host: 'n1', port: 4319 }, { timeoutMs: 1000 });
         pipe.onClose = () => closed.push(n);

@@ -12,7 +12,7 @@ export interface FaultContext {
   readonly links: SimLinks;
   readonly scheduler: SimScheduler;
   readonly atlas: FaultAtlas;
-  /** A stream dedicated to this fault, so that omitting one fault does not change the others. */
+  /** A random stream dedicated to this fault, so that omitting one fault does not change the others. */
   readonly random: SimRandom;
   /** Records an action, and the nodes that it affects, in the journal. */
   readonly record: (description: string, ...nodes: readonly SimNode[]) => void;
@@ -26,8 +26,8 @@ export interface FaultContext {
   /** Returns the highest index known to be committed. */
   readonly getCommitIndex: () => number;
   /**
-   * Returns the highest hard-state counter of `node` that every other voter has seen since it last started, or 0 if one
-   * has seen none.
+   * Nodes report to their peers how often they have written their hard state. Returns the highest count of `node` that
+   * all other voters have received since their own last start, or 0 if one of them has received none.
    */
   readonly getObservedCounter: (node: SimNode) => number;
   /** Tells the checker that spans held only by this node's local log are lost, so that reads need not return them. */

@@ -1,4 +1,6 @@
-/** Faults that lose or corrupt stored data, within the limits set by the fault atlas. */
+/**
+ * Faults that lose or corrupt stored data. `FaultAtlas` limits them, so that every committed entry stays recoverable.
+ */
 import { asIndex } from '../../../src/raft/types.ts';
 import { hardStateSlots } from '../../../src/store/log/hard-state.ts';
 import { entriesEndKey, entryKey } from '../../../src/store/log/log-keys.ts';
@@ -53,7 +55,7 @@ export function damageLog(ctx: FaultContext): void {
 
 /**
  * Corrupts an old committed entry, below the tail that is verified at startup. The damage is found when the entry is
- * read, and repaired from a peer (rule A4).
+ * read, and repaired from a peer (rule A4 in docs/protocol.md).
  */
 export function damageOldEntry(ctx: FaultContext): void {
   const node = pickNode(ctx);
@@ -88,7 +90,9 @@ function damageExpiringEntries(ctx: FaultContext, node: SimNode, maxIndex: numbe
   ctx.schedule(ctx.random.between(3_000, 8_000), () => node.disk.heal());
 }
 
-/** Corrupts one entry of a running node, which only the scrub will read again (invariant X7). */
+/**
+ * Corrupts one entry of a running node, which only the scrub will read again (invariant X7 in test/sim/invariants.ts).
+ */
 export function damageUnreadEntry(ctx: FaultContext): void {
   const node = ctx.random.pick(ctx.getVoters());
   const { base } = node.view;
@@ -180,8 +184,8 @@ export function loseLog(ctx: FaultContext): void {
 }
 
 /**
- * The disk becomes a new incarnation, which is not a voter. It must join as a learner to replace the old one (rules A3,
- * B2).
+ * Without its hard state, the node becomes a new replica, which is not a voter. It must join as a learner and replace
+ * its old replica (rules A3, B2).
  */
 export function loseHardState(ctx: FaultContext): void {
   const node = pickNode(ctx);
@@ -193,9 +197,9 @@ export function loseHardState(ctx: FaultContext): void {
 }
 
 /**
- * Rolls every copy of the hard state back behind the counter that the peers have seen. They must reject the node, and
- * it must stop (rule A3). Peers keep the counter only in memory, so other faults are suppressed until the node has been
- * rejected.
+ * Rolls the hard state back, so that its write counter is lower than the one that the peers have seen. The peers must
+ * reject the node, which must then stop (rule A3). They keep the counter only in memory, so other faults are suppressed
+ * until the node has been rejected.
  */
 export function rollBackHardState(ctx: FaultContext): void {
   const node = pickNode(ctx);
@@ -206,18 +210,18 @@ export function rollBackHardState(ctx: FaultContext): void {
   )
     return;
   const observedCounter = ctx.getObservedCounter(node);
-  // A disk that has since been replaced does not have the state that the peers saw, and a young one would have nothing
-  // left.
+  // Skip a disk with too few writes to roll back, and one that was replaced after the peers received its counter.
   if (observedCounter < 4 || node.view.hardStateCounter < observedCounter || !ctx.atlas.canDamage([node])) return;
   node.crash('process');
   node.disk.revertSlotWrites('hard-state', Math.max(1, node.view.hardStateCounter - observedCounter + 1));
   if (node.view.hardStateCounter >= observedCounter) {
-    // A write that was in flight survives in the other generation, so the state that the peers saw is still on disk.
+    // A write that was in flight has survived in the other half of the file, so the hard state was not rolled back.
     ctx.startNode(node);
     return;
   }
   ctx.record('hard state rolled back', node);
   ctx.suppressFaults(rejectionTimeoutMs);
+  // Cancel any crash that an earlier fault has armed on the peers.
   for (const { boot } of others) boot?.process.armCrashPoint(Infinity, () => undefined);
   ctx.atlas.damaged.add(node.id);
   ctx.atlas.lostVoters.add(node.id);

@@ -20,7 +20,8 @@ const maxPolls = 25;
 
 /**
  * Cuts one follower off from a deletion. Another follower purges its blocks, loses them, and may then repair them from
- * the lagging follower (rule A4). The lagging follower also receives more spans of the deleted traces.
+ * the lagging follower (rule A4 in docs/protocol.md). The lagging follower also receives more spans of the deleted
+ * traces.
  */
 export function deleteWithLaggingFollower(ctx: FaultContext, deletions: DeletionClients): void {
   const leader = findLeader(ctx);
@@ -59,8 +60,8 @@ export function deleteWithLaggingFollower(ctx: FaultContext, deletions: Deletion
 }
 
 /**
- * Stops a node before it has purged a block that was committed after the deletion. A clean stop flushes the index, so
- * the node does not apply that block again.
+ * Called when spans of an already deleted trace have been committed. Stops a node before it has purged their block. A
+ * clean stop flushes the index, so the node will not encounter the block by applying it again.
  */
 export function stopBeforePurge(ctx: FaultContext): void {
   const node = ctx.random.pick(ctx.getVoters());
@@ -70,8 +71,9 @@ export function stopBeforePurge(ctx: FaultContext): void {
 }
 
 /**
- * Puts the original payload back into a rewritten entry of a running node, under the new rewrite mark and with a valid
- * record checksum. Only the hash in the mark reveals the damage, and only the scrub checks it (invariant X7).
+ * Puts the original payload back into an entry that a purge has rewritten, with a valid record checksum. The entry
+ * still has the hash of its purged payload. Only that hash reveals the damage, and only the scrub checks it
+ * (invariant X7 in test/sim/invariants.ts).
  */
 export function restoreOriginalPayload(
   ctx: FaultContext,

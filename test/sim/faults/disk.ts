@@ -15,7 +15,7 @@ export function stallOrSlowDown(ctx: FaultContext): void {
   else stallDisk(ctx, node, durationMs);
 }
 
-/** After a failed write, the node must stop without retrying, and recover on restart (rule A5). */
+/** After a failed write, the node must stop without retrying, and recover on restart (rule A5 in docs/protocol.md). */
 export function failWrites(ctx: FaultContext): void {
   const node = pickNode(ctx);
   const store = ctx.random.pick(['log', 'hard-state', '*']);
@@ -30,8 +30,8 @@ export function failWrites(ctx: FaultContext): void {
 const KiB = 1024;
 const MiB = 1024 * KiB;
 /**
- * Amounts of free space to leave: none; too little to open a store; room for a few blocks that the node must not
- * accept; or room to keep replicating while it rejects clients (rule A5).
+ * Amounts of free space to leave: none; too little to open a store; just below the 32 MiB at which a node stops storing
+ * blocks; and two amounts at which it keeps replicating, but rejects clients (rule A5).
  */
 const freeSpaceLevels = [0, 8 * KiB, 31 * MiB, 33 * MiB, 60 * MiB];
 
@@ -49,7 +49,7 @@ export function fillDisk(ctx: FaultContext): void {
   });
 }
 
-/** Makes every sync tens of times slower, for long enough that the cluster must react (rule G3). */
+/** Makes every sync tens of times slower, for long enough that a leader must transfer leadership (rule G3). */
 function slowDownDisk(ctx: FaultContext): void {
   const node = ctx.random.chance(0.7) ? (findLeader(ctx) ?? pickNode(ctx)) : pickNode(ctx);
   ctx.record('slow disk', node);
@@ -59,7 +59,7 @@ function slowDownDisk(ctx: FaultContext): void {
   ctx.schedule(ctx.random.between(10_000, 20_000), () => node.disk.heal());
 }
 
-/** Failed index writes cost memory, not data, so the node keeps running (rule A5). */
+/** The node must keep running, because it keeps unwritten index data in memory and can rebuild it (rule A5). */
 export function failIndexWrites(ctx: FaultContext): void {
   const node = pickNode(ctx);
   ctx.record('index not writable', node);

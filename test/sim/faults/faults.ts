@@ -1,4 +1,8 @@
-/** The table of random faults, with their relative weights. */
+/**
+ * The table of random faults, with their relative weights. An *effect* is a disk write, a sent message or an applied
+ * entry. A *deaf* node receives no messages, and a *mute* one sends none. Entries travel on the *bulk* channel, and
+ * heartbeats and votes on the *control* channel.
+ */
 import { pickNode, withLeader, type Fault } from './context.ts';
 import { crash, crashAtEffect, stopCleanly, pause } from './process.ts';
 import { isolate, partition, cutOneWay, cutNodeLinks, degradeNetwork, corruptMessages } from './network.ts';

@@ -1,4 +1,7 @@
-/** Leadership transfers that an operator requests through any node, regardless of other faults. */
+/**
+ * Leadership transfers that an operator requests through any node, regardless of other faults.
+ * Violations are named after the invariants in test/sim/invariants.ts.
+ */
 import { toError, QuorateError } from '../../../src/common/errors.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { pickNode, type FaultContext } from './context.ts';

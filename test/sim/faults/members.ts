@@ -1,4 +1,7 @@
-/** Membership changes that an operator requests during other faults, within the limits set by the fault atlas. */
+/**
+ * Membership changes that an operator requests during other faults. `FaultAtlas` rules out those that risk the quorum.
+ * Violations are named after the invariants in test/sim/invariants.ts.
+ */
 import { QuorateError } from '../../../src/common/errors.ts';
 import type { ConfigurationChange } from '../../../src/raft/configuration.ts';
 import { type Configuration, toNodeId, type ReplicaId, toReplicaId } from '../../../src/raft/types.ts';

@@ -1,4 +1,9 @@
-/** Faults for clusters that use AP mode: mode switches, a node that starts alone, and damaged local logs. */
+/**
+ * Faults for clusters that use AP mode: mode switches, a node that starts alone, and damaged local logs. The recorded
+ * descriptions are part of the trace hash, and refer to the local log and its index as `own log` and `own index`.
+ *
+ * Violations are named after the invariants in test/sim/invariants.ts.
+ */
 import { toError, QuorateError } from '../../../src/common/errors.ts';
 import { localStoreNames } from '../../../src/replication/ap/local-log.ts';
 import { limits } from '../../../src/common/limits.ts';
@@ -8,9 +13,9 @@ import { damageWhileDown } from './damage.ts';
 
 export const modeFaults: readonly Fault[] = [
   { name: 'mode switch', weight: 8, inject: switchMode },
-  { name: 'left alone', weight: 4, inject: restartOneAlone },
-  { name: 'own log damaged', weight: 2, inject: damageLocalLog },
-  { name: 'own index damaged', weight: 2, inject: damageLocalIndex },
+  { name: 'one node restarts alone', weight: 4, inject: restartOneAlone },
+  { name: 'damaged local log', weight: 2, inject: damageLocalLog },
+  { name: 'damaged local index', weight: 2, inject: damageLocalIndex },
 ];
 
 /** The request's deadline on a clock that runs 10% slow, plus a margin. */
@@ -45,7 +50,10 @@ function switchMode(ctx: FaultContext): void {
   );
 }
 
-/** All nodes lose power. One restarts before the others, and must return the spans that it acknowledged (rule H5). */
+/**
+ * All nodes lose power. One restarts before the others, and must return the spans that it acknowledged (rule H5 in
+ * docs/protocol.md).
+ */
 function restartOneAlone(ctx: FaultContext): void {
   if (ctx.isSuppressed()) return;
   const node = pickNode(ctx);
@@ -56,6 +64,7 @@ function restartOneAlone(ctx: FaultContext): void {
   }
   ctx.schedule(ctx.random.between(20, 200), () => {
     ctx.startNode(node);
+    // Recording a fault wakes the clients, so that they read from the node while it is still alone.
     ctx.schedule(ctx.random.between(50, 400), () => ctx.record('clients come back', node));
   });
 }

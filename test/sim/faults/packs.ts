@@ -1,4 +1,7 @@
-/** Faults for clusters that pack their logs. Packing takes only milliseconds, so random faults rarely hit it. */
+/**
+ * Faults for clusters that rewrite old entries as columnar packs. Packing takes only milliseconds, so random faults
+ * rarely hit it. The *catalog* is a node's list of its packs.
+ */
 import { packStoreName } from '../../../src/store/packs/pack-store.ts';
 import type { DeletionClients } from '../deletion-clients.ts';
 import { catalogKeyRange, type PackOnDisk } from '../pack-view.ts';
@@ -38,7 +41,7 @@ function crashWhilePacking(ctx: FaultContext): void {
   });
 }
 
-/** The node must stop, and a failed batch can still turn out to be on disk (rule A5). */
+/** The node must stop, and a failed batch can still turn out to be on disk (rule A5 in docs/protocol.md). */
 function failWritesWhilePacking(ctx: FaultContext): void {
   atStep(ctx, 1 + ctx.random.below(20), packingSteps, (node, step) => {
     const store = step.endsWith(packStoreName) ? packStoreName : 'log';
@@ -51,7 +54,7 @@ function failWritesWhilePacking(ctx: FaultContext): void {
   });
 }
 
-/** The packs are intact, so the node must list them again (rule P3). */
+/** The packs are intact, so the node must restore their catalog records (rule P3). */
 function damageCatalog(ctx: FaultContext): void {
   const node = ctx.random.pick(ctx.getVoters());
   const [description, damage] = ctx.random.pick<[string, () => void]>([
@@ -72,7 +75,7 @@ function losePackStore(ctx: FaultContext): void {
 const listNewPacks = ({ view }: SimNode): PackOnDisk[] =>
   view.packVersions.filter(({ first, last }) => view.packs.find(first) === null && view.entry(last) !== null);
 
-/** The disk returns other bytes than were written, so the pack must not replace its entries (rule P2). */
+/** Corrupts a pack right after it is written. It must then fail verification, and not replace its entries (rule P2). */
 function alterNewPack(ctx: FaultContext): void {
   atStep(ctx, 1, packStoreWritten, (node) => {
     const { boot } = node;

@@ -1,6 +1,6 @@
 /**
- * A node's clock, driven by virtual time. The wall clock can be offset and can jump; both it and the monotonic clock
- * drift.
+ * A node's clock, driven by virtual time. Both the wall clock and the monotonic clock can drift, but only the wall
+ * clock can jump.
  */
 import type { Clock } from '../../../src/platform/clock.ts';
 import type { SimProcess } from './process.ts';

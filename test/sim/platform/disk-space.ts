@@ -1,6 +1,7 @@
 /**
- * Space accounting for one simulated disk: the node's data, its ballast, and an external file that the simulator grows
- * and shrinks. Slot files are preallocated, so writing them takes no additional space.
+ * Space accounting for one simulated disk: the node's data, the ballast file with which it reserves space, and an
+ * external file that the simulator grows and shrinks. The hard-state file is preallocated, so writing it takes no
+ * additional space.
  */
 import { DiskError } from '../../../src/platform/disk-error.ts';
 import type { DiskSpace, DiskUsage } from '../../../src/platform/disk-space.ts';
@@ -36,7 +37,7 @@ export class DiskSpaceState {
 }
 
 /**
- * The DiskSpace of one boot. Its operations take no virtual time, so they do not affect the run's other random draws.
+ * The DiskSpace of one process. Its operations have no random latency, so they do not affect the run's random draws.
  */
 export class SimDiskSpace implements DiskSpace {
   readonly #state: DiskSpaceState;

@@ -24,6 +24,7 @@ const defaultLatency: DiskLatency = {
   slowChance: 0.01,
 };
 
+/** A file of fixed-size slots, such as the hard state. */
 export interface SlotState {
   /** The contents of the whole file. */
   bytes: Uint8Array;
@@ -35,7 +36,7 @@ export interface SlotState {
   version: number;
 }
 
-/** The keys affected by an injected fault, for the fault atlas (rule I3). */
+/** The keys that an injected fault has affected. */
 export interface Damage {
   readonly store: string;
   readonly keys: readonly Uint8Array[];
@@ -176,7 +177,7 @@ export class SimDiskState {
     return this.#damage(name, (state) => misplaceValue(state, this.#random, range));
   }
 
-  /** Makes some keys in [gte, lt) stale, corrupt or invisible in one view only: `get`, or scans in one direction. */
+  /** Makes some keys in [gte, lt) stale, corrupt or invisible either to `get` or to scans in one direction. */
   hide(name: string, range?: KeyRange): Damage | null {
     return this.#damage(name, (state) => addReadFault(state, this.#random, 'hides', range));
   }

@@ -1,4 +1,6 @@
-/** The simulated disk can produce every fault that rule I2 names, and no others. */
+/**
+ * The simulated disk fails in the same ways as LevelDB on a real disk, and in no others (rule I2 in docs/protocol.md).
+ */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { DiskError } from '../../../src/platform/disk-error.ts';
@@ -138,6 +140,7 @@ describe('crash', () => {
   });
 
   const slots = { slotBytes: 1024, slotCount: 2 };
+  /** Returns one character for each sector of the overwritten slot: `1` is old, `2` is new, and `x` is garbage. */
   const crashDuringSlotWrite = async (machine: Machine, kind: CrashKind): Promise<string> => {
     const file = await machine.disk.openSlotFile('slots', slots);
     await file.write(0, new Uint8Array(2048).fill(1));
@@ -263,7 +266,7 @@ describe('table damage', () => {
     store.get(toBytes(key)).then((value) => (value === undefined ? '-' : toLatin1(value)), getErrorCode);
   const getErrorCode = (error: unknown): string => (error instanceof DiskError ? error.code : String(error));
 
-  it('restores old values and deleted keys, and splits batches', async () => {
+  it('a lost table restores old values and deleted keys, and can undo part of a batch', async () => {
     const seen = await collectOutcomes(300, async (machine) => {
       await openPopulatedStore(machine);
       const damage = machine.state.forget('store');
@@ -284,7 +287,7 @@ describe('table damage', () => {
     ]);
   });
 
-  it('loses writes older than the history, but only within the given range', async () => {
+  it('a lost table leaves the keys outside the given range intact, even after many batches', async () => {
     await collectOutcomes(40, async (machine) => {
       const store = await machine.disk.openKeyValue('store');
       for (let n = 0; n < 100; n += 1) await store.batch([put(`a${n % 50}`, '1'), put('b', `${n}`)], { sync: true });
@@ -322,7 +325,7 @@ describe('table damage', () => {
     expect(ordered).toEqual(['false', 'true']);
   });
 
-  it('makes a key missing, stale or corrupt in one view only', async () => {
+  it('makes a key missing, stale or corrupt for only one of get, forward scans and reverse scans', async () => {
     const inverted = toLatin1(toBytes('2').map((byte) => byte ^ 0xff));
     const seen = await collectOutcomes(200, async (machine) => {
       const store = await openPopulatedStore(machine);
@@ -383,8 +386,11 @@ describe('table damage', () => {
 
   it('returns null when there is nothing to damage', async () => {
     const { state } = new Machine(1);
-    for (const fault of ['forget', 'garble', 'misplace', 'hide', 'failReads'] as const)
-      expect(state[fault]('store')).toBeNull();
+    expect(state.forget('store')).toBeNull();
+    expect(state.garble('store')).toBeNull();
+    expect(state.misplace('store')).toBeNull();
+    expect(state.hide('store')).toBeNull();
+    expect(state.failReads('store')).toBeNull();
   });
 });
 
@@ -404,7 +410,7 @@ describe('a failing disk', () => {
     expect(await collectOutcomes(40, scenario)).toEqual(['a=1', 'a=1 b=1']);
   });
 
-  it('fails a compaction, or else the next batch', async () => {
+  it('fails the batch after a failed compaction, whether or not the compaction reports the error', async () => {
     const scenario = async (machine: Machine): Promise<string> => {
       const store = await machine.disk.openKeyValue('store');
       await store.batch([put('a', '1')], { sync: true });

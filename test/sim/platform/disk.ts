@@ -1,6 +1,6 @@
 /**
- * The Disk of one boot. `crash` decides which operations in flight take effect (rule I2). After it, no operation on
- * this handle completes or takes effect.
+ * The Disk of one boot, or run of a node's process. `crash` decides which operations in flight take effect (rule I2 in
+ * docs/protocol.md). After a crash, no operation on this handle completes or takes effect.
  */
 import { DiskError } from '../../../src/platform/disk-error.ts';
 import type { KeyValueStore } from '../../../src/platform/key-value.ts';

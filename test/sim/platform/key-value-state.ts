@@ -1,9 +1,10 @@
 /**
  * The persistent state of one simulated key-value store, which outlives every boot. It keeps a history of recent
- * batches, so that a power loss can drop any subset of the unsynced ones, and damage can drop a synced one (rule I2).
+ * batches, so that a power loss can drop any subset of the unsynced ones, and damage can drop a synced one (rule I2 in
+ * docs/protocol.md).
  *
- * Invariant: undoing the history in reverse yields the contents from before it, and redoing it yields the current
- * contents.
+ * Invariant: undoing the batches of the history in reverse yields the contents from before the oldest one, and redoing
+ * them yields the current contents.
  */
 import { copyBytes } from './copy-bytes.ts';
 import { toByteKey, OrderedBytes, type ByteKey } from './ordered-bytes.ts';

@@ -166,7 +166,7 @@ export class SimKeyValue implements KeyValueStore {
       const isIntact = faults.length === 0 && misplaced.size === 0;
       let keys = contents.keys(gte, lt, options.reverse, isIntact ? limit : Infinity);
       if (!isIntact) {
-        // A view that misses a deletion still returns the deleted key.
+        // Include deleted keys, because a scan that misses a deletion still returns the key.
         const written = history.flatMap(({ writes }) => writes.map(({ key }) => key));
         keys = [...new Set([...keys, ...written.filter((key) => gte <= key && key < lt)])];
         keys.sort((a, b) => (getSortKey(a, misplaced) < getSortKey(b, misplaced) ? -1 : 1));

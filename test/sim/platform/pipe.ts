@@ -14,8 +14,8 @@ export interface Link {
   delayMs: readonly [number, number];
   cut: boolean;
   /**
-   * A larger write is stuck, and blocks all later writes on its pipe: bulk traffic stops while heartbeats flow (rule
-   * I4).
+   * A write above this size is never delivered until the link heals, and blocks all later writes on its pipe. Entries
+   * therefore stop while heartbeats, which use another pipe, still flow (rule I4 in docs/protocol.md).
    */
   stuckAboveBytes: number;
   /** Writes per million that arrive with a flipped bit. */

@@ -13,7 +13,7 @@ interface ScheduledEvent {
 
 export interface RunOptions {
   /**
-   * Stops before the first later event, and advances the clock to this time. By default, runs until no event is left.
+   * Runs the events up to this time, and then advances the clock to it. By default, runs until no event is left.
    */
   readonly untilMs?: number;
   /**

@@ -1,7 +1,8 @@
 /**
  * Simulates the effects of damaged LevelDB tables on a store. LevelDB does not verify table checksums, so besides lost
  * and bit-flipped values there can be stale values, wrong values, keys that were never written, and views that disagree
- * (test/platform/damage/possible-faults.ts). Each function returns the affected keys, or null if there is nothing to damage.
+ * (test/platform/damage/possible-faults.ts). A *view* is `get`, a forward scan or a reverse scan. Each function returns
+ * the affected keys, or null if there is nothing to damage.
  */
 import { storeViews, type KeyValueState } from './key-value-state.ts';
 import { toByteKey, type ByteKey } from './ordered-bytes.ts';
