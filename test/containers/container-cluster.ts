@@ -90,7 +90,7 @@ export class ContainerCluster {
 
   #getContainer(id: string): StartedTestContainer {
     const container = this.#containers.get(id);
-    if (container === undefined) throw new Error(`${id} does not run`);
+    if (container === undefined) throw new Error(`${id} is not running`);
     return container;
   }
 

@@ -24,7 +24,7 @@ const succeeds = (command: string, arg: string): boolean => spawnSync(command, [
 const canRun = process.getuid?.() === 0 && succeeds('apt-get', '--version') && succeeds('docker', 'info');
 if (!canRun)
   console.log(
-    'The tests of containers are skipped: they need root on Debian and a Docker engine (`make test-containers`).',
+    'The container tests are skipped: they need root on Debian and a Docker engine (`make test-containers`).',
   );
 
 describe.skipIf(!canRun)('containers', () => {
@@ -121,7 +121,7 @@ describe.skipIf(!canRun)('containers', () => {
     expect(await send('n2')).toBe('ok');
     expect(await send('n3')).toMatch(/^503 /);
     cluster.heal('n3');
-    await eventually('n3 is back', async () => (await send('n3')) === 'ok');
+    await eventually('n3 to accept spans again', async () => (await send('n3')) === 'ok');
 
     await switchMode('ap');
     cluster.isolate('n3');
@@ -150,7 +150,7 @@ describe.skipIf(!canRun)('containers', () => {
     await traffic.finish();
   });
 
-  test('full load and a read of a large trace stay within 512 MB, and a stop is clean', async () => {
+  test('full load and a read of a large trace stay within 512 MB, and the nodes stop cleanly', async () => {
     const cluster = await start();
     const workload = new OtlpWorkload({ seed: 4, batches: 64, spansPerBatch: 512, startMs: Date.now() });
     const acked: number[] = [];

@@ -1,6 +1,6 @@
 /**
  * Runs every target on its corpus and on random inputs from a fixed and a fresh seed. There must be no findings, and
- * the corpus must cover every known difference.
+ * the corpus must cover every known difference between Quorate's decoder and protobufjs (see targets/wire.ts).
  */
 import { describe, expect, test } from 'vitest';
 import { isDeep } from '../support/depth.ts';

@@ -23,6 +23,6 @@ export function loadCorpus(target: TargetName): readonly CorpusFile[] {
 export function readInput(path: string): Uint8Array {
   if (!path.endsWith('.hex')) return new Uint8Array(readFileSync(path));
   const digits = readFileSync(path, 'utf8').replaceAll(/#.*$/gm, '').replaceAll(/\s/g, '');
-  if (!/^(?:[0-9a-f]{2})*$/i.test(digits)) throw new Error(`${path} holds something that is not hex`);
+  if (!/^(?:[0-9a-f]{2})*$/i.test(digits)) throw new Error(`${path} is not valid hex`);
   return new Uint8Array(Buffer.from(digits, 'hex'));
 }

@@ -42,6 +42,7 @@ export function writeUnknownField(sink: ByteSink, random: SeededRandom, fieldNum
       sink.byte(random.below(256));
       return sink.byte(random.below(256));
     case 3: {
+      // 0x0b and 0x0c open and close a nested group. The innermost group may contain the string field "abc".
       const depth = random.pick([0, 1, 2, 31, 99, 100, 101]);
       for (let level = 0; level < depth; level += 1) sink.byte(0x0b);
       if (random.below(2) === 0) sink.bytes(Buffer.from('1203616263', 'hex'));

@@ -173,6 +173,7 @@ function writeNested(random: SeededRandom): void {
   const marks: number[] = [];
   for (let level = 0; level < levels; level += 1) {
     const isMap = random.below(2) === 0;
+    // The tags are AnyValue.kvlist_value or AnyValue.array_value, then `values`, and in a map KeyValue.value.
     marks.push(sink.openField(isMap ? 0x32 : 0x2a), sink.openField(0x0a));
     if (isMap) marks.push(sink.openField(0x12));
   }

@@ -1,4 +1,4 @@
-/** The two OTLP JSON decoders that must agree. */
+/** The two OTLP JSON decoders that must agree: the production decoder, and the tests' reference implementation. */
 import { decodeJsonExport, JsonError } from '../../src/otlp/json/json-decode.ts';
 import { decodeJsonWithReference } from '../otlp/json/json-reference.ts';
 

@@ -1,4 +1,4 @@
-/** The inputs to mutate: the corpus, plus each input that produced a new signature. */
+/** The inputs to mutate: the corpus, plus each input that produced a new coverage signature (`Verdict.signature`). */
 import type { SeededRandom } from '../support/seeded-random.ts';
 
 /** A larger pool would only make each input less likely to be picked. */

@@ -1,6 +1,7 @@
 /**
  * Bugs that are planted in the decoders one at a time. The fuzzer must find each within `inputs` inputs, with a finding
- * that matches `caughtBy`.
+ * that matches `caughtBy`. In findings, "the walker" is Quorate's protobuf parser (src/otlp/walk.ts), and "the product"
+ * is its JSON decoder.
  */
 import type { Plant } from '../support/plant.ts';
 import type { TargetName } from './target.ts';

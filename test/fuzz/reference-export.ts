@@ -130,10 +130,10 @@ class SizeMetricsCollector implements SizeMetrics {
   attributes = 0;
   keyBytes = 0;
 
-  visitWithAttributes(visitUnknownFields: MessageWithAttributes): void {
-    this.visitUnknownFields(visitUnknownFields, 0);
-    this.attributes = Math.max(this.attributes, visitUnknownFields.attributes.length);
-    for (const attribute of visitUnknownFields.attributes) this.#visitKeyValue(attribute, 0);
+  visitWithAttributes(message: MessageWithAttributes): void {
+    this.visitUnknownFields(message, 0);
+    this.attributes = Math.max(this.attributes, message.attributes.length);
+    for (const attribute of message.attributes) this.#visitKeyValue(attribute, 0);
   }
 
   visitUnknownFields({ $unknowns }: ReferenceMessage, depth: number): void {

@@ -1,8 +1,8 @@
 /**
  * The reference decoder: protobufjs types for export requests, generated at startup from the .proto source.
  *
- * The schema has three changes that make the results comparable:
- * - Legacy scopes are bytes, because they are decoded only if there are no current ones.
+ * The schema has three changes that make the results comparable with those of Quorate's walker (src/otlp/walk.ts):
+ * - The deprecated predecessor of scope_spans is bytes, because it is decoded only if scope_spans is absent.
  * - Strings are bytes, because the walker does not validate UTF-8.
  * - AnyValue is not a oneof, because a value that a later one overrides must still be well-formed, and counts toward
  *   the depth.
@@ -14,6 +14,7 @@ const modifiedSchema = referenceSchema
   .replaceAll(/\bstring (?=\w+ = )/g, 'bytes ')
   .replace(/oneof value \{([^}]*)\}/, (_oneof, fields: string) => fields)
   .replace('message ResourceSpans {', (opening) => `${opening} repeated bytes old_scope_spans = 1000;`);
+/** Shallow messages that leave their children encoded, so that the byte range of each child is known. */
 const outlineSchema = `
   message RequestOutline { repeated bytes resource_spans = 1; }
   message ResourceOutline { repeated bytes scope_spans = 2; repeated bytes old_scope_spans = 1000; }

@@ -1,6 +1,6 @@
 /**
- * Derives from the protobufjs decoding why a span may be rejected, as an independent check of the walker's rejection
- * reasons.
+ * Finds the limits that a span violates, using only the protobufjs decoding. This is an independent check of the
+ * rejection reasons that Quorate's own parser reports.
  */
 import type { SpanRejectionReason, SpanLimits } from '../../src/otlp/span-limits.ts';
 import { measureSpan, type ReferenceSpan } from './reference-export.ts';

@@ -1,6 +1,7 @@
 /**
- * `--redact-prompts` with real SDKs. Each export goes to two nodes. The one without the flag proves that the SDK sent the marker
- * words. The one with the flag must store none of them, and must report the same usage.
+ * `--redact-prompts` with real agent SDKs, whose prompts and responses contain marker words. Each export goes to two
+ * nodes. The one without the flag proves that the SDK sent the markers. The one with the flag must store none of them,
+ * and must report the same token usage.
  */
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
@@ -47,7 +48,7 @@ async function readUsage({ url }: TestNode): Promise<Record<string, unknown>> {
   return Object.fromEntries(await Promise.all(reports));
 }
 
-test.for(markedApps)('$sdk', async ({ sdk, prepare, env, unsentContent = [] }, { skip }) => {
+test.for(markedApps)('redacts $sdk', async ({ sdk, prepare, env, unsentContent = [] }, { skip }) => {
   const { command, cwd } = await prepare(skip);
   const [program, ...args] = command;
   const home = mkdtempSync(join(tmpdir(), 'quorate-agents-'));

@@ -46,43 +46,43 @@ const duckdbScript = `
 import duckdb, glob, json, os, sys
 archive, *statements = json.load(sys.stdin)
 files = f"read_parquet('{archive}/spans/**/*.parquet')"
-ask = lambda sql: duckdb.execute(sql).fetchall()
-[[trace, user, service, month]] = ask(f"SELECT TraceId, SpanAttributes['user.id'], ServiceName, strftime(Timestamp, '%Y-%m') FROM {files} WHERE SpanAttributes['user.id'] <> '' LIMIT 1")
+query = lambda sql: duckdb.execute(sql).fetchall()
+[[trace, user, service, month]] = query(f"SELECT TraceId, SpanAttributes['user.id'], ServiceName, strftime(Timestamp, '%Y-%m') FROM {files} WHERE SpanAttributes['user.id'] <> '' LIMIT 1")
 path = max(glob.glob(f'{archive}/spans/*/*/*.parquet'), key=os.path.getsize)
-answers = [ask(f'SELECT count(*) FROM {files}')[0][0]]
+results = [query(f'SELECT count(*) FROM {files}')[0][0]]
 for sql in statements:
     if 'Tenant' in sql and 'GROUP BY' in sql:
-        answers.append(ask(sql))
+        results.append(query(sql))
         continue
     if '/logs/' in sql:
-        answers.append(len(ask(sql)))
+        results.append(len(query(sql)))
         continue
     for name, value in [('4bf92f3577b34da6a3ce929d0e0e4736', trace), ('4711', user), ("'payment'", f"'{service}'"), ('FILE.parquet', path), ('FILE.new', f'{archive}/new.parquet')]:
         sql = sql.replace(name, value)
     for name, value in [('2026-12-01', '2000-01-01'), ('2027-01-01', '2100-01-01')]:
         sql = sql.replace(name, value)
-    answers.append(len(ask(sql)))
-answers.append(ask(f"SELECT count(*) FROM '{archive}/new.parquet' WHERE TraceId = '{trace}'")[0][0])
-answers.append(ask(f"SELECT count(*) FROM {files} WHERE TraceId = '{trace}'")[0][0])
-print(json.dumps(answers))
+    results.append(len(query(sql)))
+results.append(query(f"SELECT count(*) FROM '{archive}/new.parquet' WHERE TraceId = '{trace}'")[0][0])
+results.append(query(f"SELECT count(*) FROM {files} WHERE TraceId = '{trace}'")[0][0])
+print(json.dumps(results))
 `;
 
 const clickhouseScript = `
 import json, sys
 from chdb import session
-ask = session.Session().query
+query = session.Session().query
 [sql] = json.load(sys.stdin)
-ask('CREATE DATABASE d'); ask('USE d')
-# As the exporter of the OpenTelemetry Collector creates it.
-ask('''CREATE TABLE otel_traces (Timestamp DateTime64(9), TraceId String, SpanId String, ParentSpanId String, TraceState String,
+query('CREATE DATABASE d'); query('USE d')
+# The table that the OpenTelemetry Collector's ClickHouse exporter creates.
+query('''CREATE TABLE otel_traces (Timestamp DateTime64(9), TraceId String, SpanId String, ParentSpanId String, TraceState String,
   SpanName LowCardinality(String), SpanKind LowCardinality(String), ServiceName LowCardinality(String),
   ResourceAttributes Map(LowCardinality(String), String), ScopeName String, ScopeVersion String,
   SpanAttributes Map(LowCardinality(String), String), Duration UInt64, StatusCode LowCardinality(String), StatusMessage String,
   Events Nested (Timestamp DateTime64(9), Name LowCardinality(String), Attributes Map(LowCardinality(String), String)),
   Links Nested (TraceId String, SpanId String, TraceState String, Attributes Map(LowCardinality(String), String))
   ) ENGINE = MergeTree ORDER BY Timestamp''')
-ask(sql)
-print(str(ask("SELECT count(), countIf(ServiceName = ''), sum(length(Events.Name)) > 0 FROM otel_traces", 'JSONCompactEachRow')).strip())
+query(sql)
+print(str(query("SELECT count(), countIf(ServiceName = ''), sum(length(Events.Name)) > 0 FROM otel_traces", 'JSONCompactEachRow')).strip())
 `;
 
 async function runPython(packages: string, script: string, input: unknown): Promise<unknown> {
@@ -96,9 +96,10 @@ async function runPython(packages: string, script: string, input: unknown): Prom
   return JSON.parse(output.trim().split('\n').at(-1) ?? '');
 }
 
-// Query engines take the schema from the first file in name order.
+// Query engines take the schema from the first file in name order. The old files are in `keep=always`, so the new ones
+// sort before them in `keep=400d` and after them in `keep=zz`.
 test.for(['400d', 'zz'])(
-  'DuckDB and ClickHouse run the documented SQL on old files, and new ones in keep=%s',
+  'DuckDB and ClickHouse run the documented SQL on a mix of old and new file schemas (keep=%s)',
   async (keep, { skip }) => {
     const packages = await install(
       {

@@ -109,7 +109,7 @@ test('Helm adopts a cluster created from the manifests, then scales and uninstal
   run(helm, ...larger);
 });
 
-test('members and gateways get variables, volumes, scheduling and authentication; only members get the role', async ({
+test('applies env, volume, scheduling and auth values to members and gateways, and the service account only to members', async ({
   skip,
 }) => {
   const programs = await installKubernetes(skip);

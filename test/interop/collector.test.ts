@@ -1,6 +1,6 @@
 /**
  * A stock OpenTelemetry Collector with the configuration in docs/integrations.md forwards spans and log records, and
- * its persistent queue preserves them.
+ * its persistent queue preserves them during an outage.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';

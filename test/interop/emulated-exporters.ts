@@ -90,7 +90,7 @@ async function sendBatch(
 
 /**
  * Behaves like the applications in exporter-apps.ts. As in a batch span processor, spans queue up while a batch is in
- * flight.
+ * flight. `spans` is the number of spans, one per second, and `burst` is the second in which the large spans are added.
  */
 export async function runEmulatedExporter(
   exporter: EmulatedExporter,

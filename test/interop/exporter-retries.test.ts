@@ -27,7 +27,7 @@ const spans = outageSecond + outageSeconds + 20;
 
 /** Exporters that do not retry, or that give up before a node can restart. */
 const knownLossy = [
-  ...['.NET (read)', 'C++ (read)', 'PHP (read)'],
+  ...['.NET (emulated)', 'C++ (emulated)', 'PHP (emulated)'],
   ...['JavaScript, grpc', 'Rust, grpc', 'Rust, http/protobuf'],
 ];
 
@@ -87,7 +87,7 @@ async function runApp(
 test('only known lossy exporters drop spans when a node is busy or restarts', { timeout: 1_200_000 }, async () => {
   const missing: string[] = [];
   const senders: Sender[] = emulatedExporters.map((exporter) => ({
-    name: `${exporter.language} (read)`,
+    name: `${exporter.language} (emulated)`,
     run: async ({ url, client }, startMs) =>
       runEmulatedExporter(exporter, { url, token: client, service: client }, { startMs, spans, burst: burstSecond }),
   }));

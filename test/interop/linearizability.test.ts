@@ -96,7 +96,7 @@ test('the model accepts legal histories and rejects illegal ones', async ({ skip
   expect(verdicts).toEqual(Object.fromEntries(examples.map(([name, verdict]) => [name, verdict])));
 });
 
-test('stale lookups and searches on a partitioned node are rejected', async ({ skip }) => {
+test('the checker detects stale lookups and searches on a partitioned node', async ({ skip }) => {
   const check = await buildChecker(skip);
   const fixture = await startCluster();
   const { cluster, client } = fixture;
@@ -189,7 +189,8 @@ test('exports, lookups, searches and deletions are linearizable under kills, pau
     await workload.stop();
     workload.assertHealthy();
 
-    // Final reads expose writes that were lost, and deletions that were undone, after their trace was replaced.
+    // Final reads expose writes that were lost, and deletions that were undone, in traces that the workload has
+    // retired.
     const traces = [...new Set(client.history.map(({ trace }) => trace))];
     await Promise.all(
       cluster.ids.map(async (node) => {

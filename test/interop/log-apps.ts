@@ -67,7 +67,7 @@ export const logApps: readonly LogApp[] = [
   },
 ];
 
-/** The agent instruments the JDK's HTTP server, whose handler throws. */
+/** A JDK HTTP server whose handler throws, for the OpenTelemetry Java agent to instrument. */
 const failingServerSource = `
 import com.sun.net.httpserver.HttpServer;
 import java.net.*;

@@ -42,7 +42,7 @@ test.for(['bundled', 'installed'])(
   async (build, { skip }) => {
     const executablePath = build === 'bundled' ? null : await installDuckDbCli(skip);
     const directory = mkdtempSync(join(tmpdir(), 'quorate-span-sql-'));
-    const count = { expected: 0, proposed: 0, stored: 0 };
+    const count = { expected: 0, selected: 0, stored: 0 };
     try {
       for (let seed = 0; seed < seeds; seed += 1) {
         const random = new SeededRandom(seed);
@@ -79,14 +79,14 @@ test.for(['bundled', 'installed'])(
           ).toEqual([]);
           count.expected += expected.length;
         }
-        count.proposed += candidates.size;
+        count.selected += candidates.size;
         count.stored += queries * traces.length;
       }
     } finally {
       rmSync(directory, { recursive: true, force: true });
     }
     // The SQL must exclude more than half of the traces that do not match.
-    expect(count.proposed, JSON.stringify(count)).toBeLessThan(count.expected + (count.stored - count.expected) / 2);
+    expect(count.selected, JSON.stringify(count)).toBeLessThan(count.expected + (count.stored - count.expected) / 2);
     expect(count.expected).toBeGreaterThan(0);
   },
 );

@@ -1,5 +1,5 @@
 /**
- * Sign-in with a second provider: Zitadel's OpenID Connect server library, using the storage and pages of its example.
+ * Sign-in against Zitadel's OpenID Connect server library, using the storage and login pages of its example server.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';

@@ -97,7 +97,9 @@ export function flipBit(bytes: Buffer, bit: number): Buffer {
   return copy;
 }
 
-/** Returns a bit that changes an attribute value but leaves the Parquet file well-formed, or null if none was found. */
+/**
+ * Returns a bit whose inversion changes an attribute value but keeps the file well-formed, or null if none is found.
+ */
 export async function findSilentFlip(bytes: Buffer, random: SeededRandom): Promise<number | null> {
   const readAttributes = async (file: Buffer): Promise<string> =>
     JSON.stringify(await readColumns(file, 'SpanAttributes'));

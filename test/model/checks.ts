@@ -47,7 +47,7 @@ const listServed = (resources: readonly OtlpResource[]): ServedSpan[] =>
       ),
   );
 
-/** What a lookup may see. */
+/** The access scope of a lookup. */
 interface Reader {
   readonly tenants: readonly string[];
   /** If set, the client is restricted to this service. */
@@ -58,8 +58,9 @@ interface ClusterStatus {
   readonly leader: string | null;
   readonly lastIndex: number;
   readonly appliedIndex: number;
+  /** `uncopied` counts the spans that a member has acknowledged in `ap` mode but not yet replicated. */
   readonly members: readonly { readonly id: string; readonly uncopied: { readonly spans: number } | null }[];
-  readonly archive: { readonly archivedTo: number; readonly holdsBack: boolean } | null;
+  readonly archive: { readonly archivedTo: number } | null;
 }
 
 const formatSpan = ({ trace, spanId, service, storedHour, isRecord }: ModelSpan): string =>
@@ -95,7 +96,7 @@ async function compareTrace(
   const lookup = `the lookup of ${readsRecords ? 'the records of ' : ''}${formatTrace(traceId)} in ${tenant} at ${deployment.url}`;
   const isAffected = corruption?.affects(traceId) === true;
   if (response.status !== 200 && response.status !== 404) {
-    // For a restricted client, the trace ID is masked in the file name of a held copy.
+    // The archived copy of a held trace has the trace ID in its file name, which errors mask for restricted clients.
     const masked = service === undefined && !hasMultipleTenants(configuration) ? /\.\w+$/ : /(?:[\da-f]{32})?\.\w+$/;
     const mentionsCorruptFile = isAffected && response.text.includes(basename(corruption.path).replace(masked, ''));
     if (mentionsCorruptFile) context.cover('lookup names a corrupt file');
@@ -263,6 +264,7 @@ export async function waitForReplication(context: Context): Promise<void> {
 export async function compareArchiveFiles(context: Context): Promise<string | null> {
   const { configuration, corruption, deployment, model } = context;
   if (!configuration.hasArchive) return null;
+  // An item is `written` if any file contains it, and `recorded` if the cluster has also committed that file.
   const [written, recorded] = [new Set<string>(), new Set<string>()];
   const sentWriters = new Map(model.spans.map((span) => [toItemId(span), span.writer]));
   for (const cell of deployment.cells) {

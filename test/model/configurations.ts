@@ -75,8 +75,8 @@ export const dimensions: Readonly<Record<string, Readonly<Record<string, Option>
     plain: { weight: 3, overrides: { hasArchive: true } },
     proofs: { weight: 2, overrides: { hasArchive: true, hasProofs: true } },
   },
-  // The clock advances in whole hours, so the age of a span is never close to a retention period (see
-  // `clockStepsHours`).
+  // The clock advances in whole hours (see `clockStepsHours` in operations/traces.ts), so the age of a span is never
+  // close to the 150-minute retention period.
   retention: {
     forever: { weight: 1, overrides: {} },
     '150m': { weight: 6, overrides: { retentionHours: 2.5 } },

@@ -30,7 +30,7 @@ export interface Context {
   backup: Backup | null;
   /** Adds a detail to the description of the current step. */
   describe(detail: string): void;
-  /** Records that the sequence reached a coverage mark, for the coverage summary. */
+  /** Records that the sequence exercised the named scenario, for the coverage summary. */
   cover(mark: string): void;
 }
 
@@ -41,7 +41,7 @@ export function check(condition: boolean, message: string): asserts condition {
   if (!condition) throw new Violation(message);
 }
 
-/** Draws who acts in a tenant: a client that may select any tenant, or the tenant's owner if there is one. */
+/** Picks the caller of a request: either `client`, which may select any tenant, or the tenant's owner if it has one. */
 export function drawCaller(
   { configuration, random }: Context,
   tenant: string,

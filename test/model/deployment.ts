@@ -1,4 +1,4 @@
-/** The real processes of one sequence: their clock, their HTTP API and the command line. */
+/** Runs the real processes of one model-based test sequence, and provides access to their clock, HTTP API and CLI. */
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { appendFileSync, writeFileSync } from 'node:fs';
@@ -147,7 +147,7 @@ export class Deployment {
       const nodes = ports.map(
         ({ grpc, http, peer }, nodeIndex) =>
           new LocalNode({
-            ...this.#createListeners(`${name}/n${nodeIndex + 1}`),
+            ...this.#createProcessCallbacks(`${name}/n${nodeIndex + 1}`),
             id: `n${nodeIndex + 1}`,
             data: path(`${name}-n${nodeIndex + 1}`),
             grpc: `${host}:${grpc}`,
@@ -167,7 +167,7 @@ export class Deployment {
     const auth = ['--auth', path('auth.json'), '--token-file', path('gateway.token')];
     const noAuth = hasMultipleTenants(this.#configuration) ? ['--tenant-header'] : [];
     this.#gateway = new LocalGateway({
-      ...this.#createListeners('gateway'),
+      ...this.#createProcessCallbacks('gateway'),
       id: 'gateway',
       backendFlags: ['--cells', path('cells.json'), ...(this.#configuration.hasAuth ? auth : noAuth)],
       http: `${host}:${await allocatePort()}`,
@@ -176,7 +176,7 @@ export class Deployment {
     await this.launch([this.#gateway]);
   }
 
-  #createListeners(name: string): {
+  #createProcessCallbacks(name: string): {
     onLine: (id: string, line: string) => void;
     onUnexpectedExit: (process: LocalProcess, end: string) => void;
   } {
@@ -201,7 +201,7 @@ export class Deployment {
     await Promise.all(processes.map((process) => process.waitUntilReady(hangTimeoutMs)));
   }
 
-  /** Replaces the stopped nodes of a cell with one node that has the ID and addresses of `node`, and the given directory. */
+  /** Replaces the stopped nodes of a cell with one node that has the ID and addresses of `node`, and runs on `data`. */
   async replaceWithSingleNode(cell: Cell, node: LocalNode, data: string): Promise<void> {
     cell.nodes = [new LocalNode({ ...node.options, data, members: { cluster: `${node.id}=${node.peer}` } })];
     await this.launch(cell.nodes);

@@ -1,4 +1,6 @@
-/** `make model`: runs one sequence of the model-based system test (`SEED=n`) or many (`SEEDS=n`). Exits with 1 if any fails. */
+/**
+ * `make model`: runs one sequence of the model-based test (`SEED=n`) or many (`SEEDS=n`). Exits with 1 if any fails.
+ */
 import { randomInt } from 'node:crypto';
 import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';

@@ -31,6 +31,7 @@ export interface ModelSpan extends Span {
 export interface Snapshot {
   readonly hour: number;
   readonly spans: ReadonlySet<ModelSpan>;
+  /** The traces under a legal hold. */
   readonly holds: ReadonlySet<string>;
   readonly deleted: ReadonlySet<string>;
 }
@@ -112,8 +113,8 @@ export class Model {
       const isHeldAgain = holds.has(span.trace) && !this.holds.has(span.trace);
       const isInNewerFile = span.archive !== null && span.storedHour >= backup.hour;
       if (span.state === 'expired' && (isHeldAgain || isInNewerFile)) span.state = 'unknown';
-      // If the archive has no published record of an inherited file, its age counts from the end of the day in its
-      // name.
+      // The restored cluster may have no record of a newer file. It then counts the file's age from the end of the day
+      // in the file name, so the file can be kept up to a day longer.
       if (span.archive !== null && isInNewerFile) span.archive.goneFromHour += 25;
       if (!backup.spans.has(span)) span.isInLog = false;
     }

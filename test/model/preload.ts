@@ -11,7 +11,7 @@ import { flushCompileCache, registerHooks } from 'node:module';
 import type { Limits } from '../../src/common/limits.ts';
 
 const overrides: Partial<Record<keyof Limits, number>> = {
-  // The clock guard would treat a jump as a faulty clock, and spread the expiry of one day over hours (rule E3).
+  // By default, a node treats a jump as a faulty clock and slows down expiry (rule E3 in docs/protocol.md).
   clockToleranceMs: 1e12,
   expiryPaceMax: 1e12,
   trimEveryMs: 200,

@@ -6,7 +6,7 @@ import { installDuckDbCli } from '../interop/duckdb.ts';
 
 const root = join(import.meta.dirname, '../..');
 
-/** Returns the path of DuckDB, which a deletion by condition needs to search the archive. It is installed on first use. */
+/** Installs DuckDB if necessary, and returns its path. Deletions by condition use it to search the archive. */
 export const installDuckDb = (): Promise<string> =>
   installDuckDbCli((reason) => {
     throw new Error(reason);

@@ -1,6 +1,6 @@
 /**
- * Runs one sequence of the model-based system test. The seed determines the configuration and the operations, but not the timing
- * of the processes, so a failure that depends on a race may need several replays.
+ * Runs one sequence of the model-based system test. The seed determines the configuration and the operations, but not
+ * the timing of the processes, so a failure that depends on a race may need several replays.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -54,6 +54,7 @@ async function finish(context: Context): Promise<void> {
     await waitUntil(context, async () => {
       const response = await deployment.request('/api/v1/deletions', { tenant });
       if (response.status !== 200) return `listing the deletions fails with ${formatResponse(response)}`;
+      // A node is `clean` once it has purged the traces. `sinceMs` is null until the archive has been purged.
       const unfinished = (JSON.parse(response.text) as { deletions: Deletion[] }).deletions.find(
         ({ nodes, archive }) => nodes.some(({ state }) => state !== 'clean') || archive?.sinceMs === null,
       );

@@ -5,7 +5,9 @@ import type { Configuration } from './configurations.ts';
 
 /** A span or a log record. The same guarantees apply to both. */
 export interface Span {
-  /** A record has the ID and the service of its span, which may never be sent. A span has at most one record. */
+  /**
+   * A log record has the ID and service of its span, even if that span is never sent. A span has at most one record.
+   */
   readonly isRecord?: true;
   /** The tenant and the trace ID (see `toTraceKey`). */
   readonly trace: string;
@@ -42,7 +44,7 @@ export const drawTraceId = (random: SeededRandom, number: number): string =>
 export const formatTrace = (trace: string): string => `t${Number(trace.slice(0, 3))}${trace.slice(32)}`;
 
 export function drawSpan(random: SeededRandom, trace: string): Span {
-  // A pack stores a hex value as bytes, not as text.
+  // Some markers are hex, because a pack stores those as bytes instead of text.
   const marker = random.below(3) === 0 ? `ab${drawHex(random, 15)}` : drawWord(random);
   const span = { trace, spanId: drawHex(random, 8), service: random.pick(services), marker };
   if (random.below(6) === 0) {

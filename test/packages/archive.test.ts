@@ -67,7 +67,7 @@ test('the tarball for the host architecture searches archived traces with its bu
 const emulator = 'qemu-aarch64-static';
 const canEmulate =
   hostArch === 'amd64' && [emulator, 'apt-get'].every((tool) => spawnSync(tool, ['--version']).status === 0);
-if (!canEmulate) console.log(`The archive for arm64 is not run: that needs ${emulator} and Debian's packages.`);
+if (!canEmulate) console.log(`The arm64 tarball test is skipped: it needs ${emulator} and Debian's packages.`);
 
 /** Unpacks Debian's C and C++ libraries for arm64. Uses separate package lists, so that the host's are unchanged. */
 function unpackArm64Libraries(): string {

@@ -33,7 +33,7 @@ test('the packaged executable runs three nodes', async () => {
 });
 
 const isRoot = process.getuid?.() === 0;
-if (!isRoot) console.log('The Debian package is not tried: that needs root.');
+if (!isRoot) console.log('The Debian package installation tests are skipped: they need root.');
 
 test.skipIf(!isRoot)('the package can be installed, upgraded under load, removed and purged', async () => {
   const machine = await DebianMachine.boot(preparePackages());
@@ -123,7 +123,7 @@ test.skipIf(!isRoot)('the package can be installed, upgraded under load, removed
   traffic.check();
 });
 
-test.skipIf(!isRoot)('the service writes and searches an archive, and its settings are private', async () => {
+test.skipIf(!isRoot)('the service writes and searches an archive, and only root can read its settings', async () => {
   const machine = await DebianMachine.boot({ '/old': distDir });
   const [http, grpc, peer] = await Promise.all(Array.from({ length: 3 }, async () => allocatePort()));
   const settings = Object.entries({

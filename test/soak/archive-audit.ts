@@ -1,4 +1,6 @@
-/** Reads the Parquet files of an archive one at a time, as an external query engine would, and passes each row to the oracle. */
+/**
+ * Reads an archive's Parquet files as an external query engine would, and passes each row to the soak test's oracle.
+ */
 import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { zstdDecompressSync } from 'node:zlib';
@@ -33,7 +35,9 @@ const auditedColumns: ReadonlySet<string> = new Set<keyof Row>([
 ]);
 const compressors = { ZSTD: (input: Uint8Array): Uint8Array => zstdDecompressSync(input) };
 
-/** `liveFileCount` is the number of files that the cluster lists. An unlisted file could hide a loss from the oracle. */
+/**
+ * `liveFileCount` is the number of files that the cluster lists. An unlisted file could hide a loss from the oracle.
+ */
 export async function auditArchive(run: SoakRun, liveFileCount: number): Promise<void> {
   const { archivePath } = run.deployment;
   const names = globSync('{spans,logs}/**/*.parquet', { cwd: archivePath });

@@ -24,7 +24,7 @@ const requestTimeoutMs = 15_000;
 const nodeIds = createNodeIds(3);
 export const restoredNodeId = 'restored';
 
-/** A failure that a fault can cause. */
+/** An error that an injected fault can cause, so the operation is retried. */
 export class TransientError extends Error {}
 
 export const rethrowAsTransient = (error: unknown): never => {
@@ -178,7 +178,7 @@ export class Deployment {
   }
 }
 
-/** A failure ends the run, so it is delayed until the remaining lines of a stack trace have reached the log. */
+/** A logged error ends the run only after this delay, so that the rest of its stack trace reaches the log. */
 const stackTraceGraceMs = 1_000;
 
 async function prepareCluster(

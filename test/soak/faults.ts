@@ -4,7 +4,7 @@ import type { LocalNode } from '../../cluster/local-node.ts';
 import { retry, TransientError } from './deployment.ts';
 import type { SoakRun } from './run.ts';
 
-const calmMs = { min: 10_000, max: 25_000 };
+const faultFreeMs = { min: 10_000, max: 25_000 };
 const outageMs = { min: 500, max: 8_000 };
 
 interface Scenario {
@@ -35,7 +35,7 @@ export async function injectFaultsUntilEnd(run: SoakRun): Promise<void> {
     while (scenarios.length > 0)
       for (const scenario of scenarios.splice(random.below(scenarios.length), 1)) {
         await transferLeadership(run, scenario.leader);
-        if (!(await run.sleep(random.between(calmMs.min, calmMs.max)))) return;
+        if (!(await run.sleep(random.between(faultFreeMs.min, faultFreeMs.max)))) return;
         await injectFault(run, scenario, random.between(outageMs.min, outageMs.max));
       }
   }

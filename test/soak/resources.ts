@@ -8,7 +8,7 @@ import type { SoakRun } from './run.ts';
 
 const sampleIntervalMs = 2_000;
 
-/** The node creates this file at a fixed size, which would only inflate the relative allowance. */
+/** This file reserves a fixed amount of disk space. It is not counted, because it would inflate the allowed growth. */
 const ballastName = 'ballast';
 
 /** Returns null if the file or process disappears while `read` is running. */
@@ -57,7 +57,7 @@ export class ResourceMonitor {
       declare(`${node.id}: disk, MiB`, plateauRules.disk);
     }
     declareProcess(`${survivor.id} archive reader`, true);
-    // The writer exits when it is idle, which it is on a follower.
+    // The archive writer process exits while its node is a follower, so its restarts are expected.
     declareProcess(`${survivor.id} archive writer`, false);
     declare('archive: bytes per row', plateauRules.archive);
   }

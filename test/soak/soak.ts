@@ -1,4 +1,6 @@
-/** The phases of a soak run: traffic under faults, then a wait for background work, and finally an audit of the archive. */
+/**
+ * The phases of a soak run: traffic under faults, then a wait for background work, and finally an audit of the archive.
+ */
 import type { Deletion } from '../../src/common/api-types.ts';
 import { HttpClient } from '../support/http.ts';
 import { auditArchive } from './archive-audit.ts';
@@ -118,6 +120,7 @@ async function waitForPurges(run: SoakRun): Promise<void> {
       const { deletions } = await run.deployment.sendForJson<{ deletions: Deletion[] }>('/api/v1/deletions', {
         client: tenant,
       });
+      // A node is `clean` once it has purged the traces. `sinceMs` is null until the archive has been purged.
       const pending = deletions.find(
         ({ nodes, archive }) => nodes.some(({ state }) => state !== 'clean') || archive?.sinceMs === null,
       );

@@ -1,4 +1,6 @@
-/** The clients of a soak run. They export, look up, search and delete traces at fixed rates, and retry during faults. */
+/**
+ * The clients of a soak run. They export, look up, search and delete traces at fixed rates, and retry during faults.
+ */
 import type { LocalNode } from '../../cluster/local-node.ts';
 import type { DeletionCoverage } from '../../src/common/api-types.ts';
 import { decodeJsonExport } from '../../src/otlp/json/json-decode.ts';
@@ -24,12 +26,12 @@ import {
 
 const probeIntervalMs = 2_000;
 const deletionIntervalMs = 15_000;
-/** The first lookup of a trace happens at a random age below this, so that it finds the trace either packed or not. */
+/** The first lookup of a trace happens at a random age below this, so that it covers packed and unpacked traces. */
 const maxLookupDelayMs = 0.75 * retentionMs;
 /** Rounds that have not been looked up yet. A longer backlog means that the run is not applying its load. */
 const maxPendingRounds = 300;
 
-// Without these limits, the backlog of an outage would arrive all at once, and its retries could keep the nodes overloaded.
+// Without these limits, the backlog from an outage would arrive at once, and retries could keep the nodes overloaded.
 const limitLookups = new Semaphore({ clock: realClock, permits: 2 }).createLimiter();
 const limitRounds = new Semaphore({ clock: realClock, permits: 4 }).createLimiter();
 
@@ -88,7 +90,9 @@ export class Traffic {
     await Promise.all(pendingRounds);
   }
 
-  /** Reads random traces of any age, and keeps the survivor's archive reader from exiting. */
+  /**
+   * Reads random traces of any age. This also keeps the archive reader process alive on the node that is never killed.
+   */
   async probeUntilEnd(): Promise<void> {
     const run = this.#run;
     const random = run.createRandom('probes');

@@ -15,7 +15,7 @@ const quorate = join(import.meta.dirname, '../../bin/quorate');
 test('repairs a corrupt entry from another node', async () => {
   const cluster = await startTestCluster({ extendDeadlines: true });
   const random = new SeededRandom(5);
-  // One flipped bit makes LevelDB discard a 32 KiB block. The log must span many blocks, or its tail is lost too.
+  // One flipped bit makes LevelDB discard a 32 KiB block. The log must span many blocks, so that its tail survives.
   const written = Array.from({ length: 40 }, () => createSmallExport(random, { spans: 1, noiseBytes: 10_000 }));
   for (const { body } of written) expect(await cluster.client('n1').export(body)).toMatchObject({ outcome: 'ok' });
 

@@ -11,7 +11,7 @@ test('stock HTTP and gRPC exporters see no errors when the leader is killed', as
   const cluster = await startTestCluster({ extendDeadlines: true });
   const leader = await cluster.leader();
   const [survivor] = cluster.clientsExcept(leader.id).map(({ id }) => cluster.node(id));
-  if (survivor === undefined) throw new Error('three nodes have two followers');
+  if (survivor === undefined) throw new Error('expected two followers');
   const senders = senderKinds.map((kind) => new SdkSender({ kind, http: survivor.http, grpc: survivor.grpc }));
   const exportBatches = async (): Promise<void> => {
     for (let n = 0; n < 5; n += 1) await Promise.all(senders.map(async (sender) => sender.exportBatch()));

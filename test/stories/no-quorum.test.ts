@@ -27,7 +27,8 @@ test('without a quorum, writes and linearizable reads return 503 in time and sta
 
   const http = new HttpClient(survivor.url);
   onTestFinished(() => http.close());
-  // Only the deep tier bounds the response time, because it runs one file at a time. test/service checks it in simulated time.
+  // Only `make test-deep` bounds the response time, because it runs one file at a time. The tests in test/service check
+  // the deadline in simulated time.
   const timeoutMs = isDeep ? Math.max(limits.writeDeadlineMs, limits.readDeadlineMs) + 2_000 : hangTimeoutMs;
   const rejected = createSmallExport(random, { spans: 1, traceId: acked.traceId });
   const headers = { 'content-type': 'application/x-protobuf' };

@@ -4,13 +4,13 @@ import { expect, test } from 'vitest';
 import { startTestCluster } from '../support/fixtures.ts';
 import { TrafficGenerator } from '../support/traffic.ts';
 
-test('a node with a wiped disk rejoins with all spans, after which another node may fail', async () => {
+test('a node with a wiped disk rejoins with all spans, and forms a quorum with the leader', async () => {
   const cluster = await startTestCluster();
   const traffic = new TrafficGenerator(cluster, 3);
   traffic.start();
   await traffic.waitForAcks(100);
   const [wiped, other] = cluster.clientsExcept((await cluster.leader()).id).map(({ id }) => cluster.node(id));
-  if (wiped === undefined || other === undefined) throw new Error('three nodes have two followers');
+  if (wiped === undefined || other === undefined) throw new Error('expected two followers');
   await wiped.kill('SIGKILL');
   rmSync(wiped.data, { recursive: true });
   await wiped.start();

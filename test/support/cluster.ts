@@ -68,7 +68,7 @@ export class TestCluster {
     const directory = mkdtempSync(join(tmpdir(), 'quorate-test-'));
     const crashes: string[] = [];
     const onUnexpectedExit = ({ id, lastLines }: LocalNode, exitStatus: string): void => {
-      crashes.push(`${id} ended by itself (${exitStatus}):\n${lastLines.join('\n')}`);
+      crashes.push(`${id} exited unexpectedly (${exitStatus}):\n${lastLines.join('\n')}`);
     };
     const plantVariables =
       plant === undefined ? {} : { PLANT: JSON.stringify(plant), NODE_OPTIONS: `--import=${plantLoader}` };

@@ -23,7 +23,11 @@ export interface Exchange {
   };
   /** The recorded response. */
   readonly answer: RecordedResponse;
+  /** Whether the returned traces may be in any order. */
   readonly anyOrder?: boolean;
+  /**
+   * Which of Jaeger's storage backends gave `answer`. With `either will do`, the response of either one is accepted.
+   */
   readonly stores?: string;
   /** The response with Jaeger's Badger or in-memory storage backend, if it differed from `answer`. */
   readonly badger?: RecordedResponse;
@@ -61,7 +65,7 @@ export async function sendRecordedSpans(url: string, shiftSeconds: number): Prom
   for (const { body } of readCorpus<{ readonly body: Json }>('input', shiftSeconds)) {
     const headers = { 'content-type': 'application/json' };
     const response = await fetch(`${url}/v1/traces`, { method: 'POST', headers, body: JSON.stringify(body) });
-    if (response.status !== 200) throw new Error(`the node refused the recorded spans: ${await response.text()}`);
+    if (response.status !== 200) throw new Error(`the node rejected the recorded spans: ${await response.text()}`);
   }
 }
 

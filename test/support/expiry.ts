@@ -4,9 +4,8 @@
  * - the span was ingested more than `retentionMs` before the read ended, and
  * - the response reports that part of the trace has expired, or that the trace is unknown.
  *
- * Such spans are added back to the read, so `checkHistory` treats every other missing span as a violation. A span was
- * ingested no earlier than the start of its last acknowledged export; a span that was sent twice may be retained
- * longer.
+ * Such spans are added back to the read, so `checkHistory` treats every other missing span as a violation. The age of a
+ * span counts from the start of its last acknowledged export, because a span that is sent again is retained longer.
  */
 import type { History, ReadOperation } from './history.ts';
 

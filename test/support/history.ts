@@ -327,7 +327,9 @@ function checkOrder(
   return chain.length;
 }
 
-/** Explains why `earlierOperation` must be ordered after `laterOperation`, although it ended before `laterOperation` started. */
+/**
+ * Describes a violation in which `earlierOperation` ended before `laterOperation` started, but took effect after it.
+ */
 function explainOrder(
   traceId: string,
   earlierOperation: MergedAdd | ReadOperation,

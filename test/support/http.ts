@@ -61,7 +61,7 @@ export class HttpClient {
     );
     outgoing.on('error', reject);
     const timer = setTimeout(() => {
-      outgoing.destroy(new Error(`no answer from ${this.#url.host} within ${timeoutMs} ms`));
+      outgoing.destroy(new Error(`no response from ${this.#url.host} within ${timeoutMs} ms`));
     }, timeoutMs);
     outgoing.end(body);
     try {

@@ -234,7 +234,7 @@ export class UserAgent {
       currentUrl = new URL(location, currentUrl).href;
       if (shouldStop(currentUrl)) return { url: currentUrl, response };
     }
-    throw new Error(`no end after 20 redirects, at ${currentUrl}`);
+    throw new Error(`too many redirects, ending at ${currentUrl}`);
   }
 
   /** Opens `startUrl` and submits each form that the provider shows, for example to confirm a device code. */

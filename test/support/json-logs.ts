@@ -5,13 +5,14 @@ export type PlainValue = string | number | boolean | readonly PlainValue[] | { r
 export type PlainAttributes = Readonly<Record<string, PlainValue>>;
 
 export interface JsonLogRecord {
-  /** Without `trace` or `span`, the record lacks that ID. */
+  /** Labels that are hashed into the trace ID and span ID. If one is omitted, the record lacks that ID. */
   readonly trace?: string;
   readonly span?: string;
   readonly timeNs?: bigint;
   readonly eventName?: string;
   readonly severityText?: string;
   readonly body?: PlainValue;
+  /** The attributes of the record. */
   readonly values?: PlainAttributes;
   readonly service?: string;
   readonly scope?: string;

@@ -14,6 +14,7 @@ export interface JsonSpan {
   readonly kind?: number;
   readonly startNs: bigint;
   readonly endNs: bigint;
+  /** The attributes of the span. */
   readonly values?: AttributeValues;
   /** Further fields of the span in OTLP JSON, such as `status` and `events`. */
   readonly fields?: object;

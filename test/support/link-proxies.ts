@@ -117,7 +117,7 @@ export class LinkProxies {
     });
     this.#links.set(formatLinkName(from, to), link);
     const proxyAddress = server.address();
-    if (proxyAddress === null || typeof proxyAddress === 'string') throw new Error('the proxy does not listen');
+    if (proxyAddress === null || typeof proxyAddress === 'string') throw new Error('the proxy is not listening');
     return `${host}:${proxyAddress.port}`;
   }
 

@@ -1,4 +1,4 @@
-/** Makes a real node pack its log, and waits for it. */
+/** Makes a real node convert its log entries into packs (columnar storage), and waits until it has finished. */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { LocalNode } from '../../cluster/local-node.ts';
 import type { PackingStatus } from '../../src/replication/maintenance/packer.ts';
@@ -13,7 +13,7 @@ export async function fetchPackingStatus({ id, http }: LocalNode): Promise<Packi
   return packing;
 }
 
-/** Resolves once the node has at least one pack, and no pending entries. */
+/** Resolves once the node has at least one pack, and no entries left to pack. */
 export const waitUntilPacked = (node: LocalNode, timeoutMs = hangTimeoutMs): Promise<PackingStatus> =>
   eventually(
     `${node.id} to pack its log`,

@@ -95,7 +95,7 @@ export class OtlpWorkload {
     const { batch, round } = this.#locate(index);
     const offset = batch.spanOffsets[span];
     if (offset === undefined)
-      throw new RangeError(`a batch has ${this.spansPerBatch} spans, there is no number ${span}`);
+      throw new RangeError(`span ${span} is out of range: a batch has ${this.spansPerBatch} spans`);
     const traceId = Buffer.from(batch.bytes.subarray(offset, offset + traceIdBytes));
     const spanId = Buffer.from(
       batch.bytes.subarray(offset + spanIdDistanceBytes, offset + spanIdDistanceBytes + spanIdBytes),
@@ -257,6 +257,7 @@ function generateSpan(
     const event = messageField(11, [fixed64Field(1, toNs(startMs)), bytesField(2, 'exception'), ...exception]);
     const eventOffset = length;
     append(event);
+    // The event's timestamp follows its tag byte, 9.
     offsets.timeOffsets.push(eventOffset + event.indexOf(9, 1) + 1);
   }
   if (random.below(100) === 0) {

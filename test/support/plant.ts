@@ -1,7 +1,8 @@
 /**
- * Plants a known bug (rule I5 in docs/protocol.md). Loaded with `--import`, this module patches one source file as it is read. The search
- * string must occur exactly once and the file must be loaded; otherwise the process fails, because a patch that is not
- * applied would prove nothing. The environment variable PLANT contains the patch as JSON.
+ * Plants a known bug, to prove that a test detects it (mutation testing). Loaded with `--import`, this module patches
+ * one source file as it is read. The search string must occur exactly once and the file must be loaded; otherwise the
+ * process fails, because a patch that is not applied would prove nothing. The environment variable PLANT contains the
+ * patch as JSON.
  */
 import { registerHooks } from 'node:module';
 
@@ -29,7 +30,7 @@ if (plantJson !== undefined) {
       const text = typeof source === 'string' ? source : new TextDecoder().decode(source ?? new Uint8Array(0));
       const pieces = text.split(find);
       if (pieces.length !== 2) {
-        process.stderr.write(`plant: the piece occurs ${pieces.length - 1} times in ${file}\n`);
+        process.stderr.write(`plant: the search string occurs ${pieces.length - 1} times in ${file}\n`);
         process.exit(plantFailedExitCode);
       }
       isApplied = true;

@@ -1,4 +1,4 @@
-/** Runs a program from this repository in a child process, with a planted bug (rule I5 in docs/protocol.md). */
+/** Runs a program from this repository in a child process, with a planted bug (see plant.ts). */
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import type { Plant } from './plant.ts';

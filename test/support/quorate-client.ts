@@ -22,9 +22,11 @@ export interface ClusterView {
   readonly retention: { readonly trimmedTo: number };
   readonly clockAlarm: string | null;
   readonly mode: string;
+  /** The nodes that may still have unreplicated spans from `ap` mode. */
   readonly unsettled: readonly string[];
   readonly members: readonly {
     readonly id: string;
+    /** What the member has acknowledged in `ap` mode, but not yet replicated. */
     readonly uncopied: { readonly blocks: number; readonly spans: number } | null;
   }[];
 }
@@ -65,8 +67,8 @@ export class QuorateClient {
     try {
       const response = await this.#http.send({ method: 'POST', path: '/v1/traces', headers, body, timeoutMs });
       const text = `${response.status} ${response.body.toString('latin1').slice(0, 200)}`;
-      // A complete success has an empty body. A body contains partial_success, which means that spans were rejected.
       const mode = response.headers['quorate-mode'];
+      // A complete success has an empty body. Otherwise the body is a partial_success, so some spans were rejected.
       if (response.status === 200)
         return { outcome: response.body.length === 0 ? 'ok' : 'unknown', detail: text, mode: mode?.toString() };
       // After a 503, the export may still be stored. Every 4xx is returned before anything is proposed.
@@ -90,7 +92,7 @@ export class QuorateClient {
     timeoutMs = this.#timeoutMs,
   ): Promise<string[]> {
     const { spanIds, expired } = await this.lookUp(traceId, consistency, timeoutMs);
-    if (expired) throw new Error(`${this.id} says that a part of trace ${traceId} has expired`);
+    if (expired) throw new Error(`${this.id} reports that part of trace ${traceId} has expired`);
     return spanIds;
   }
 
@@ -201,7 +203,7 @@ export async function eventually<T>(
   for (;;) {
     const result = await probe();
     if (result !== undefined && result !== false) return result;
-    if (performance.now() > deadlineMs) throw new Error(`waited ${timeoutMs} ms in vain for ${description}`);
+    if (performance.now() > deadlineMs) throw new Error(`timed out after ${timeoutMs} ms waiting for ${description}`);
     await new Promise((resolve) => setTimeout(resolve, intervalMs));
   }
 }

@@ -1,6 +1,7 @@
 /**
- * Validates every /api/v1 response of every node and gateway in this process against the schema that its route declares. Undeclared
- * fields, media types and `Quorate-*` headers are violations. Streams are observed without being consumed, so backpressure is unchanged.
+ * Validates every /api/v1 response of every node and gateway in this process against the schema that its route
+ * declares. Undeclared fields, media types and `Quorate-*` headers are violations. Streams are observed without being
+ * consumed, so backpressure is unchanged.
  */
 import { subscribe } from 'node:diagnostics_channel';
 import { Readable } from 'node:stream';

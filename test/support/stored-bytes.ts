@@ -1,4 +1,7 @@
-/** Searches a node's data directory, raw, decompressed and unpacked, to verify that data has been physically removed. */
+/**
+ * Searches a node's data directory to verify that data has been physically removed. The search covers the raw files,
+ * their compressed frames, and the entries inside packs.
+ */
 import { readdirSync, readFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { constants, zstdDecompressSync } from 'node:zlib';
@@ -23,7 +26,9 @@ function* decompressFrames(bytes: Buffer): Generator<Buffer, void, void> {
     }
 }
 
-/** Rebuilds the payloads of a pack's entries. Searching the pack itself would miss hex values, which it stores as bytes. */
+/**
+ * Rebuilds the payloads of a pack's entries. Searching the pack itself would miss hex values, which it stores as bytes.
+ */
 function unpackPayloads(record: Buffer): Buffer[] {
   const pack = new Pack(record, realCodec);
   const entries = runSync(new EntryRebuilder(realCodec).rebuildRange(pack, pack.first, pack.last));

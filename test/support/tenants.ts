@@ -1,4 +1,4 @@
-/** Request headers for clients with tenants. */
+/** Request headers that authenticate a test client and select its tenants. */
 import { tenantHeader } from '../../src/common/tenants.ts';
 import { deriveTestToken } from './secrets.ts';
 

@@ -1,6 +1,6 @@
 /**
- * Extends the product's time limits in this process. A node that times out on a busy machine behaves correctly, but would fail a
- * test that expects a complete response. The limits themselves are tested in simulated time.
+ * Extends Quorate's time limits in this process. A node that times out on a busy machine behaves correctly, but would
+ * fail a test that expects a complete response. The limits themselves are tested in simulated time.
  */
 import { type Limits, limits } from '../../src/common/limits.ts';
 
@@ -17,8 +17,9 @@ export function extendSearchBudgets(): void {
 }
 
 /**
- * Extends the deadlines after which a node or a gateway fails a request, if EXTEND_DEADLINES is set. Call it before starting a
- * server on the real clock. The slower suites do not set the variable, because some of their tests wait for a deadline.
+ * Extends the deadlines after which a node or a gateway fails a request, if EXTEND_DEADLINES is set. Call it before
+ * starting a server on the real clock. The slower suites do not set the variable, because some of their tests wait for
+ * a deadline.
  */
 export function extendRequestDeadlines(): void {
   if (process.env['EXTEND_DEADLINES'] !== '1') return;

@@ -130,7 +130,7 @@ export class TrafficGenerator {
           const read = this.recorder.read(`last reader of ${client.id}`, id, 'linearizable');
           // A node that has just started may return 503, but a healthy cluster must eventually respond.
           const tryLookUp = async (): Promise<LookupResult | undefined> => client.lookUp(id).catch(() => undefined);
-          const { spanIds, expired } = await eventually(`an answer of ${client.id}`, tryLookUp);
+          const { spanIds, expired } = await eventually(`a response from ${client.id}`, tryLookUp);
           read.complete(spanIds, expired);
         }
       }),

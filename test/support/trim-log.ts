@@ -12,7 +12,7 @@ export async function trimLog(dataDir: string, index: number): Promise<number> {
   const platform = await openRealPlatform({ dataDir });
   const log = await BlockLog.open({ kvStore: await platform.disk.openKeyValue('log') });
   const { base } = log;
-  if (base === null) throw new Error('the log was founded');
+  if (base === null) throw new Error('the log has no base record');
   const { term, hash, timeMs } = await log.read(asIndex(index));
   await log.close();
   const kvStore = await platform.disk.openKeyValue('log');

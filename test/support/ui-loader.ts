@@ -1,8 +1,8 @@
 /**
  * Module hooks that let Node.js import the web UI without Vite: JSX is compiled, and style sheets are empty.
  *
- * The UI keeps its state in module-level signals, so every test file gets its own instances of the UI's modules. Vitest imports
- * each test file with a unique query string, and the resolve hook appends it to the URL of every UI module.
+ * The UI keeps its state in module-level signals, so every test file gets its own instances of the UI's modules. Vitest
+ * imports each test file with a unique query string, and the resolve hook appends it to the URL of every UI module.
  */
 import { readFileSync } from 'node:fs';
 import { registerHooks } from 'node:module';

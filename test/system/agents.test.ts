@@ -1,4 +1,4 @@
-/** A node accepts agent spans with 10,000 attributes or a 3 MiB value, and stays within its memory budget. */
+/** A node accepts AI agent spans with 10,000 attributes or a 3 MiB value, and stays within its memory budget. */
 import { readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -65,7 +65,7 @@ test('stores all large agent spans without exceeding the memory budget', async (
     clearInterval(sampler);
   }
   expect(await fetchMetric(node.http, 'quorate_otlp_spans_accepted_total')).toBe(clients * spansPerExport);
-  console.log(`at most ${(peakBytes / MiB).toFixed(0)} MiB; ${rejections} exports were refused at first`);
+  console.log(`at most ${(peakBytes / MiB).toFixed(0)} MiB; ${rejections} exports were rejected and retried`);
   expect(rejections).toBeGreaterThan(0);
   expect(peakBytes).toBeLessThan(maxOverheadBytes + 2 * maxAdmissionBytes);
 });

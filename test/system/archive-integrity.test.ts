@@ -82,6 +82,7 @@ test('verify detects a corrupt file that was never read, and the node raises the
   expect(await countFaultyFiles()).toBe(0);
   expect((await verify('--skip-archive')).code).toBe(0);
   const { code, stdout } = await verify('--json');
+  // `sound` is the overall verdict.
   expect([code, JSON.parse(stdout)]).toMatchObject([
     1,
     { sound: false, archive: { files: 3, faults: [{ name: firstFile, problem: 'corrupt' }] } },

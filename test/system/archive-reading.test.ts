@@ -42,7 +42,7 @@ async function writeArchiveFile(exports: readonly Uint8Array[]): Promise<Archive
     ...range,
     entries: () => toAsyncIterable(entries),
   });
-  if (file === undefined) throw new Error('the exports have spans');
+  if (file === undefined) throw new Error('no archive file was written');
   return file;
 }
 

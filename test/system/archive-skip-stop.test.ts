@@ -26,11 +26,11 @@ const waitForOutput = async (cluster: TestCluster, args: readonly string[], text
 };
 
 test('skipping a file and stopping the archive both unblock retention', { timeout: 180_000 }, async () => {
-  const location = join(createTestDirectory('given-up'), 'archive');
+  const location = join(createTestDirectory('archive-skip-stop'), 'archive');
   const settings = { QUORATE_ARCHIVE: location, QUORATE_ARCHIVE_EVERY: '2s' };
   const cluster = await startTestCluster({ settings });
   const [first, second] = cluster.clients;
-  if (first === undefined || second === undefined) throw new Error('there are three nodes');
+  if (first === undefined || second === undefined) throw new Error('expected three nodes');
   const random = new SeededRandom(6);
   const send = async (): Promise<void> => {
     const { outcome } = await first.export(createSmallExport(random, { spans: 2 }).body);

@@ -82,7 +82,7 @@ test(
         entries.push(entry);
       for (const name of globSync('spans/**/*.parquet', { cwd: location }).toSorted()) {
         const range = parseFileRange(name.replace('.parquet', ''));
-        if (range === null) throw new Error(`${name} names no range`);
+        if (range === null) throw new Error(`the file name ${name} has no index range`);
         const blocksInRange = entries.filter(
           ({ index, kind }) => kind === 'block' && index >= range.first && index <= range.last,
         );

@@ -160,5 +160,6 @@ test('reports the records that a proof does not cover', async () => {
   node = await TestNode.start({}, node.dataDir);
   await sendLogs(node.url, [{ trace: 'new', span: 'charge', eventName: 'score' }]);
   const coverage = await getJson(`${node.url}/api/v1/cluster/proofs/${deriveTraceId('new')}`);
+  // `unproven` counts spans.
   expect(coverage).toMatchObject({ proof: null, unproven: 0, unprovenRecords: 1 });
 }, 60_000);

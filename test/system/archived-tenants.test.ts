@@ -1,4 +1,4 @@
-/** Reads of tenants' traces that exist only in the archive, next to a file from before the cluster had tenants. */
+/** Tenant isolation for traces that exist only in the archive. One archive file predates the use of tenants. */
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { TestNode } from '../api/test-node.ts';
@@ -87,7 +87,7 @@ test.each([
   expect(await lookUp(tenant, trace)).toEqual(expected);
 });
 
-test('the estimate reveals nothing about the files', async () => {
+test('the archive search estimate hides the number and size of files from a tenant', async () => {
   const estimate = await getJson(`${node.url}/api/v1/traces/archived`, {}, asTenant('test'));
   expect(estimate).toEqual({ hasArchive: true, files: 0, bytes: 0, sizeHidden: true });
 });
@@ -106,7 +106,7 @@ test.each([
   expect(traces.filter((trace) => text.includes(deriveTraceId(trace)))).toEqual(expected);
 });
 
-test('verification passes all files', async () => {
+test('archive verification finds no faults', async () => {
   const response = await fetch(`${node.url}/api/v1/cluster/archive/verification`);
   expect(await response.json()).toMatchObject({ faults: [], next: null });
 });

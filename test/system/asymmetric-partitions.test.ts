@@ -4,7 +4,8 @@
  *
  * Whichever node leads, all other nodes and at least one endpoint keep acknowledging: a majority is still connected in
  * both directions, and the node that is cut off from the leader must not disrupt it. After healing, all nodes serve
- * again. The history is linearizable, and all nodes end with the same data.
+ * again. The history is linearizable, and all nodes end with the same data. The title cites a known bug of another Raft
+ * implementation, listed in test/raft/known-bugs.ts.
  */
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';

@@ -94,7 +94,7 @@ test('restores a backup taken under load after all disks are lost', { timeout: 3
   bytes.writeUInt8(bytes.readUInt8(middle) ^ 4, middle);
   writeFileSync(join(corruptBackup, name), bytes);
   const [n1] = cluster.nodes;
-  if (n1 === undefined) throw new Error('there is a node');
+  if (n1 === undefined) throw new Error('the cluster has no nodes');
   const corruptionMessage = new RegExp(`^entry \\d+ of ${name} is corrupt: `, 'm');
   expect(await runCli(['backup', 'verify', corruptBackup])).toMatchObject({
     code: 1,
@@ -139,7 +139,7 @@ test('restores a backup taken under load after all disks are lost', { timeout: 3
   expect(await runCli(['backup', 'verify', backup])).toMatchObject({ code: 0 });
 });
 
-test('commands that copy cluster state still run on an isolated node, but warn and fail', async () => {
+test('on an isolated node, commands that copy cluster state produce their output, but warn and exit with 1', async () => {
   const cluster = await startTestCluster();
   const { id } = await cluster.leader();
   const [backup, deletions] = [join(cluster.directory, 'backup'), join(cluster.directory, 'deletions')];

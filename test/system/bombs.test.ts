@@ -86,7 +86,7 @@ function wrapInProtobufExport(spans: Uint8Array): Buffer {
   return messageField(1, [bytesField(2, spans)]);
 }
 
-test.each(bombs)('%s', { timeout: 120_000 }, async (name, headers, createBody) => {
+test.each(bombs)('survives %s', { timeout: 120_000 }, async (name, headers, createBody) => {
   const leader = await cluster.leader();
   const node = cluster.node(leader.id);
   const body = new Uint8Array(createBody());

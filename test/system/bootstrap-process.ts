@@ -41,7 +41,8 @@ export class BootstrapProcess {
       this.#onOutput();
     });
     const exitedWithoutMatch = this.exited.then(() => {
-      if (!pattern.test(this.output)) throw new Error(`it ended without ${String(pattern)}:\n${this.output}`);
+      if (!pattern.test(this.output))
+        throw new Error(`the process exited without printing ${String(pattern)}:\n${this.output}`);
     });
     await Promise.race([matched, exitedWithoutMatch]);
   }

@@ -1,4 +1,7 @@
-/** Real nodes behind a gateway: retention rules across cells, a retired cell, a corrupt archive, and cells of older releases. */
+/**
+ * Several independent clusters (cells) behind a gateway: retention rules across cells, a retired cell, a corrupt
+ * archive, and cells that run older releases.
+ */
 import { globSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
@@ -83,7 +86,7 @@ test('per-service retention rules apply to whole traces, although their spans ar
     expect(await fetchMetric(url, `quorate_gateway_failover_spans_total{cell="${cell}"}`)).toBe(0);
 });
 
-test('a retired cell shrinks to one node, whose archive stays readable, provable, holdable and deletable', async () => {
+test('a retired cell shrinks to one node, whose archive still supports reads, proofs, holds and deletions', async () => {
   const directory = createTestDirectory('retired-cell');
   const traceId = createTraceId();
   for (const name of ['old', 'current']) writeFakeDuckDb(join(directory, `${name}-duckdb`), [traceId]);
@@ -171,8 +174,9 @@ test.each([
     startTestCluster({ nodes: 1, extendDeadlines: true, settings: createSettings(join(directory, 'current')) }),
     startTestCluster({ nodes: 1, program, settings: { QUORATE_ARCHIVE: join(directory, 'old') } }),
   ]);
+  // `holdsBack` means that retention waits for the archive, so archiving has started.
   for (const cluster of [old, current])
-    await eventually('an archive', async () => (await fetchArchive(cluster)).holdsBack);
+    await eventually('archiving to start', async () => (await fetchArchive(cluster)).holdsBack);
   const url = await startGateway({ current: ['write', getUrl(current)], old: ['write', getUrl(old)] });
   const [split, unsplit] = [createTraceId(), createTraceId()];
   await store(getUrl(current), createExport([split, unsplit]));

@@ -56,7 +56,7 @@ test(
     expect(verdict.linearizableReads).toBeGreaterThan(100);
     expect(verdict.acked).toBeGreaterThan(600);
 
-    // Some exports are now stored in two cells. Their number is unknown, but the reported bounds must hold.
+    // Some exports are now stored in two cells. The true span count must lie within the bounds reported in `counted`.
     const time = 'from=1750000000000000000&to=1750000060000000000';
     const chart = await fetch(`${gateways.gateways[0]?.http}/api/v1/traces/histogram?${time}`);
     const { counts, counted } = (await chart.json()) as Pick<HistogramCounts, 'counts'> & {

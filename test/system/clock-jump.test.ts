@@ -1,6 +1,7 @@
 /**
- * The leader's wall clock jumps eight days ahead, with a retention of seven days (rule E3). No spans expire, and the
- * cluster raises an alarm. With the clock guard removed, the same scenario loses data.
+ * The leader's wall clock jumps eight days ahead, with a retention of seven days. No spans expire, and the cluster
+ * raises an alarm, because the clock guard compares the leader's clock with those of the other voters (rule E3 in
+ * docs/protocol.md). With the guard removed, the same scenario loses data.
  */
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';

@@ -1,7 +1,9 @@
 /**
- * Runs each row of the corruption table (rules A3, A4, F3; invariant X9): one of three nodes is stopped, corrupted and
- * restarted under load. In every row, no acknowledged span is lost, no ready node returns a wrong or incomplete trace,
- * the other nodes keep serving, and the corrupted node shows exactly the outcomes that the row lists.
+ * Runs each row of the corruption table in corruption/rows.ts: one of three nodes is stopped, corrupted and restarted
+ * under load. In every row, no acknowledged span is lost, no ready node returns a wrong or incomplete trace, the other
+ * nodes keep serving, and the corrupted node shows exactly the outcomes that the row lists.
+ *
+ * Covers rules A3, A4 and F3 in docs/protocol.md, and invariant X9 in test/sim/invariants.ts.
  */
 import { cpSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -163,7 +165,7 @@ class Reader {
   #checkResponse({ id }: QuorateClient, trace: string, spans: readonly string[]): void {
     const expected = stored.get(trace) ?? new Set();
     if (spans.length !== expected.size || !spans.every((span) => expected.has(span)))
-      this.violations.push(`${id} answered ${spans.length} of ${expected.size} spans of ${trace}`);
+      this.violations.push(`${id} returned ${spans.length} of ${expected.size} spans of ${trace}`);
   }
 
   /** Reads every trace through the given nodes, retrying until each responds. */

@@ -73,7 +73,7 @@ beforeAll(async () => {
 
   try {
     await waitForLeader(clients);
-    // Nodes write their ballast file in the background, which would otherwise count as a cost of the exports.
+    // Nodes reserve disk space by writing a ballast file in the background. It must not count as a cost of the exports.
     await eventually('the ballast files to be complete', async () =>
       cluster.nodes.every(({ data }) => measureStoredBytes(data).ballast >= limits.ballastBytes),
     );
@@ -145,7 +145,7 @@ test('packs store an eighth of the OTLP bytes, and a lookup reads only the pack 
   expect(await countPackReads('f'.repeat(32), false)).toBe(0);
   const { traceId } = workload.ids(0, 0);
   expect(await countPackReads(traceId, true)).toBe(1);
-  // A lookup decodes its pack into an arena, so the pack is not cached.
+  // Lookups do not cache packs, so a repeated lookup reads the pack again.
   expect(await countPackReads(traceId, true)).toBe(1);
 
   expect(await node.stop()).toBe('exit code 0');

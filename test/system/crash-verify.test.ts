@@ -1,7 +1,8 @@
 /**
- * `kill -9` at random moments while a node trims, archives, packs, removes deleted traces, flushes its index and catches up. After
- * each kill, `verify --data` must pass and the node must start without reporting damage. test/cli/offline/crash-points.test.ts covers
- * every point of these jobs on a simulated disk; this test adds real LevelDB files and the archive.
+ * `kill -9` at random moments while a node trims, archives, packs, removes deleted traces, flushes its index and
+ * catches up. After each kill, `verify --data` must pass and the node must start without reporting damage.
+ * test/cli/offline/crash-points.test.ts covers every crash point of these jobs on a simulated disk; this test adds real
+ * LevelDB files and the archive.
  */
 import { cpSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -94,7 +95,8 @@ test.each([
       for (let round = 0; round < rounds; round += 1) {
         const goal = workload.counts.stored + random.between(20, 80);
         await eventually('more acknowledged exports', async () => workload.counts.stored >= goal, waitOptions);
-        // Only the leader archives. One node is also killed often enough to trigger the table check at startup.
+        // Alternate between the leader, because only it archives, and n1, because repeated crashes make a node check
+        // its LevelDB tables at startup.
         const node = cluster.node(round % 2 === 0 ? (await cluster.leader()).id : 'n1');
         await delay(random.below(1_000));
         await killAndVerify(node);

@@ -30,7 +30,7 @@ test(
     const cluster = await startTestCluster({ nodes: 1, settings });
     const [node] = cluster.nodes;
     const [client] = cluster.clients;
-    if (node === undefined || client === undefined) throw new Error('there is a node');
+    if (node === undefined || client === undefined) throw new Error('the cluster has no nodes');
     const { url } = client;
     const [backup, oldBackup, deletionList] = ['backup', 'old', 'list'].map((name) =>
       join(cluster.directory, name),
@@ -105,6 +105,7 @@ test('a deleted trace is purged from all nodes, the archive and the backup while
     await leader.start();
   }
   await traffic.finish();
+  // The output lists where each deleted trace still exists.
   await eventually(
     'all copies to be purged',
     async () => /nowhere/.test((await runCli(['deletions', '--url', url])).stdout),

@@ -74,7 +74,7 @@ async function dropRewrittenBlock(dataDir: string): Promise<void> {
   const log = await (await openRealPlatform({ dataDir })).disk.openKeyValue('log');
   const entries = await log.range({ gte: entryKey(0), lt: entriesEndKey });
   const [key] = entries.find(([, record]) => decodeEntry(record).rewritten !== undefined) ?? [];
-  if (key === undefined) throw new Error('a block was written again');
+  if (key === undefined) throw new Error('no block has been rewritten');
   await log.batch([{ type: 'del', key }], { sync: true });
   await log.close();
 }
@@ -117,6 +117,7 @@ test('two traces deleted under load while leaders are killed are purged everywhe
   expect(await first.fetchSpanIds(large.traceId)).toHaveLength(500);
   await expectPurged(cluster, markers);
 
+  // The traces must stay deleted after an index rebuild on n1, the repair of a lost block on n2, and a wipe of n3.
   expect((await runCli(['reindex', '--data', cluster.node('n1').data])).code).toBe(0);
   await dropRewrittenBlock(cluster.node('n2').data);
   rmSync(cluster.node('n3').data, { recursive: true });
@@ -168,8 +169,8 @@ test('deletes a trace stored by release a611b5d after an upgrade, and leaves all
     await node.start();
   }
   const isLevelRaised = async (): Promise<boolean> => {
-    const fetchStates = await Promise.all(cluster.clients.map((client) => client.fetchClusterView()));
-    return fetchStates.every(
+    const states = await Promise.all(cluster.clients.map((client) => client.fetchClusterView()));
+    return states.every(
       (state) => (state as { formatLevel?: number } | undefined)?.formatLevel === supportedFormatLevels.newest,
     );
   };

@@ -15,7 +15,7 @@ test(
     const cluster = await startTestCluster();
     const leader = await cluster.leader();
     const [survivor, other] = cluster.clientsExcept(leader.id).map(({ id }) => cluster.node(id));
-    if (survivor === undefined || other === undefined) throw new Error('three nodes have two followers');
+    if (survivor === undefined || other === undefined) throw new Error('expected two followers');
     // Export through both followers, to cover every path from a node to the leader.
     const senders = senderKinds.map((kind) => new SdkSender({ kind, http: survivor.http, grpc: survivor.grpc }));
     const otherSenders = senderKinds.map((kind) => new SdkSender({ kind, http: other.http, grpc: other.grpc }));

@@ -12,7 +12,7 @@ function findLibrary(): string {
     const path = `/usr/lib/${directory}/faketime`;
     return listDirectoryOrEmpty(path).includes('libfaketimeMT.so.1') ? [`${path}/libfaketimeMT.so.1`] : [];
   })[0];
-  if (libraryPath === undefined) throw new Error("Debian's package faketime is missing: make tools");
+  if (libraryPath === undefined) throw new Error('libfaketime is not installed: run `make tools`');
   return libraryPath;
 }
 

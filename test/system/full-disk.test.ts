@@ -1,7 +1,7 @@
 /**
- * An unrelated file fills the leader's disk under load (rules A5, G3). That node stops acknowledging while the others
- * continue, and reads work everywhere. Once the file is removed, the node accepts writes again automatically. Requires
- * permission to mount a tmpfs.
+ * An unrelated file fills the leader's disk under load (rules A5 and G3 in docs/protocol.md). That node stops
+ * acknowledging while the others continue, and reads work everywhere. Once the file is removed, the node accepts writes
+ * again automatically. Requires permission to mount a tmpfs.
  */
 import { execFileSync } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, rmSync, statfsSync, statSync } from 'node:fs';
@@ -19,7 +19,8 @@ import { TrafficGenerator } from '../support/traffic.ts';
 
 const MiB = 2 ** 20;
 /**
- * At this size, the free-space thresholds are 32 MiB for data and 16 MiB for the reserve, and the ballast is 16 MiB.
+ * On a disk of this size, a node rejects exports below 32 MiB of free space, and keeps the last 16 MiB in reserve. Its
+ * ballast, a file that it deletes to make room when the disk is full, takes 16 MiB.
  */
 const diskMiB = 256;
 const ballastBytes = 16 * MiB;
@@ -68,7 +69,7 @@ class Fixture {
   }
 
   get victim(): LocalNode {
-    if (this.#cluster === null) throw new Error('it is not started');
+    if (this.#cluster === null) throw new Error('the cluster has not been started');
     return this.#cluster.node(victim);
   }
 

@@ -60,7 +60,7 @@ test(
     const kills = await killAtRandom([cluster.nodes, gateways.gateways], killSeconds);
     await Promise.all(senders.map(async (sender) => sender.stop()));
 
-    let [spans, lost, twice] = [0, 0, 0];
+    let [spans, lost, duplicated] = [0, 0, 0];
     const pending = senders.flatMap(({ ackedSpanIds }) => [...ackedSpanIds]);
     const readAll = async (reader: QuorateClient): Promise<void> => {
       for (let next = pending.pop(); next !== undefined; next = pending.pop()) {
@@ -68,7 +68,7 @@ test(
         const returned = await reader.fetchSpanIds(traceId);
         spans += spanIds.size;
         lost += spanIds.difference(new Set(returned)).size;
-        twice += returned.length - new Set(returned).size;
+        duplicated += returned.length - new Set(returned).size;
       }
     };
     await Promise.all([...gateways.clients, ...gateways.clients].map(readAll));
@@ -79,10 +79,10 @@ test(
       return `${kind} ${sum(({ failedBatchCount: count }) => count)} of ${sum(({ batchCount }) => batchCount)}`;
     });
     console.log(
-      `${killSeconds} s, ${kills} kills, ${spans} spans reported as exported: ${lost} lost, ${twice} shown twice. ` +
-        `Batches that exporters gave up: ${failures.join(', ')}`,
+      `${killSeconds} s, ${kills} kills, ${spans} spans reported as exported: ${lost} lost, ${duplicated} duplicated. ` +
+        `Batches that exporters dropped: ${failures.join(', ')}`,
     );
-    expect({ lost, twice }).toEqual({ lost: 0, twice: 0 });
+    expect({ lost, duplicated }).toEqual({ lost: 0, duplicated: 0 });
     expect(spans).toBeGreaterThan(killSeconds * 100);
   },
 );

@@ -1,4 +1,7 @@
-/** Log records survive everything that spans do, and a deletion removes them from every file (docs/logs.md). */
+/**
+ * Like spans, log records survive crashes, packing, a reindex and a restore, and a deletion removes them from every
+ * file (docs/logs.md).
+ */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
@@ -15,7 +18,9 @@ import { findStoredKeywords } from '../support/stored-bytes.ts';
 
 const timeNs = toNs(Date.now());
 
-/** Each trace has one record, whose body is the trace's label. An orphan has no spans. */
+/**
+ * Each trace has one record, whose body is the trace's label. A `Joined` trace also has a span; an `Orphan` has none.
+ */
 const traces = ['by-id', 'by-condition', 'kept'].flatMap((fate) => [`Joined-${fate}-4711`, `Orphan-${fate}-4711`]);
 const keptTraces = traces.filter((trace) => trace.includes('kept'));
 const toRecord = (trace: string): JsonLogRecord => ({ trace, span: 'work', timeNs, eventName: 'prompt', body: trace });
@@ -45,7 +50,7 @@ async function expectRecords(url: string, expectedTraces: readonly string[]): Pr
   }
 }
 
-test('deleted records leave the log, packs, index and backup, and the others survive reindex and restore', async () => {
+test('deleted records are purged from the log, packs, index and backup, and the others survive reindex and restore', async () => {
   const cluster = await startTestCluster({ nodes: 1, extendDeadlines: true });
   const [node, client] = [cluster.node('n1'), cluster.client('n1')];
   const [{ url }, backup] = [client, join(cluster.directory, 'backup')];
@@ -53,7 +58,7 @@ test('deleted records leave the log, packs, index and backup, and the others sur
   await sendTraces(url);
   for (let batch = 0; batch < 4; batch += 1) await client.export(workload.body(batch));
   await packLog(node);
-  // The retry stays in the log store.
+  // Send the records again, so that there are both packed and unpacked copies.
   await sendLogs(url, traces.map(toRecord));
   await expectRecords(url, traces);
   await quorate('backup', '--url', url, '--to', backup);
@@ -90,6 +95,7 @@ test('deleted records leave the log, packs, index and backup, and the others sur
 test('records that a node acknowledges alone in ap mode survive its crash, and reach the other nodes', async () => {
   const cluster = await startTestCluster({ nodes: 3, extendDeadlines: true, settings: { QUORATE_MODE: 'ap' } });
   const [owner, others] = [cluster.node('n1'), [cluster.node('n2'), cluster.node('n3')]];
+  // `uncopied.spans` counts unreplicated log records too.
   const countUnreplicated = async (): Promise<number | undefined> => {
     const { members } = await getJson<{ members: { id: string; uncopied: { spans: number } | null }[] }>(
       `${owner.http}/api/v1/cluster`,

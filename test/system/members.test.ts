@@ -1,6 +1,6 @@
 /**
- * Membership changes and disk loss under load. No other node restarts, and the history is linearizable (rules B2, G4;
- * invariant M5).
+ * Membership changes and disk loss under load. No other node restarts, and the history is linearizable. Covers rules B2
+ * and G4 in docs/protocol.md, and invariant M5 in test/sim/invariants.ts.
  */
 import { rmSync } from 'node:fs';
 import { expect, test } from 'vitest';

@@ -4,7 +4,9 @@ import { currentProgramPath } from '../../cluster/local-process.ts';
 import { installDuckDb } from '../model/programs.ts';
 import { runSequence } from '../model/sequence.ts';
 
-/** Seed 2 generates a node without tenants. The others have tenants, on one node, three nodes in AP mode, and two cells. */
+/**
+ * Seed 2 runs one node without tenants. The others use tenants, and cover one node, three in AP mode, and two cells.
+ */
 const seeds = [1, 2, 3, 14];
 
 test.each(seeds)('the deployment matches the model throughout sequence %i', async (seed) => {

@@ -62,7 +62,7 @@ test(
     const writersDone = Promise.all(writers).then(() => undefined);
     writersDone.catch(() => undefined);
 
-    const switches = { made: 0 };
+    let switchCount = 0;
     for (let round = 0; round < partitions; round += 1) {
       const node = random.pick(cluster.ids);
       for (const { id } of random.below(4) === 0
@@ -77,14 +77,14 @@ test(
           .pick(cluster.clients)
           .sendAdminRequest('POST', '/api/v1/cluster/mode', { mode: random.pick(modes) });
         expect([200, 409, 503]).toContain(status);
-        if (status === 200) switches.made += 1;
+        if (status === 200) switchCount += 1;
       }
       links.heal();
       await delay(random.between(50, 800));
     }
     isDone = true;
     await writersDone;
-    expect(switches.made).toBeGreaterThan(3);
+    expect(switchCount).toBeGreaterThan(3);
 
     await eventually('a switch to cp', async () => {
       const { status } = await random
@@ -92,6 +92,7 @@ test(
         .sendAdminRequest('POST', '/api/v1/cluster/mode', { mode: 'cp' });
       return status === 200;
     });
+    // `unsettled` lists the members that may still have unreplicated spans.
     await eventually('all local logs to drain', async () => {
       const views = await Promise.all(cluster.clients.map(async (client) => client.fetchClusterView()));
       return views.every((view) => view?.mode === 'cp' && view.unsettled.length === 0);

@@ -138,6 +138,7 @@ test('two busy clusters sharing a subject do not block each other', async () => 
   const ids: string[] = [];
   for (let seq = 1; seq <= state.last_seq; seq += 1)
     ids.push((await fixture.manager.streams.getMessage('EVENTS', { seq }))?.header.get('Nats-Msg-Id') ?? '');
+  // A message ID starts with the eight hex digits that identify its cluster.
   for (const id of ids) epochs.add(id.slice(0, 8));
   expect(epochs.size).toBe(2);
   await expectPublishedOnce(fixture, sent);
@@ -244,6 +245,7 @@ test('publishes abbreviated events to a stream with a small message size limit',
   });
   await send(node);
   await eventually('both events', async () => (await readPublished(fixture)).length === 2);
+  // The abbreviated event has no trace IDs.
   expect((await readPublished(fixture))[0]).toBe('undefined');
   expect(fixture.warnings).toEqual([]);
 });

@@ -1,4 +1,4 @@
-/** What redaction removes from the body of a log record is absent from packs too. */
+/** A value that is redacted from the body of a log record does not appear in packs (the columnar form of the log). */
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { packStoreName } from '../../src/store/packs/pack-store.ts';
@@ -11,7 +11,7 @@ import { findStoredKeywords } from '../support/stored-bytes.ts';
 /** A pack can store hex values as bytes, so a search of the raw files would not find them. */
 const [password, keptValue] = ['9f86d081884c7d659a2feaa0c55ad015', '60303ae22b998861bce3b28f33eec1be'];
 
-test('a pack contains the body of a record without its redacted entry', async () => {
+test('a pack keeps the body of a log record, except for the redacted field', async () => {
   const cluster = await startTestCluster({ nodes: 1, extendDeadlines: true });
   const [node, client] = [cluster.node('n1'), cluster.client('n1')];
   await node.stop();

@@ -19,7 +19,10 @@ interface SearchPage {
 const directory = createTestDirectory('partly-archived-traces', afterAll);
 const archive = { location: join(directory, 'archive'), everyMs: 1_000, keep: [], duckdb: null };
 const startMs = Date.now() - 3 * hourMs;
-/** A file also counts as covering the hour before it was written, so the deletions start later than that. */
+/**
+ * The time range of the deletions must not overlap the archive file. A file counts as covering the hour before it was
+ * written in addition to the times of its spans.
+ */
 const recentOffsetMs = 2.5 * hourMs;
 const from = new Date(startMs + recentOffsetMs).toISOString();
 let node: TestNode;

@@ -9,7 +9,7 @@ import { eventually } from '../support/quorate-client.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { TrafficGenerator } from '../support/traffic.ts';
 
-test('the history is linearizable when the leader is paused for longer than an election, five times', async () => {
+test('the history is linearizable when the leader is paused for longer than an election timeout, five times', async () => {
   const cluster = await startTestCluster();
   const traffic = new TrafficGenerator(cluster, 5);
   traffic.start();

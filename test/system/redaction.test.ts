@@ -21,7 +21,10 @@ type Path = (typeof paths)[number];
 const getTraceId = (path: Path): string => String(paths.indexOf(path) + 1).padStart(32, '0');
 const spanId = 'ab'.repeat(8);
 
-/** The attribute that identifies a GenAI span comes last. The conversation is named after the path. */
+/**
+ * The attribute that marks a GenAI span comes last, so redaction must not depend on attribute order. The conversation
+ * ID is the name of the ingestion path.
+ */
 const getAttributes = (path: Path): [string, string][] => [
   ['acme.question', `${marker}-${path}`],
   ['session.id', path],
@@ -68,49 +71,53 @@ test.each([
   { mode: 'cp', redaction },
   { mode: 'ap', redaction },
   { mode: 'cp', redaction: null },
-] as const)('in mode $mode, content is stored only without the flag (prompts: $redaction.prompts)', async (config) => {
-  const directory = createTestDirectory('redaction');
-  const broker = await NatsServer.start(directory);
-  onTestFinished(() => broker.kill());
-  const connection = await connect({ servers: broker.address });
-  onTestFinished(() => connection.close());
-  await (await jetstreamManager(connection)).streams.add({ name: 'SPANS', subjects: ['spans'] });
-  const nats = { servers: [broker.address], isTls: false, credentials: null, subject: 'events', ingest: 'spans' };
-  const node = await TestNode.start({ ...config, nats }, join(directory, 'n1'));
-  try {
-    const gateway = await TestGateway.start({ members: [node.url] });
+] as const)(
+  'in mode $mode, stores prompts only if redaction is off (redaction: $redaction.prompts)',
+  async (config) => {
+    const directory = createTestDirectory('redaction');
+    const broker = await NatsServer.start(directory);
+    onTestFinished(() => broker.kill());
+    const connection = await connect({ servers: broker.address });
+    onTestFinished(() => connection.close());
+    await (await jetstreamManager(connection)).streams.add({ name: 'SPANS', subjects: ['spans'] });
+    const nats = { servers: [broker.address], isTls: false, credentials: null, subject: 'events', ingest: 'spans' };
+    const node = await TestNode.start({ ...config, nats }, join(directory, 'n1'));
     try {
-      await post(`${gateway.url}/v1/traces`, createOtlpProtobuf('gateway'));
-      await post(`${gateway.url}/zipkin/api/v2/spans`, createZipkinJson('gateway-zipkin'));
-    } finally {
-      await gateway.stop();
-    }
-    await post(`${node.url}/v1/traces`, createOtlpProtobuf('protobuf'));
-    await post(`${node.url}/v1/traces`, createOtlpJson('json'));
-    await post(`${node.url}/zipkin/api/v2/spans`, createZipkinJson('zipkin'));
-    const client = new GrpcClient(node.grpcAddress);
-    expect(await client.export(createOtlpProtobuf('grpc')).finally(() => client.close())).toMatchObject({ code: 0 });
-    for (const [name, content] of Object.entries({
-      otlp: createOtlpJson('import'),
-      jaeger: createJaegerJson('jaeger'),
-    })) {
-      const file = join(directory, `${name}.json`);
-      writeFileSync(file, content);
-      expect(await runCli(['import', file, '--url', node.url], { XDG_STATE_HOME: directory })).toMatchObject({
-        code: 0,
-      });
-    }
-    await jetstream(connection).publish('spans', createOtlpProtobuf('nats'));
+      const gateway = await TestGateway.start({ members: [node.url] });
+      try {
+        await post(`${gateway.url}/v1/traces`, createOtlpProtobuf('gateway'));
+        await post(`${gateway.url}/zipkin/api/v2/spans`, createZipkinJson('gateway-zipkin'));
+      } finally {
+        await gateway.stop();
+      }
+      await post(`${node.url}/v1/traces`, createOtlpProtobuf('protobuf'));
+      await post(`${node.url}/v1/traces`, createOtlpJson('json'));
+      await post(`${node.url}/zipkin/api/v2/spans`, createZipkinJson('zipkin'));
+      const client = new GrpcClient(node.grpcAddress);
+      expect(await client.export(createOtlpProtobuf('grpc')).finally(() => client.close())).toMatchObject({ code: 0 });
+      for (const [name, content] of Object.entries({
+        otlp: createOtlpJson('import'),
+        jaeger: createJaegerJson('jaeger'),
+      })) {
+        const file = join(directory, `${name}.json`);
+        writeFileSync(file, content);
+        expect(await runCli(['import', file, '--url', node.url], { XDG_STATE_HOME: directory })).toMatchObject({
+          code: 0,
+        });
+      }
+      await jetstream(connection).publish('spans', createOtlpProtobuf('nats'));
 
-    const readTokens = async (): Promise<Record<string, number>> => {
-      const response = await fetch(`${node.url}/api/v1/usage?q=last:1h&by=conversation`);
-      const { usage } = (await response.json()) as { usage: { value: string; read: number }[] };
-      return Object.fromEntries(usage.map(({ value, read }) => [value, read]));
-    };
-    await expect.poll(readTokens).toEqual(Object.fromEntries(paths.map((path) => [path, 120])));
-  } finally {
-    await node.stopAndKeepData();
-  }
-  const markers = [marker, ...paths.map((path) => `${marker}-${path}`)];
-  expect(await findStoredKeywords(node.dataDir, markers)).toEqual(config.redaction === null ? markers : []);
-});
+      // `read` is the number of input tokens.
+      const readTokens = async (): Promise<Record<string, number>> => {
+        const response = await fetch(`${node.url}/api/v1/usage?q=last:1h&by=conversation`);
+        const { usage } = (await response.json()) as { usage: { value: string; read: number }[] };
+        return Object.fromEntries(usage.map(({ value, read }) => [value, read]));
+      };
+      await expect.poll(readTokens).toEqual(Object.fromEntries(paths.map((path) => [path, 120])));
+    } finally {
+      await node.stopAndKeepData();
+    }
+    const markers = [marker, ...paths.map((path) => `${marker}-${path}`)];
+    expect(await findStoredKeywords(node.dataDir, markers)).toEqual(config.redaction === null ? markers : []);
+  },
+);

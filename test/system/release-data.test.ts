@@ -1,6 +1,6 @@
 /**
  * Data stored by Quorate 0.3.1 passes `quorate verify` before and after an upgrade, and statistics count every span
- * (rule S5).
+ * (rule S5 in docs/protocol.md).
  */
 import { execFile } from 'node:child_process';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -34,6 +34,7 @@ function createWideExport(random: SeededRandom, startMs: number): Buffer {
 
 interface ServicesResponse {
   readonly series: readonly { readonly name: string; readonly calls: readonly number[] }[];
+  /** The time from which blocks are summarized, or null if all are. */
   readonly summarisedFrom: number | null;
 }
 

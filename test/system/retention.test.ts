@@ -1,12 +1,13 @@
 /**
  * Retention on real disks: space is reclaimed during writes, reads race with trims, nodes rejoin after the entries they
- * lack have been trimmed, and every command works on a trimmed log.
+ * lack have been trimmed, and every command works on a trimmed log. The invariants that the titles cite are defined in
+ * test/sim/invariants.ts.
  */
 import { execFile } from 'node:child_process';
 import { readdirSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import type { TestCluster, TestClusterOptions } from '../support/cluster.ts';
+import type { TestCluster } from '../support/cluster.ts';
 import { countPartlyExpiredReads } from '../support/expiry.ts';
 import { startTestCluster } from '../support/fixtures.ts';
 import { createSmallExport, type SmallExport, createWideExport } from '../support/otlp-workload.ts';
@@ -24,11 +25,6 @@ function run(...args: readonly string[]): Promise<{ code: number; out: string; e
       resolve({ code: error === null ? 0 : Number(error.code ?? -1), out, err }),
     );
   });
-}
-
-async function start(options: TestClusterOptions): Promise<TestCluster> {
-  const cluster = await startTestCluster(options);
-  return cluster;
 }
 
 /** Returns the allocated size of a store's files, like `du`. Files deleted during the scan count as zero. */
@@ -107,7 +103,7 @@ async function expectReplicasEqual(cluster: TestCluster, nodes: number): Promise
 }
 
 test('reclaims log space during writes, even after kill -9 during a trim (invariant K4)', async () => {
-  const cluster = await start({ settings: { QUORATE_RETENTION_BYTES: '8MB' } });
+  const cluster = await startTestCluster({ settings: { QUORATE_RETENTION_BYTES: '8MB' } });
   const writer = new Writer(cluster, 1);
   let peakBytes = 0;
   for (let round = 0; round < 6; round += 1) {
@@ -139,7 +135,7 @@ test('reclaims log space during writes, even after kill -9 during a trim (invari
 });
 
 test('reclaims index space, keeping less than half of the 20 MB or more written to it', async () => {
-  const cluster = await start({ settings: { QUORATE_RETENTION_BYTES: '8MB' } });
+  const cluster = await startTestCluster({ settings: { QUORATE_RETENTION_BYTES: '8MB' } });
   const random = new SeededRandom(4);
   const writer = new Writer(cluster, 5);
   for (let round = 0; round < 6; round += 1) {
@@ -158,7 +154,7 @@ test('reads that race with trims and kills are either complete or marked as part
   // Longer than the downtime of a killed node. A node that rejoins with a base beyond its log cannot tell which spans
   // expired.
   const retentionMs = 20_000;
-  const cluster = await start({ settings: { QUORATE_RETENTION: `${retentionMs / 1_000}s` } });
+  const cluster = await startTestCluster({ settings: { QUORATE_RETENTION: `${retentionMs / 1_000}s` } });
   const traffic = new TrafficGenerator(cluster, 21, { retentionMs });
   traffic.start();
   const waitForTrims = async (count: number, targets: readonly QuorateClient[]): Promise<void> => {
@@ -191,8 +187,8 @@ test('reads that race with trims and kills are either complete or marked as part
 });
 
 /**
- * Each export fills 1/24 of a window, and a trim removes whole windows. The last `newest` exports are therefore always
- * retained.
+ * Each export fills 1/24 of an index window, and a trim removes whole windows. The last `newest` exports are therefore
+ * always retained.
  */
 const sizing = { settings: { QUORATE_RETENTION_BYTES: '4MB' }, noiseBytes: 48 * 1024, newest: 40 } as const;
 
@@ -223,7 +219,7 @@ test(
   'lagging, wiped, replaced and added nodes catch up from a trimmed log, which survives kills, verify and reindex (invariant K8)',
   { timeout: 600_000 },
   async () => {
-    const cluster = await start({ settings: sizing.settings });
+    const cluster = await startTestCluster({ settings: sizing.settings });
     const writer = new Writer(cluster, 2);
     await writeUntilTrimmed(writer, cluster.clients);
 
@@ -275,7 +271,7 @@ test(
 );
 
 test('recovers a lost quorum from a trimmed log, and continues trimming', { timeout: 600_000 }, async () => {
-  const cluster = await start({ settings: sizing.settings });
+  const cluster = await startTestCluster({ settings: sizing.settings });
   const writer = new Writer(cluster, 3);
   await writeUntilTrimmed(writer, cluster.clients);
   await writer.expectNewest(sizing.newest);

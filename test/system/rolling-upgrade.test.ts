@@ -1,7 +1,7 @@
 /**
- * Rolling upgrades from released versions and back, with writers on all nodes (rule B4). No acknowledged span is lost
- * in any mix of versions. test/replication/membership/format-upgrade.test.ts covers how an old binary reports a newer
- * format level.
+ * Rolling upgrades from released versions and back, with writers on all nodes (rule B4 in docs/protocol.md). No
+ * acknowledged span is lost in any mix of versions. test/replication/membership/format-upgrade.test.ts covers how an
+ * old binary reports a newer format level.
  */
 import { expect, onTestFinished, test } from 'vitest';
 import { currentProgramPath } from '../../cluster/local-process.ts';

@@ -107,7 +107,7 @@ test(
     onTestFinished(() => cluster.stop());
     const workload = new OtlpWorkload({ seed: 5, batches: 20, spansPerBatch: 512, startMs: 1_750_000_000_000 });
     const [first, ...others] = cluster.clients;
-    if (first === undefined) throw new Error('the cluster has nodes');
+    if (first === undefined) throw new Error('the cluster has no nodes');
     for (let round = 0; round < 10; round += 1)
       await Promise.all(Array.from({ length: 8 }, (_, offset) => first.export(workload.body(8 * round + offset))));
     const random = new SeededRandom(9);

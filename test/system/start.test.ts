@@ -59,7 +59,7 @@ describe('quorate start', () => {
   const pinnedNode = join(import.meta.dirname, '../../node_modules/.bin/node');
   it.each([
     ['bin/quorate', currentProgramPath, []],
-    ['the command of the image', join(import.meta.dirname, '../../src/cli/quorate.ts'), [pinnedNode]],
+    ["the container image's entry point", join(import.meta.dirname, '../../src/cli/quorate.ts'), [pinnedNode]],
   ])(
     '%s stops on SIGTERM as PID 1 of a container, even while it is still loading',
     async (_name, program, interpreter) => {

@@ -1,4 +1,7 @@
-/** A node that cannot safely start or continue prints one actionable error message, and damages no data. */
+/**
+ * A node that cannot safely start or continue prints one actionable error message, and damages no data. Cited rules are
+ * defined in docs/protocol.md, and invariants in test/sim/invariants.ts.
+ */
 import { execFileSync } from 'node:child_process';
 import { cpSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -125,7 +125,10 @@ class ArchivingNode {
     await this.node.start();
   }
 
-  /** The file records are published after the holds and the deletions. */
+  /**
+   * Waits until the cluster has published its state in the archive. It publishes the file list last, after the holds
+   * and the deletions.
+   */
   async waitUntilPublished(location: string): Promise<void> {
     const countRecords = async (): Promise<number> => {
       const { publishedStates } = await readPublishedState(openObjectStore(location), '');
@@ -222,7 +225,7 @@ test('a restored cluster only reads the archive until it takes over from a clust
   await restored.run('trace', 'prove', toTraceId(7));
   await restored.node.stop();
 
-  // Losing the marker does not let the previous cluster return.
+  // The previous cluster stays fenced even if the archive's ownership file is lost.
   rmSync(join(location, 'quorate-archive.json'));
   const after = snapshot(location);
   await previous.delete(7);
@@ -299,7 +302,8 @@ test('a cluster that 0.6.0 recovered regains its archive and its holds', async (
   const current = recovered.node.program;
   recovered.node.program = program;
   await recovered.node.start();
-  await eventually('0.6.0 begins another archive', async () => (await recovered.status()).holdsBack);
+  // `holdsBack` means that retention waits for the archive, so archiving has started.
+  await eventually('0.6.0 to start a new archive', async () => (await recovered.status()).holdsBack);
   expect(await recovered.listHeldTraces()).toEqual([]);
   await recovered.node.stop();
   recovered.node.program = current;

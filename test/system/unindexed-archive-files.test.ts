@@ -1,4 +1,7 @@
-/** A trace has a root span in the log, and an earlier root in an archive file that the node cannot index. */
+/**
+ * A trace has a root span in the log, and an earlier, failed root span in an archive file that is missing and so cannot
+ * be indexed. A query for traces without errors must not match the trace, because that file could contain an error.
+ */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -38,12 +41,12 @@ beforeAll(async () => {
 }, 200_000);
 afterAll(async () => cells.stop());
 
-test('a deletion does not select a trace that the file could exclude', async () => {
+test('a deletion by negated condition skips a trace that may have spans in the missing file', async () => {
   const { body } = await requestJson(node.url, 'POST', '/api/v1/deletions/found', { where: excludingQuery, ...range });
   expect(body).toMatchObject({ traces: 0, complete: false });
 });
 
-test.each(['node', 'gateway'])('a search on a %s omits a trace that the file could exclude', async (target) => {
+test.each(['node', 'gateway'])('a negated search on a %s omits that trace', async (target) => {
   const search = (q: string) =>
     getJson(`${target === 'node' ? node.url : cells.url}/api/v1/traces`, { q, archive: 'true', ...range });
   expect(await search('user.id=1')).toMatchObject({ traces: [{ spans: 1 }] });

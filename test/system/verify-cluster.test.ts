@@ -1,6 +1,6 @@
 /**
- * `quorate verify --url` on real nodes: replicas compare equal regardless of their window boundaries, and a node that
- * is down fails the check.
+ * `quorate verify --url` on real nodes: replicas compare equal even if they flushed their indexes at different entries,
+ * and a node that is down fails the check.
  */
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';

@@ -1,6 +1,7 @@
 /**
- * Every cited rule, invariant and known bug exists, and so does every function that docs/architecture.md names. Every
- * invariant is checked somewhere.
+ * Comments, test titles and docs cite protocol rules, simulator invariants and known Raft bugs by ID. Every cited ID
+ * must be defined, and every invariant must be checked somewhere. Every function that docs/architecture.md names must
+ * exist.
  */
 import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
@@ -28,7 +29,7 @@ const sources = execFileSync('git', ['ls-files', '*.ts', '*.md', '*.txt', 'clust
   .map((file) => ({ file, text: read(file) }));
 
 describe.each(['rule', 'invariant', 'bug'] as const)('%s', (kind) => {
-  it('is never cited by an undefined name', () => {
+  it('citations use only IDs that are defined', () => {
     const cited = sources.flatMap(({ file, text }) => findCitedNames(kind, text).map((name) => ({ file, name })));
     expect(cited.length).toBeGreaterThan(0);
     expect(cited.filter(({ name }) => !definedNames[kind].includes(name))).toEqual([]);

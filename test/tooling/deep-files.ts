@@ -1,10 +1,12 @@
-/** Finds the test files of the deep tier. */
+/** Finds the test files of the deep tier, the slow and exhaustive tests that `make test-deep` runs. */
 import { existsSync, globSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 
 const root = join(import.meta.dirname, '../..');
 
-/** Test files that are too slow for `make test`. There, quicker tests or the simulator cover the same features. */
+/**
+ * Test files that are too slow for `make test`. In that tier, quicker tests or the simulator cover the same features.
+ */
 export const deepOnlyFiles: readonly string[] = [
   'test/api/bad-clients.test.ts',
   'test/api/deletion/former-archive.test.ts',

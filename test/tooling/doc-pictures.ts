@@ -1,4 +1,4 @@
-/** Takes the screenshots that the README and the manual show, of the data of `quorate dev --sample`. */
+/** Takes the screenshots for the README and the manual, using the same data as `quorate dev --sample`. */
 import { join } from 'node:path';
 import type { Page } from 'playwright-core';
 import { SampleScenario } from '../../cluster/sample/sample-scenario.ts';

@@ -4,8 +4,8 @@
  * - `import-direction` enforces the layering in layering.ts.
  * - `no-dynamic-cycle` complements `import/no-cycle`, which does not follow `import()`.
  * - `pure-core` keeps the Raft core synchronous, so that each test of it is a list of inputs.
- * - `no-raw-log` makes code that serves clients read the log through `FilteredLog`, because the stored log still contains the spans of
- *   recently deleted traces.
+ * - `no-raw-log` requires request handlers to read the log through `FilteredLog`, because the stored log still contains
+ *   the spans of recently deleted traces.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, relative, resolve, sep } from 'node:path';
@@ -115,7 +115,7 @@ const pureCore = {
 const isNodeContext = (node?: Node | null): boolean =>
   ['context', 'nodeContext'].includes((node?.property ?? node)?.name ?? '');
 
-/** The stored log is reached through `NodeContext.logReader` without an import, so `import-direction` cannot enforce this. */
+/** Forbids `NodeContext.logReader`. Using it needs no import, so `import-direction` cannot catch it. */
 const noRawLog = {
   create(context: LintContext) {
     const message =
@@ -134,7 +134,7 @@ const noRawLog = {
   },
 };
 
-// oxlint wants a plugin as a default export.
+// oxlint requires a plugin to be the default export.
 export default {
   meta: { name: 'quorate' },
   rules: {

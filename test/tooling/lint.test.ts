@@ -1,6 +1,6 @@
 /**
- * Checks that each lint rule rejects what it should. One oxlint run covers a temporary tree with a copy of the real configuration and
- * one file per case. The import rules are tested as a table in layering.test.ts.
+ * Checks that each lint rule rejects what it should. One oxlint run covers a temporary tree with a copy of the real
+ * configuration and one file per case. The import rules are tested as a table in layering.test.ts.
  */
 import { execFile } from 'node:child_process';
 import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';

@@ -2,7 +2,8 @@
  * `make pictures`: takes screenshots of every view of the web UI in both themes, at widths from a phone to a large
  * monitor. It first uses three loaded nodes that lose their leader, then one node with edge-case traces. The
  * screenshots go to the untracked pictures/ directory. `--only map,odd-map` retakes only those whose names contain one
- * of the given strings. A full run, or `--only docs`, also updates the screenshots of the README and the manual in docs/.
+ * of the given strings; the names of edge-case views start with `odd`. A full run, or `--only docs`, also updates the
+ * screenshots of the README and the manual in docs/.
  */
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -34,6 +35,7 @@ const manyServicesTraceCount = 150;
  */
 const [timeoutMs, settleMs] = [8_000, 500];
 
+// The default has two filters: the empty string matches all normal views, and `odd` all edge-case views.
 const { only } = parseArgs({ options: { only: { type: 'string', default: ',odd' } } }).values;
 const filters = only.split(',').filter((filter) => filter !== 'docs');
 const isFullRun = filters.includes('');
@@ -48,7 +50,7 @@ async function capture(name: string, url: string, text: RegExp, ...keys: readonl
     const page = await browser.open(url, 'light', screen);
     const expectedText = page.getByText(text).first();
     // On an overloaded machine, capture whatever has been rendered so far.
-    await expectedText.waitFor().catch(() => console.log(`${name}: ${text} has not come at ${screen.width} px`));
+    await expectedText.waitFor().catch(() => console.log(`${name}: ${text} did not appear at ${screen.width} px`));
     for (const key of keys) await page.keyboard.press(key);
     await page.waitForLoadState('networkidle', { timeout: timeoutMs }).catch(() => undefined);
     await sleep(settleMs);

@@ -23,7 +23,8 @@ const plantPattern = new RegExp(String.raw`\bfile:\s*(${literal.source}|\w+),\s*
 /** Extracts the plants that a source file defines. Their `file` may be a constant declared in the same source file. */
 function extractPlants(source: string): Pick<Plant, 'file' | 'find'>[] {
   const resolveConstant = (name: string): string =>
-    new RegExp(String.raw`const ${name} = (${literal.source});`).exec(source)?.[1] ?? `'${name}, which is no constant'`;
+    new RegExp(String.raw`const ${name} = (${literal.source});`).exec(source)?.[1] ??
+    `'${name}, which is not a constant'`;
   return [...source.matchAll(plantPattern)].map(([, file = '', find = '']) => ({
     file: String(runInNewContext(/^\w+$/.test(file) ? resolveConstant(file) : file)),
     find: String(runInNewContext(find)),

@@ -1,6 +1,6 @@
 /**
- * A vitest reporter that prints progress, and records what the JSON report omits: errors outside of tests, the reasons for
- * skipped tests, and worker processes that exited unexpectedly.
+ * A vitest reporter that prints progress, and records what the JSON report omits: errors outside of tests, the reasons
+ * for skipped tests, and worker processes that exited unexpectedly.
  */
 import type { ChildProcess } from 'node:child_process';
 import { subscribe } from 'node:diagnostics_channel';

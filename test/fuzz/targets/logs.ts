@@ -1,7 +1,7 @@
 /**
- * Compares Quorate's handling of an export of logs with protobufjs. Whatever Quorate stores must be well-formed, must
- * join to a well-formed trace, and must convert back to the records that the client sent. An input that starts with `{`
- * is OTLP JSON.
+ * Compares Quorate's handling of a logs export with protobufjs. Quorate stores log records in the form of spans. These
+ * must be well-formed, both as stored and after they are joined into a trace, and must convert back to the records that
+ * the client sent. An input that starts with `{` is OTLP JSON.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { limits } from '../../../src/common/limits.ts';
@@ -76,7 +76,7 @@ function checkRequest(request: Uint8Array): Verdict {
     return toFinding('the joined trace is malformed');
   const omittedCount = walked.rejected.count + unselected.count;
   const signature = `${walked.spanCount} ${walked.rejected.count} ${unselected.count} ${32 - Math.clz32(request.length)}`;
-  // Quorate does not examine all of a record that it does not store.
+  // Quorate does not fully parse the records that it omits, so it may miss malformed data in them.
   if (sentRecords === null)
     return omittedCount > 0 ? { outcome: 'rejected', signature, finding: null } : toFinding('accepted only by Quorate');
   if (sentRecords.length !== walked.spanCount + omittedCount) return toFinding('record count mismatch');
@@ -109,7 +109,7 @@ function listRecords(logs: Uint8Array): { readonly hasValidIds: boolean; readonl
   } catch {
     return null;
   }
-  // OTLP treats an ID of zeros as absent, and Quorate does the same with a span ID of ones.
+  // OTLP treats an all-zero ID as absent, and Quorate does the same with a span ID in which all bits are set.
   const toHex = (id: string): string =>
     Buffer.from(id, 'base64')
       .toString('hex')

@@ -1,6 +1,6 @@
 /**
- * Fuzzes trace merging. The merged bytes must not depend on how the spans are distributed over slices, duplicated or
- * ordered.
+ * Fuzzes trace merging, which combines several TracesData messages ("slices") into one trace. The merged bytes must not
+ * depend on how the spans are distributed over the slices, duplicated or ordered.
  */
 import { limits } from '../../../src/common/limits.ts';
 import { sortAttributes } from '../../../src/otlp/attribute-order.ts';

@@ -1,6 +1,7 @@
 /**
- * Agents in every SDK that docs/agents.md lists and that runs against an OpenAI-compatible model, with a marker word in all content.
- * Each answers two questions with one tool call. For the second, the tool throws and the model then rejects the request.
+ * Agents for the redaction test, in each SDK of docs/agents.md that supports an OpenAI-compatible model. All of their
+ * content contains a marker word, which the test searches for on disk. Each agent is asked two questions, and calls a
+ * tool once for each. For the second question, the tool throws and the model then rejects the request.
  */
 import { type AgentApp, createPythonInstaller, pythonTracingSetup, createAiSdkInstaller } from './agent-apps.ts';
 
@@ -214,10 +215,10 @@ export const markedApps: readonly MarkedApp[] = [
     prepare: createAiSdkInstaller(renderAiSdkProgram('new OpenTelemetry({ embedding: true, reranking: true })')),
   },
   { sdk: 'AI SDK, legacy format', prepare: createAiSdkInstaller(renderAiSdkProgram('new LegacyOpenTelemetry()')) },
-  // The tool's error ends the run.
   {
     sdk: 'pydantic-ai',
     prepare: createPythonInstaller(createPythonApp(pydanticAi)),
+    // The tool's error ends the run before the model can return its own error.
     unsentContent: ['document', 'modelError'],
   },
   {

@@ -1,6 +1,6 @@
 /**
- * An OpenAI-compatible model for marked-apps.ts, with a marker word in every tool argument, response and error. It is also the HTTP
- * proxy of the apps, and rejects and records their requests to other hosts.
+ * A mock OpenAI-compatible model for marked-apps.ts, with a marker word in every tool argument, response and error. It
+ * is also the HTTP proxy of the apps, and rejects and records their requests to other hosts.
  */
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';

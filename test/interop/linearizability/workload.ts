@@ -39,7 +39,7 @@ export class Workload {
   #error: Error | null = null;
   #isStopped = false;
 
-  /** Starts the workers. Each sends one kind of request, so a blocked write never keeps a node from being read. */
+  /** Starts the workers. Each sends one kind of request, so a blocked write never blocks the reads on a node. */
   constructor(client: RecordingClient, nodes: readonly string[], random: SeededRandom) {
     this.#client = client;
     this.#random = random;

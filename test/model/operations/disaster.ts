@@ -12,8 +12,8 @@ const createDirectory = ({ deployment }: Context, prefix: string): string =>
   mkdtempSync(join(deployment.directory, `${prefix}-`));
 
 /**
- * Backs up every cell. Deleted traces must be purged from each backup, even from one that has a gap and cannot be
- * continued.
+ * Backs up every cell. Deleted traces must be purged from each backup, even from one that cannot be continued because
+ * the entries that follow it have expired (a gap).
  */
 export async function backUp(context: Context): Promise<void> {
   const { backup, deployment, model } = context;
@@ -48,8 +48,8 @@ async function checkHoldsKept(context: Context, cell: Cell, required: ReadonlySe
 }
 
 /**
- * The manual allows a take-over to miss the changes of the last seconds. Waits until the archive records the given holds and
- * deletions.
+ * Waits until the archive records the given holds and deletions. A take-over is documented to miss changes from the
+ * last few seconds, so the test must not destroy the cluster any earlier.
  */
 async function waitForPublishedState(
   context: Context,
@@ -127,8 +127,8 @@ export async function restore(context: Context): Promise<void> {
 }
 
 /**
- * Simulates the loss of two of three disks, and recovers from the third. It holds the whole log, so no data may be
- * lost.
+ * Simulates the loss of two of three disks, and recovers from the third. That disk holds the whole log, so no data may
+ * be lost.
  */
 export async function recover(context: Context): Promise<void> {
   const { deployment, model, random } = context;

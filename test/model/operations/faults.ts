@@ -1,4 +1,4 @@
-/** Crashes and corrupt archive files. Neither changes the model. */
+/** Model-based test operations that crash nodes and corrupt archive files. They do not change the expected data. */
 import { writeFileSync } from 'node:fs';
 import { basename } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -20,7 +20,7 @@ export async function crash(context: Context): Promise<void> {
   const { name, nodes } = random.pick(deployment.cells);
   const isDeleting = random.below(2) === 0;
   await (isDeleting ? deleteById(context) : skipTime(context));
-  // This selects the moment of the crash. No result depends on it.
+  // The delay only varies the moment of the crash. No check depends on it.
   const afterMs = random.below(1_500);
   context.describe(`then kill cell ${name} after ${afterMs} ms`);
   await delay(afterMs);
@@ -47,7 +47,7 @@ export async function restartNode(context: Context): Promise<void> {
   await waitForReplication(context);
 }
 
-/** Flips one bit in a Parquet file or its filter. The file stays corrupt during the following operations. */
+/** Flips one bit in a Parquet file or its ID filter. The file stays corrupt during the following operations. */
 export async function corruptArchiveFile(context: Context): Promise<void> {
   const { deployment, model, random } = context;
   // Files that are about to be rewritten or removed would make the outcome a race.
@@ -76,8 +76,8 @@ export async function corruptArchiveFile(context: Context): Promise<void> {
   context.cover(
     `flipped bit in ${silentBit !== null ? 'a value' : target === 'filter' ? 'a filter' : 'a Parquet file'}`,
   );
-  // Without the file's filter, a node cannot rule out that the file contains any given trace. Tenants share
-  // files, and filters list bare IDs.
+  // A corrupt filter affects every trace, because a node can no longer rule out that the file contains it. A corrupt
+  // file affects its trace IDs in all tenants, because filters do not distinguish tenants.
   const traceIds = model.listTraces((item) => file.writers.has(toItemId(item))).map(toTraceId);
   context.corruption = {
     path,

@@ -1,4 +1,4 @@
-/** Packing and corrupt packs. Neither changes the model. */
+/** Model-based test operations that pack the log and corrupt packs. They do not change the expected data. */
 import { readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { LocalNode } from '../../../cluster/local-node.ts';
@@ -23,7 +23,7 @@ async function start(context: Context, nodes: readonly LocalNode[]): Promise<voi
   await waitForGateway(context);
 }
 
-/** Waits until the node has no pending entries, and returns its last status. */
+/** Waits until the node has no entries left to pack, and returns its last status. */
 async function waitForPacking(context: Context, { id, http }: LocalNode): Promise<NodeStatus> {
   let status: NodeStatus = { packing: null, retention: { trimmedTo: 0 } };
   await waitUntil(context, async () => {

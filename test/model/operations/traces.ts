@@ -1,4 +1,4 @@
-/** Exports, searches, holds, proofs and the passage of time. */
+/** Model-based test operations for exports, searches, legal holds, proofs and the passage of time. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseTraceKey, toTraceKey } from '../../support/trace-keys.ts';
@@ -19,8 +19,8 @@ import {
 export const holdsPath = '/api/v1/cluster/holds';
 
 /**
- * Clock jumps: one archive period, longer than `--retention`, and longer than the short and the long `--archive-keep`
- * rule.
+ * The clock jumps to draw from. 1 hour is one archive period, 3 hours exceed `--retention`, and 12 and 500 days exceed
+ * the short and the long `--archive-keep` rule.
  */
 const clockStepsHours = [1, 1, 3, 3, 3, 3, 12 * 24, 12 * 24, 12 * 24, 500 * 24];
 
@@ -73,8 +73,8 @@ export async function exportSpans(context: Context): Promise<void> {
   const traces = Array.from({ length: random.between(2, 3) }, (_, index) => drawNewTrace(context, index));
   if (existing.length > 0) traces.push(random.pick(existing));
   traces.push(...drawSameIdTraces(context, traces));
-  // With per-service retention rules, only the gateway can keep a trace in one cell. Otherwise the test picks the
-  // cells, so that runs are reproducible.
+  // Per-service retention rules need all spans of a trace in one cell, so the gateway must route the exports. Otherwise
+  // the test picks the cells itself, so that runs are reproducible.
   const ruleSets = [configuration.keepDays, ...Object.values(configuration.keepDaysByTenant)];
   const isRouted = deployment.cells.length === 1 || ruleSets.some((rules) => Object.keys(rules).length > 1);
   for (const round of ['first', 'second', 'records'] as const) {
@@ -221,7 +221,9 @@ export async function prove(context: Context): Promise<void> {
   check(spansInProof === spans, `the proof shows ${spansInProof} of ${spans} spans: ${result.stdout}`);
 }
 
-/** Clients without full administrator rights in the tenant cannot delete, hold or release. The model does not change. */
+/**
+ * Clients without full administrator rights in the tenant cannot delete, hold or release. The model does not change.
+ */
 export async function attemptUnauthorized(context: Context): Promise<void> {
   const { configuration, deployment, model, random } = context;
   const trace = random.pick(model.holds.size > 0 ? [...model.holds] : model.listTraces());

@@ -26,6 +26,7 @@ const formatMessage = ({ role, parts }: ChatMessage): string =>
     .filter((text) => text !== '')
     .join(' ')}`;
 
+/** `said` holds the step's new messages. */
 export const formatStep = ({ tool, said }: ConversationStep): string =>
   tool === null
     ? said.map(formatMessage).join('\n')

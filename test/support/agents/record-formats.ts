@@ -1,4 +1,4 @@
-/** Builds log records in the formats of the instrumentations that send their messages that way. */
+/** Builds log records in the formats of GenAI instrumentations that report messages as logs, not as span attributes. */
 import type { JsonLogRecord, PlainAttributes, PlainValue } from '../json-logs.ts';
 import { type JsonSpan, toNs } from '../json-spans.ts';
 
@@ -8,6 +8,7 @@ export interface RecordedTrace {
 }
 
 const startMs = Date.now() - 600_000;
+/** Returns the Unix time in nanoseconds at `offsetMs` after the start of the test traces. */
 export const at = (offsetMs: number): bigint => toNs(startMs + offsetMs);
 
 export const createSpan = (

@@ -49,7 +49,7 @@ it('keeps the hash across a commit and changes to ignored or excluded files', ()
   expect(hashWorkTree(root, ['excluded'])).toBe(before);
 });
 
-it('lists the changes of the day before the newest commit', () => {
+it('lists the files changed in the 24 hours up to the newest commit', () => {
   commitFile('old', '2026-01-02T00:00:00Z');
   commitFile('recent', '2026-01-05T00:00:00Z');
   commitFile('newest', '2026-01-05T12:00:00Z');

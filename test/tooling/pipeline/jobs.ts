@@ -1,4 +1,4 @@
-/** The jobs of `make test-all` and `.ci/run`. A job is one `make` invocation: the unit that is selected, timed and resumed. */
+/** The jobs of `make test-all` and `.ci/run`. A job is one `make` invocation, and is selected and timed as a unit. */
 import { globSync } from 'node:fs';
 import { listDeepFiles } from '../deep-files.ts';
 
@@ -22,6 +22,7 @@ export function listJobs(): readonly Job[] {
   ];
 }
 
+/** Whether the job checks that the simulator detects planted bugs. */
 export const isPlantJob = ({ id }: Job): boolean => /^test\/sim\/plants[^/]*\.test\.ts$/.test(id);
 
 export function buildMakeArguments({ id, stage }: Job): readonly string[] {

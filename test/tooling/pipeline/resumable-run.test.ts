@@ -15,6 +15,7 @@ const jobs: readonly Job[] = [
 ];
 const pass = (job: Job): JobResult => ({ ...job, passed: 1, failures: [], skipped: [], seconds: 10 });
 let stateFile = '';
+/** Stands in for the hash of the working tree and the seed, under which results are saved. */
 let key = '';
 
 beforeEach(() => {

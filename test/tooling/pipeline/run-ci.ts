@@ -25,7 +25,7 @@ const { values } = parseArgs({ options: { 'dry-run': { type: 'boolean' }, base: 
 const seed = deriveSeed('.');
 const base = values.base ?? findBaseCommit('.');
 const changedFiles = listChangedFiles('.', base);
-// Only these paths matter to CHANGED_FILES, and Linux limits a variable to 128 KiB.
+// CHANGED_FILES selects the planted bugs to run. It gets only the relevant paths: Linux limits a variable to 128 KiB.
 const plantInputs = changedFiles.filter(isPlantInput);
 const durations = readDurations();
 

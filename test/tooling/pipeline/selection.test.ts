@@ -63,7 +63,7 @@ describe('selectJobs', () => {
     for (const seed of seeds) expect(selectIds(candidates, seed)).toContain('packages');
   });
 
-  it('gives every job a turn, including one that exceeds the budget', () => {
+  it('selects every job for some seed, including one that exceeds the budget', () => {
     const oversized: Candidate = { id: 'oversized', stage: 'interop', estimatedSeconds: 2_000, relevance: 'none' };
     const candidates = [...createCandidates((id) => id !== 'deep-0'), oversized];
     expect(new Set(seeds.flatMap((seed) => selectIds(candidates, seed))).size).toBe(candidates.length);

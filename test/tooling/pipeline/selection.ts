@@ -19,11 +19,13 @@ export interface SelectedJob extends Candidate {
 }
 
 /**
- * The fraction of the time for optional jobs that the packages, containers and interop jobs may use together, if there
- * are several.
+ * The share of the optional-job budget that packages, containers and interop jobs may use together. The first such job
+ * may exceed it.
  */
 const integrationFraction = 0.4;
-/** The fraction of the time for optional jobs that the deep tests affected by changes must leave for the rotation. */
+/**
+ * The share of the optional-job budget that is reserved for the rotation, however many deep tests the changes affect.
+ */
 const rotationFraction = 0.15;
 
 /** Returns the selected jobs in order of priority, which is also the order in which they run. */
