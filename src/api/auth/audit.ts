@@ -9,7 +9,8 @@ import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
 import { extractTraceId } from '../../otlp/trace-id.ts';
 import type { Clock } from '../../platform/clock.ts';
-import { extractJaegerTraceId } from '../jaeger/trace-id.ts';
+import { extractJaegerTraceId, padBase64Id } from '../jaeger/trace-id.ts';
+import { getObjectField, isObject } from '../json/json-fields.ts';
 import { getTraceLogFields } from '../self-traces/request-span.ts';
 import { isReadOnlyRequest, type Principal } from './authorizer.ts';
 import { ClientDenialError } from './client-denial.ts';
@@ -179,13 +180,13 @@ export const describeClient = ({ name, issuer, tenants }: Principal): AuditedCli
 
 /** Allowlist of the parameters that identify what is read or changed. Any other parameter could contain a token. */
 const auditedParameters = [
-  ...'service key q query against text prefix at from to last id otherTraceId spanId replaces mode force'.split(' '),
-  'ticket',
-  'conversation',
-  // Parameters of the Jaeger and Zipkin APIs.
-  ...'operation tags traceID query.serviceName query.operationName query.attributes'.split(' '),
-  ...'tag query.service_name query.operation_name'.split(' '),
-  ...'serviceName spanName remoteServiceName annotationQuery traceIds'.split(' '),
+  ...'service key q query against text prefix at from to last otherTraceId spanId conversation'.split(' '),
+  ...'id replaces mode force ticket'.split(' '),
+  // Parameters of the Jaeger, Zipkin and Tempo APIs. `*` is the rest of a path that names a service or an attribute.
+  ...'operation tags tag traceID traceIds spanName remoteServiceName annotationQuery *'.split(' '),
+  ...'serviceName service_name operationName operation_name attributes'
+    .split(' ')
+    .flatMap((name) => [name, `query.${name}`]),
 ];
 /**
  * Never log the condition of a deletion, under any parameter name: it can identify the person whose data is being
@@ -194,29 +195,33 @@ const auditedParameters = [
 const auditedDeletionParameters = ['ticket', 'from', 'to'];
 const maxValueLength = 1_000;
 
+/** The MCP server is also mounted under Tempo's prefix. */
+const isMcpRoute = ({ url }: FastifyRequest['routeOptions']): boolean => url?.endsWith('/mcp') === true;
+
 /** The MCP library rejects a larger batch without running any of its calls. */
 const maxBatchCalls = 100;
 
 /** Returns the bodies that each get their own record: the calls of an MCP batch, or else the request's body. */
 function listCalls({ routeOptions, body }: FastifyRequest): readonly unknown[] {
-  const isBatch = routeOptions.url === '/mcp' && Array.isArray(body);
+  const isBatch = isMcpRoute(routeOptions) && Array.isArray(body);
   return isBatch && body.length > 0 && body.length <= maxBatchCalls ? body : [body];
+}
+
+/** Returns null for a body that the route ignores, whose fields must not replace the parameters that it does use. */
+function getBodyParameters({ routeOptions }: FastifyRequest, body: unknown): object | null {
+  if (!isObject(body) || body instanceof Uint8Array) return null;
+  // MCP clients send their parameters as the arguments of a tool call.
+  if (isMcpRoute(routeOptions)) return getObjectField(getObjectField(body, 'params'), 'arguments');
+  return routeOptions.config.declaration?.body === undefined ? null : body;
 }
 
 export function describeRequest(request: FastifyRequest, body: unknown = request.body): AuditedRequest {
   const { method, routeOptions, params, query, socket } = request;
-  const isObjectBody = typeof body === 'object' && !(body instanceof Uint8Array);
-  const bodyFields: { readonly params?: { readonly arguments?: object } } | null = isObjectBody ? body : null;
-  // MCP clients send their parameters as the arguments of a tool call.
-  const allParameters = {
-    ...(query as object),
-    ...(params as object),
-    ...bodyFields,
-    ...bodyFields?.params?.arguments,
-  };
+  const allParameters = { ...(query as object), ...(params as object), ...getBodyParameters(request, body) };
   const { traceId, ...otherParameters } = allParameters as Record<string, unknown>;
-  const extractId = routeOptions.url?.startsWith('/jaeger/') === true ? extractJaegerTraceId : extractTraceId;
-  const parsedTraceId = typeof traceId === 'string' ? extractId(traceId) : null;
+  const isJaeger = routeOptions.url?.startsWith('/jaeger/') === true;
+  const idText = typeof traceId === 'string' ? traceId : '';
+  const parsedTraceId = isJaeger ? extractJaegerTraceId(padBase64Id(idText)) : extractTraceId(idText);
   const allowedNames =
     routeOptions.url?.startsWith('/api/v1/deletions') === true ? auditedDeletionParameters : auditedParameters;
   const parameters = Object.entries(otherParameters)

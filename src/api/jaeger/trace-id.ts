@@ -8,6 +8,9 @@ import { parseTraceId as parsePlainId } from '../query/parameters.ts';
 /** 8 or 16 bytes, in the standard or URL-safe alphabet. 8 bytes must be padded, or any 11-letter word would match. */
 const base64IdPattern = /^(?:[\w+/-]{11}=|[\w+/-]{22}(?:==)?)$/;
 
+/** Pads an 8-byte base64 ID, which Jaeger's v3 trace lookup also accepts without padding. */
+export const padBase64Id = (text: string): string => text.replace(/^(?![\da-f]+$)[\w+/-]{11}$/i, '$&=');
+
 /** Returns the ID as 32 hex digits. Throws `bad-request` if it is invalid. */
 export const parseJaegerTraceId = (text: string): string => extractJaegerTraceId(text) ?? parsePlainId(text);
 

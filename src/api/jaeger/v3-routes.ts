@@ -26,7 +26,7 @@ import { findJaegerTraces, type JaegerSearch } from './search.ts';
 import { toJaegerServiceName, fromJaegerServiceName } from './service-names.ts';
 import { splitSharedSpanIds } from './shared-span-ids.ts';
 import { toJaegerSummaryJson } from './summaries.ts';
-import { parseJaegerTraceId } from './trace-id.ts';
+import { padBase64Id, parseJaegerTraceId } from './trace-id.ts';
 import { warningsAttribute } from './v1-trace.ts';
 
 type Options = Pick<ApiOptions, 'clock' | 'json' | 'logger'> & QueryDeps;
@@ -81,8 +81,7 @@ export async function jaegerV3Routes(server: FastifyInstance, { store, clock, js
 
   server.get<CompatibilityRequest>('/traces/:traceId', readRoute, async ({ params, query, principal }, reply) => {
     const isRaw = getBooleanParameter(normalizeParameters(query), 'rawTraces');
-    // On this route, Jaeger also accepts an unpadded base64 ID of 8 bytes.
-    const traceId = parseJaegerTraceId(params.traceId.replace(/^(?![\da-f]+$)[\w+/-]{11}$/i, '$&='));
+    const traceId = parseJaegerTraceId(padBase64Id(params.traceId));
     return sendTraces(reply, openTraces(store.getScopedReadApi(principal), [traceId], null), isRaw);
   });
 

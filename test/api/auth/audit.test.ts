@@ -278,8 +278,25 @@ test.each([
   [`/jaeger/api/traces/${Buffer.from(traceId, 'hex').toString('base64url')}`, { traceId }],
   ['/jaeger/api/traces?service=shop&tag=user.id:7', { service: 'shop', tag: 'user.id:7' }],
   ['/jaeger/api/v3/traces?query.service_name=shop', { 'query.service_name': 'shop' }],
+  ['/jaeger/api/v3/traces?service_name=shop&operation_name=pay', { service_name: 'shop', operation_name: 'pay' }],
+  ['/jaeger/api/v3/traces?operationName=pay&attributes={"id":"7"}', { operationName: 'pay', attributes: '{"id":"7"}' }],
+  ['/jaeger/api/v3/traces/q6urq6urq6s', { traceId: 'ab'.repeat(8).padStart(32, '0') }],
+  ['/jaeger/api/services/shop/operations', { '*': 'shop/operations' }],
+  ['/tempo/api/search/tag/k8s.io/name/values', { '*': 'k8s.io/name/values' }],
 ])('logs what %s selects', async (path, asked) => {
   expect(await captureLines(1, () => send(path, { headers: authHeaders('ada') }))).toMatchObject([{ asked }]);
+});
+
+test.each([
+  [`/api/v1/cluster/holds/${traceId}?ticket=1`, { traceId: 'ab'.repeat(16), ticket: '2' }, { traceId, ticket: '1' }],
+  ['/api/v1/cluster/members/n8', { id: 'n9' }, { id: 'n8' }],
+  ['/api/v1/cluster/members/n8', { params: { arguments: { id: 'n9' } } }, { id: 'n8' }],
+])('logs the target of DELETE %s, and not the ignored body %j', async (path, ignoredBody, asked) => {
+  const headers = { ...authHeaders('ops'), 'content-type': 'application/json' };
+  const lines = await captureLines(1, () =>
+    send(path, { method: 'DELETE', headers, body: JSON.stringify(ignoredBody) }),
+  );
+  expect(lines).toMatchObject([{ asked }]);
 });
 
 test.each<[string, Uint8Array, object]>([
@@ -310,11 +327,12 @@ test.each<[string, Uint8Array, object]>([
 });
 
 test.each([
-  { callCount: 2, status: 200 },
-  { callCount: 100, status: 200 },
-  { callCount: 101, status: 400 },
-  { callCount: 0, status: 400 },
-])('logs every call that runs in an MCP batch of $callCount', async ({ callCount, status }) => {
+  { path: '/mcp', callCount: 2, status: 200 },
+  { path: '/tempo/api/mcp', callCount: 2, status: 200 },
+  { path: '/mcp', callCount: 100, status: 200 },
+  { path: '/mcp', callCount: 101, status: 400 },
+  { path: '/mcp', callCount: 0, status: 400 },
+])('logs every call that runs in an MCP batch of $callCount to $path', async ({ path, callCount, status }) => {
   const traceIds = Array.from({ length: callCount }, (_, index) => String(index).padStart(32, 'a'));
   const calls = traceIds.map((id) => ({
     jsonrpc: '2.0',
@@ -329,7 +347,7 @@ test.each([
   };
   const expected = status === 200 ? traceIds.map((id) => ({ asked: { traceId: id }, status })) : [{ status }];
   const lines = await captureLines(expected.length, () =>
-    send('/mcp', { method: 'POST', headers, body: JSON.stringify(calls) }),
+    send(path, { method: 'POST', headers, body: JSON.stringify(calls) }),
   );
   expect(lines).toMatchObject(expected);
 });
