@@ -5,7 +5,7 @@
 import type { RequestListener } from 'node:http';
 import type { Socket } from 'node:net';
 import Fastify from 'fastify';
-import type { ConnectionError, FastifyInstance } from 'fastify';
+import type { ConnectionError, FastifyInstance, FastifyRequest } from 'fastify';
 import { limits as fixedLimits } from '../common/limits.ts';
 import { strictTenantsHeader } from '../common/tenants.ts';
 import type { Address } from '../platform/pipe.ts';
@@ -23,7 +23,8 @@ import { runInSpan } from './self-traces/request-span.ts';
 import { requireTls } from './http/tls.ts';
 import { OriginPolicy } from './http/origin-policy.ts';
 import { checkRouteAccess } from './v1/route.ts';
-import { acceptWebSockets } from './http/web-sockets.ts';
+import { acceptsEventStream } from './query/event-stream.ts';
+import { acceptWebSockets, isUpgrade } from './http/web-sockets.ts';
 import { sendRawResponse, noSuchPathError, rejectOtherProtocol } from './http/wrong-endpoint.ts';
 
 /** Interval at which Node.js checks for requests that have timed out. */
@@ -137,6 +138,7 @@ export async function createHttpServer(
         () => ({ ...describeClient(request.principal), ...describeRequest(request) }),
         () => checkRouteAccess(request.principal, declaration),
       );
+    if (isStreamRequest(request)) audit.logStreamStart(request);
     if (isAudited) audit.logOnClose(request, reply);
     if (isAudited && role === 'read') tenants.countQuery(request.principal.tenants);
     if (isAudited && isTraced) selfTraces?.traceRequest(request, reply);
@@ -173,6 +175,13 @@ export async function createHttpServer(
       await connections.close(() => server.close());
     },
   };
+}
+
+/** Returns true if the response would be endless. A route that also serves batches streams only on request. */
+function isStreamRequest(request: FastifyRequest): boolean {
+  const response = request.routeOptions.config.declaration?.response;
+  if (response?.events === undefined) return false;
+  return response.eventBatch === undefined || acceptsEventStream(request) || isUpgrade(request.raw);
 }
 
 /** Responds to input that never became a request: it timed out, its headers were too large, or it was not HTTP. */

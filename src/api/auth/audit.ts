@@ -1,7 +1,7 @@
 /**
  * The audit log. It has one line for each request that reads spans or changes the cluster, for each rejected request,
- * and for each sign-in and sign-out. Exports appear only if they are rejected. Headers, full URLs and bodies are never
- * logged, because they can contain tokens.
+ * for the start of each stream, and for each sign-in and sign-out. Exports appear only if they are rejected. Headers,
+ * full URLs and bodies are never logged, because they can contain tokens.
  */
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { errorCodes, QuorateError } from '../../common/errors.ts';
@@ -81,6 +81,17 @@ export class AuditLog {
     } catch (error) {
       return recordAndRethrow(error);
     }
+  }
+
+  /**
+   * Logs the start of an endless stream, whose `read` record a crash would lose. This record has its own type, so that
+   * each request still has exactly one `read` record.
+   */
+  logStreamStart(request: FastifyRequest): void {
+    this.#logger.info(
+      { audit: 'stream-start', ...describeClient(request.principal), ...describeRequest(request) },
+      'stream requested',
+    );
   }
 
   /**

@@ -115,7 +115,7 @@ test('logs a read whose client disconnects in the middle of a large response', a
 
 test('logs WebSocket connections, which require a token like any other request', async () => {
   const url = `${node.url.replace('http', 'ws')}/api/v1/events`;
-  const lines = await captureLines(2, async () => {
+  const lines = await captureLines(3, async () => {
     const unauthenticated = new WebSocket(url);
     await once(unauthenticated, 'unexpected-response');
     unauthenticated.on('error', () => undefined).terminate();
@@ -125,8 +125,30 @@ test('logs WebSocket connections, which require a token like any other request',
   });
   expect(lines).toMatchObject([
     { audit: 'refused', status: 401, request: 'GET /api/v1/events' },
+    { audit: 'stream-start', client: 'ada', request: 'GET /api/v1/events' },
     { audit: 'read', client: 'ada', status: 101, request: 'GET /api/v1/events' },
   ]);
+});
+
+test.each<[string, Record<string, string>, string]>([
+  ['/api/v1/events', { service: 'shop' }, 'text/event-stream'],
+  ['/api/v1/tail', { q: 'error' }, '*/*'],
+])('logs %s while the stream is open, and as a read once it has closed', async (path, asked, accept) => {
+  const socket = connect(node.node.http.port, '127.0.0.1');
+  const head = `GET ${path}?${String(new URLSearchParams(asked))} HTTP/1.1\r\nHost: n1\r\nAccept: ${accept}`;
+  const record = { client: 'ada', request: `GET ${path}`, asked };
+  const startLines = await captureLines(1, async () => {
+    socket.write(`${head}\r\nAuthorization: ${authHeaders('ada').authorization}\r\n\r\n`);
+    await once(socket, 'data');
+  });
+  expect(startLines).toEqual([{ audit: 'stream-start', ...record }]);
+  const endLines = await captureLines(1, async () => socket.resetAndDestroy());
+  expect(endLines).toEqual([{ audit: 'read', ...record, status: 200 }]);
+});
+
+test('logs a request for a batch of events only as a read', async () => {
+  const lines = await captureLines(1, () => send('/api/v1/events', { headers: authHeaders('ada') }));
+  expect(lines).toMatchObject([{ audit: 'read', request: 'GET /api/v1/events' }]);
 });
 
 test('logs both successful and failed cluster changes', async () => {
