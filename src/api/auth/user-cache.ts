@@ -34,7 +34,7 @@ export class UserCache {
   /** The `people` list of the `--auth` file. */
   rules: readonly UserRule[] = [];
   /** Keyed by the full Authorization header, or by the session cookie. */
-  readonly #byCredential = new Map<string, CacheEntry>();
+  #byCredential = new Map<string, CacheEntry>();
   /**
    * One token bucket per user. The bucket has no rate limit or metric. It only identifies the user to admission
    * control, so that one user cannot reserve all the memory for exports.
@@ -53,7 +53,8 @@ export class UserCache {
   }
 
   clear(): void {
-    this.#byCredential.clear();
+    // A verification that is still in progress used the old configuration, and adds its result to the discarded map.
+    this.#byCredential = new Map();
   }
 
   /** Returns the cached user, or undefined if the credential is not cached or has expired. */
@@ -67,7 +68,7 @@ export class UserCache {
    * token.
    */
   resolve(token: string, credential: string): Promise<AuthenticatedUser> | null {
-    const rules = this.rules;
+    const [rules, cache] = [this.rules, this.#byCredential];
     return (
       this.#resolver.resolveUser(token)?.then((user) => {
         const permissions = computePermissions(user, rules);
@@ -83,13 +84,8 @@ export class UserCache {
         };
         const denialReason = permissions.roles.size === 0 ? explainMissingRole(user, rules) : null;
         const authenticated = { identity: { name, ...permissions }, principal, grants, denialReason };
-        if (this.#byCredential.size >= maxEntries) this.#byCredential.clear();
-        // Do not cache the result if the `--auth` file was reloaded in the meantime.
-        if (rules === this.rules)
-          this.#byCredential.set(credential, {
-            authenticated,
-            expiresAtMs: Math.min(expiresAtMs, this.#clock.nowMs() + ttlMs),
-          });
+        if (cache.size >= maxEntries) cache.clear();
+        cache.set(credential, { authenticated, expiresAtMs: Math.min(expiresAtMs, this.#clock.nowMs() + ttlMs) });
         return authenticated;
       }) ?? null
     );
