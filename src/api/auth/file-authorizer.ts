@@ -197,9 +197,10 @@ export class FileAuthorizer implements Authorizer {
     const cachedClient = this.#headerCache.get(authorization) ?? this.#userCache?.get(authorization);
     if (cachedClient !== undefined) return cachedClient;
     const token = parseToken(authorization);
-    const user = this.#userCache?.resolve(token, authorization);
-    if (user != null) return user;
+    // Check the file first, because a listed token can have the format of a session or a JWT.
     const client = this.#clients.byTokenHash.get(createHash('sha256').update(token).digest('hex'));
+    const user = client === undefined ? this.#userCache?.resolve(token, authorization) : null;
+    if (user != null) return user;
     if (client === undefined)
       throw unauthenticatedError('unknown token: check that it is correct and listed in the --auth file');
     if (this.#headerCache.size === maxCachedHeaders) this.#headerCache.clear();

@@ -1,4 +1,5 @@
 /** Changes to the `--auth` and `--oidc` files, and to the files that they reference, take effect without a restart. */
+import { hash } from 'node:crypto';
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, expect, onTestFinished, test } from 'vitest';
@@ -59,6 +60,15 @@ test("an entry without roles revokes a user's access, regardless of other grants
   );
   expect(await authorize(session, 'admin')).toContain('access for ada@example.com is revoked');
 });
+
+test.each(['shop.eu.prod.2026.s3cret', 'eyJhbGciOiJub25lIn0.e30.s3cret'])(
+  'accepts the listed token %s, which has the format of a session or a JWT',
+  async (token) => {
+    const tokens = [{ name: 'shop', sha256: hash('sha256', token), roles: ['write'] }];
+    await writeAndReload(files.auth, JSON.stringify({ tokens }));
+    expect(await authorize(token, 'write')).toBe('shop');
+  },
+);
 
 test('a new session key invalidates all sessions, and cached issuer keys survive reloads while the provider is down', async () => {
   const [session, accessToken] = [await createAdaSession(), await provider.fetchClientToken()];
