@@ -207,7 +207,7 @@ function toEndpointAttributes(endpoint: JsonObject, prefix: 'net.host' | 'net.pe
   const ip = [parseAddress(endpoint, 'ipv4'), parseAddress(endpoint, 'ipv6')].find(
     (address) => isIPv4(address) || isIPv6(address),
   );
-  const port = Math.trunc(Number(endpoint['port'] ?? 0));
+  const port = Math.trunc(Number(stringifyValue(endpoint['port'] ?? 0)));
   return [
     ...(service === '' ? [] : [createStringAttribute('peer.service', service)]),
     ...(ip === undefined ? [] : [createStringAttribute(`${prefix}.ip`, ip)]),

@@ -128,6 +128,15 @@ describe('writes match the recorded responses', () => {
   });
 });
 
+test('ignores a port that cannot be converted to a number', async () => {
+  const response = await fetch(`${node.url}/zipkin/api/v2/spans`, {
+    method: 'POST',
+    headers: { 'content-type': 'application/json' },
+    body: JSON.stringify([{ traceId: 'f0f1', id: 'f2', timestamp: 1e15, localEndpoint: { port: { toString: 1 } } }]),
+  });
+  expect(response.status).toBe(202);
+});
+
 test('accepts null for absent span fields', async () => {
   const span = {
     traceId: '4bf92f3577b34da6a3ce929d0e0e4738',

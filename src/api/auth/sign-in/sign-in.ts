@@ -129,17 +129,18 @@ export class SignInService implements UserResolver {
   }
 
   async #verify(token: string): Promise<User> {
-    let issuerName: string | undefined;
+    let issuerName: string;
     try {
-      issuerName = decodeJwt(token).iss;
+      // The claim is not verified yet, and converting it throws for some objects.
+      issuerName = String(decodeJwt(token).iss);
     } catch {
       throw new QuorateError('unauthenticated', 'malformed token: request a new one');
     }
-    const issuer = this.#issuers.get(issuerName ?? '');
+    const issuer = this.#issuers.get(issuerName);
     if (issuer !== undefined) return issuer.verify(token);
     throw new QuorateError(
       'unauthenticated',
-      `the token is from unknown issuer ${JSON.stringify(String(issuerName).slice(0, maxQuotedIssuerLength))}: add exactly this value to "issuers" in the --oidc file`,
+      `the token is from unknown issuer ${JSON.stringify(issuerName.slice(0, maxQuotedIssuerLength))}: add exactly this value to "issuers" in the --oidc file`,
     );
   }
 

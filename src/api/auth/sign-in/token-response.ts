@@ -14,7 +14,10 @@ export async function createUserFromTokens(
 ): Promise<User> {
   const claims = tokens.claims();
   if (claims === undefined)
-    throw new Error('the provider returned no ID token: add "openid" to "scopes" in the --oidc file');
+    throw new QuorateError(
+      'unauthenticated',
+      'the provider returned no ID token: add "openid" to "scopes" in the --oidc file',
+    );
   const { nameClaim, groupsClaim } = issuer.config;
   const hasAllClaims = [nameClaim, groupsClaim].every((name) => getClaim(claims, name) !== undefined);
   const needsUserInfo = !hasAllClaims && configuration.serverMetadata().userinfo_endpoint !== undefined;

@@ -70,6 +70,11 @@ test.each(['shop.eu.prod.2026.s3cret', 'eyJhbGciOiJub25lIn0.e30.s3cret'])(
   },
 );
 
+test('rejects a token whose issuer cannot be converted to a string as malformed', async () => {
+  const payload = Buffer.from(JSON.stringify({ iss: { toString: 1 } })).toString('base64url');
+  expect(await authorize(`eyJhbGciOiJub25lIn0.${payload}.AA`, 'read')).toContain('malformed token');
+});
+
 test('a new session key invalidates all sessions, and cached issuer keys survive reloads while the provider is down', async () => {
   const [session, accessToken] = [await createAdaSession(), await provider.fetchClientToken()];
   expect([await authorize(session, 'admin'), await authorize(accessToken, 'write')]).toEqual([

@@ -5,11 +5,11 @@ import type { SignInContext } from '../../../../src/api/auth/sign-in/sign-in.ts'
 import { createUserFromTokens } from '../../../../src/api/auth/sign-in/token-response.ts';
 import type { Claims, User } from '../../../../src/api/auth/users.ts';
 
-function signIn(userInfoStatus: number): Promise<User> {
+function signIn(userInfoStatus: number, hasIdToken = true): Promise<User> {
   const url = 'https://login.invalid';
   const configuration = new client.Configuration({ issuer: url, userinfo_endpoint: `${url}/userinfo` }, 'quorate');
   configuration[client.customFetch] = async () => new Response(null, { status: userInfoStatus });
-  const tokens = { access_token: 'token', claims: () => ({ sub: 'f3b1', groups: ['sre'] }) };
+  const tokens = { access_token: 'token', claims: () => (hasIdToken ? { sub: 'f3b1', groups: ['sre'] } : undefined) };
   const issuer = {
     config: { nameClaim: 'email', groupsClaim: 'groups' },
     createUser: (claims: Claims) => ({ claims }),
@@ -24,6 +24,10 @@ function signIn(userInfoStatus: number): Promise<User> {
 
 test.each([429, 503])('a sign-in fails if the UserInfo endpoint returns %i', async (status) => {
   await expect(signIn(status)).rejects.toMatchObject({ code: 'unavailable' });
+});
+
+test('a response without an ID token fails the sign-in, and is not reported as a bug', async () => {
+  await expect(signIn(200, false)).rejects.toMatchObject({ code: 'unauthenticated' });
 });
 
 test('a sign-in uses only the ID token if the UserInfo endpoint rejects the access token', async () => {
