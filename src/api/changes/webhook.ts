@@ -90,8 +90,9 @@ export class Webhook {
       const isRedirect = status >= 300 && status < 400;
       return `the server returned ${status}${isRedirect ? ' (redirects are not followed: put the final URL in the file)' : ''}`;
     } catch (thrown) {
-      // Report only the code, because the error message may contain the URL.
       const { cause, name } = toError(thrown);
+      if (name === 'TimeoutError') return `the server did not respond within ${timeoutMs / 1_000}s`;
+      // Report only the code, because the error message may contain the URL.
       const { code = name } = (cause ?? thrown) as { readonly code?: string };
       return `the server is unreachable (${code})`;
     }

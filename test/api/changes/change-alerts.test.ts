@@ -4,7 +4,7 @@ import { createServer, type IncomingHttpHeaders, type ServerResponse } from 'nod
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { ChangeAlerts } from '../../../src/api/changes/change-alerts.ts';
 import { openWebhook } from '../../../src/api/changes/webhook.ts';
 import { ServerMetrics } from '../../../src/api/metrics/server-metrics.ts';
@@ -199,6 +199,16 @@ test('an unresponsive or unreachable webhook blocks nothing, and can be replaced
   await eventually('the call', async () => bodies.length === 1);
   expect([bodies, log]).toEqual([['3'], []]);
   file.close();
+});
+
+test('reports a timeout of the webhook as such', async () => {
+  const { webhook, log } = await openTestWebhook((await startReceiver(() => undefined)).file);
+  const expiredSignal = AbortSignal.abort(new DOMException('timed out', 'TimeoutError'));
+  const timeout = vi.spyOn(AbortSignal, 'timeout').mockReturnValue(expiredSignal);
+  onTestFinished(() => timeout.mockRestore());
+  webhook.send('1');
+  await eventually('all attempts to fail', async () => log.length === 1);
+  expect(log[0]).toContain('did not respond');
 });
 
 test.each([
