@@ -132,10 +132,26 @@ function sumSlidingWindows(
   stepsPerWindow: number,
   stepMs: number,
 ): WindowTotals[] {
-  return calls.slice(stepsPerWindow - 1).map((_, index) => ({
+  return mergeSlidingWindows(fineDurations, stepsPerWindow).map((durations, index) => ({
     calls: sumCounts(calls.slice(index, index + stepsPerWindow)),
     errors: sumCounts(errors.slice(index, index + stepsPerWindow)),
-    durations: mergeDurations(fineDurations.slice(index, index + stepsPerWindow)),
+    durations,
     seconds: (stepsPerWindow * stepMs) / 1_000,
   }));
+}
+
+/**
+ * Merges every run of `size` consecutive histograms in linear time (van Herk's algorithm). Cut into blocks of `size`,
+ * each run consists of a suffix of one block and a prefix of the next. Merging each run from scratch could block the
+ * event loop for seconds.
+ */
+function mergeSlidingWindows(histograms: CallSeries['fineDurations'], size: number): DurationHistogram[] {
+  const suffixes = [...histograms];
+  for (let index = histograms.length - 2; index >= 0; index -= 1)
+    if ((index + 1) % size !== 0) suffixes[index] = mergeDurations(suffixes.slice(index, index + 2));
+  let prefix: DurationHistogram | null = null;
+  return histograms.slice(size - 1).map((last, start) => {
+    prefix = start % size === 0 ? null : mergeDurations([prefix, last]);
+    return mergeDurations([suffixes[start] ?? null, prefix]);
+  });
 }
