@@ -26,9 +26,13 @@ export interface Principal extends ReadAccess, Omit<ExportSource, 'origin'> {
   readonly issuer?: string;
   /** The client's Authorization header. Only a gateway keeps it, to forward it to the nodes. */
   readonly authorization?: string | undefined;
-  /** The headers that state the request's tenants and services to the nodes. Only a gateway sets them. */
+  /** The headers that tell the nodes which tenants and services the request may use. Only a gateway sets them. */
   readonly tenantHeaders?: Readonly<Record<string, string>> | undefined;
 }
+
+/** Fastify options for a route that needs no credentials, and for one that needs the `read` role. */
+export const publicRoute = { config: { role: 'open' } } as const;
+export const readRoute = { config: { role: 'read' } } as const;
 
 /** The part of an HTTP or gRPC request that is available before its body is read. */
 export interface RequestMetadata {
@@ -37,7 +41,7 @@ export interface RequestMetadata {
   readonly rawHeaders: readonly string[];
   /** Undefined if a gRPC client has already disconnected. */
   readonly socket: Socket | undefined;
-  /** Set for routes whose `tenantScope` is `none`. */
+  /** Set if the route reads no spans, and therefore needs no tenant (`tenantScope: 'none'`). */
   readonly readsNoSpans?: true;
 }
 

@@ -8,18 +8,17 @@ import { nsPerMs, nsPerSecond } from '../../common/units.ts';
 import { decodeAttributeValue } from '../../otlp/read-trace.ts';
 import { splitTraces } from '../../otlp/regroup-spans.ts';
 import { keyValue, type MessageSchema } from '../../otlp/schema.ts';
-import { type JsonObject, readObject } from '../../otlp/read-object.ts';
+import type { JsonObject } from '../../otlp/read-object.ts';
 import { formatAttributeValue } from '../../otlp/format-value.ts';
-import { WireError, WireReader } from '../../otlp/wire.ts';
 import { writeObject } from '../../otlp/write-object.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
 import type { ApiOptions } from '../api-options.ts';
 import { getObjectArrayField, getObjectField, getStringField } from '../json/json-fields.ts';
-import { ListingService } from '../query/listings.ts';
+import { decodeRequest } from '../otlp/grpc-framing.ts';
 import { type OpenedTrace, openFoundTraces, openTraces, FullTraceReader } from '../query/full-trace-reader.ts';
 import { jaegerResponses, jaegerRequests } from './grpc-messages.ts';
 import { findJaegerTraces, type JaegerSearch } from './search.ts';
-import { toJaegerServiceName, fromJaegerServiceName } from './service-names.ts';
+import { JaegerListings } from './listings.ts';
 import { splitSharedSpanIds } from './shared-span-ids.ts';
 import { toJaegerSummaryJson } from './summaries.ts';
 import { extractJaegerTraceId, parseJaegerTraceId } from './trace-id.ts';
@@ -27,9 +26,7 @@ import { warningsAttribute } from './v1-trace.ts';
 
 export type JaegerDeps = Pick<ApiOptions, 'clock' | 'executor'>;
 
-/**
- * Handles one request and yields any number of response messages. May throw a QuorateError before the first message.
- */
+/** Handles one request and yields its response messages. May throw a `QuorateError` before the first message. */
 export type JaegerMethod = (
   request: Uint8Array,
   reads: TraceReadApi,
@@ -41,6 +38,26 @@ const storagePackage = '/jaeger.storage.v2';
 const defaultSearchDepth = 100;
 /** Stays well below 4 MiB, the default message size limit of gRPC clients. */
 const maxMessageBytes = 1024 * 1024;
+
+const listServices: JaegerMethod = async function* (_request, reads, { clock }) {
+  yield writeObject(jaegerResponses.services, { services: await new JaegerListings(reads, clock).listServices() });
+};
+
+const listOperations: JaegerMethod = async function* (request, reads, { clock }) {
+  const params = decodeRequest(jaegerRequests.operations, request);
+  const [service, kind] = [getStringField(params, 'service'), getStringField(params, 'spanKind')];
+  const operations = service === '' ? [] : await new JaegerListings(reads, clock).listOperations(service, kind || null);
+  yield writeObject(jaegerResponses.operations, { operations });
+};
+
+const listDependencies: JaegerMethod = async function* (request, reads, { clock }) {
+  const params = decodeRequest(jaegerRequests.dependencies, request);
+  const [fromNs, toNs] = [getTimeFieldNs(params, 'startTime'), getTimeFieldNs(params, 'endTime')];
+  if (fromNs === null || toNs === null) throw badRequest('start_time and end_time are required');
+  const listings = new JaegerListings(reads, clock);
+  const dependencies = await listings.listDependencies(Number(fromNs / nsPerMs), Number(toNs / nsPerMs));
+  yield writeObject(jaegerResponses.dependencies, { dependencies });
+};
 
 export const jaegerMethods: ReadonlyMap<string, JaegerMethod> = new Map(
   Object.entries({
@@ -59,10 +76,8 @@ export const jaegerMethods: ReadonlyMap<string, JaegerMethod> = new Map(
       jaegerResponses.storageSummaries,
     ),
     [`${storagePackage}.TraceReader/FindTraceIDs`]: async function* (request, reads, { clock }) {
-      const result = await findJaegerTraces(
-        reads.searches,
-        parseSearch(request, jaegerRequests.storageSearch, clock.nowMs()),
-      );
+      const search = parseSearch(request, jaegerRequests.storageSearch, clock.nowMs());
+      const result = await findJaegerTraces(reads.searches, search);
       yield writeObject(jaegerResponses.traceIds, {
         traceIds: result.traces.map(({ traceId, startNs, durationNs }) => ({
           traceId,
@@ -91,7 +106,7 @@ export const jaegerMethods: ReadonlyMap<string, JaegerMethod> = new Map(
   } satisfies Record<string, JaegerMethod>),
 );
 
-/** Returns what a call selects, for the audit log. Unset parameters are empty. Throws `bad-request` if it is malformed. */
+/** Returns the parameters of a call for the audit log. Unset ones are empty. Throws `bad-request`. */
 export function describeJaegerCall(path: string, request: Uint8Array): Record<string, string> {
   if (path.endsWith('/GetOperations'))
     return { service: getStringField(decodeRequest(jaegerRequests.operations, request), 'service') };
@@ -109,50 +124,6 @@ export function describeJaegerCall(path: string, request: Uint8Array): Record<st
     'query.operationName': getStringField(query, 'operationName'),
     'query.attributes': tags.length === 0 ? '' : JSON.stringify(Object.fromEntries(tags)),
   };
-}
-
-async function* listServices(
-  _request: Uint8Array,
-  reads: TraceReadApi,
-  { clock }: JaegerDeps,
-): AsyncGenerator<Uint8Array, void, void> {
-  const services = await new ListingService(reads, clock).listServices();
-  yield writeObject(jaegerResponses.services, { services: services.map(toJaegerServiceName) });
-}
-
-async function* listOperations(
-  request: Uint8Array,
-  reads: TraceReadApi,
-  { clock }: JaegerDeps,
-): AsyncGenerator<Uint8Array, void, void> {
-  const params = decodeRequest(jaegerRequests.operations, request);
-  const [service, kind] = [getStringField(params, 'service'), getStringField(params, 'spanKind')];
-  const allOperations =
-    service === '' ? [] : await new ListingService(reads, clock).listOperations(fromJaegerServiceName(service));
-  const operations = allOperations
-    .filter((operation) => kind === '' || operation.kind === kind)
-    .map((operation) => ({ name: operation.name, spanKind: operation.kind }));
-  yield writeObject(jaegerResponses.operations, { operations });
-}
-
-async function* listDependencies(
-  request: Uint8Array,
-  reads: TraceReadApi,
-  { clock }: JaegerDeps,
-): AsyncGenerator<Uint8Array, void, void> {
-  const params = decodeRequest(jaegerRequests.dependencies, request);
-  const [fromNs, toNs] = [getTimeFieldNs(params, 'startTime'), getTimeFieldNs(params, 'endTime')];
-  if (fromNs === null || toNs === null) throw badRequest('start_time and end_time are required');
-  const links = await new ListingService(reads, clock).listDependencies(
-    Number(fromNs / nsPerMs),
-    Number(toNs / nsPerMs),
-  );
-  const dependencies = links.map(({ parent, child, calls }) => ({
-    parent: toJaegerServiceName(parent),
-    child: toJaegerServiceName(child),
-    callCount: calls,
-  }));
-  yield writeObject(jaegerResponses.dependencies, { dependencies });
 }
 
 function createFindSummariesMethod(requestSchema: MessageSchema, responseSchema: MessageSchema): JaegerMethod {
@@ -225,9 +196,7 @@ function formatValue(attribute: JsonObject): string {
   return formatAttributeValue(decodeAttributeValue(bytes, 0, bytes.length));
 }
 
-/**
- * Returns a Timestamp or Duration field in nanoseconds, or null if it is unset. Jaeger encodes an unset time as year 1.
- */
+/** Returns a Timestamp or Duration in nanoseconds, or null if it is unset. Jaeger encodes an unset time as year 1. */
 function getTimeFieldNs(object: JsonObject, name: string): bigint | null {
   const { seconds = '0', nanos = 0 } = getObjectField(object, name);
   const ns = BigInt(seconds as string) * nsPerSecond + BigInt(nanos as number);
@@ -238,12 +207,3 @@ const toTimestamp = (ns: bigint): JsonObject => ({
   seconds: String(ns / nsPerSecond),
   nanos: Number(ns % nsPerSecond),
 });
-
-function decodeRequest(schema: MessageSchema, request: Uint8Array): JsonObject {
-  try {
-    return readObject(schema, new WireReader(request));
-  } catch (error) {
-    if (error instanceof WireError) throw badRequest(`invalid ${schema.name} message: ${error.message}`);
-    throw error;
-  }
-}

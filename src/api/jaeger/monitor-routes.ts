@@ -12,8 +12,10 @@ import type { CallSeries, Grouping } from '../../query/aggregate/call-rates.ts';
 import { sumCounts } from '../../query/counts.ts';
 import { getStepsEndMs, createStepsBetween } from '../../query/scan/time-steps.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
+import { publicRoute, readRoute } from '../auth/authorizer.ts';
 import { buildFreshnessHeaders, buildResentSpansHeader } from '../query/freshness.ts';
 import {
+  type CompatibilityRequest,
   getRepeatedParameter,
   getBooleanParameter,
   getIntegerParameter,
@@ -24,8 +26,6 @@ import { findPartialReasons, markPartial } from '../query/partial-list.ts';
 import { parseStep } from '../query/time-range.ts';
 import { fromJaegerServiceName } from './service-names.ts';
 import { buildV1Body } from './v1-response.ts';
-
-const readRoute = { config: { role: 'read' } } as const;
 
 /** Totals over one sliding window. */
 interface WindowTotals {
@@ -47,50 +47,42 @@ export async function jaegerMonitorRoutes(
     name: string,
     createPointFunction: (query: RawParameters) => PointFunction,
   ): void => {
-    server.get<{ Querystring: RawParameters }>(
-      `/api/metrics/${path}`,
-      readRoute,
-      async ({ query, principal }, reply) => {
-        const service = getRequiredParameter(query, 'service', 'a service name');
-        const computePoint = createPointFunction(query);
-        const isByOperation = getBooleanParameter(query, 'groupByOperation');
-        const toMs = getIntegerParameter(query, 'endTs') ?? Math.floor(clock.nowMs());
-        const fromMs = toMs - (getIntegerParameter(query, 'lookback') ?? hourMs);
-        if (fromMs >= toMs) throw badRequest('lookback must be a positive number of milliseconds');
-        const stepMs = parseStep(query['step'], { fromNs: BigInt(fromMs) * nsPerMs, toNs: BigInt(toMs) * nsPerMs });
-        // Each point covers a window that ends at its timestamp, so the first point needs calls from before the range.
-        const windowMs = Math.min(getIntegerParameter(query, 'ratePer') ?? 10 * minuteMs, toMs - fromMs);
-        const stepsPerWindow = Math.max(1, Math.round(windowMs / stepMs));
-        const steps = createStepsBetween(fromMs - (stepsPerWindow - 1) * stepMs, toMs, stepMs);
-        const { result, ...freshness } = await store
-          .getScopedReadApi(principal)
-          .statistics.computeCallRates(
-            null,
-            steps,
-            createGrouping(fromJaegerServiceName(service), parseSpanKinds(query), isByOperation),
-          );
-        void reply.headers({
-          ...buildFreshnessHeaders(store.id, freshness),
-          ...buildResentSpansHeader(getMaxDuplicates(result)),
-        });
-        markPartial(reply, ...findPartialReasons(result));
-        const serviceLabel = { name: 'service_name', value: service };
-        return {
-          name: isByOperation ? name.replace('service', 'service_operation') : name,
-          type: 'GAUGE',
-          help: `${path}, grouped by service${isByOperation ? ' and operation' : ''}`,
-          metrics: result.series.map((series) => ({
-            labels: isByOperation ? [{ name: 'operation', value: series.name }, serviceLabel] : [serviceLabel],
-            metricPoints: sumSlidingWindows(series, stepsPerWindow, stepMs).map((totals, index) => ({
-              // Jaeger encodes a missing value as the string "NaN".
-              gaugeValue: { doubleValue: computePoint(totals) ?? 'NaN' },
-              // oxlint-disable-next-line no-restricted-globals -- Formats a given time; does not read the clock.
-              timestamp: new Date(getStepsEndMs({ ...steps, count: stepsPerWindow + index })).toISOString(),
-            })),
+    server.get<CompatibilityRequest>(`/api/metrics/${path}`, readRoute, async ({ query, principal }, reply) => {
+      const service = getRequiredParameter(query, 'service', 'a service name');
+      const computePoint = createPointFunction(query);
+      const isByOperation = getBooleanParameter(query, 'groupByOperation');
+      const toMs = getIntegerParameter(query, 'endTs') ?? Math.floor(clock.nowMs());
+      const fromMs = toMs - (getIntegerParameter(query, 'lookback') ?? hourMs);
+      if (fromMs >= toMs) throw badRequest('lookback must be a positive number of milliseconds');
+      const stepMs = parseStep(query['step'], { fromNs: BigInt(fromMs) * nsPerMs, toNs: BigInt(toMs) * nsPerMs });
+      // Each point covers a window that ends at its timestamp, so the first point needs calls from before the range.
+      const windowMs = Math.min(getIntegerParameter(query, 'ratePer') ?? 10 * minuteMs, toMs - fromMs);
+      const stepsPerWindow = Math.max(1, Math.round(windowMs / stepMs));
+      const steps = createStepsBetween(fromMs - (stepsPerWindow - 1) * stepMs, toMs, stepMs);
+      const grouping = createGrouping(fromJaegerServiceName(service), parseSpanKinds(query), isByOperation);
+      const { statistics } = store.getScopedReadApi(principal);
+      const { result, ...freshness } = await statistics.computeCallRates(null, steps, grouping);
+      void reply.headers({
+        ...buildFreshnessHeaders(store.id, freshness),
+        ...buildResentSpansHeader(getMaxDuplicates(result)),
+      });
+      markPartial(reply, ...findPartialReasons(result));
+      const serviceLabel = { name: 'service_name', value: service };
+      return {
+        name: isByOperation ? name.replace('service', 'service_operation') : name,
+        type: 'GAUGE',
+        help: `${path}, grouped by service${isByOperation ? ' and operation' : ''}`,
+        metrics: result.series.map((series) => ({
+          labels: isByOperation ? [{ name: 'operation', value: series.name }, serviceLabel] : [serviceLabel],
+          metricPoints: sumSlidingWindows(series, stepsPerWindow, stepMs).map((totals, index) => ({
+            // Jaeger encodes a missing value as the string "NaN".
+            gaugeValue: { doubleValue: computePoint(totals) ?? 'NaN' },
+            // oxlint-disable-next-line no-restricted-globals -- Formats a given time; does not read the clock.
+            timestamp: new Date(getStepsEndMs({ ...steps, count: stepsPerWindow + index })).toISOString(),
           })),
-        };
-      },
-    );
+        })),
+      };
+    });
   };
   addMetricRoute('calls', 'service_call_rate', () => computeCallRate);
   addMetricRoute('errors', 'service_error_rate', () => computeErrorRate);
@@ -102,10 +94,7 @@ export async function jaegerMonitorRoutes(
       return ns === null ? null : ns / Number(nsPerMs);
     };
   });
-  server.get('/api/metrics/minstep', { config: { role: 'open' } }, async () => ({
-    ...buildV1Body([]),
-    data: minuteMs,
-  }));
+  server.get('/api/metrics/minstep', publicRoute, async () => ({ ...buildV1Body([]), data: minuteMs }));
 }
 
 const computeCallRate: PointFunction = ({ calls, seconds }) => calls / seconds;

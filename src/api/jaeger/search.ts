@@ -5,7 +5,7 @@ import { isRecordScope } from '../../otlp/logs/stored-record.ts';
 import type { Attributes, AttributeValue, DecodedSpan } from '../../otlp/read-trace.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import { formatAttributeValue, formatValueAsJson } from '../../otlp/format-value.ts';
-import type { SpanCondition } from '../../query/language/query.ts';
+import { everySpan, type SpanCondition } from '../../query/language/query.ts';
 import { spanKinds } from '../../query/language/keywords.ts';
 import { decodeStoredSpan } from '../../query/traceql/span-decoder.ts';
 import type { RankedSummary } from '../../query/search/search.ts';
@@ -74,14 +74,8 @@ function* countOrphans(spans: readonly SpanSlice[]): Generator<void, number, voi
   return parentKeys.filter((parentKey) => !spanKeys.has(parentKey)).length;
 }
 
-function buildCondition({
-  isV1,
-  service,
-  operation,
-  minDurationNs,
-  maxDurationNs,
-  tags,
-}: Omit<JaegerSearch, 'time' | 'limit'>): SpanCondition {
+function buildCondition(criteria: Omit<JaegerSearch, 'time' | 'limit'>): SpanCondition {
+  const { isV1, service, operation, minDurationNs, maxDurationNs, tags } = criteria;
   return {
     kind: 'and',
     operands: [
@@ -94,10 +88,7 @@ function buildCondition({
   };
 }
 
-/**
- * Tags that Jaeger derives from span fields for which Quorate has no condition. Matching them requires decoding the
- * span.
- */
+/** Tags that Jaeger derives from span fields for which Quorate has no condition, so the span must be decoded. */
 const fieldTagGetters: Readonly<Record<string, (span: DecodedSpan) => readonly string[]>> = {
   'otel.status_description': ({ status }) => [status.message],
   'otel.scope.name': ({ scope }) => [scope.name],
@@ -108,7 +99,6 @@ const fieldTagGetters: Readonly<Record<string, (span: DecodedSpan) => readonly s
   event: ({ events }) => events.map(({ name }) => name),
 };
 const spansPerYield = 256;
-export const anySpanCondition: SpanCondition = { kind: 'and', operands: [] };
 
 function buildTagCondition(key: string, value: string, isV1: boolean): SpanCondition {
   if (key === 'error' && !isV1 && /^(0|f|false)$/i.test(value)) return { kind: 'not', operands: failedSpanCondition };
@@ -121,9 +111,7 @@ function buildTagCondition(key: string, value: string, isV1: boolean): SpanCondi
   return alternatives.length === 1 ? (alternatives[0] as SpanCondition) : { kind: 'or', operands: alternatives };
 }
 
-/**
- * Jaeger presents some span fields as tags. Returns the condition on that field, or null if the tag is not one of them.
- */
+/** Jaeger presents some span fields as tags. Returns the condition on such a field, or null for any other tag. */
 function buildFieldCondition(key: string, value: string): SpanCondition | null {
   if (key === 'error' && /^(1|t|true)$/i.test(value)) return failedSpanCondition;
   if (key === 'otel.status_code' || key === 'span.status') {
@@ -133,7 +121,7 @@ function buildFieldCondition(key: string, value: string): SpanCondition | null {
   const getValues = Object.hasOwn(fieldTagGetters, key) ? fieldTagGetters[key] : undefined;
   if (getValues !== undefined)
     return withSpanPredicate(
-      anySpanCondition,
+      everySpan,
       (span) => getValues(span).includes(value),
       key === 'event' ? { kind: 'text', text: value } : undefined,
     );
@@ -142,7 +130,10 @@ function buildFieldCondition(key: string, value: string): SpanCondition | null {
   return kind === -1 ? null : { kind: 'span-kind', value: kind };
 }
 
-/** Matches spans that meet `condition` and, once fully decoded, also satisfy `predicate`. If the predicate reads events, `records` must select the log records that can satisfy it. */
+/**
+ * Matches spans that meet `condition` and, once fully decoded, also satisfy `predicate`. If the predicate reads events,
+ * `records` must select the log records that can satisfy it.
+ */
 export const withSpanPredicate = (
   condition: SpanCondition,
   predicate: (span: DecodedSpan) => boolean,

@@ -16,9 +16,7 @@ export const toJaegerServiceName = (name: string): string => (name === '' ? miss
 /** The inverse of `toJaegerServiceName`. */
 export const fromJaegerServiceName = (name: string): string => (name === missingServiceName ? '' : name);
 
-/**
- * Adds the placeholder `service.name` if the scope's resource has none, because clients group spans by that attribute.
- */
+/** Adds the placeholder `service.name` if the resource has none, because clients group spans by that attribute. */
 export function withServiceName(scope: Scope): Scope {
   if (readServiceName(scope.resourceBytes).length > 0) return scope;
   const { resource = {}, ...rest } = readObject(resourceSpans, new WireReader(scope.resourceBytes));

@@ -3,6 +3,7 @@
  * the trace tree by span ID, so responses give the server span a new ID and reparent its children. Stored spans are not
  * modified.
  */
+import { spanIdBytes, spanKind } from '../../otlp/constants.ts';
 import { encodeResourceSpans } from '../../otlp/regroup-spans.ts';
 import { noSpanLimits } from '../../otlp/span-limits.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
@@ -10,8 +11,6 @@ import { walkExport } from '../../otlp/walk.ts';
 import { encodeBytesField } from '../../otlp/wire.ts';
 import { withServiceName } from './service-names.ts';
 
-const otlpKinds = { server: 2, client: 3 } as const;
-const spanIdSizeBytes = 8;
 const spansPerYield = 256;
 /** Protobuf field numbers of an OTLP span. */
 const spanIdField = 2;
@@ -27,8 +26,7 @@ export function* splitSharedSpanIds(
   traces: Uint8Array,
   { isRaw, isSinglePage }: { readonly isRaw: boolean; readonly isSinglePage: boolean },
 ): Generator<void, Uint8Array, void> {
-  const walkedExport = yield* walkExport(traces, noSpanLimits);
-  const { spanCount, scopes, spans } = walkedExport;
+  const { spanCount, scopes, spans } = yield* walkExport(traces, noSpanLimits);
   const bytes = Buffer.from(traces.buffer, traces.byteOffset, traces.length);
   const fields = new SpanFields();
   const ids: { readonly id: string; readonly parent: string; readonly kind: number }[] = [];
@@ -36,7 +34,7 @@ export function* splitSharedSpanIds(
     fields.read(bytes, spans.start[row] as number, spans.end[row] as number);
     const { spanIdOffset, parentSpanIdOffset, parentSpanIdLength, kind } = fields;
     ids.push({
-      id: bytes.toString('hex', spanIdOffset, spanIdOffset + spanIdSizeBytes),
+      id: bytes.toString('hex', spanIdOffset, spanIdOffset + spanIdBytes),
       parent: bytes.toString('hex', parentSpanIdOffset, parentSpanIdOffset + parentSpanIdLength),
       kind,
     });
@@ -47,7 +45,7 @@ export function* splitSharedSpanIds(
   if (newIds.size === 0 && namedScopes.every((scope, index) => scope === scopes[index])) return traces;
   const spansByScope = scopes.map((): Uint8Array[] => []);
   for (const [row, { id, parent: parentId, kind }] of ids.entries()) {
-    const newId = kind === otlpKinds.server ? newIds.get(id) : undefined;
+    const newId = kind === spanKind.server ? newIds.get(id) : undefined;
     // The server span becomes a child of the client span, and adopts all other children of the shared ID.
     const newParentId = newId === undefined ? newIds.get(parentId) : id;
     // Append the new IDs: in protobuf, the last occurrence of a field wins.
@@ -70,9 +68,9 @@ function assignServerSpanIds(
   spans: readonly { readonly id: string; readonly kind: number }[],
   isSinglePage: boolean,
 ): ReadonlyMap<string, string> {
-  const getIdsByKind = (spanKind: number): Set<string> =>
-    new Set(spans.filter(({ kind }) => kind === spanKind).map(({ id }) => id));
-  const sharedIds = getIdsByKind(otlpKinds.server).intersection(getIdsByKind(otlpKinds.client));
+  const getIdsByKind = (kind: number): Set<string> =>
+    new Set(spans.filter((span) => span.kind === kind).map(({ id }) => id));
+  const sharedIds = getIdsByKind(spanKind.server).intersection(getIdsByKind(spanKind.client));
   const newIds = new Map<string, string>();
   if (sharedIds.size === 0) return newIds;
   const usedIds = new Set(spans.map(({ id }) => id));
@@ -82,7 +80,7 @@ function assignServerSpanIds(
     let newId: string;
     do {
       counter = BigInt.asUintN(64, counter + 1n);
-      newId = counter.toString(16).padStart(2 * spanIdSizeBytes, '0');
+      newId = counter.toString(16).padStart(2 * spanIdBytes, '0');
     } while (usedIds.has(newId));
     newIds.set(id, newId);
   }

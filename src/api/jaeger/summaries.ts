@@ -3,16 +3,8 @@ import type { JsonObject } from '../../otlp/read-object.ts';
 import type { JaegerSummary } from './search.ts';
 import { toJaegerServiceName } from './service-names.ts';
 
-export function toJaegerSummaryJson({
-  traceId,
-  startNs,
-  durationNs,
-  root,
-  spans: spanCount,
-  errors: errorCount,
-  orphanCount,
-  services,
-}: JaegerSummary): JsonObject {
+export function toJaegerSummaryJson(summary: JaegerSummary): JsonObject {
+  const { traceId, startNs, durationNs, root, spans: spanCount, errors: errorCount, orphanCount, services } = summary;
   return {
     traceId,
     ...(root === null ? {} : { rootServiceName: toJaegerServiceName(root.service), rootOperationName: root.name }),

@@ -1,7 +1,4 @@
-/**
- * Parses the trace IDs that Jaeger clients send: hex or, since Jaeger 2.20, base64 (the protobuf JSON encoding of
- * bytes).
- */
+/** Parses the trace IDs of Jaeger clients: hex or, since Jaeger 2.20, base64 (the protobuf JSON encoding of bytes). */
 import { extractTraceId } from '../../otlp/trace-id.ts';
 import { parseTraceId as parsePlainId } from '../query/parameters.ts';
 

@@ -1,10 +1,7 @@
-/**
- * Response bodies of Jaeger's v1 HTTP API. Traces are streamed as they are read, since a response can hold a thousand
- * traces.
- */
+/** Response bodies of Jaeger's v1 HTTP API. Traces are streamed, because a response can hold a thousand of them. */
 import type { JsonCodec } from '../json/json-codec.ts';
 import { describeArchiveGap, type OpenedTrace, recordGapMessage } from '../query/full-trace-reader.ts';
-import { shortenTraceId, V1TraceEncoder } from './v1-trace.ts';
+import { shortenTraceId, V1TraceEncoder, type V1TraceOptions } from './v1-trace.ts';
 
 export interface V1Error {
   readonly code?: number;
@@ -20,10 +17,7 @@ export const buildV1Body = (data: readonly unknown[] | null, errors: readonly V1
   errors,
 });
 
-export interface V1ResponseOptions {
-  /** Keep the span IDs that client and server spans share. */
-  readonly isRaw: boolean;
-  readonly isPretty: boolean;
+export interface V1ResponseOptions extends Omit<V1TraceOptions, 'isSinglePage'> {
   /** A warning about the result as a whole, or null. It is attached to the last trace. */
   readonly warning: string | null;
 }

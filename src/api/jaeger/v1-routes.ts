@@ -4,15 +4,14 @@
  */
 import type { FastifyInstance, FastifyReply } from 'fastify';
 import { badRequest, QuorateError } from '../../common/errors.ts';
-import { nsPerUs } from '../../common/units.ts';
+import { dayMs, nsPerUs } from '../../common/units.ts';
 import { createErrorHandler } from '../http/error-responses.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
-import type { Principal } from '../auth/authorizer.ts';
+import { type Principal, readRoute } from '../auth/authorizer.ts';
 import { sendJsonStream } from '../http/streaming.ts';
 import { setSearchHeaders } from '../query/unpaged-search.ts';
 import { buildFreshnessHeaders } from '../query/freshness.ts';
 import { openFoundTraces, openTraces, FullTraceReader } from '../query/full-trace-reader.ts';
-import { ListingService } from '../query/listings.ts';
 import {
   getRepeatedParameter,
   type CompatibilityRequest,
@@ -27,16 +26,15 @@ import {
 } from '../query/parameters.ts';
 import { jaegerMonitorRoutes } from './monitor-routes.ts';
 import { findJaegerTraces, type JaegerSearch } from './search.ts';
-import { toJaegerServiceName, fromJaegerServiceName } from './service-names.ts';
+import { JaegerListings } from './listings.ts';
 import { parseJaegerTraceId } from './trace-id.ts';
 import { buildV1Body, type V1ResponseOptions, encodeV1Traces } from './v1-response.ts';
 
 type Options = Pick<ApiOptions, 'clock' | 'json' | 'logger'> & QueryDeps;
 
-const readRoute = { config: { role: 'read' } } as const;
 const defaultLimit = 100;
-const defaultLookbackMs = 48 * 3_600_000;
-const defaultDependenciesLookbackMs = 24 * 3_600_000;
+const defaultLookbackMs = 2 * dayMs;
+const defaultDependenciesLookbackMs = dayMs;
 const truncationWarning = 'search timed out, so the results may be incomplete: narrow the time range';
 
 export async function jaegerV1Routes(server: FastifyInstance, { store, clock, json, logger }: Options): Promise<void> {
@@ -55,42 +53,32 @@ export async function jaegerV1Routes(server: FastifyInstance, { store, clock, js
 
   await jaegerMonitorRoutes(server, { store, clock });
 
-  const createListingService = (principal: Principal, reply: FastifyReply): ListingService =>
-    new ListingService(store.getScopedReadApi(principal), clock, reply);
+  const createListings = (principal: Principal, reply: FastifyReply): JaegerListings =>
+    new JaegerListings(store.getScopedReadApi(principal), clock, reply);
 
-  server.get<CompatibilityRequest>('/api/services', readRoute, async ({ principal }, reply) => {
-    const services = await createListingService(principal, reply).listServices();
-    return buildV1Body(services.map(toJaegerServiceName));
-  });
+  server.get<CompatibilityRequest>('/api/services', readRoute, async ({ principal }, reply) =>
+    buildV1Body(await createListings(principal, reply).listServices()),
+  );
 
   // A wildcard route, because Grafana does not escape slashes in a service name.
   server.get<CompatibilityRequest>('/api/services/*', readRoute, async ({ params, principal }, reply) => {
     const [, service] = /^(.+)\/operations$/s.exec(params['*']) ?? [];
     if (service === undefined)
       throw new QuorateError('no-such-path', 'unknown path: use /api/services/SERVICE/operations');
-    const operations = await createListingService(principal, reply).listOperations(fromJaegerServiceName(service));
+    const operations = await createListings(principal, reply).listOperations(service, null);
     return buildV1Body([...new Set(operations.map(({ name }) => name))]);
   });
 
   server.get<CompatibilityRequest>('/api/operations', readRoute, async ({ query, principal }, reply) => {
     const kind = getStringParameter(query, 'spanKind');
-    const operations = await createListingService(principal, reply).listOperations(
-      fromJaegerServiceName(getRequiredService(query)),
-    );
-    const matchingOperations = operations.filter((operation) => kind === null || operation.kind === kind);
-    return buildV1Body(matchingOperations.map((operation) => ({ name: operation.name, spanKind: operation.kind })));
+    return buildV1Body(await createListings(principal, reply).listOperations(getRequiredService(query), kind));
   });
 
   server.get<CompatibilityRequest>('/api/dependencies', readRoute, async ({ query, principal }, reply) => {
     const toMs = getIntegerParameter(query, 'endTs') ?? clock.nowMs();
     const fromMs = toMs - (getIntegerParameter(query, 'lookback') ?? defaultDependenciesLookbackMs);
     const service = getStringParameter(query, 'service');
-    const dependencies = await createListingService(principal, reply).listDependencies(fromMs, toMs);
-    const links = dependencies.map(({ parent, child, calls }) => ({
-      parent: toJaegerServiceName(parent),
-      child: toJaegerServiceName(child),
-      callCount: calls,
-    }));
+    const links = await createListings(principal, reply).listDependencies(fromMs, toMs);
     return buildV1Body(links.filter(({ parent, child }) => service === null || [parent, child].includes(service)));
   });
 

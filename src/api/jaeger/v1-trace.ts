@@ -1,6 +1,4 @@
-/**
- * Encodes stored traces as the JSON of Jaeger's v1 HTTP API. OTLP fields that have no counterpart there become tags.
- */
+/** Encodes stored traces as the JSON of Jaeger's v1 HTTP API. OTLP fields without a counterpart become tags. */
 import { statusCode } from '../../otlp/constants.ts';
 import { nsPerMsNumber, nsPerUs } from '../../common/units.ts';
 import {

@@ -7,12 +7,12 @@ import { badRequest, QuorateError } from '../../common/errors.ts';
 import { TracesJsonEncoder } from '../../otlp/json/json-encode.ts';
 import { createErrorHandler } from '../http/error-responses.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
+import { readRoute } from '../auth/authorizer.ts';
 import type { JsonCodec } from '../json/json-codec.ts';
 import { sendJsonStream } from '../http/streaming.ts';
 import { setSearchHeaders } from '../query/unpaged-search.ts';
 import { parseRequestTime } from '../query/time-range.ts';
 import { type OpenedTrace, openFoundTraces, openTraces } from '../query/full-trace-reader.ts';
-import { ListingService } from '../query/listings.ts';
 import {
   type CompatibilityRequest,
   getBooleanParameter,
@@ -23,7 +23,7 @@ import {
   getStringMapParameter,
 } from '../query/parameters.ts';
 import { findJaegerTraces, type JaegerSearch } from './search.ts';
-import { toJaegerServiceName, fromJaegerServiceName } from './service-names.ts';
+import { JaegerListings } from './listings.ts';
 import { splitSharedSpanIds } from './shared-span-ids.ts';
 import { toJaegerSummaryJson } from './summaries.ts';
 import { padBase64Id, parseJaegerTraceId } from './trace-id.ts';
@@ -31,7 +31,6 @@ import { warningsAttribute } from './v1-trace.ts';
 
 type Options = Pick<ApiOptions, 'clock' | 'json' | 'logger'> & QueryDeps;
 
-const readRoute = { config: { role: 'read' } } as const;
 const defaultSearchDepth = 100;
 
 export async function jaegerV3Routes(server: FastifyInstance, { store, clock, json, logger }: Options): Promise<void> {
@@ -39,33 +38,24 @@ export async function jaegerV3Routes(server: FastifyInstance, { store, clock, js
     createErrorHandler(logger, (message, httpStatus) => ({ error: { httpCode: httpStatus, message } })),
   );
 
-  server.get<CompatibilityRequest>('/services', readRoute, async ({ principal }, reply) => {
-    const services = await new ListingService(store.getScopedReadApi(principal), clock, reply).listServices();
-    return { services: services.map(toJaegerServiceName) };
-  });
+  server.get<CompatibilityRequest>('/services', readRoute, async ({ principal }, reply) => ({
+    services: await new JaegerListings(store.getScopedReadApi(principal), clock, reply).listServices(),
+  }));
 
   server.get<CompatibilityRequest>('/operations', readRoute, async ({ query, principal }, reply) => {
     const parameters = normalizeParameters(query);
     const kind = getStringParameter(parameters, 'spanKind');
     const service = getStringParameter(parameters, 'service');
     if (service === null) return { operations: [] };
-    const listings = new ListingService(store.getScopedReadApi(principal), clock, reply);
-    const operations = await listings.listOperations(fromJaegerServiceName(service));
-    const matchingOperations = operations.filter((operation) => kind === null || operation.kind === kind);
+    const listings = new JaegerListings(store.getScopedReadApi(principal), clock, reply);
+    const operations = await listings.listOperations(service, kind);
     // The UI rejects the whole response if any operation lacks a kind.
-    return {
-      operations: matchingOperations.map((operation) => ({
-        name: operation.name,
-        spanKind: operation.kind || 'internal',
-      })),
-    };
+    return { operations: operations.map(({ name, spanKind }) => ({ name, spanKind: spanKind || 'internal' })) };
   });
 
   server.get<CompatibilityRequest>('/trace-summaries', readRoute, async ({ query, principal }, reply) => {
-    const result = await findJaegerTraces(
-      store.getScopedReadApi(principal).searches,
-      parseSearch(normalizeParameters(query)),
-    );
+    const { searches } = store.getScopedReadApi(principal);
+    const result = await findJaegerTraces(searches, parseSearch(normalizeParameters(query)));
     setSearchHeaders(reply, store.id, result);
     return { summaries: result.traces.map(toJaegerSummaryJson) };
   });
@@ -138,10 +128,8 @@ function normalizeParameters(query: RawParameters): RawParameters {
 function parseSearch(query: RawParameters): JaegerSearch {
   if (getStringParameter(query, 'filter') !== null)
     throw badRequest('query.filter is not supported: use query.attributes instead');
-  const [startTimeMin, startTimeMax] = [
-    getStringParameter(query, 'startTimeMin'),
-    getStringParameter(query, 'startTimeMax'),
-  ];
+  const startTimeMin = getStringParameter(query, 'startTimeMin');
+  const startTimeMax = getStringParameter(query, 'startTimeMax');
   if (startTimeMin === null || startTimeMax === null)
     throw badRequest('query.startTimeMin and query.startTimeMax are required');
   const time = {

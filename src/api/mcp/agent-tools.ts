@@ -9,14 +9,15 @@ import { buildAgentCondition } from '../../query/language/agent-keywords.ts';
 import { usageKeys, toCallSelection } from '../../query/analysis/agent-usage.ts';
 import { sumTraceUsage } from '../../query/analysis/trace-calls.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
-import type { Query } from '../../query/language/query.ts';
+import type { TraceCondition } from '../../query/language/query.ts';
 import { mayBeNonString } from '../../query/language/keywords.ts';
 import { createSingleStep, createStepsWithin, computeCoveringStepMs } from '../../query/scan/time-steps.ts';
+import { allTime } from '../../query/time-range.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
 import { noPrices } from '../prices/prices.ts';
 import { parseQueryParameter } from '../query/query-parameter.ts';
 import type { TraceSpanReader } from '../query/span-reader.ts';
-import { latestNs, parseRange } from '../query/time-range.ts';
+import { parseRange } from '../query/time-range.ts';
 import { ConversationPage } from './conversation.ts';
 import { describeLookback, explainUnknownName, explainEmptyResult } from './empty-result.ts';
 import { quoteName, formatIsoTime } from './outline.ts';
@@ -34,15 +35,18 @@ interface AgentToolDeps extends Pick<McpOptions, 'clock' | 'executor' | 'prices'
   readonly loadTrace: (traceId: string, reader: TraceSpanReader) => Promise<LoadedTrace>;
 }
 
+const matchConversation = (id: string): TraceCondition => ({
+  kind: 'some',
+  spans: buildAgentCondition('conversation', { kind: 'equals', text: id, isString: !mayBeNonString(id) }),
+});
+
 export function addAgentTools({ addTool, reads, loadTrace, clock, executor, prices = noPrices }: AgentToolDeps): void {
   const estimateCost = prices.computeCost.bind(prices);
 
   /** Finds the most recent traces of a conversation, and returns their IDs from oldest to newest. */
   const findConversationTraces = async (id: string): Promise<{ readonly ids: string[]; readonly notes: string[] }> => {
-    const spans = buildAgentCondition('conversation', { kind: 'equals', text: id, isString: !mayBeNonString(id) });
-    const query: Query = { traces: { kind: 'some', spans }, lastMs: null };
-    const time = { fromNs: 0n, toNs: latestNs };
-    const request = { query, time, limit: maxTraces, after: null, timeBudgetMs: limits.searchStreamMs };
+    const query = { traces: matchConversation(id), lastMs: null };
+    const request = { query, time: allTime, limit: maxTraces, after: null, timeBudgetMs: limits.searchStreamMs };
     const { traces, end: pageEnd } = await reads.searches.readPage(request, null);
     const coverageNote =
       pageEnd.searchedToNs === null ? '' : `Only spans after ${formatIsoTime(pageEnd.searchedToNs)} were searched. `;
@@ -70,14 +74,11 @@ export function addAgentTools({ addTool, reads, loadTrace, clock, executor, pric
 
   /** Summarizes the usage of all traces of a conversation. */
   const summarizeUsage = async (id: string): Promise<string[]> => {
-    const spans = buildAgentCondition('conversation', { kind: 'equals', text: id, isString: !mayBeNonString(id) });
-    const calls = toCallSelection({ kind: 'some', spans });
+    const calls = toCallSelection(matchConversation(id));
     if (calls === null) return [];
     const steps = createSingleStep(0, clock.nowMs() + dayMs);
-    const { usage, searchedToNs } = await reads.searches.aggregateUsage(
-      { calls, steps, by: 'model', estimateCost },
-      null,
-    );
+    const request = { calls, steps, by: 'model', estimateCost } as const;
+    const { usage, searchedToNs } = await reads.searches.aggregateUsage(request, null);
     const sinceClause = searchedToNs === null ? '' : ` since ${formatIsoTime(searchedToNs)}`;
     const lines = usage.map((entry) => `- ${quoteName(entry.model ?? 'unknown')}: ${formatUsage(entry, 'model')}`);
     return lines.length === 0
@@ -138,10 +139,8 @@ export function addAgentTools({ addTool, reads, loadTrace, clock, executor, pric
         );
       const time = parseRange({}, clock.nowMs(), query.lastMs);
       const steps = createStepsWithin(time, computeCoveringStepMs(Number((time.toNs - time.fromNs) / nsPerMs)));
-      const { usage, searchedToNs, hasMore } = await reads.searches.aggregateUsage(
-        { calls, steps, by: groupKey, estimateCost },
-        null,
-      );
+      const request = { calls, steps, by: groupKey, estimateCost };
+      const { usage, searchedToNs, hasMore } = await reads.searches.aggregateUsage(request, null);
       const isByTool = groupKey === 'tool';
       const coverageNote =
         searchedToNs === null

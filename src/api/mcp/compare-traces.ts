@@ -4,7 +4,14 @@ import { isPlaceholder } from '../../otlp/logs/record-joiner.ts';
 import type { AttributeValue, DecodedSpan } from '../../otlp/read-trace.ts';
 import { computeDurationNs, hasFailed } from '../../otlp/span-outcome.ts';
 import { formatValueAsJson } from '../../otlp/format-value.ts';
-import { truncateWithLength, formatOperation, computeSelfTimes, sumBigInts, toSingleLine } from './outline.ts';
+import {
+  truncateWithLength,
+  formatList,
+  formatOperation,
+  computeSelfTimes,
+  sumBigInts,
+  toSingleLine,
+} from './outline.ts';
 
 const maxOperations = 25;
 const maxAttributeDiffs = 25;
@@ -54,22 +61,15 @@ function formatAttributeDiffs(firstSpans: readonly DecodedSpan[], secondSpans: r
   const lines = [...Map.groupBy(firstSpans, formatOperation)].flatMap(([operation, [a, ...firstRest]]) => {
     const [b, ...secondRest] = secondByOperation.get(operation) ?? [];
     if (a === undefined || b === undefined || firstRest.length + secondRest.length > 0) return [];
-    const [firstAttributes, secondAttributes] = [a, b].map((span) => new Map(span.attributes));
-    return [...new Set([...(firstAttributes?.keys() ?? []), ...(secondAttributes?.keys() ?? [])])]
-      .map(
-        (key) =>
-          [
-            key,
-            formatOptionalValue(firstAttributes?.get(key)),
-            formatOptionalValue(secondAttributes?.get(key)),
-          ] as const,
-      )
-      .filter(([, first, second]) => first !== second)
-      .map(([key, first, second]) => `- ${operation}: ${toSingleLine(key)} = ${formatValueDiff(first, second)}`);
+    const [firstAttributes, secondAttributes] = [new Map(a.attributes), new Map(b.attributes)];
+    return [...new Set([...firstAttributes.keys(), ...secondAttributes.keys()])].flatMap((key) => {
+      const first = formatOptionalValue(firstAttributes.get(key));
+      const second = formatOptionalValue(secondAttributes.get(key));
+      return first === second ? [] : [`- ${operation}: ${toSingleLine(key)} = ${formatValueDiff(first, second)}`];
+    });
   });
   if (lines.length === 0) return [];
-  const omittedNote = lines.length > maxAttributeDiffs ? [`… ${lines.length - maxAttributeDiffs} more`] : [];
-  return ['Attributes with different values, first / second:', ...lines.slice(0, maxAttributeDiffs), ...omittedNote];
+  return [formatList('Attributes with different values, first / second:', lines, maxAttributeDiffs)];
 }
 
 const formatOptionalValue = (value: AttributeValue | undefined): string =>

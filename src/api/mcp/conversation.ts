@@ -124,15 +124,8 @@ export class ConversationPage {
     span: DecodedSpan,
     { startNs, spansById, executedCallIds }: TraceContext,
   ): string[] {
-    const {
-      agents,
-      model,
-      tool,
-      tokens,
-      earlier: earlierMessageCount,
-      rewritten: historyRewrite,
-      said: messages,
-    } = step;
+    const { agents, model, tool, tokens } = step;
+    const { earlier: earlierMessageCount, rewritten: historyRewrite, said: messages } = step;
     const actor = agents.length === 0 ? 'The agent' : agents.slice(-maxAgentNames).map(formatName).join(' > ');
     const action =
       tool !== null
@@ -241,6 +234,7 @@ class BoundedLines {
   addText(title: string, text: string): void {
     const maxLength = Math.min(maxTextLength, this.#remainingLength - title.length);
     if (maxLength < minExcerptLength) {
+      // Exhaust the budget, so that this item and all later ones are counted as omitted.
       this.#remainingLength = 0;
       this.add(title);
       return;

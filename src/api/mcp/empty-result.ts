@@ -51,7 +51,7 @@ export interface NameReference {
 export async function explainUnknownName(
   reads: TraceReadApi,
   { keyword, text }: NameReference,
-  time: { readonly lastMs: number; readonly nowMs: number },
+  time: Lookback,
 ): Promise<string | null> {
   const { names, isComplete } = await (keyword === 'service'
     ? listServiceNames(reads, time)
@@ -69,7 +69,9 @@ interface KnownNames {
   readonly names: readonly string[];
   readonly isComplete: boolean;
 }
-type Lookback = Parameters<typeof explainUnknownName>[2];
+
+/** The time range of `lastMs` that ends at `nowMs`. */
+type Lookback = { readonly lastMs: number; readonly nowMs: number };
 
 async function listServiceNames({ statistics }: TraceReadApi, { lastMs, nowMs }: Lookback): Promise<KnownNames> {
   const { result } = await statistics.computeCallRates(null, createSingleStep(nowMs - lastMs, nowMs), serviceGrouping);
@@ -81,12 +83,8 @@ async function listCallNames(
   groupKey: AgentKeyword,
   { lastMs, nowMs }: Lookback,
 ): Promise<KnownNames> {
-  const request = {
-    calls: allCalls,
-    steps: createSingleStep(nowMs - lastMs, nowMs),
-    by: groupKey,
-    estimateCost: () => null,
-  };
+  const steps = createSingleStep(nowMs - lastMs, nowMs);
+  const request = { calls: allCalls, steps, by: groupKey, estimateCost: () => null };
   const { usage, searchedToNs, hasMore } = await searches.aggregateUsage(request, null);
   return {
     names: [...new Set(usage.flatMap(({ value }) => value ?? []))],
@@ -98,9 +96,7 @@ async function listCallNames(
 const findSimilarName = (text: string, names: readonly string[]): string | undefined =>
   (text.length >= 3 ? names.find((name) => name.startsWith(text)) : undefined) ?? findNearestName(text, names);
 
-/**
- * Returns the names that the query requires a matching trace to contain, such as those of services, agents and tools.
- */
+/** Returns the names that a matching trace must contain, such as those of services, agents and tools. */
 function collectRequiredNames(query: TraceCondition): NameReference[] {
   if (query.kind === 'some') return collectSpanNames(query.spans);
   return query.kind === 'and' ? query.operands.flatMap(collectRequiredNames) : [];

@@ -6,10 +6,7 @@ import type { UsageKey } from '../../query/analysis/agent-usage.ts';
 import { mergeUsage } from '../../query/analysis/usage-accumulator.ts';
 import { quoteName } from './outline.ts';
 
-/**
- * Returns one line per value of `groupKey`. Tools are sorted by their number of failures, and other values by their token
- * count across all models.
- */
+/** Returns one line per value of `groupKey`. Tools are sorted by failures, and other values by their total tokens. */
 export function formatUsageLines(usage: readonly ModelUsage[], groupKey: UsageKey): string[] {
   const mergedEntries = [...Map.groupBy(usage, ({ value }) => value).values()].map(([first, ...rest]) =>
     rest.reduce(mergeUsage, first as ModelUsage),
@@ -43,15 +40,13 @@ export function describeMissingPrices(usage: readonly ModelUsage[]): string[] {
   const models = [
     ...new Set(usage.flatMap(({ unpriced, model }) => (unpriced.read + unpriced.written > 0 ? (model ?? []) : []))),
   ];
-  return models.length === 0
-    ? []
-    : [
-        `No price is known for ${models.slice(0, 5).map(quoteName).join(', ')}. An administrator can configure prices with --prices FILE.`,
-      ];
+  if (models.length === 0) return [];
+  const names = models.slice(0, 5).map(quoteName).join(', ');
+  return [`No price is known for ${names}. An administrator can configure prices with --prices FILE.`];
 }
 
 /** For example, `1323 input tokens (87% cached), 86 output tokens`. */
-export function formatTokenCounts({ read, cached, written }: TokenCounts): string {
-  const cachedNote = read === 0 || cached === 0 ? '' : ` (${Math.round((100 * cached) / read)}% cached)`;
-  return `${pluralize(read, 'input token')}${cachedNote}, ${pluralize(written, 'output token')}`;
+export function formatTokenCounts({ read: input, cached, written: output }: TokenCounts): string {
+  const cachedNote = input === 0 || cached === 0 ? '' : ` (${Math.round((100 * cached) / input)}% cached)`;
+  return `${pluralize(input, 'input token')}${cachedNote}, ${pluralize(output, 'output token')}`;
 }

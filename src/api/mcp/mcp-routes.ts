@@ -1,6 +1,4 @@
-/**
- * `/mcp`: the Model Context Protocol endpoint, through which AI agents read traces. It keeps no state between requests.
- */
+/** `/mcp`: the stateless Model Context Protocol endpoint, through which AI agents read traces. */
 import { createMcpHandler } from '@modelcontextprotocol/server';
 import type { FastifyInstance } from 'fastify';
 import { limits } from '../../common/limits.ts';

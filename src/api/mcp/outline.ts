@@ -13,6 +13,7 @@ import type { DecodedSpan } from '../../otlp/read-trace.ts';
 import { computeDurationNs, hasFailed, describeFailure, isExceptionEvent } from '../../otlp/span-outcome.ts';
 import { type SpanTreeEntry, walkTree } from '../../otlp/span-tree.ts';
 import { formatValueAsJson } from '../../otlp/format-value.ts';
+import { spanKinds } from '../../query/language/keywords.ts';
 
 const maxRows = 60;
 /** Maximum number of successful sibling spans with the same operation to show, unless the trace is small. */
@@ -29,7 +30,6 @@ const maxAttributes = 100;
 const maxEvents = 20;
 /** Number of span ID digits to show. */
 const shortIdLength = 8;
-const kindNames = ['unspecified', 'internal', 'server', 'client', 'producer', 'consumer'];
 
 interface Row extends SpanTreeEntry<DecodedSpan> {
   readonly parent: Row | null;
@@ -62,11 +62,11 @@ export function computeSelfTimes(spans: readonly DecodedSpan[]): Map<DecodedSpan
   // Zipkin instrumentation gives both sides of a call the same ID. The server span is then the only child of the client
   // span, and the parent of all spans that refer to that ID.
   const clientsById = new Map(
-    spans.filter(({ kind }) => kindNames[kind] === 'client').map((span) => [span.spanId, span]),
+    spans.filter(({ kind }) => spanKinds[kind] === 'client').map((span) => [span.spanId, span]),
   );
   const children = Map.groupBy(
     spans,
-    ({ kind, spanId, parentSpanId }) => (kindNames[kind] === 'server' ? clientsById.get(spanId) : null) ?? parentSpanId,
+    ({ kind, spanId, parentSpanId }) => (spanKinds[kind] === 'server' ? clientsById.get(spanId) : null) ?? parentSpanId,
   );
   return new Map(
     spans.map((span) => {
@@ -98,7 +98,7 @@ export function formatOutline(spans: readonly DecodedSpan[], rootId = ''): strin
   const traceStartNs = rows.find(({ span }) => !isPlaceholder(span))?.span.startTimeUnixNano ?? 0n;
   const omittedByAncestor = Map.groupBy(
     rows.filter((row) => !selectedRows.has(row)),
-    createAncestorFinder(selectedRows),
+    (row) => findSelectedAncestor(row, selectedRows),
   );
   const detailedSpans = new Set(selectDetailedSpans(rows));
   const lines: string[] = [];
@@ -119,13 +119,8 @@ export function formatOutline(spans: readonly DecodedSpan[], rootId = ''): strin
     lines.push(indent + formatRow(row, traceStartNs, selfTimesNs.get(row.span) ?? 0n, rootId));
     if (detailedSpans.has(row.span)) {
       const attributeLines = isPlaceholder(row.span) ? [] : formatAttributes(row.span.attributes, maxAttributesInTree);
-      lines.push(
-        ...[
-          ...formatProvenance(row.span).map((line) => `  ${line}`),
-          ...attributeLines,
-          ...formatRecords(row.span),
-        ].map((line) => indent + line),
-      );
+      const provenanceLines = formatProvenance(row.span).map((line) => `  ${line}`);
+      for (const line of [...provenanceLines, ...attributeLines, ...formatRecords(row.span)]) lines.push(indent + line);
     }
     stack.push(row);
   }
@@ -181,6 +176,7 @@ function buildRows(spans: readonly DecodedSpan[]): Row[] {
 /** Selects the most important rows, together with their ancestors. */
 function selectRows(rows: readonly Row[]): ReadonlySet<Row> {
   const siblingCounts = new Map<string, number>();
+  /** Returns 2 for a failure, 1 for the longest few of similar siblings, and 0 for the rest. */
   const rankRow = (row: Row): number => {
     if (hasFailed(row.span) || (isPlaceholder(row.span) && row.span.events.some(isExceptionEvent))) return 2;
     const key = `${row.parent?.index ?? ''} ${formatOperation(row.span)}`;
@@ -202,14 +198,11 @@ function selectRows(rows: readonly Row[]): ReadonlySet<Row> {
   return selectedRows;
 }
 
-/** Returns a function that finds the nearest selected ancestor of a row. */
-const createAncestorFinder =
-  (selectedRows: ReadonlySet<Row>) =>
-  ({ parent }: Row): Row | null => {
-    let row = parent;
-    while (row !== null && !selectedRows.has(row)) row = row.parent;
-    return row;
-  };
+function findSelectedAncestor({ parent }: Row, selectedRows: ReadonlySet<Row>): Row | null {
+  let row = parent;
+  while (row !== null && !selectedRows.has(row)) row = row.parent;
+  return row;
+}
 
 /** For example, `- checkout "POST /orders" 1.20 s (self 40.0 ms) at +3.00 ms [a1b2c3d4] FAILED: card declined`. */
 function formatRow({ span, hasChildren, depth }: Row, traceStartNs: bigint, selfNs: bigint, rootId: string): string {
@@ -249,6 +242,12 @@ function summarizeOmitted(spans: readonly DecodedSpan[]): string {
   return `${spans.length} more: ${[...summaries, ...otherOperations].join(', ')}`;
 }
 
+/** Joins a title and at most `maxLines` lines, and counts the rest. */
+export const formatList = (title: string, lines: readonly string[], maxLines: number): string => {
+  const omittedNote = lines.length > maxLines ? [`… ${lines.length - maxLines} more`] : [];
+  return [title, ...lines.slice(0, maxLines), ...omittedNote].join('\n');
+};
+
 export const sumBigInts = (numbers: readonly bigint[]): bigint => numbers.reduce((sum, number) => sum + number, 0n);
 
 /** Formats a span with its attributes, events, links, resource and scope. */
@@ -257,7 +256,7 @@ export function formatSpanDetails(span: DecodedSpan): string {
   return [
     isPlaceholder(span)
       ? `${formatPlaceholder(span)} [${span.spanId}]`
-      : `${formatOperation(span)} [${span.spanId}], kind ${kindNames[span.kind] ?? span.kind}, ${formatDuration(computeDurationNs(span))}`,
+      : `${formatOperation(span)} [${span.spanId}], kind ${spanKinds[span.kind] ?? span.kind}, ${formatDuration(computeDurationNs(span))}`,
     ...(hasFailed(span) ? [`FAILED: ${toSingleLine(describeFailure(span))}`] : []),
     ...formatProvenance(span),
     ...(isPlaceholder(span) ? [] : formatSection('Attributes', formatAttributes(attributes))),
@@ -300,5 +299,7 @@ export const formatIsoTime = (ns: bigint): string => new Date(Number(ns / nsPerM
 /** Collapses an untrusted string to one line of bounded length. */
 export const toSingleLine = (text: string): string => truncateWithLength(text.replaceAll(/\s+/g, ' '), maxValueLength);
 export const quoteName = (name: string): string => JSON.stringify(toSingleLine(name));
+export const truncate = (text: string, maxLength: number): string =>
+  text.length <= maxLength ? text : `${text.slice(0, maxLength)}…`;
 export const truncateWithLength = (text: string, maxLength: number): string =>
   text.length <= maxLength ? text : `${text.slice(0, maxLength)}… (${text.length} characters)`;

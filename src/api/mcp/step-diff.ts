@@ -2,7 +2,7 @@
 import { pluralize } from '../../common/format.ts';
 import { compareSteps } from '../../otlp/agents/compare-steps.ts';
 import type { TurnStep } from '../../otlp/agents/turn.ts';
-import { quoteName, shortenSpanId } from './outline.ts';
+import { quoteName, shortenSpanId, truncate } from './outline.ts';
 import { quoteLines } from './quotation.ts';
 
 const maxTextLength = 600;
@@ -28,12 +28,10 @@ export function formatStepDiff(firstSteps: readonly TurnStep[], secondSteps: rea
       ? []
       : [
           `${quoteName(differingArgs[0].tool?.name ?? '')} was called with different arguments, first / second:`,
-          ...differingArgs.map(formatArguments),
+          ...differingArgs.map(({ tool }) => quoteExcerpt(tool?.args ?? '')),
         ]),
     ...instructionDiff.flatMap((lines, index) =>
-      lines.length === 0
-        ? []
-        : [`Instructions only in the ${runLabels[index]} trace:`, quoteLines(truncateText(lines.join('\n')))],
+      lines.length === 0 ? [] : [`Instructions only in the ${runLabels[index]} trace:`, quoteExcerpt(lines.join('\n'))],
     ),
   ];
 }
@@ -47,12 +45,7 @@ function formatStep(run: string, step: TurnStep | null): string[] {
   if (step === null) return [`- ${run}: no further steps`];
   const messageTexts = step.said.at(-1)?.parts.flatMap((part) => (part.kind === 'text' ? [part.text] : [])) ?? [];
   const text = step.error ?? step.tool?.args ?? messageTexts.join('\n');
-  return [
-    `- ${run}: ${describeAction(step)} [${shortenSpanId(step)}]`,
-    ...(text === '' ? [] : [quoteLines(truncateText(text))]),
-  ];
+  return [`- ${run}: ${describeAction(step)} [${shortenSpanId(step)}]`, ...(text === '' ? [] : [quoteExcerpt(text)])];
 }
 
-const formatArguments = ({ tool }: TurnStep): string => quoteLines(truncateText(tool?.args ?? ''));
-const truncateText = (text: string): string =>
-  text.length <= maxTextLength ? text : `${text.slice(0, maxTextLength)}…`;
+const quoteExcerpt = (text: string): string => quoteLines(truncate(text, maxTextLength));

@@ -8,7 +8,7 @@ import { formatCountAccuracy, formatDollars, formatDuration, pluralize } from '.
 import { mergeDurations, computeQuantileNs } from '../../common/duration-histogram.ts';
 import { badRequest, QuorateError } from '../../common/errors.ts';
 import { sumCalls, sumErrors, groupOrderNames, groupOrders } from '../../common/group-orders.ts';
-import type { GroupStatistics, TurnOverview, MapEdge } from '../../common/api-types.ts';
+import type { GroupsResponse, GroupStatistics, TurnOverview, MapEdge } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
 import { nsPerMs } from '../../common/units.ts';
 import { ConversationReader } from '../../otlp/agents/conversation.ts';
@@ -16,13 +16,12 @@ import { type TurnStep, toTurnSteps } from '../../otlp/agents/turn.ts';
 import { isPlaceholder } from '../../otlp/logs/record-joiner.ts';
 import type { DecodedSpan } from '../../otlp/read-trace.ts';
 import { usageKeys } from '../../query/analysis/agent-usage.ts';
-import type { Query } from '../../query/language/query.ts';
 import { isTraceIdLookup } from '../../query/language/trace-id-conditions.ts';
 import { createOperationGrouping, serviceGrouping, type CallSeries } from '../../query/aggregate/call-rates.ts';
 import { createStepsWithin, computeCoveringStepMs } from '../../query/scan/time-steps.ts';
 import type { TraceSummary } from '../../query/filter/trace-matcher.ts';
 import { TurnCollector } from '../../query/analysis/trace-turns.ts';
-import type { SearchPageEnd } from '../../service/searches.ts';
+import { allTime, type TimeRangeMs } from '../../query/time-range.ts';
 import { version } from '../../common/version.ts';
 import { asQuorateError } from '../http/error-responses.ts';
 import { noPrices } from '../prices/prices.ts';
@@ -38,7 +37,15 @@ import { addAgentTools } from './agent-tools.ts';
 import { formatTraceDiff } from './compare-traces.ts';
 import { formatStepDiff } from './step-diff.ts';
 import { describeLookback, explainUnknownName, explainEmptyResult } from './empty-result.ts';
-import { formatSpanDetails, formatOutline, quoteName, toSingleLine, formatIsoTime } from './outline.ts';
+import {
+  formatIsoTime,
+  formatList,
+  formatOutline,
+  formatSpanDetails,
+  quoteName,
+  toSingleLine,
+  truncate,
+} from './outline.ts';
 import { formatAttributePage } from './quotation.ts';
 import type { AddTool, McpOptions, LoadedTrace } from './tool-types.ts';
 import { bindParameters } from '../v1/route.ts';
@@ -98,86 +105,59 @@ export function createMcpServer(access: ReadAccess, options: McpOptions): McpSer
   };
 
   const lookbackSchema = z.string().default('1h').describe('Time range ending now, such as 15m, 1h or 7d');
-  const parseLookback = (lookback: string): { readonly fromMs: number; readonly toMs: number } => {
+  const parseLookback = (lookback: string): TimeRangeMs => {
     const { lastMs } = parseQueryParameter(`last:${lookback}`);
     const toMs = clock.nowMs();
     return { fromMs: toMs - (lastMs ?? 0), toMs };
   };
-  const search = async (queryString: string, limit: number, cursor: string | null = null): Promise<SearchResult> => {
+  const search = async (queryString: string, limit: number, cursor: string | null = null) => {
     const query = parseQueryParameter(queryString);
     const time = isTraceIdLookup(query.traces)
-      ? { fromNs: 0n, toNs: latestNs }
+      ? allTime
       : parseRange({ to: String(latestNs) }, clock.nowMs(), query.lastMs);
     const turnCollector = new TurnCollector(prices.computeCost.bind(prices));
-    const request = {
-      query,
-      time,
-      limit,
-      after: cursor,
-      timeBudgetMs: limits.searchStreamMs,
-      visit: turnCollector.visit,
-    };
+    const { visit } = turnCollector;
+    const request = { query, time, limit, after: cursor, timeBudgetMs: limits.searchStreamMs, visit };
     return { ...(await reads.searches.readPage(request, null)), query, turnCollector };
+  };
+  const explainNoCalls = async (service: string | null, { fromMs, toMs }: TimeRangeMs): Promise<string> => {
+    const time = { lastMs: toMs - fromMs, nowMs: toMs };
+    const explanation =
+      service === null ? null : await explainUnknownName(reads, { keyword: 'service', text: service }, time);
+    return explanation ?? 'Try a longer time range.';
   };
 
   addTool(
     'list_services',
     'Lists services, or the operations of one service, with their call count, error rate and latency.',
     { last: lookbackSchema, service: z.string().optional().describe('List the operations of this service') },
-    async ({ last: lookback, service }) => {
+    async ({ last: lookback, service = null }) => {
       const { fromMs, toMs } = parseLookback(lookback);
       const time = { fromNs: msToNs(fromMs), toNs: msToNs(toMs) };
       const steps = createStepsWithin(time, computeCoveringStepMs(toMs - fromMs));
-      const grouping = service === undefined ? serviceGrouping : createOperationGrouping(service);
-      const {
-        series,
-        summarisedFrom: coveredFromMs,
-        more: hasMore,
-      } = (await reads.statistics.computeCallRates(null, steps, grouping)).result;
-      const coverageNote = describeCoverage(coveredFromMs) + describeTruncation(hasMore);
-      if (series.length === 0) {
-        const reference = service === undefined ? null : ({ keyword: 'service', text: service } as const);
-        const explanation =
-          reference && (await explainUnknownName(reads, reference, { lastMs: toMs - fromMs, nowMs: toMs }));
-        return `No calls in the last ${lookback}${coverageNote}. ${explanation ?? 'Try a longer time range.'}`;
-      }
-      const lines = series.toSorted((a, b) => (b.calls[0] ?? 0) - (a.calls[0] ?? 0)).map(formatCallRate);
-      return formatList(
-        `${service === undefined ? 'Services' : 'Operations'} in the last ${lookback}${coverageNote}, busiest first:`,
-        lines,
-        maxSeries,
-      );
+      const grouping = service === null ? serviceGrouping : createOperationGrouping(service);
+      const { result } = await reads.statistics.computeCallRates(null, steps, grouping);
+      const range = describeCountedRange(lookback, result);
+      if (result.series.length === 0) return `No calls in ${range}. ${await explainNoCalls(service, { fromMs, toMs })}`;
+      const lines = result.series.toSorted((a, b) => (b.calls[0] ?? 0) - (a.calls[0] ?? 0)).map(formatCallRate);
+      const title = `${service === null ? 'Services' : 'Operations'} in ${range}, busiest first:`;
+      return formatList(title, lines, maxSeries);
     },
   );
 
   addTool(
     'list_calls',
     'Lists the calls from each service to other services, databases and external addresses. Most lines end with a query that finds those calls.',
-    {
-      last: lookbackSchema,
-      service: z.string().optional().describe('Include only calls to and from this service'),
-    },
+    { last: lookbackSchema, service: z.string().optional().describe('Include only calls to and from this service') },
     async ({ last: lookback, service = null }) => {
       const { fromMs, toMs } = parseLookback(lookback);
       const time = { fromNs: msToNs(fromMs), toNs: msToNs(toMs) };
-      const {
-        edges,
-        summarisedFrom: coveredFromMs,
-        more: hasMore,
-      } = (await reads.statistics.readServiceMap(null, time, { at: service, hops: 1 })).result;
-      const coverageNote = describeCoverage(coveredFromMs) + describeTruncation(hasMore);
-      const matchingEdges = edges.filter(({ from, to }) => service === null || from === service || to === service);
-      if (matchingEdges.length === 0) {
-        const reference = service === null ? null : ({ keyword: 'service', text: service } as const);
-        const explanation =
-          reference && (await explainUnknownName(reads, reference, { lastMs: toMs - fromMs, nowMs: toMs }));
-        return `No calls between services in the last ${lookback}${coverageNote}. ${explanation ?? 'Try a longer time range.'}`;
-      }
-      return formatList(
-        `Calls in the last ${lookback}${coverageNote}, busiest first:`,
-        matchingEdges.map(formatEdge),
-        maxSeries,
-      );
+      const { result } = await reads.statistics.readServiceMap(null, time, { at: service, hops: 1 });
+      const range = describeCountedRange(lookback, result);
+      const edges = result.edges.filter(({ from, to }) => service === null || from === service || to === service);
+      if (edges.length === 0)
+        return `No calls between services in ${range}. ${await explainNoCalls(service, { fromMs, toMs })}`;
+      return formatList(`Calls in ${range}, busiest first:`, edges.map(formatEdge), maxSeries);
     },
   );
 
@@ -200,11 +180,8 @@ export function createMcpServer(access: ReadAccess, options: McpOptions): McpSer
         );
       }
       const request = { key, service, prefix: '', limit: maxValues };
-      const {
-        values,
-        sample,
-        more: hasMore,
-      } = (await reads.statistics.listAttributeValues(null, time, request)).result;
+      const { result } = await reads.statistics.listAttributeValues(null, time, request);
+      const { values, sample, more: hasMore } = result;
       if (values.length === 0)
         return `No span in the last ${lookback} has ${toSingleLine(key)}${sample.blocks < sample.of ? ' (based on a sample)' : ''}. Omit "key" to list attribute names.`;
       return [
@@ -266,26 +243,33 @@ export function createMcpServer(access: ReadAccess, options: McpOptions): McpSer
       const parameters = bindParameters(routes.compareTraces.query, rawParameters, nowMs);
       const comparison = await findDifferences(reads, parameters, nowMs, null);
       const exampleQuery = isSlowOnly ? comparison.query : queryString;
-      if (comparison.inside === 0)
+      // Each `inside` counts selected traces, and each `outside` counts baseline traces.
+      const { inside: selectedCount, outside: baselineCount } = comparison;
+      if (selectedCount === 0)
         return comparison.sampled
           ? 'The search timed out before finding a matching trace. Narrow the time range, for example with last:5m, or try again.'
           : [
               'No traces match the query.',
               ...(await explainEmptyResult(reads, parseQueryParameter(queryString), clock.nowMs())),
             ].join('\n');
-      if (comparison.outside === 0)
+      if (baselineCount === 0)
         return comparison.sampled
           ? 'The search timed out before finding other traces to compare with. Narrow the time range, for example with last:5m, or try again.'
-          : `All traces match (${comparison.inside}), so there are no others to compare with.`;
+          : `All traces match (${selectedCount}), so there are no others to compare with.`;
       const { traces } = await search(exampleQuery, exampleCount);
       const examplesLine = `Examples: ${traces.map(({ traceId: id }) => id).join(', ')}`;
       if (comparison.differences.length === 0)
-        return `No attribute distinguishes the ${pluralize(comparison.inside, 'matching trace')} from the ${pluralize(comparison.outside, 'other')}.\n${examplesLine}`;
-      const lines = comparison.differences.map(
-        ({ condition, inside: selectedCount, outside: baselineCount, also: coOccurringConditions, calls }) =>
-          `- ${condition ?? 'repeated calls'}: ${formatPercent(selectedCount, comparison.inside)} of them, ${formatPercent(baselineCount, comparison.outside)} of the others${coOccurringConditions.length === 0 ? '' : `; the same traces have ${coOccurringConditions.slice(0, 5).join(', ')}`}${calls ? `; they call ${calls.service} "${toSingleLine(calls.operation)}" ${calls.inside} times instead of ${calls.outside}` : ''}`,
-      );
-      return `${formatList(`Compared ${pluralize(comparison.inside, 'matching trace')} with ${pluralize(comparison.outside, 'other')}:`, lines, maxDifferences)}\n${examplesLine}`;
+        return `No attribute distinguishes the ${pluralize(selectedCount, 'matching trace')} from the ${pluralize(baselineCount, 'other')}.\n${examplesLine}`;
+      const lines = comparison.differences.map(({ condition, inside, outside, also: coOccurring, calls }) => {
+        const shares = `${formatPercent(inside, selectedCount)} of them, ${formatPercent(outside, baselineCount)} of the others`;
+        const alsoNote = coOccurring.length === 0 ? '' : `; the same traces have ${coOccurring.slice(0, 5).join(', ')}`;
+        const callsNote = calls
+          ? `; they call ${calls.service} "${toSingleLine(calls.operation)}" ${calls.inside} times instead of ${calls.outside}`
+          : '';
+        return `- ${condition ?? 'repeated calls'}: ${shares}${alsoNote}${callsNote}`;
+      });
+      const title = `Compared ${pluralize(selectedCount, 'matching trace')} with ${pluralize(baselineCount, 'other')}:`;
+      return `${formatList(title, lines, maxDifferences)}\n${examplesLine}`;
     },
   );
 
@@ -307,21 +291,16 @@ export function createMcpServer(access: ReadAccess, options: McpOptions): McpSer
       const rawParameters = { q: queryString, by: groupKey, ...(isRanked && { limit: String(maxRankedGroups) }) };
       const parameters = bindParameters(routes.groupSpans.query, rawParameters, nowMs);
       const { result } = await findGroups(reads, parameters, nowMs, null);
-      const {
-        groups,
-        others: otherGroups,
-        without: missingKeyGroup,
-        counted: accuracy,
-        summarisedFrom: coveredFromMs,
-      } = result;
+      const { groups, others: otherGroups, without: missingKeyGroup, counted: accuracy } = result;
       const ungroupedLines = [
         ...(otherGroups === null ? [] : [formatGroup('other values', otherGroups)]),
         ...(missingKeyGroup === null ? [] : [formatGroup('(not set)', missingKeyGroup)]),
       ];
       const rankingNote = isRanked && otherGroups !== null ? `only the ${groups.length} largest groups are ranked` : '';
-      const accuracyNote = [formatCountAccuracy(accuracy), describeCoverage(coveredFromMs).slice(2), rankingNote]
-        .filter((note) => note !== '')
-        .join('; ');
+      const notes = [formatCountAccuracy(accuracy), describeCoverage(result), rankingNote].filter(
+        (note) => note !== '',
+      );
+      const accuracyNote = notes.length === 0 ? '' : ` (${notes.join('; ')})`;
       if (groups.length === 0) {
         const query = parseQueryParameter(queryString);
         const isUsageKey = usageKeys.some((key) => key === groupKey);
@@ -332,23 +311,11 @@ export function createMcpServer(access: ReadAccess, options: McpOptions): McpSer
         const explanation = missingKeyGroup === null ? await explainEmptyResult(reads, query, clock.nowMs()) : [];
         const noMatchMessage =
           missingKeyGroup === null ? 'No matching spans' : `No matching span has ${toSingleLine(groupKey)}`;
-        return [
-          `${noMatchMessage} in ${describeLookback(query)}${accuracyNote === '' ? '' : ` (${accuracyNote})`}.`,
-          ...lines,
-          ...explanation,
-        ].join('\n');
+        return [`${noMatchMessage} in ${describeLookback(query)}${accuracyNote}.`, ...lines, ...explanation].join('\n');
       }
-      const lines = groups
-        .toSorted(groupOrders[sortKey])
-        .map((group) => formatGroup(JSON.stringify(toSingleLine(group.value)), group));
-      return [
-        formatList(
-          `Spans by ${toSingleLine(groupKey)}${accuracyNote === '' ? '' : ` (${accuracyNote})`}:`,
-          lines,
-          maxSeries,
-        ),
-        ...ungroupedLines,
-      ].join('\n');
+      const lines = groups.toSorted(groupOrders[sortKey]).map((group) => formatGroup(quoteName(group.value), group));
+      const title = `Spans by ${toSingleLine(groupKey)}${accuracyNote}:`;
+      return [formatList(title, lines, maxSeries), ...ungroupedLines].join('\n');
     },
   );
 
@@ -418,29 +385,20 @@ export function createMcpServer(access: ReadAccess, options: McpOptions): McpSer
     async ({ traceId: id, otherTraceId }, reader) => {
       const [firstTrace, secondTrace] = [await loadTrace(id, reader), await loadTrace(otherTraceId, reader)];
       const steps = formatStepDiff(await readTurnSteps(firstTrace.spans), await readTurnSteps(secondTrace.spans));
-      return [
-        ...firstTrace.notes,
-        ...secondTrace.notes,
-        ...steps,
-        formatTraceDiff(firstTrace.spans, secondTrace.spans),
-      ].join('\n');
+      const diff = formatTraceDiff(firstTrace.spans, secondTrace.spans);
+      return [...firstTrace.notes, ...secondTrace.notes, ...steps, diff].join('\n');
     },
   );
   return server;
 }
+
+type Coverage = Pick<GroupsResponse, 'summarisedFrom' | 'more'>;
 
 const msToNs = (ms: number): bigint => BigInt(Math.floor(ms)) * nsPerMs;
 
 const toTextResult = (body: string): { content: [{ type: 'text'; text: string }] } => ({
   content: [{ type: 'text', text: body }],
 });
-
-interface SearchResult {
-  readonly traces: readonly TraceSummary[];
-  readonly end: SearchPageEnd;
-  readonly query: Query;
-  readonly turnCollector: TurnCollector;
-}
 
 function formatCallRate({ name, kind, calls: [calls = 0], errors: [errors = 0], fineDurations }: CallSeries): string {
   const durations = mergeDurations(fineDurations);
@@ -469,7 +427,7 @@ function formatTraceSummary(
 ): string {
   if (spans === 0)
     return `- ${traceId} ${formatIsoTime(startNs)} log records only${turn === null ? '' : formatTurn(turn)}`;
-  const name = root === null ? 'no root' : `${toSingleLine(root.service)} ${JSON.stringify(toSingleLine(root.name))}`;
+  const name = root === null ? 'no root' : `${toSingleLine(root.service)} ${quoteName(root.name)}`;
   const names = services.slice(0, 8).map((service) => toSingleLine(service.name));
   return `- ${traceId} ${formatIsoTime(startNs)} ${name} ${formatDuration(durationNs)}, ${pluralize(spans, 'span')}, ${errors} failed${turn === null ? '' : formatTurn(turn)}, services: ${names.join(', ')}${services.length > names.length ? ' …' : ''}`;
 }
@@ -486,8 +444,7 @@ function formatTurn({ conversation, asked: prompt, failed, tokens, cost }: TurnO
   return parts.flatMap((part) => (part === null ? [] : `, ${part}`)).join('');
 }
 
-const quoteExcerpt = (content: string): string =>
-  quoteName(content.length > maxExcerptLength ? `${content.slice(0, maxExcerptLength)}…` : content);
+const quoteExcerpt = (content: string): string => quoteName(truncate(content, maxExcerptLength));
 
 /** For example, `12.5%`. A nonzero count is never shown as `0%`. */
 function formatPercent(count: number, total: number): string {
@@ -497,16 +454,14 @@ function formatPercent(count: number, total: number): string {
 }
 
 /** Returns a clause that gives the start of the counted range, or an empty string if the whole range was counted. */
-const describeCoverage = (coveredFromMs: number | null): string =>
-  coveredFromMs === null ? '' : `, but only since ${formatIsoTime(msToNs(coveredFromMs))} (narrow the time range)`;
+const describeCoverage = ({ summarisedFrom: coveredFromMs }: Coverage): string =>
+  coveredFromMs === null ? '' : `but only since ${formatIsoTime(msToNs(coveredFromMs))} (narrow the time range)`;
 
-const describeTruncation = (hasMore: true | undefined): string =>
-  hasMore === true ? ' (there are too many to list them all)' : '';
-
-const formatList = (title: string, lines: readonly string[], maxLines: number): string =>
-  [title, ...lines.slice(0, maxLines), ...(lines.length > maxLines ? [`… ${lines.length - maxLines} more`] : [])].join(
-    '\n',
-  );
+/** For example, `the last 1h`, followed by caveats if the result is incomplete. */
+function describeCountedRange(lookback: string, result: Coverage): string {
+  const range = [`the last ${lookback}`, describeCoverage(result)].filter((clause) => clause !== '').join(', ');
+  return result.more === true ? `${range} (there are too many to list them all)` : range;
+}
 
 function findDescendants(spans: readonly DecodedSpan[], root: DecodedSpan): DecodedSpan[] {
   const children = Map.groupBy(spans, ({ parentSpanId }) => parentSpanId);

@@ -2,16 +2,25 @@
  * gRPC framing over HTTP/2 (PROTOCOL-HTTP2.md in the gRPC project): length-prefixed messages, with the status in the
  * trailers.
  *
- * This is implemented directly on node:http2, because @grpc/grpc-js delivers only complete messages: a thousand calls
- * of 64 MiB would be in memory before the node could reject them (rule C6 in docs/protocol.md). With 64 calls of 24 MiB
- * that stall before their last byte, this implementation uses 203 MiB of memory, and grpc-js uses 1,652 MiB. Both use
- * the same CPU time.
+ * The framing is implemented directly on node:http2, because @grpc/grpc-js delivers only complete messages: a thousand
+ * calls of 64 MiB would be in memory before the node could reject them (rule C6 in docs/protocol.md). With 64 calls of
+ * 24 MiB that stall before their last byte, this implementation uses 203 MiB of memory, and grpc-js uses 1,652 MiB.
+ * Both use the same CPU time.
  */
 import { Buffer } from 'node:buffer';
 import type { ServerHttp2Stream } from 'node:http2';
 import { badRequest } from '../../common/errors.ts';
 import { pluralize } from '../../common/format.ts';
+import { type JsonObject, readObject } from '../../otlp/read-object.ts';
 import { type RpcStatus, encodeRpcStatus } from '../../otlp/responses.ts';
+import type { MessageSchema } from '../../otlp/schema.ts';
+import { WireError, WireReader } from '../../otlp/wire.ts';
+
+/** gRPC status names, indexed by status code. */
+export const grpcStatusNames =
+  'OK CANCELLED UNKNOWN INVALID_ARGUMENT DEADLINE_EXCEEDED NOT_FOUND ALREADY_EXISTS PERMISSION_DENIED RESOURCE_EXHAUSTED FAILED_PRECONDITION ABORTED OUT_OF_RANGE UNIMPLEMENTED INTERNAL UNAVAILABLE DATA_LOSS UNAUTHENTICATED'.split(
+    ' ',
+  );
 
 /** Each message is prefixed with one flag byte and a four-byte length. */
 const prefixSizeBytes = 5;
@@ -63,11 +72,19 @@ async function* readMessageBytes(
     );
 }
 
+/** Decodes the message of a call. Throws `bad-request`. */
+export function decodeRequest(schema: MessageSchema, request: Uint8Array): JsonObject {
+  try {
+    return readObject(schema, new WireReader(request));
+  } catch (error) {
+    if (error instanceof WireError) throw badRequest(`invalid ${schema.name} message: ${error.message}`);
+    throw error;
+  }
+}
+
 const msPerUnit: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_000, S: 1_000, m: 1, u: 1e-3, n: 1e-6 };
 
-/**
- * Parses a grpc-timeout header such as `500m`. Returns null if it is absent, and throws `bad-request` if it is invalid.
- */
+/** Parses a grpc-timeout header such as `500m`. Returns null if it is absent. Throws `bad-request`. */
 export function parseGrpcTimeoutMs(header: string | string[] | undefined): number | null {
   if (header === undefined) return null;
   const [, digits = '', unit = ''] = /^(\d{1,8})([HMSmun])$/.exec(String(header)) ?? [];
@@ -102,9 +119,7 @@ export function encodeGrpcFrame(message: Uint8Array): Buffer {
   return frame;
 }
 
-/**
- * Sends a unary response with status OK. Returns false if a response was already sent or the client has disconnected.
- */
+/** Sends a unary response with status OK. Returns false if one was already sent or the client has disconnected. */
 export function sendUnaryResponse(stream: ServerHttp2Stream, message: Uint8Array, metadata: Metadata = {}): boolean {
   if (!canRespond(stream)) return false;
   startResponse(stream, metadata);

@@ -1,4 +1,5 @@
 /** Converts TraceQL values to Tempo's JSON. */
+import { nsPerMinute, nsPerMs, nsPerSecond, nsPerUs } from '../../common/units.ts';
 import type { TypedAttribute } from '../../query/traceql/pipeline.ts';
 import type { Scalar } from '../../query/traceql/ast.ts';
 
@@ -28,16 +29,12 @@ export const toJsonDouble = (value: number): number | string => (Number.isFinite
 /** Formats a duration like Go's `time.Duration`: `0s`, `90ms`, `40m0s`. */
 function formatGoDuration(ns: bigint): string {
   if (ns < 0n) return `-${formatGoDuration(-ns)}`;
-  const subsecondUnits = [
-    ['ns', 1],
-    ['µs', 1e3],
-    ['ms', 1e6],
-  ] as const;
-  const subsecondUnit = subsecondUnits.findLast(([, size]) => ns >= BigInt(size));
   if (ns === 0n) return '0s';
-  if (ns < 1_000_000_000n && subsecondUnit !== undefined) return `${Number(ns) / subsecondUnit[1]}${subsecondUnit[0]}`;
-  const minutes = ns / 60_000_000_000n;
-  const seconds = `${Number(ns % 60_000_000_000n) / 1e9}s`;
+  if (ns < nsPerUs) return `${ns}ns`;
+  if (ns < nsPerMs) return `${Number(ns) / 1e3}µs`;
+  if (ns < nsPerSecond) return `${Number(ns) / 1e6}ms`;
+  const minutes = ns / nsPerMinute;
+  const seconds = `${Number(ns % nsPerMinute) / 1e9}s`;
   if (minutes === 0n) return seconds;
   const hours = minutes / 60n;
   return `${hours === 0n ? '' : `${hours}h`}${minutes % 60n}m${seconds}`;

@@ -23,15 +23,12 @@ export interface CellCounts extends Pick<
 export const cellCountsContentType = 'application/msgpack';
 const packr = new Packr({ useRecords: false });
 
-export const encodeCellCounts = ({
-  series,
-  searchedToNs,
-  isByMinute,
-  wholeFromNs,
-  isSample = false,
-  repeated = 0,
-}: SpanCounts): Buffer =>
-  packr.pack({ counts: series.counts, searchedToNs, isByMinute, wholeFromNs, isSample, repeated } satisfies CellCounts);
+export function encodeCellCounts(spanCounts: SpanCounts): Buffer {
+  const { series, searchedToNs, isByMinute, wholeFromNs, isSample = false, repeated = 0 } = spanCounts;
+  const cellCounts: CellCounts = { counts: series.counts, searchedToNs, isByMinute, wholeFromNs, isSample, repeated };
+  return packr.pack(cellCounts);
+}
+
 export const decodeCellCounts = (bytes: Buffer): CellCounts => packr.unpack(bytes) as CellCounts;
 
 interface CellCountsRequest {

@@ -11,6 +11,7 @@ import { isSameGrid, type SampleGrid, type TimeSeries } from '../../query/traceq
 import type { MetricOperand } from '../../query/traceql/ast.ts';
 import type { Freshness } from '../../service/consistency.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
+import { readRoute } from '../auth/authorizer.ts';
 import { buildFreshnessHeaders, buildResentSpansHeader } from '../query/freshness.ts';
 import { type CompatibilityRequest, type RawParameters, getStringParameter } from '../query/parameters.ts';
 import { toAnyValue, toJsonDouble } from './any-value.ts';
@@ -22,15 +23,12 @@ import {
   parseTraceqlParameter,
 } from './parameters.ts';
 import { createSearchTimeoutError, reportSearchProgress } from './progress.ts';
-import type { CountSpans, MetricRequest } from './span-counts.ts';
+import type { CountSpans, MetricRequest, SpanCounts } from './span-counts.ts';
 
 /** Maximum number of samples per series, and the target number if the request has no step. */
 const maxSamples = 10_000;
 const defaultSampleCount = 240n;
-/**
- * As in Tempo, the default step is rounded down to a multiple of the first of these units that is shorter than the
- * step.
- */
+/** As in Tempo, the default step is rounded down to a multiple of the first of these units that it exceeds. */
 const stepUnitsNs = [3_600_000n, 300_000n, 60_000n, 15_000n, 5_000n, 1_000n].map((ms) => ms * nsPerMs);
 /** The rounding unit for ranges shorter than a minute. */
 const shortRangeStepUnitNs = 50n * nsPerMs;
@@ -84,7 +82,6 @@ export async function tempoMetricRoutes(
       metrics: reportCompleteness(reply, store.id, { searchedToNs: null, ...result, time }),
     };
   };
-  const readRoute = { config: { role: 'read' } } as const;
 
   server.get<CompatibilityRequest>('/api/metrics/query_range', readRoute, async (request, reply) => {
     const metricRequest = parseMetricRequest(request.query, (time, isByMinute) => {
@@ -108,15 +105,10 @@ export async function tempoMetricRoutes(
   });
 }
 
-interface MetricResult extends Freshness, SearchProgress {
+interface MetricResult extends Freshness, SearchProgress, Pick<SpanCounts, 'isByMinute' | 'isSample' | 'repeated'> {
   readonly series: readonly TimeSeries[];
   /** True if some series were omitted. */
   readonly hasMore: boolean;
-  /** True if the steps are whole minutes. */
-  readonly isByMinute: boolean;
-  readonly isSample?: boolean;
-  /** Number of spans that may have been counted twice because they were resent. */
-  readonly repeated?: number;
 }
 
 /** Evaluates a metric, or an arithmetic expression over metrics. */
@@ -132,11 +124,9 @@ async function evaluateMetric(
   }
   const { left: leftOperand, right: rightOperand } = metric;
   if (typeof leftOperand !== 'object' || typeof rightOperand !== 'object') {
-    const result = await evaluateMetric(
-      countSpans,
-      (typeof leftOperand === 'object' ? leftOperand : rightOperand) as MetricOperand,
-      getGrid,
-    );
+    // One operand is a constant.
+    const metricOperand = (typeof leftOperand === 'object' ? leftOperand : rightOperand) as MetricOperand;
+    const result = await evaluateMetric(countSpans, metricOperand, getGrid);
     const resolveOperand = (operand: typeof leftOperand) => (typeof operand === 'object' ? result.series : operand);
     return { ...result, series: calculateSeries(metric, resolveOperand(leftOperand), resolveOperand(rightOperand)) };
   }
@@ -188,7 +178,7 @@ const formatValue = (value: number): object => (value === 0 ? {} : { value: toJs
 
 const formatRangeSeries = (series: TimeSeries): object => ({
   labels: formatLabels(series),
-  samples: series.samples.map(({ atNs, value }) => ({ timestampMs: String(atNs / 1_000_000n), ...formatValue(value) })),
+  samples: series.samples.map(({ atNs, value }) => ({ timestampMs: String(atNs / nsPerMs), ...formatValue(value) })),
 });
 
 const formatInstantSeries = (series: TimeSeries): object => ({

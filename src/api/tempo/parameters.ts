@@ -1,16 +1,14 @@
 /** Parses the query parameters of Tempo's API. All functions throw `bad-request` for invalid input. */
 import { badRequest } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
-import { nsPerSecond } from '../../common/units.ts';
-import type { TimeRangeNs } from '../../query/time-range.ts';
+import { nsPerHour, nsPerMs, nsPerSecond } from '../../common/units.ts';
+import { allTime, type TimeRangeNs } from '../../query/time-range.ts';
 import { parseTraceql } from '../../query/traceql/parse.ts';
 import type { TraceqlQuery } from '../../query/traceql/ast.ts';
 import { parseTraceqlDuration, TraceqlError, unquoteString } from '../../query/traceql/lexer.ts';
 import { type RawParameters, getStringParameter } from '../query/parameters.ts';
 import { parseRequestTime } from '../query/time-range.ts';
 
-/** The end of an unbounded range. The current time would not do, because a sender's clock can be hours ahead. */
-const endOfTimeNs = 2n ** 64n - 1n;
 const defaultTraceLimit = 20;
 const defaultSpansPerSet = 3;
 const maxSpansPerSet = 100;
@@ -28,10 +26,7 @@ export interface TempoTimeRange {
   readonly endNs: bigint;
 }
 
-/**
- * Parses RFC 3339, or a Unix time whose unit is inferred from its length. Returns null if the parameter is absent,
- * empty or 0.
- */
+/** Parses RFC 3339, or a Unix time whose unit is inferred from its length. Returns null if it is absent, empty or 0. */
 function parseTimestampNs(query: RawParameters, name: string): bigint | null {
   const text = getStringParameter(query, name);
   if (text === null || /^0+$/.test(text)) return null;
@@ -52,12 +47,8 @@ export function parseTempoDurationNs(name: string, text: string): bigint {
 
 /** Returns the time range of a search or trace lookup, or null if the request specifies none. */
 export function parseOptionalTimeRange(query: RawParameters, nowMs: number): TempoTimeRange | null {
-  const [startNs, endNs, sinceNs] = [
-    parseTimestampNs(query, 'start'),
-    parseTimestampNs(query, 'end'),
-    parseSinceNs(query),
-  ];
-  if (sinceNs !== null) return parseMetricTimeRange(query, nowMs);
+  const [startNs, endNs] = [parseTimestampNs(query, 'start'), parseTimestampNs(query, 'end')];
+  if (parseSinceNs(query) !== null) return parseMetricTimeRange(query, nowMs);
   if (startNs === null && endNs === null) return null;
   if (startNs === null || endNs === null) throw badRequest('start and end must be specified together');
   return validateRange(query, { startNs, endNs });
@@ -65,10 +56,10 @@ export function parseOptionalTimeRange(query: RawParameters, nowMs: number): Tem
 
 /** Applies Tempo's defaults: `end` = now, `since` = 1h, and `start` = min(`end`, now) - `since`. */
 export function parseMetricTimeRange(query: RawParameters, nowMs: number): TempoTimeRange {
-  const nowNs = BigInt(Math.floor(nowMs)) * 1_000_000n;
+  const nowNs = BigInt(Math.floor(nowMs)) * nsPerMs;
   const endNs = parseTimestampNs(query, 'end') ?? nowNs;
   const startNs =
-    parseTimestampNs(query, 'start') ?? (endNs < nowNs ? endNs : nowNs) - (parseSinceNs(query) ?? 3_600n * nsPerSecond);
+    parseTimestampNs(query, 'start') ?? (endNs < nowNs ? endNs : nowNs) - (parseSinceNs(query) ?? nsPerHour);
   // Grafana truncates both bounds to whole seconds, which can make them equal.
   const isWithinOneSecond = startNs === endNs && endNs % nsPerSecond === 0n;
   return validateRange(query, {
@@ -89,7 +80,8 @@ function validateRange(query: RawParameters, time: TempoTimeRange): TempoTimeRan
  */
 export function parseSearchTimeRange(query: RawParameters, nowMs: number): TimeRangeNs {
   const time = parseOptionalTimeRange(query, nowMs);
-  if (time === null) return { fromNs: 0n, toNs: endOfTimeNs };
+  // The range must not end now, because a sender's clock can be hours ahead.
+  if (time === null) return allTime;
   return { fromNs: time.startNs, toNs: (time.endNs / nsPerSecond + 1n) * nsPerSecond - 1n };
 }
 
@@ -134,18 +126,7 @@ export function translateLegacySearch(query: RawParameters): string | null {
   return conditions.length === 0 ? null : `{ ${conditions.join(' && ')} }`;
 }
 
-const reservedParameters = [
-  'q',
-  'tags',
-  'minDuration',
-  'maxDuration',
-  'limit',
-  'spss',
-  'start',
-  'end',
-  'since',
-  'consistency',
-];
+const reservedParameters = 'q tags minDuration maxDuration limit spss start end since consistency'.split(' ');
 
 /** Early Grafana versions send each tag as a separate parameter, and never send a time range. */
 function translateTagParameters(query: RawParameters): string[] {
@@ -168,10 +149,7 @@ function translateTags(text: string): string[] {
   return [...conditions.values()];
 }
 
-/**
- * Returns the input unchanged if it has an invalid escape: users often type Windows paths without doubling the
- * backslash.
- */
+/** Keeps a value with an invalid escape as is, because users often type Windows paths with single backslashes. */
 function unescapeTagValue(quotedValue: string): string {
   try {
     return unquoteString(`"${quotedValue}"`, 0);

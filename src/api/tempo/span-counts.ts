@@ -58,14 +58,10 @@ export const createSpanCounter = (reads: Pick<NodeReadApi, 'searches' | 'statist
     // Without a span condition the metric was evaluated on assembled traces, which hold no duplicate spans.
     if (condition === null) return counts;
     const time = getGridTimeRange(getGrid(counts.isByMinute));
-    const { repeated: resentSpanCount } = await reads.searches.withSearchView(
-      limits.searchStreamMs,
-      null,
-      async (view) => ({
-        repeated: await countResentSpans({ condition, time }, view),
-      }),
-    );
-    return { ...counts, repeated: resentSpanCount };
+    const { resentCount } = await reads.searches.withSearchView(limits.searchStreamMs, null, async (view) => ({
+      resentCount: await countResentSpans({ condition, time }, view),
+    }));
+    return { ...counts, repeated: resentCount };
   };
 };
 
@@ -80,32 +76,22 @@ const createCounterWithoutResendCheck =
     const aggregator = new MetricAggregator(spans, metric, minuteGrid);
     const { usesRollups } = aggregator;
     const grid = getGrid(false);
+    /** `measured` is null if the scan was skipped because it would be too expensive. */
+    const scanUnless = (timeoutMs: number, isTooExpensive: (view: Parameters<typeof measureSpans>[3]) => boolean) =>
+      searches.withSearchView(timeoutMs, null, async (view) => ({
+        measured: isTooExpensive(view) ? null : await measureSpans(spans, metric, grid, view),
+      }));
     const scanWithinBudget = (maxBytes: number) =>
-      searches.withSearchView(
-        limits.searchStreamMs,
-        null,
-        async (view): Promise<{ readonly measured: MetricResult | null }> => ({
-          measured:
-            estimateScanBytes(getGridTimeRange(grid), view) > maxBytes
-              ? null
-              : await measureSpans(spans, metric, grid, view),
-        }),
-      );
+      scanUnless(limits.searchStreamMs, (view) => estimateScanBytes(getGridTimeRange(grid), view) > maxBytes);
     const exactScan = await scanWithinBudget(usesRollups ? limits.countedBytesMax : Infinity);
     if (exactScan.measured !== null)
       return { ...exactScan, ...exactScan.measured, isByMinute: false, wholeFromNs: exactScan.measured.searchedToNs };
     const condition = grid.stepNs < nsPerMinute ? getMetricSpanCondition(spans, metric) : null;
     if (usesRollups && condition !== null) {
       const maxBytes = subMinuteScanBudgetFactor * limits.countedBytesMax;
-      const { measured, ...scanFreshness } = await searches.withSearchView(
+      const { measured, ...scanFreshness } = await scanUnless(
         limits.searchStreamMs - limits.sampleMs,
-        null,
-        async (view) => ({
-          measured:
-            estimateMeasureBytes(spans, metric, grid, view) > maxBytes
-              ? null
-              : await measureSpans(spans, metric, grid, view),
-        }),
+        (view) => estimateMeasureBytes(spans, metric, grid, view) > maxBytes,
       );
       if (measured?.searchedToNs === null)
         return { ...scanFreshness, ...measured, isByMinute: false, wholeFromNs: null };
@@ -116,11 +102,8 @@ const createCounterWithoutResendCheck =
       return { ...freshness, ...sampledResult, searchedToNs: null, isByMinute: false, wholeFromNs: null };
     }
     if (usesRollups) {
-      const {
-        isDecided,
-        summarisedFrom: coveredFromMs,
-        ...freshness
-      } = await statistics.aggregateRollups(null, toMinuteSteps(minuteGrid), aggregator);
+      const rollupResult = await statistics.aggregateRollups(null, toMinuteSteps(minuteGrid), aggregator);
+      const { isDecided, summarisedFrom: coveredFromMs, ...freshness } = rollupResult;
       const searchedToNs = coveredFromMs === null ? null : BigInt(coveredFromMs) * nsPerMs;
       if (isDecided)
         return { ...freshness, series: aggregator.result(), searchedToNs, isByMinute: true, wholeFromNs: null };

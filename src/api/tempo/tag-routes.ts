@@ -1,6 +1,4 @@
-/**
- * Lists attribute names and values for Grafana's autocompletion, in both the v2 format and the format used before 2024.
- */
+/** Lists attribute names and values for Grafana's autocompletion, in the v2 format and the one used before 2024. */
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { badRequest, QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
@@ -14,6 +12,7 @@ import { TraceqlError } from '../../query/traceql/lexer.ts';
 import { toExactCondition, translateTraceqlExpression } from '../../query/traceql/translate.ts';
 import { parseIncompleteQuery } from '../../query/traceql/incomplete-query.ts';
 import type { ApiOptions } from '../api-options.ts';
+import { readRoute } from '../auth/authorizer.ts';
 import { buildFreshnessHeaders } from '../query/freshness.ts';
 import { type RawParameters, getStringParameter } from '../query/parameters.ts';
 import { markPartial } from '../query/partial-list.ts';
@@ -26,7 +25,6 @@ interface TagValuesRequest extends TagNamesRequest {
   Params: { tag?: string; '*'?: string };
 }
 
-const readRoute = { config: { role: 'read' } } as const;
 const maxListLength = 5_000;
 const intrinsicTags = [...Object.keys(intrinsics), ...Object.keys(intrinsicAliases)]
   .filter((name) => !name.startsWith('nestedSet') && name !== 'span:childCount')
@@ -67,7 +65,7 @@ export async function tagListingRoutes(
     const time = parseSearchTimeRange(query, clock.nowMs());
     const limit = parseListLimit(query);
     const { searches } = store.getScopedReadApi(principal);
-    return searches.withSearchView(limits.sampleMs, null, async (view) => {
+    const result = await searches.withSearchView(limits.sampleMs, null, async (view) => {
       const hasNames = scope !== 'trace' && scope !== 'intrinsic';
       const names = hasNames
         ? await listTagNames(parsePartialCondition(query), time, view, (reason) => markPartial(reply, reason))
@@ -79,11 +77,13 @@ export async function tagListingRoutes(
           ? [{ name, tags: [...tags].toSorted().slice(0, limit) }]
           : [],
       );
-      return { scopes: tagScopes.toSorted((a, b) => (a.name < b.name ? -1 : 1)) };
+      return { tagScopes };
     });
+    void reply.headers(buildFreshnessHeaders(store.id, result));
+    return result.tagScopes.toSorted((a, b) => (a.name < b.name ? -1 : 1));
   };
   /** Returns the values of the first field that has any. */
-  const listValues = (
+  const listValues = async (
     { query, principal }: FastifyRequest<TagNamesRequest>,
     reply: FastifyReply,
     fields: readonly TraceqlField[],
@@ -95,21 +95,21 @@ export async function tagListingRoutes(
       onPartial: (reason: string) => markPartial(reply, reason),
     };
     const { searches } = store.getScopedReadApi(principal);
-    return searches.withSearchView(limits.sampleMs, null, async (view) => {
+    const result = await searches.withSearchView(limits.sampleMs, null, async (view) => {
       let values: readonly Scalar[] = [];
       for (const field of fields) if (values.length === 0) values = await listTagValues({ ...listing, field }, view);
       return { values };
     });
+    void reply.headers(buildFreshnessHeaders(store.id, result));
+    return result.values;
   };
 
-  server.get<TagNamesRequest>('/api/v2/search/tags', readRoute, async (request, reply) => {
-    const { scopes: tagScopes, ...freshness } = await listNames(request, reply);
-    void reply.headers(buildFreshnessHeaders(store.id, freshness));
-    return { scopes: tagScopes, metrics: {} };
-  });
+  server.get<TagNamesRequest>('/api/v2/search/tags', readRoute, async (request, reply) => ({
+    scopes: await listNames(request, reply),
+    metrics: {},
+  }));
   server.get<TagNamesRequest>('/api/search/tags', readRoute, async (request, reply) => {
-    const { scopes: tagScopes, ...freshness } = await listNames(request, reply);
-    void reply.headers(buildFreshnessHeaders(store.id, freshness));
+    const tagScopes = await listNames(request, reply);
     const includesIntrinsics = getStringParameter(request.query, 'scope') === 'intrinsic';
     const tags = tagScopes
       .filter(({ name }) => includesIntrinsics || name !== 'intrinsic')
@@ -118,8 +118,7 @@ export async function tagListingRoutes(
   });
   addTagValuesRoute<RawParameters>(server, '/api/v2/search/tag', async (tag, request, reply) => {
     const fields = parseFields(tag);
-    const { values, ...freshness } = await listValues(request, reply, fields);
-    void reply.headers(buildFreshnessHeaders(store.id, freshness));
+    const values = await listValues(request, reply, fields);
     const isKeyword = fields.some(({ type }) => type === 'status' || type === 'kind');
     const typedValues = values.map((value) => ({
       type: isKeyword ? 'keyword' : typeNames[typeof value],
@@ -134,8 +133,7 @@ export async function tagListingRoutes(
       isStatus || Object.hasOwn(intrinsics, tag)
         ? parseFields(isStatus ? 'status' : tag)
         : getNameVariants(tag).map(toAttributeField);
-    const { values, ...freshness } = await listValues(request, reply, fields);
-    void reply.headers(buildFreshnessHeaders(store.id, freshness));
+    const values = await listValues(request, reply, fields);
     // A status code is the status's index in `statuses`.
     const codes = isStatus ? statuses.map((_, code) => String(code)) : [];
     return { tagValues: [...new Set([...codes, ...values.map(formatScalar)])].toSorted(), metrics: {} };

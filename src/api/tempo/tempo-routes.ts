@@ -13,6 +13,7 @@ import { limits } from '../../common/limits.ts';
 import { findTraces } from '../../query/traceql/find-traces.ts';
 import { createErrorHandler } from '../http/error-responses.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
+import { publicRoute, readRoute } from '../auth/authorizer.ts';
 import { buildFreshnessHeaders } from '../query/freshness.ts';
 import { type CompatibilityRequest, getStringParameter } from '../query/parameters.ts';
 import { tempoMetricRoutes } from './metric-routes.ts';
@@ -30,9 +31,6 @@ import { traceByIdRoutes } from './trace-by-id.ts';
 
 /** The Tempo version that Quorate reports. Grafana releases from 2024 would switch to gRPC for 2.2 or later. */
 const reportedTempoVersion = '2.1.0';
-
-const publicRoute = { config: { role: 'open' } } as const;
-const readRoute = { config: { role: 'read' } } as const;
 
 export async function tempoRoutes(server: FastifyInstance, options: ApiOptions): Promise<void> {
   // `options` carries this plugin's prefix, which nested plugins must not apply again.
@@ -90,8 +88,8 @@ const missingRootName = '<root span not yet received>';
 const maxDurationMs = 2 ** 32 - 1;
 
 /**
- * Formats a trace as in Tempo's SearchResponse. Grafana rejects a response with unknown fields. `includesSpanSets` is false for
- * requests that select no spans.
+ * Formats a trace as in Tempo's SearchResponse. Grafana rejects a response with unknown fields. `includesSpanSets` is
+ * false for requests that select no spans.
  */
 function formatTrace({ summary, sets }: TraceqlResult, includesSpanSets: boolean): object {
   const { traceId, root, startNs, durationNs, services } = summary;

@@ -10,6 +10,7 @@ import { encodeBytesField, makeTag, wireTypes } from '../../otlp/wire.ts';
 import type { PageCursor } from '../../service/lookup.ts';
 import type { TraceReadResult, TraceReadApi } from '../../service/trace-store.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
+import { readRoute } from '../auth/authorizer.ts';
 import { sendStream, onDisconnect } from '../http/streaming.ts';
 import { buildFreshnessHeaders } from '../query/freshness.ts';
 import { type CompatibilityRequest, parseTraceId } from '../query/parameters.ts';
@@ -18,6 +19,7 @@ import { parseOptionalTimeRange } from './parameters.ts';
 
 /** The `PARTIAL` status of Tempo's TraceByIDResponse. */
 const partialStatus = 1;
+
 export async function traceByIdRoutes(
   server: FastifyInstance,
   { clock, json, store }: Pick<ApiOptions, 'clock' | 'json'> & QueryDeps,
@@ -40,14 +42,12 @@ export async function traceByIdRoutes(
     if (request.headers.accept?.includes('protobuf') === true)
       return reply.type('application/protobuf').send(isV2 ? encodeV2Response(trace, gap?.message ?? null) : trace);
     const v2Suffix = gap === null ? '}' : `,"status":"PARTIAL","message":${JSON.stringify(gap.message)}}`;
-    const [prefix, suffix] = isV2 ? ['{"trace":', v2Suffix] : ['', ''];
-    if (trace.length === 0) return reply.type('application/json').send(`${prefix}{}${suffix}`);
+    if (trace.length === 0) return reply.type('application/json').send(`{"trace":{}${v2Suffix}`);
     const body = await json.encode(trace);
     const chunks = typeof body === 'string' ? [Buffer.from(body)] : body;
-    void reply.type('application/json');
-    return sendStream(reply, wrapJson(chunks, isV2 ? null : 'batches', prefix, suffix));
+    const [opening, suffix] = isV2 ? ['{"trace":{"resourceSpans"', v2Suffix] : ['{"batches"', ''];
+    return sendStream(reply.type('application/json'), wrapJson(chunks, opening, suffix));
   };
-  const readRoute = { config: { role: 'read' } } as const;
   server.get<CompatibilityRequest>('/api/v2/traces/:traceId', readRoute, (request, reply) =>
     respond(request, reply, true),
   );
@@ -56,55 +56,46 @@ export async function traceByIdRoutes(
   );
 }
 
+/** Why a trace is incomplete. */
 interface TraceGap {
   /** The value of the `quorate-partial` header. */
   readonly reason: string;
   readonly message: string;
 }
 
+const sizeGap: TraceGap = {
+  reason: 'page',
+  message:
+    'This trace is too large for Grafana: only its first spans are shown. Open it in the Quorate UI to see the whole trace.',
+};
+const expiryGap: TraceGap = { reason: 'expired', message: 'Part of this trace has expired.' };
+
 async function readAllPages(
   reads: TraceReadApi,
   traceId: Uint8Array,
-): Promise<{
-  readonly trace: Uint8Array;
-  readonly gap: TraceGap | null;
-  readonly lastPage: TraceReadResult;
-}> {
+): Promise<{ readonly trace: Uint8Array; readonly gap: TraceGap | null; readonly lastPage: TraceReadResult }> {
   const pages: Uint8Array[] = [];
   let totalBytes = 0;
   let hasExpired = false;
-  let archiveGap: string | null = null;
+  let archiveGap: TraceGap | null = null;
   let cursor: PageCursor | null = null;
   for (;;) {
     const page = await reads.read(traceId, null, { after: cursor, contents: 'both' });
     if (page.trace !== null) pages.push(page.trace);
     totalBytes += page.trace?.length ?? 0;
     hasExpired ||= page.expired;
-    if (page.lacksArchive === true) archiveGap = describeArchiveGap(page.skippedFiles ?? []);
+    if (page.lacksArchive === true)
+      archiveGap = { reason: 'archive', message: describeArchiveGap(page.skippedFiles ?? []) };
     cursor = page.next;
     if (cursor !== null && totalBytes < limits.tempoTraceBytesMax) {
       page.release();
       continue;
     }
-    const gap =
-      cursor !== null
-        ? {
-            reason: 'page',
-            message:
-              'This trace is too large for Grafana: only its first spans are shown. Open it in the Quorate UI to see the whole trace.',
-          }
-        : archiveGap !== null
-          ? { reason: 'archive', message: archiveGap }
-          : hasExpired
-            ? { reason: 'expired', message: 'Part of this trace has expired.' }
-            : null;
+    const gap = cursor !== null ? sizeGap : (archiveGap ?? (hasExpired ? expiryGap : null));
     const joinedPages = await reads.executor.run(joinRecords(pages));
     // Concatenating protobuf messages concatenates their repeated fields.
-    return {
-      trace: pages.length === 1 ? (joinedPages[0] as Uint8Array) : Buffer.concat(joinedPages),
-      gap,
-      lastPage: page,
-    };
+    const trace = pages.length === 1 ? (joinedPages[0] as Uint8Array) : Buffer.concat(joinedPages);
+    return { trace, gap, lastPage: page };
   }
 }
 
@@ -117,21 +108,15 @@ function encodeV2Response(trace: Uint8Array, message: string | null): Uint8Array
   ]);
 }
 
-/** Wraps OTLP JSON in a prefix and a suffix. A non-null `key` replaces the leading key `resourceSpans`. */
+/** Replaces the opening of OTLP JSON, up to and including its first key, and appends `suffix`. */
 async function* wrapJson(
   chunks: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
-  key: string | null,
-  prefix: string,
+  opening: string,
   suffix: string,
 ): AsyncGenerator<Uint8Array, void, void> {
   let isFirst = true;
   for await (const chunk of chunks) {
-    if (isFirst && key !== null) yield Buffer.from(`{"${key}"`);
-    yield isFirst && key !== null
-      ? chunk.subarray('{"resourceSpans"'.length)
-      : isFirst
-        ? Buffer.concat([Buffer.from(prefix), chunk])
-        : chunk;
+    yield isFirst ? Buffer.concat([Buffer.from(opening), chunk.subarray('{"resourceSpans"'.length)]) : chunk;
     isFirst = false;
   }
   yield Buffer.from(suffix);

@@ -2,7 +2,7 @@
  * Encodes stored spans as Zipkin JSON: string tags, times in microseconds, and lowercase names. Span IDs shared by a
  * client and a server span are kept.
  */
-import { statusCode } from '../../otlp/constants.ts';
+import { spanKind, statusCode } from '../../otlp/constants.ts';
 import { nsPerUs } from '../../common/units.ts';
 import { type AttributeValue, type DecodedEvent, type DecodedSpan, iterateSpans } from '../../otlp/read-trace.ts';
 import { formatAttributeValue, formatValueAsJson } from '../../otlp/format-value.ts';
@@ -10,7 +10,6 @@ import { shortenTraceId } from '../jaeger/v1-trace.ts';
 import { zipkinKinds } from './translate-spans.ts';
 
 const kindNames = new Map<number, string>(Object.entries(zipkinKinds).map(([name, kind]) => [kind, name]));
-const internalKind = 1;
 const statusNames = ['', 'OK', 'ERROR'] as const;
 
 /** Attributes that map to fields of a Zipkin endpoint. Where several keys are listed, the first one present is used. */
@@ -74,7 +73,7 @@ function buildTags(
     'otel.scope.version': scope.version,
     'otel.status_code': statusNames[status.code] ?? '',
     'otel.status_description': status.message,
-    'span.kind': kind === internalKind ? 'internal' : '',
+    'span.kind': kind === spanKind.internal ? 'internal' : '',
     error: status.code === statusCode.error ? 'true' : '',
   };
   // Assigning to a plain object would drop a key named `__proto__`.

@@ -43,11 +43,9 @@ export async function zipkinIngestRoutes(
       // rejected. Reporters ignore the body of a 202; it is there for humans.
       if (rejectedSpans > 0 && rejectedSpans >= totalSpanCount) throw badRequest(message);
       void reply.code(202).header('quorate-mode', mode);
-      if (rejectedSpans === 0)
-        return await (message === '' ? reply.send() : reply.type('text/plain').send(`${message}\n`));
-      return await reply
-        .type('text/plain')
-        .send(`${rejectedSpans} of ${totalSpanCount} spans were not stored: ${message}\n`);
+      const text =
+        rejectedSpans === 0 ? message : `${rejectedSpans} of ${totalSpanCount} spans were not stored: ${message}`;
+      return await (text === '' ? reply.send() : reply.type('text/plain').send(`${text}\n`));
     } catch (error) {
       discardBody(raw, limits.requestBytesMax);
       throw error;

@@ -30,4 +30,5 @@ export const zipkinSpan = defineMessage('Span', [
   scalarField(13, 'shared', 'bool'),
 ]);
 
+/** The request body. Only tests encode it: the server decodes each span on its own, to reject only malformed ones. */
 export const listOfSpans = defineMessage('ListOfSpans', [repeatedMessageField(1, 'spans', zipkinSpan)]);

@@ -4,11 +4,12 @@
  */
 import { badRequest } from '../../common/errors.ts';
 import { dayMs, nsPerMs, nsPerUs } from '../../common/units.ts';
+import { statusCode } from '../../otlp/constants.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
-import type { SpanCondition, StringTest, TraceCondition } from '../../query/language/query.ts';
+import { everySpan, type SpanCondition, type StringTest, type TraceCondition } from '../../query/language/query.ts';
 import type { TimeRangeNs } from '../../query/time-range.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
-import { anySpanCondition, withSpanPredicate } from '../jaeger/search.ts';
+import { withSpanPredicate } from '../jaeger/search.ts';
 import { searchUnpaged, type UnpagedSearchResult } from '../query/unpaged-search.ts';
 import type { ListingService } from '../query/listings.ts';
 import { type RawParameters, getPositiveParameter, getStringParameter } from '../query/parameters.ts';
@@ -98,9 +99,13 @@ function parseNameFilter(query: RawParameters, name: string): string | null {
   return text === 'all' && name !== 'serviceName' ? null : text;
 }
 
+/** Returns the stored service names that equal `service`, ignoring case. */
+export const findStoredNames = async (service: string, listings: ListingService): Promise<string[]> =>
+  (await listings.listServices()).filter((name) => name.toLowerCase() === service.toLowerCase());
+
 /** Matches every stored spelling of the service name, because the index is case-sensitive. */
 async function buildServiceCondition(service: string, listings: ListingService): Promise<SpanCondition> {
-  const storedNames = (await listings.listServices()).filter((name) => name.toLowerCase() === service);
+  const storedNames = await findStoredNames(service, listings);
   return {
     kind: 'or',
     operands: [...new Set([service, ...storedNames])].map((text) => ({
@@ -139,14 +144,14 @@ function parseAnnotationQuery(query: RawParameters): SpanCondition[] {
 /** Annotations are not indexed, so matching one requires decoding the span. */
 const buildAnnotationCondition = (value: string): SpanCondition =>
   withSpanPredicate(
-    anySpanCondition,
+    everySpan,
     ({ events }) => events.some((event) => event.name === value || formatAnnotation(event) === value),
     everyRecord,
   );
 
 /** Zipkin presents a span's status as tags. Returns the status code that the tag denotes, or null. */
 function parseStatusTag(key: string, text: string | null): number | null {
-  if (key === 'error' && (text === null || text === 'true')) return 2;
+  if (key === 'error' && (text === null || text === 'true')) return statusCode.error;
   if (key !== 'otel.status_code' || text === null) return null;
   // The OpenTelemetry Collector writes STATUS_CODE_ERROR.
   const status = ['', 'OK', 'ERROR'].indexOf(text.replace('STATUS_CODE_', ''));

@@ -3,7 +3,7 @@
  * OpenTelemetry Collector, so that `encode-spans.ts` can reconstruct the original span.
  */
 import { isIPv4, isIPv6 } from 'node:net';
-import { statusCode } from '../../otlp/constants.ts';
+import { spanKind, statusCode } from '../../otlp/constants.ts';
 import { badRequest } from '../../common/errors.ts';
 import { nsPerMs, nsPerUs } from '../../common/units.ts';
 import { tracesData } from '../../otlp/schema.ts';
@@ -25,7 +25,7 @@ import { zipkinSpan } from './messages.ts';
 /** Maps Zipkin's span kinds, in protobuf enum order, to OTLP kind numbers. */
 export const zipkinKinds = { CLIENT: 3, SERVER: 2, PRODUCER: 4, CONSUMER: 5 } as const;
 const kindNames = [undefined, ...Object.keys(zipkinKinds)];
-const kindsByName = new Map<unknown, number>([...Object.entries(zipkinKinds), ['INTERNAL', 1]]);
+const kindsByName = new Map<unknown, number>([...Object.entries(zipkinKinds), ['INTERNAL', spanKind.internal]]);
 const maxPort = 65_535;
 /** The latest time that fits in a signed 64-bit integer. */
 const maxTimeNs = 2n ** 63n - 1n;
@@ -133,10 +133,7 @@ const isV1Span = (span: unknown): boolean =>
   ('binaryAnnotations' in span ||
     getObjectArrayField(span, 'annotations').some((annotation) => 'endpoint' in annotation));
 
-/**
- * Returns why the span must be rejected, or null if it is valid. Only IDs are checked: any other invalid field is
- * ignored.
- */
+/** Returns why the span must be rejected, or null. Only IDs are checked: any other invalid field is ignored. */
 function validateSpan(span: unknown): readonly [reason: SpanRejectionReason, message: string] | null {
   if (!isObject(span)) return ['trace-id', 'a span must be an object, such as {"traceId": ..., "id": ...}'];
   const describeInvalidId = (name: string, digitCount: number): string =>
@@ -194,7 +191,7 @@ function deriveStatus(tags: ReadonlyMap<string, string>): JsonObject {
   const error = tags.get('error');
   // Some exporters write the numeric code, or the Collector's name for it.
   const code = tags.get('otel.status_code')?.replace('STATUS_CODE_', '') ?? '';
-  if (['OK', '1'].includes(code)) return { status: { code: 1 } };
+  if (['OK', '1'].includes(code)) return { status: { code: statusCode.ok } };
   if ((error === undefined || error === 'false') && !['ERROR', '2'].includes(code)) return {};
   // Each tag that is copied here must be in the redactor's `statusSourceKeys`.
   const message = tags.get('otel.status_description') ?? (error === 'true' ? '' : (error ?? ''));

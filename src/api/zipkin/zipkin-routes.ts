@@ -4,7 +4,7 @@ import { badRequest, QuorateError } from '../../common/errors.ts';
 import { dayMs } from '../../common/units.ts';
 import { createErrorHandler } from '../http/error-responses.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
-import type { Principal } from '../auth/authorizer.ts';
+import { type Principal, publicRoute, readRoute } from '../auth/authorizer.ts';
 import { sendJsonStream } from '../http/streaming.ts';
 import { setSearchHeaders } from '../query/unpaged-search.ts';
 import { ListingService } from '../query/listings.ts';
@@ -15,10 +15,9 @@ import {
   getRequiredParameter,
 } from '../query/parameters.ts';
 import { type OpenedTrace, openFoundTraces, openTraces, FullTraceReader } from '../query/full-trace-reader.ts';
-import { findZipkinTraces, parseZipkinSearch } from './search.ts';
+import { findStoredNames, findZipkinTraces, parseZipkinSearch } from './search.ts';
 import { encodeZipkinSpans } from './encode-spans.ts';
 
-const readRoute = { config: { role: 'read' } } as const;
 /** The configuration that Lens fetches on startup. */
 const lensSettings = {
   environment: '',
@@ -42,11 +41,8 @@ export async function zipkinRoutes(
   /** Lowercases, deduplicates and sorts the names, and drops empty ones. */
   const normalizeNames = (names: readonly string[]): string[] =>
     [...new Set(names.map((name) => name.toLowerCase()))].filter((name) => name !== '').toSorted();
-  /** Returns the stored service names that equal `service`, ignoring case. */
-  const findStoredNames = async (service: string, listings: ListingService): Promise<string[]> =>
-    (await listings.listServices()).filter((name) => name.toLowerCase() === service.toLowerCase());
 
-  server.get('/config.json', { config: { role: 'open' } }, async () => lensSettings);
+  server.get('/config.json', publicRoute, async () => lensSettings);
   server.get<CompatibilityRequest>('/api/v2/services', readRoute, async ({ principal }, reply) =>
     normalizeNames(await createListingService(principal, reply).listServices()),
   );
@@ -59,9 +55,8 @@ export async function zipkinRoutes(
   server.get<CompatibilityRequest>('/api/v2/remoteServices', readRoute, async ({ query, principal }, reply) => {
     const listings = createListingService(principal, reply);
     const storedNames = await findStoredNames(getRequiredParameter(query, 'serviceName'), listings);
-    return normalizeNames(
-      (await Promise.all(storedNames.map((service) => listings.listRemoteServices(service)))).flat(),
-    );
+    const remoteServices = await Promise.all(storedNames.map((service) => listings.listRemoteServices(service)));
+    return normalizeNames(remoteServices.flat());
   });
   server.get<CompatibilityRequest>('/api/v2/autocompleteKeys', readRoute, async ({ principal }, reply) =>
     createListingService(principal, reply).listAttributes(),
