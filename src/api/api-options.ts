@@ -1,3 +1,5 @@
+/** The dependencies that the servers and route plugins receive. */
+import type { FastifyPluginAsync } from 'fastify';
 import type { Archive } from '../archive/archive.ts';
 import type { DeletionService } from '../service/deletion/deletions.ts';
 import type { ClusterAdmin } from '../replication/cluster-admin.ts';
@@ -17,7 +19,6 @@ import type { EventLoopMonitor } from './metrics/loop-delay.ts';
 import type { ServerMetrics } from './metrics/server-metrics.ts';
 import type { PriceList } from './prices/prices.ts';
 import type { SelfTracer } from './self-traces/self-traces.ts';
-import type { SignInPlugin } from './auth/sign-in/sign-in-plugin.ts';
 import type { TenantRegistry } from './auth/tenant-registry.ts';
 
 /** Dependencies of the HTTP and gRPC servers, on both a node and a gateway. */
@@ -43,7 +44,7 @@ export interface ServerOptions {
   /** Rate-limited log of client errors. */
   readonly warnings: ClientWarnings;
   /** The sign-in routes. Undefined if sign-in is not configured. */
-  readonly signInRoutes?: SignInPlugin | undefined;
+  readonly signInRoutes?: FastifyPluginAsync<{ readonly audit: AuditLog }> | undefined;
   /**
    * The bound ports, used in error messages for clients that connect to the wrong port. The values are final once the
    * servers are listening.

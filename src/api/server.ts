@@ -1,7 +1,4 @@
-/**
- * The HTTP server shared by nodes and gateways: connection limits, the hooks that precede every route, and error
- * handling.
- */
+/** The HTTP server of nodes and gateways: connection limits, the hooks that precede every route, and error handling. */
 import type { RequestListener } from 'node:http';
 import type { Socket } from 'node:net';
 import Fastify from 'fastify';
@@ -33,9 +30,7 @@ const timeoutCheckIntervalMs = 1_000;
 export interface HttpServer {
   /** See `ConnectionManager.listen`. */
   listen(address: Address): Promise<Address>;
-  /**
-   * Listens on an additional address, where `prefix` is prepended to every path. See `ConnectionManager.addListener`.
-   */
+  /** Listens on another address, where `prefix` is prepended to every path. See `ConnectionManager.addListener`. */
   listenWithPrefix(prefix: string, address: Address): Promise<void>;
   /** See `ConnectionManager.close`. */
   close(): Promise<void>;

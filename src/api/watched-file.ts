@@ -17,10 +17,7 @@ export interface WatchedFileOptions {
   readonly metrics: Pick<ServerMetrics, 'registerGauge'>;
   /** The flag that names the file, such as `auth`. */
   readonly flag: string;
-  /**
-   * Parses and applies the content. If it is invalid, changes nothing and throws an error whose message is appended to
-   * a sentence about the file.
-   */
+  /** Parses and applies the content. If it is invalid, changes nothing and throws an error that gives the reason. */
   readonly load: (content: string) => void;
   /** Returns true if a file that this one refers to has changed since the last `load`. */
   readonly hasChanged?: () => Promise<boolean>;

@@ -4,18 +4,17 @@
  */
 import type { FastifyInstance } from 'fastify';
 import { QuorateError } from '../../common/errors.ts';
-import { limits } from '../../common/limits.ts';
 import type { StatusOptions } from '../api-options.ts';
 import { createRouter } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
+import { getActorName } from './ticket.ts';
+
+type Options = Pick<StatusOptions, 'archive' | 'clock'>;
 
 /** The connection is idle while a large file is downloaded or rewritten. */
 const socketTimeoutMs = 300_000;
 
-export async function archiveRoutes(
-  server: FastifyInstance,
-  { archive, clock }: Pick<StatusOptions, 'archive' | 'clock'>,
-): Promise<void> {
+export async function archiveRoutes(server: FastifyInstance, { archive, clock }: Options): Promise<void> {
   const serve = createRouter(server, clock);
 
   serve(routes.changeArchive, async ({ body }) => {
@@ -33,18 +32,14 @@ export async function archiveRoutes(
   );
 
   serve(routes.takeOverArchive, async ({ body, principal }) => {
-    // The name is stored permanently, like a ticket, and has the same length limit.
-    await archive.takeOverService.takeOver({ ...body, by: principal.name.slice(0, limits.ticketCharactersMax) });
+    await archive.takeOverService.takeOver({ ...body, by: getActorName(principal) });
     return archive.status;
   });
 
   await server.register(integrityRoutes, { archive, clock });
 }
 
-async function integrityRoutes(
-  server: FastifyInstance,
-  { archive, clock }: Pick<StatusOptions, 'archive' | 'clock'>,
-): Promise<void> {
+async function integrityRoutes(server: FastifyInstance, { archive, clock }: Options): Promise<void> {
   const serve = createRouter(server, clock);
   server.addHook('preValidation', async (_request, reply) => {
     reply.raw.setTimeout(socketTimeoutMs);
@@ -67,8 +62,7 @@ async function integrityRoutes(
         'conflict',
         'this cluster does not own its archive yet: run `quorate archive take-over` first',
       );
-    // The name is stored permanently, like a ticket, and has the same length limit.
-    const actor = request.principal.name.slice(0, limits.ticketCharactersMax);
+    const actor = getActorName(request.principal);
     request.outcome = { ...outcome, result: 'unconfirmed' };
     const replacedBy = await archive.integrity.fileAcceptor.accept({ file, sha256, ticket, by: actor });
     request.outcome = { ...outcome, result: 'accepted', replacedBy };

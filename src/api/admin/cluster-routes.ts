@@ -19,8 +19,8 @@ export async function clusterRoutes(
   const serve = createRouter(server, clock);
 
   serve(routes.getClusterStatus, async ({ principal }) => {
-    const { id, mode, clusterId, formatLevel, ready, waiting, replica, members, applicants, ...status } =
-      cluster.status;
+    const { status } = cluster;
+    const { id, mode, clusterId, formatLevel, ready, waiting, replica, members, applicants } = status;
     const { lastHandOver: lastTransfer, retention, clockAlarm, leaderSinceMs, stalledMs, acks, lastWrite } = status;
     const { disk, logWrites, queues } = cluster.health;
     const { status: archiveStatus } = archive;
@@ -79,10 +79,8 @@ export async function clusterRoutes(
 
   serve(routes.addMember, async ({ body }) => formatMembership(await cluster.changeMembers({ kind: 'add', ...body })));
 
-  serve(routes.removeMember, async ({ params: { id: nodeId }, query: { configurationIndex: expectedIndex, force } }) =>
-    formatMembership(
-      await cluster.changeMembers({ kind: 'remove', node: nodeId, replaces: null, expected: expectedIndex, force }),
-    ),
+  serve(routes.removeMember, async ({ params, query: { configurationIndex: expected, force } }) =>
+    formatMembership(await cluster.changeMembers({ kind: 'remove', node: params.id, replaces: null, expected, force })),
   );
 
   serve(routes.transferLeadership, async ({ body: successor }) => cluster.transferLeadership(successor));

@@ -6,6 +6,7 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import type { ApiOptions } from '../api-options.ts';
+import { publicRoute } from '../auth/authorizer.ts';
 
 export interface Readiness {
   readonly ready: boolean;
@@ -21,7 +22,6 @@ export async function healthRoutes(server: FastifyInstance, { cluster }: Pick<Ap
 }
 
 export function serveHealthProbes(server: FastifyInstance, getReadiness: () => Readiness): void {
-  const publicRoute = { config: { role: 'open' } } as const;
   const handleLiveness = async () => ({ alive: true });
   const handleReadiness = async (_request: FastifyRequest, reply: FastifyReply) => {
     const state = getReadiness();

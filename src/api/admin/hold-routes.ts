@@ -4,13 +4,13 @@
  */
 import type { FastifyInstance } from 'fastify';
 import { QuorateError, toError } from '../../common/errors.ts';
-import { limits } from '../../common/limits.ts';
 import { getHoldTenant, selectTenantHolds, selectTraceHolds, toHeldTrace } from '../../store/log/hold-list.ts';
 import type { StatusOptions } from '../api-options.ts';
 import type { Principal } from '../auth/authorizer.ts';
 import { requireOneTenant } from '../auth/tenant-access.ts';
 import { createRouter } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
+import { getActorName } from './ticket.ts';
 
 export type { Hold } from '../../store/log/archive-record.ts';
 
@@ -28,7 +28,7 @@ export async function holdRoutes(
     return trace !== null;
   };
 
-  /** The index does not distinguish tenants, so a client must not learn about a trace that its tenant lacks. */
+  /** Returns false if the client's tenant lacks the trace, because the index would reveal traces of other tenants. */
   const hasUnprotectedSpans = async (traceId: string, principal: Principal): Promise<boolean> => {
     const tenant = requireOneTenant(principal);
     const result = await archive.hasUnprotectedSpans(Buffer.from(traceId, 'hex'), tenant).catch(toError);
@@ -54,9 +54,8 @@ export async function holdRoutes(
         'not-found',
         `trace ${traceId} not found: the ID may be wrong, or the trace may have expired or been deleted`,
       );
-    const actor = principal.name.slice(0, limits.ticketCharactersMax);
     await archive
-      .requestChange({ what: 'hold', ...trace, ticket, by: actor, seen: seenEntryIndex })
+      .requestChange({ what: 'hold', ...trace, ticket, by: getActorName(principal), seen: seenEntryIndex })
       .catch((error: unknown) => {
         if (!isMissing || !(error instanceof QuorateError) || error.code !== 'conflict') throw error;
         throw new QuorateError('conflict', error.message, { details: { isStored: false } });

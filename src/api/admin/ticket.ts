@@ -5,6 +5,9 @@
 import { badRequest } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 
+/** Returns the name under which a client's change is stored. It has the same length limit as a ticket. */
+export const getActorName = ({ name }: { readonly name: string }): string => name.slice(0, limits.ticketCharactersMax);
+
 /** Returns the trimmed ticket. Throws `bad-request` if it is invalid. */
 export function parseTicket(value: string): string {
   const ticket = value.trim();

@@ -40,11 +40,6 @@ interface AuditRecord extends AuditedRequest, AuditedClient {
   readonly status: number | null;
 }
 
-export interface AuditLogOptions {
-  readonly clock: Clock;
-  readonly logger: Pick<Logger, 'info'>;
-}
-
 export class AuditLog {
   readonly #clock: Clock;
   readonly #logger: Pick<Logger, 'info'>;
@@ -54,7 +49,7 @@ export class AuditLog {
   #overflowCount = 0;
   #cancelTimer: () => void = () => undefined;
 
-  constructor({ clock, logger }: AuditLogOptions) {
+  constructor({ clock, logger }: { readonly clock: Clock; readonly logger: Pick<Logger, 'info'> }) {
     this.#clock = clock;
     this.#logger = logger;
   }
@@ -160,21 +155,10 @@ export class AuditLog {
   /** Logs the counts of suppressed rejections, and starts a new interval. */
   flush(): void {
     this.#cancelTimer();
-    for (const { record, more: suppressedCount } of this.#recentRejections.values()) {
-      const { client, issuer, address, request, status } = record;
-      if (suppressedCount > 0)
-        this.#logger.info(
-          {
-            audit: 'refused',
-            client,
-            ...(issuer !== undefined && { issuer }),
-            address,
-            request,
-            status,
-            more: suppressedCount,
-          },
-          'repeated requests rejected',
-        );
+    for (const { record, more } of this.#recentRejections.values()) {
+      // The repeats may have had other parameters and tenants than the first rejection.
+      const { asked: _asked, tenants: _tenants, ...sharedFields } = record;
+      if (more > 0) this.#logger.info({ audit: 'refused', ...sharedFields, more }, 'repeated requests rejected');
     }
     if (this.#overflowCount > 0)
       this.#logger.info({ audit: 'refused', more: this.#overflowCount }, 'requests from additional clients rejected');

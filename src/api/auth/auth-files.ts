@@ -2,7 +2,7 @@
 import { createRateLimit, parseAuthFile } from '../../config/auth-file.ts';
 import { WatchedFile, type WatchedFileOptions } from '../watched-file.ts';
 import type { ServerMetrics } from '../metrics/server-metrics.ts';
-import type { SignInPlugin } from './sign-in/sign-in-plugin.ts';
+import type { ServerOptions } from '../api-options.ts';
 import type { UserResolver } from './users.ts';
 import { FileAuthorizer, type FileAuthorizerOptions } from './file-authorizer.ts';
 import { anyTenant } from '../../common/tenants.ts';
@@ -12,14 +12,11 @@ export interface AuthOptions extends FileAuthorizerOptions, Pick<WatchedFileOpti
   readonly metrics: Pick<ServerMetrics, 'registerLabeledCounter' | 'registerGauge'>;
 }
 
-/** The paths of the `--auth` and `--oidc` files. Each is null if its flag is not set. */
-export interface AuthFiles {
+interface AuthFlags {
+  /** The paths of the `--auth` and `--oidc` files. Each is null if its flag is not set. */
   readonly auth: string | null;
   readonly oidc: string | null;
-}
-
-/** The flags that configure tenants on a server without `--auth`. */
-interface TenantFlags {
+  /** This flag and the next configure tenants on a server without `--auth`. */
   readonly trustsTenantHeader?: boolean;
   readonly tenantBytesPerSecond?: number | null;
 }
@@ -31,12 +28,12 @@ export interface AuthSetup {
   readonly files: readonly WatchedFile[];
   /** Null if no identity provider is configured. */
   readonly userResolver: UserResolver | null;
-  readonly signInRoutes: SignInPlugin | undefined;
+  readonly signInRoutes: ServerOptions['signInRoutes'];
 }
 
 /** Rejects with a one-line error if a file is invalid. */
 export async function openAuth(
-  { auth: authPath, oidc: oidcPath, trustsTenantHeader = false, tenantBytesPerSecond = null }: AuthFiles & TenantFlags,
+  { auth: authPath, oidc: oidcPath, trustsTenantHeader = false, tenantBytesPerSecond = null }: AuthFlags,
   options: AuthOptions,
 ): Promise<AuthSetup> {
   const tenants = new TenantRegistry(options);
@@ -46,37 +43,23 @@ export async function openAuth(
       tenantLimits: new Map(tenantBytesPerSecond === null ? [] : [[anyTenant, createRateLimit(tenantBytesPerSecond)]]),
     });
   if (authPath === null) return { authorizer: null, tenants, files: [], userResolver: null, signInRoutes: undefined };
-  if (oidcPath === null) {
-    const { authorizer, file } = await openAuthorizer(authPath, tenants, options);
-    return { authorizer, tenants, files: [file], userResolver: null, signInRoutes: undefined };
-  }
+  // `WatchedFile.open` calls `load`, which creates the authorizer.
+  let authorizer!: FileAuthorizer;
   // Few nodes use OIDC, so its libraries are loaded on demand.
-  const { openSignIn } = await import('./sign-in/sign-in-setup.ts');
-  const signIn = await openSignIn(oidcPath, options);
-  const { userResolver } = signIn;
-  const { authorizer, file } = await openAuthorizer(authPath, tenants, { ...options, userResolver });
-  signIn.onChange = () => authorizer.clearUserCache();
-  return {
-    authorizer,
-    tenants,
-    files: [file, signIn.file],
-    userResolver,
-    signInRoutes: signIn.createRoutes(authorizer),
-  };
-}
-
-async function openAuthorizer(
-  path: string,
-  tenants: TenantRegistry,
-  options: AuthOptions,
-): Promise<{ readonly authorizer: FileAuthorizer; readonly file: WatchedFile }> {
-  let authorizer: FileAuthorizer | undefined;
+  const signIn =
+    oidcPath === null
+      ? null
+      : await (
+          await import('./sign-in/sign-in-setup.ts')
+        ).openSignIn(oidcPath, options, () => authorizer?.clearUserCache());
+  const userResolver = signIn?.userResolver ?? null;
   const load = (content: string): void => {
     const authFile = parseAuthFile(content);
-    if (authorizer === undefined) authorizer = new FileAuthorizer(authFile, options);
+    if (authorizer === undefined) authorizer = new FileAuthorizer(authFile, { ...options, userResolver });
     else authorizer.load(authFile);
     tenants.load(authFile);
   };
-  const file = await WatchedFile.open(path, { ...options, flag: 'auth', load });
-  return { authorizer: authorizer as unknown as FileAuthorizer, file };
+  const file = await WatchedFile.open(authPath, { ...options, flag: 'auth', load });
+  const files = signIn === null ? [file] : [file, signIn.file];
+  return { authorizer, tenants, files, userResolver, signInRoutes: signIn?.createRoutes(authorizer) };
 }

@@ -44,10 +44,7 @@ export interface ClientCertificateOptions extends Pick<ApiOptions, 'warnings'> {
   readonly mode: 'none' | 'optional' | 'required';
 }
 
-/**
- * Wraps `authorizer` with a check of the client certificate. Routes with the `open` role, such as health probes, are
- * exempt.
- */
+/** Wraps `authorizer` with a check of the client certificate. Public routes, such as health probes, are exempt. */
 export function withClientCertificateCheck(
   authorizer: Authorizer,
   { mode, warnings }: ClientCertificateOptions,

@@ -5,7 +5,7 @@
  */
 import { createHash } from 'node:crypto';
 import { type AuthFile, type Identity, maxClients } from '../../config/auth-file.ts';
-import type { GrantedRole, Permissions } from '../../config/client-roles.ts';
+import type { GrantedRole } from '../../config/client-roles.ts';
 import { errorCodes, QuorateError } from '../../common/errors.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { ServerMetrics } from '../metrics/server-metrics.ts';
@@ -22,7 +22,7 @@ import {
   explainMissingRole,
   formatAccessHint,
 } from './users.ts';
-import { UserCache } from './user-cache.ts';
+import { type AuthenticatedClient, UserCache } from './user-cache.ts';
 import { selectTenants } from './tenant-access.ts';
 
 export interface FileAuthorizerOptions {
@@ -31,17 +31,6 @@ export interface FileAuthorizerOptions {
   readonly metrics: Pick<ServerMetrics, 'registerLabeledCounter'>;
   /** Null if no identity provider is configured. */
   readonly userResolver?: UserResolver | null;
-}
-
-/** A client from the file, a signed-in user, or the anonymous client. */
-interface AuthenticatedClient {
-  readonly identity: Identity;
-  /** Used as is if the server has no tenants. Otherwise `selectTenants` derives each request's principal from it. */
-  readonly principal: Principal;
-  /** The entries of the file that apply to the client. */
-  readonly grants: readonly Permissions[];
-  /** Why a user has no role. */
-  readonly denialReason?: string | null;
 }
 
 export interface AccessDecision {
@@ -151,18 +140,18 @@ export class FileAuthorizer implements Authorizer {
   }
 
   #checkRole(client: AuthenticatedClient, role: GrantedRole, request: RequestMetadata): Principal {
-    const { identity, principal, grants, denialReason = null } = client;
+    const { roles, principal, grants, denialReason } = client;
     // A token never grants less than anonymous access does.
-    if (identity.roles.has(role) || this.#clients.anonymous.identity.roles.has(role))
+    if (roles.has(role) || this.#clients.anonymous.roles.has(role))
       return this.#clients.hasTenants ? selectTenants(principal, grants, role, request) : principal;
-    const grantedRoles = [...identity.roles].join(', ') || 'no roles';
+    const grantedRoles = [...roles].join(', ') || 'no roles';
     const hint =
       denialReason === null
         ? 'ask your administrator to grant the role in the --auth file'
         : formatAccessHint(denialReason);
     throw new QuorateError(
       'forbidden',
-      `the ${role} role is required, but ${identity.name} has ${grantedRoles}: ${hint}`,
+      `the ${role} role is required, but ${principal.name} has ${grantedRoles}: ${hint}`,
     );
   }
 
@@ -178,7 +167,7 @@ export class FileAuthorizer implements Authorizer {
       const user =
         session === null ? null : (this.#userCache?.get(session) ?? this.#userCache?.resolve(session, session));
       // A browser may still send an expired session, which must not block a request that anonymous access allows.
-      if (user instanceof Promise && anonymous.identity.roles.has(role)) return user.catch(() => anonymous);
+      if (user instanceof Promise && anonymous.roles.has(role)) return user.catch(() => anonymous);
       if (user != null) return user;
       // A gateway's certificate does not identify the client whose request it forwards.
       const names =
@@ -186,12 +175,11 @@ export class FileAuthorizer implements Authorizer {
       const name = names.find((candidate) => byCertificateName.has(candidate));
       const client = name === undefined ? undefined : byCertificateName.get(name);
       if (client !== undefined) return client;
-      if (anonymous.identity.roles.has(role)) return anonymous;
+      if (anonymous.roles.has(role)) return anonymous;
       // The web UI, including the one that older gateways serve, matches the prefix "this needs a token".
       throw unauthenticatedError(`this needs a token with the ${role} role: send it as "Authorization: Bearer TOKEN"`);
     }
-    // Node.js keeps only the first of duplicate headers, but a proxy in front of this node may have checked another
-    // one.
+    // Node.js keeps only the first of duplicate headers, but a proxy in front of it may have checked another one.
     if (rawHeaders.filter((name) => name.length === 13 && name.toLowerCase() === 'authorization').length > 1)
       throw unauthenticatedError('multiple Authorization headers: send only one');
     const cachedClient = this.#headerCache.get(authorization) ?? this.#userCache?.get(authorization);
@@ -213,21 +201,17 @@ export class FileAuthorizer implements Authorizer {
   }
 }
 
-function buildClientTable(
-  file: AuthFile,
-  clock: Clock,
-  previousQuotas: ClientTable['quotas'] = new Map(),
-): ClientTable {
+function buildClientTable(file: AuthFile, clock: Clock, previousQuotas?: ClientTable['quotas']): ClientTable {
   const quotas = new Map<string, TokenBucket>();
   const createClient = (entry: Identity): AuthenticatedClient => {
     const { name, services, roles, writableServices } = entry;
-    const quota = quotas.get(name) ?? previousQuotas.get(name) ?? new TokenBucket(name, clock);
+    const quota = quotas.get(name) ?? previousQuotas?.get(name) ?? new TokenBucket(name, clock);
     quota.limit = file.byteLimits.get(name) ?? null;
     quotas.set(name, quota);
-    // A token never grants less than anonymous access does.
-    const identity = { name, services, roles: roles.union(file.anonymous.roles) };
     const writer = entry === file.anonymous ? undefined : name;
-    return { identity, principal: { name, services, quota, writer, writableServices }, grants: [entry] };
+    const principal = { name, services, quota, writer, writableServices };
+    // A token never grants less than anonymous access does.
+    return { roles: roles.union(file.anonymous.roles), principal, grants: [entry], denialReason: null };
   };
   const createClients = (identities: ReadonlyMap<string, Identity>): Map<string, AuthenticatedClient> =>
     new Map([...identities].map(([key, identity]) => [key, createClient(identity)]));

@@ -1,7 +1,4 @@
-/**
- * Loads a node's certificates: one directory for client connections (`--tls`), and one for peer connections
- * (`--peer-tls`).
- */
+/** Loads a node's certificates for client connections (`--tls`) and for peer connections (`--peer-tls`). */
 import type { ClientTls } from '../http/tls.ts';
 import type { ServerMetrics } from '../metrics/server-metrics.ts';
 import type { NodeConfig } from '../../config/node-config.ts';

@@ -4,10 +4,7 @@ import { QuorateError } from '../../common/errors.ts';
 import type { Authorizer } from './authorizer.ts';
 import { isSameSet } from './tenant-access.ts';
 
-/**
- * Rejects if the client is no longer authorized, or if the tenants or services that it may read have changed since the request
- * arrived.
- */
+/** Rejects if the client is no longer authorized, or if the tenants or services that it may read have changed. */
 export async function reauthorize(
   authorizer: Authorizer,
   { raw, principal, routeOptions }: FastifyRequest,

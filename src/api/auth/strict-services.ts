@@ -1,7 +1,7 @@
 /**
  * A gateway relies on the nodes to restrict a client's reads to its `services`, which they do only if their `--auth`
  * file has the same restriction. The gateway therefore sends a digest of the list, and a node rejects the request if it
- * would apply any other. The header grants nothing, so it does not matter who sends it.
+ * would apply a different list. The header grants nothing, so it does not matter who sends it.
  */
 import { hash } from 'node:crypto';
 import { QuorateError } from '../../common/errors.ts';
@@ -9,7 +9,7 @@ import type { Principal, RequestMetadata } from './authorizer.ts';
 
 export const strictServicesHeader = 'quorate-strict-services';
 
-/** The list itself could exceed the size limit of headers. */
+/** Gateways send a digest, because the list itself could exceed the size limit of headers. */
 export const digestServices = (services: ReadonlySet<string>): string =>
   hash('sha256', JSON.stringify([...services].toSorted()));
 
@@ -19,7 +19,7 @@ export const createServicesMismatchError = (): QuorateError =>
     'the gateway restricts this client to specific services, but a node does not apply the same restriction: start the nodes with the same --auth file as the gateway',
   );
 
-/** Throws `forbidden` if the request expects other services than those of `principal`. */
+/** Throws `forbidden` if the request expects a different service restriction than `principal` has. */
 export function checkStrictServices({ services }: Principal, { headers }: RequestMetadata): void {
   const expectedDigest = headers[strictServicesHeader];
   if (expectedDigest !== undefined && (services === null || digestServices(services) !== expectedDigest))

@@ -2,7 +2,7 @@
  * A server ignores X-Scope-OrgID if it has no tenants, if the client's entry in the `--auth` file lists none, or if it
  * runs an earlier release. A gateway or command that acts for one tenant would then read or write the default tenant
  * instead. Such clients add the Quorate-Strict-Tenants header, which makes the server reject the request in the first
- * two cases. A server that supports the header repeats it in every response, so that clients can detect the third.
+ * two cases. A server that supports the header echoes it in every response, so that clients can detect an old release.
  */
 import { QuorateError } from '../../common/errors.ts';
 import { defaultTenant, strictTenantsHeader } from '../../common/tenants.ts';
@@ -31,11 +31,8 @@ function checkSelection(principal: Principal, request: RequestMetadata): Princip
     return principal;
   } catch (error) {
     if (!(error instanceof QuorateError)) throw error;
-    throw new ClientDenialError(
-      error,
-      principal,
-      principal.tenants === undefined ? null : findRequestedTenants(request),
-    );
+    const requestedTenants = principal.tenants === undefined ? null : findRequestedTenants(request);
+    throw new ClientDenialError(error, principal, requestedTenants);
   }
 }
 

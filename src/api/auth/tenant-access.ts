@@ -12,7 +12,7 @@ import { type GrantedRole, type Permissions, roles as allRoles } from '../../con
 import type { ServiceSet } from '../../otlp/services.ts';
 import { anonymousPrincipal, type Authorizer, type Principal, type RequestMetadata } from './authorizer.ts';
 
-const defaultTenants: ReadonlySet<string> = new Set([defaultTenant]);
+export const defaultTenants: ReadonlySet<string> = new Set([defaultTenant]);
 
 /**
  * Returns the principal of one request on a server with tenants. `grants` are the client's entries in the `--auth`
@@ -28,8 +28,8 @@ export function selectTenants(
   const tenantLists = grants.filter(({ roles }) => roles.has(role)).map(({ tenants }) => tenants);
   const grantedTenants =
     tenantLists.length === 0 ? defaultTenants : unionOf(tenantLists.map((list) => list ?? defaultTenants));
-  // Clients such as Grafana already send the header, so it is ignored for clients that predate tenants. That must not
-  // depend on the role: a user who is reading one tenant would otherwise delete from, or write to, the default tenant.
+  // Ignore the header if none of the client's entries lists tenants, because tools such as Grafana send it anyway.
+  // Entries of all roles count: a user who is reading one tenant could otherwise delete from the default tenant.
   const requestedTenants = grants.some(({ tenants }) => tenants !== undefined) ? parseTenantHeader(request) : null;
   const hasAnyTenant = grantedTenants.has(anyTenant);
   for (const tenant of requestedTenants ?? [])
@@ -66,9 +66,7 @@ export const tenantHeaderAuthorizer: Authorizer = {
     role === 'open' ? anonymousPrincipal : selectTenants(anonymousPrincipal, [allPermissions], role, request),
 };
 
-/**
- * Returns the tenant that a write or an administrative request applies to. Throws `bad-request` if there are several.
- */
+/** Returns the tenant that a write or an admin request applies to. Throws `bad-request` if there are several. */
 export function requireOneTenant({ tenants = defaultTenants }: Pick<Principal, 'tenants'>): string {
   const [tenant] = tenants;
   if (tenant !== undefined && tenants.size === 1) return tenant;

@@ -71,13 +71,7 @@ export class TenantRegistry {
   readonly #usages = new Map<string, TenantUsage>();
   #otherQueryCount = 0;
 
-  constructor({
-    clock,
-    metrics,
-  }: {
-    readonly clock: Clock;
-    readonly metrics: Pick<ServerMetrics, 'registerLabeledCounter'>;
-  }) {
+  constructor({ clock, metrics }: { clock: Clock; metrics: Pick<ServerMetrics, 'registerLabeledCounter'> }) {
     this.#clock = clock;
     const collect = (read: (usage: TenantUsage) => number): Record<string, number> =>
       Object.fromEntries(this.#usages.values().map((usage) => [usage.tenant, read(usage)]));
@@ -134,6 +128,7 @@ export class TenantRegistry {
     }
   }
 
+  /** Excludes the default tenant. */
   get #tenantCount(): number {
     return this.#usages.size - 1;
   }

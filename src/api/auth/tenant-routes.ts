@@ -1,14 +1,11 @@
-/**
- * `GET /api/v1/tenants`: the tenants that the client may select. It never names a tenant that the client may not read.
- */
+/** `GET /api/v1/tenants`: the tenants that the client may select. It never reveals any other tenant. */
 import type { FastifyInstance } from 'fastify';
-import { anyTenant, defaultTenant, type TenantList } from '../../common/tenants.ts';
+import { anyTenant, type TenantList } from '../../common/tenants.ts';
 import type { ApiOptions } from '../api-options.ts';
 import { createRouter } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
 import type { Principal } from './authorizer.ts';
-
-const defaultTenants: ReadonlySet<string> = new Set([defaultTenant]);
+import { defaultTenants } from './tenant-access.ts';
 
 export const describeTenants = ({
   grantedTenants = defaultTenants,

@@ -1,7 +1,7 @@
 /**
- * The token bucket of a client or a tenant for ingest, measured in uncompressed bytes. A request consumes its declared length before its
- * body is read, and is charged its actual size afterward. A compressed request can therefore make the balance negative,
- * in which case the client is rejected until the bucket has refilled.
+ * The token bucket of a client or a tenant for ingest, measured in uncompressed bytes. A request consumes its declared
+ * length before its body is read, and is charged its actual size afterward. A compressed request can therefore make the
+ * balance negative, in which case the client is rejected until the bucket has refilled.
  */
 import type { IngestRateLimit } from '../../config/auth-file.ts';
 import { QuorateError } from '../../common/errors.ts';

@@ -11,16 +11,20 @@ import { type UserResolver, computePermissions, explainMissingRole, findGrants, 
 import { defaultTenant } from '../../common/tenants.ts';
 import { findServices } from './tenant-access.ts';
 
-export interface AuthenticatedUser {
-  readonly identity: Permissions & { readonly name: string };
+/** A signed-in user, a client from the `--auth` file, or the anonymous client. */
+export interface AuthenticatedClient {
+  /** The roles that the client has in at least one tenant. */
+  readonly roles: Permissions['roles'];
+  /** Used as is if the server has no tenants. Otherwise `selectTenants` derives each request's principal from it. */
   readonly principal: Principal;
+  /** The entries of the `--auth` file that apply to the client. */
   readonly grants: readonly Permissions[];
-  /** Why the user has no role. Null if the user has one. */
+  /** Why a user has no role. Null if the user has one, and for all other clients. */
   readonly denialReason: string | null;
 }
 
 interface CacheEntry {
-  readonly authenticated: AuthenticatedUser;
+  readonly authenticated: AuthenticatedClient;
   /** Wall-clock time. */
   readonly expiresAtMs: number;
 }
@@ -58,7 +62,7 @@ export class UserCache {
   }
 
   /** Returns the cached user, or undefined if the credential is not cached or has expired. */
-  get(credential: string): AuthenticatedUser | undefined {
+  get(credential: string): AuthenticatedClient | undefined {
     const entry = this.#byCredential.get(credential);
     return entry !== undefined && entry.expiresAtMs > this.#clock.nowMs() ? entry.authenticated : undefined;
   }
@@ -67,23 +71,23 @@ export class UserCache {
    * Verifies `token` and caches the user under `credential`. Returns null if it is neither a session nor an issuer's
    * token.
    */
-  resolve(token: string, credential: string): Promise<AuthenticatedUser> | null {
+  resolve(token: string, credential: string): Promise<AuthenticatedClient> | null {
     const [rules, cache] = [this.rules, this.#byCredential];
     return (
       this.#resolver.resolveUser(token)?.then((user) => {
-        const permissions = computePermissions(user, rules);
+        const { roles, services } = computePermissions(user, rules);
         const { name, issuer, expiresAtMs } = user;
         const grants = findGrants(user, rules);
         const principal = {
           name,
           issuer,
-          services: permissions.services,
+          services,
           quota: this.#getQuota(name, issuer),
           writer: formatWriter(user),
           writableServices: findServices(grants, 'write', defaultTenant) ?? undefined,
         };
-        const denialReason = permissions.roles.size === 0 ? explainMissingRole(user, rules) : null;
-        const authenticated = { identity: { name, ...permissions }, principal, grants, denialReason };
+        const denialReason = roles.size === 0 ? explainMissingRole(user, rules) : null;
+        const authenticated = { roles, principal, grants, denialReason };
         if (cache.size >= maxEntries) cache.clear();
         cache.set(credential, { authenticated, expiresAtMs: Math.min(expiresAtMs, this.#clock.nowMs() + ttlMs) });
         return authenticated;

@@ -36,17 +36,13 @@ export class ChangeAlerts {
   constructor(options: ChangeAlertsOptions) {
     this.#options = options;
     const { clock, metrics } = options;
-    const countOngoingChanges = (kind: DetectedChange['kind']): number =>
+    const countOngoing = (kind: DetectedChange['kind']): number =>
       this.#currentChanges.filter((change) => change.kind === kind && change.untilMs === null).length;
     metrics.registerLabeledGauge(
       'kind',
       'quorate_changes',
       'Ongoing changes in error rate, latency or calls per request, as shown on the home page of the web UI.',
-      () => ({
-        failed: countOngoingChanges('failed'),
-        slow: countOngoingChanges('slow'),
-        calls: countOngoingChanges('calls'),
-      }),
+      () => ({ failed: countOngoing('failed'), slow: countOngoing('slow'), calls: countOngoing('calls') }),
     );
     metrics.registerCounter(
       'quorate_changes_told_total',
@@ -66,7 +62,8 @@ export class ChangeAlerts {
     let delayMs = warmUpPollIntervalMs;
     try {
       const result = await changes.read(null);
-      if (!result.isReading && !this.#isClosed) {
+      const { isReading: isCatchingUp } = result;
+      if (!isCatchingUp && !this.#isClosed) {
         delayMs = pollIntervalMs;
         this.#currentChanges = [...result.changes, ...findUnverifiedChanges(this.#currentChanges, result)];
         await this.#publish(result.changes);

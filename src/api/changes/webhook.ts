@@ -14,7 +14,7 @@ interface WebhookTarget {
   readonly headers: Readonly<Record<string, string>>;
 }
 
-export interface WebhookOptions {
+interface WebhookOptions {
   /** Returns the current target from the file. */
   readonly getTarget: () => WebhookTarget;
   readonly clock: Clock;

@@ -13,6 +13,7 @@ import { limits } from '../../common/limits.ts';
 import type { DeletionCriteria } from '../../service/deletion/traces-to-delete.ts';
 import { TraceIdList } from '../../service/trace-id-list.ts';
 import { parseTicket } from '../admin/ticket.ts';
+import { isObject } from '../json/json-fields.ts';
 import { parseTraceId } from '../query/parameters.ts';
 import { parseQueryParameter } from '../query/query-parameter.ts';
 import { resolveSearchScope } from '../query/search-scope.ts';
@@ -50,10 +51,7 @@ export interface ResolvedDeletion extends Omit<DeletionCommand, 'by' | 'tenant'>
 
 type FindMatches = (selection: DeletionCriteria) => AsyncGenerator<DeletionMatches, void, void>;
 
-/**
- * A tombstone applies to a trace wherever its spans are stored, so search gaps with these reasons do not affect a
- * deletion by ID.
- */
+/** These gaps do not affect a deletion by ID, because a tombstone applies wherever the trace's spans are stored. */
 const gapsCoveredByTombstone: ReadonlySet<DeletionGapReason> = new Set(['uncopied-spans', 'stale-read', 'expired']);
 
 export interface DeletionRequest {
@@ -90,8 +88,7 @@ export async function resolveDeletion(
   const traceIds = new TraceIdList();
   const totals = await collectTotals(accumulateMatches(find(selection), traceIds));
   const idFields = traceId === null ? {} : { found: traceIds.size > 0 };
-  // A trace that has expired from the cluster can still exist in backups, and only a tombstone removes it from the
-  // backups.
+  // A trace that has expired from the cluster can still exist in backups, from which only a tombstone removes it.
   if (traceId !== null && traceIds.size === 0) traceIds.add([traceId]);
   const coverage = summarizeGaps(
     readGaps(totals).filter((gap) => traceId === null || !gapsCoveredByTombstone.has(gap.reason)),
@@ -126,7 +123,7 @@ export function parseOptionalTicket(value: unknown): string | null {
 }
 
 function requireObject(body: unknown, errorMessage: string): Record<string, unknown> {
-  if (typeof body === 'object' && body !== null && !Array.isArray(body)) return body as Record<string, unknown>;
+  if (isObject(body)) return body;
   throw badRequest(errorMessage);
 }
 

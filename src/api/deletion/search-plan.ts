@@ -16,14 +16,15 @@ import {
   mayReplaceSpanName,
   type RedactionRules,
 } from '../../otlp/redaction/redaction-rules.ts';
-import type {
-  PatternTest,
-  Query,
-  LeafCondition,
-  SpanCondition,
-  StringTest,
-  TraceCondition,
-  ValueTest,
+import {
+  everySpan,
+  type PatternTest,
+  type Query,
+  type LeafCondition,
+  type SpanCondition,
+  type StringTest,
+  type TraceCondition,
+  type ValueTest,
 } from '../../query/language/query.ts';
 import { compileStringTest } from '../../query/filter/string-predicates.ts';
 import { parseCanonicalInteger, parseDecimal } from '../../query/filter/value-predicates.ts';
@@ -32,8 +33,7 @@ import { createGap } from './gaps.ts';
 /** A condition on a value that redaction can change. */
 type ValueCondition = Extract<LeafCondition, { readonly test: unknown } | { readonly text: string }>;
 
-const matchAll: SpanCondition = { kind: 'and', operands: [] };
-const matchNone: SpanCondition = { kind: 'or', operands: [] };
+const noSpan: SpanCondition = { kind: 'or', operands: [] };
 const hashPattern = '^[0-9a-f]{16}$';
 const hashFormatTest: PatternTest = { kind: 'pattern', pattern: hashPattern };
 /** A masked card number consists of groups of at least three asterisks. */
@@ -176,9 +176,9 @@ export class DeletionSearchPlan {
     }
     if (mayBeRemoved(condition, rules)) {
       this.#reportGap('removed-attribute', name);
-      if (isNegated) return matchAll;
+      if (isNegated) return everySpan;
       // `service:""` would match every span whose service name was removed.
-      if (passesWhenAbsent(condition)) return matchNone;
+      if (passesWhenAbsent(condition)) return noSpan;
     }
     return { kind: 'or', operands: isNegated ? [...passingConditions, ...undecidedConditions] : passingConditions };
   }
@@ -195,14 +195,12 @@ export class DeletionSearchPlan {
     return keys.some((key) => hasNestedRule(rules, key)) ? 'part' : 'none';
   }
 
-  /** The body of a log record is often a map, which is hashed as a whole, so its entries have no hashes of their own. */
+  /** A log record's body is often a map, which is hashed as a whole, so its entries have no hashes of their own. */
   #readsHashedBody(condition: ValueCondition): boolean {
     return this.#hashedNames.has(Buffer.from(bodyKey)) && (getAttributeKeys(condition)?.includes(bodyKey) ?? true);
   }
 
-  /**
-   * Lets a pattern read more of each value than it does in a search, and reports a gap if a value is longer than that.
-   */
+  /** Lets a pattern read more of each value than it does in a search, and reports a gap if a value is longer still. */
   #extendPatternBudget(condition: ValueCondition, isNegated: boolean): ValueCondition {
     if (condition.kind === 'text' || condition.test.kind !== 'pattern') return condition;
     const onUndecided = (): boolean => {

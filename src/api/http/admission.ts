@@ -5,11 +5,12 @@
  * them.
  *
  * On a server with tenants, a tenant may reserve at most as much as it leaves free (a dynamic threshold, as in the
- * shared buffer of a switch). That is half of the budget for one busy tenant, and a third each for two. Clients are then
- * limited within each tenant, because a proxy sends the exports of many tenants with one token.
+ * shared buffer of a switch). That is half of the budget for one busy tenant, and a third each for two. Clients are
+ * then limited within each tenant, because a proxy sends the exports of many tenants with one token.
  *
- * The largest request needs the whole budget, so a request is exempt from each limit that it has to itself. To keep such
- * a request from blocking other tenants, those with little memory may use a headroom beyond the budget.
+ * The largest request needs the whole budget, so the limit of a client or tenant does not apply while it has only one
+ * request. To keep such a request from blocking other tenants, those that have reserved little may exceed the budget by
+ * a fixed headroom.
  */
 
 /** A tenant that has reserved at most this fraction of the budget may use the headroom. */
@@ -24,7 +25,7 @@ interface Account {
 }
 
 interface RequestState {
-  /** Null for a client without a name. */
+  /** Any object that identifies the client. Null for a client without a name. */
   readonly client: object | null;
   /** Null on a server without tenants. */
   readonly tenant: string | null;
@@ -44,10 +45,7 @@ export class AdmissionController {
     return this.#reservedBytes;
   }
 
-  /**
-   * Reserves `bytes`, or returns null if they are not available. `client` is null for a client without a name, and
-   * `tenant` is null on a server without tenants.
-   */
+  /** Reserves `bytes`, or returns null if they are not available. See `RequestState` for `client` and `tenant`. */
   admit(bytes: number, client: object | null = null, tenant: string | null = null): Reservation | null {
     const request: RequestState = { client, tenant, bytes: 0 };
     const grow = (totalBytes: number): boolean => {
@@ -99,10 +97,7 @@ export class AdmissionController {
 export interface Reservation {
   /** Bytes currently reserved. */
   readonly bytes: number;
-  /**
-   * Raises the reservation to `totalBytes`. Call this before allocating the memory. Returns false if the memory is not
-   * available.
-   */
+  /** Raises the reservation to `totalBytes` before an allocation. Returns false if the memory is not available. */
   readonly grow: (totalBytes: number) => boolean;
   /** Returns all reserved bytes to the budget. Safe to call twice. */
   readonly release: () => void;

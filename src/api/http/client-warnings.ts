@@ -18,9 +18,7 @@ export class ClientWarnings {
     this.#logger = logger;
   }
 
-  /**
-   * Logs `message`, unless it was already logged for this client in the current minute, or a limit has been reached.
-   */
+  /** Logs `message`, unless it was already logged for this client in the current minute, or a limit is reached. */
   warn(client: string, message: string, fields: object = {}): void {
     const nowMs = this.#clock.monotonicMs();
     if (nowMs - this.#windowStartMs >= limits.clientWarningsMs) {

@@ -38,19 +38,14 @@ export async function compressResponse(
   return pipeline(payload, compressor, () => undefined);
 }
 
-/**
- * Returns the coding that an Accept-Encoding header prefers, or null if it accepts none of `codings`. The earlier
- * coding wins a tie.
- */
+/** Returns the first of `codings` with the highest weight in an Accept-Encoding header, or null if it accepts none. */
 export function negotiateCoding<Name extends Coding>(
   header: string | string[] | undefined,
   codings: readonly Name[],
 ): Name | null {
   const weights = new Map<string, number>();
-  for (const offer of String(header ?? '')
-    .toLowerCase()
-    .split(',')) {
-    const [name = '', weight] = offer.replaceAll(/\s/g, '').split(/;q=/);
+  for (const offer of String(header ?? '').split(',')) {
+    const [name = '', weight] = offer.toLowerCase().replaceAll(/\s/g, '').split(/;q=/);
     weights.set(name.replace(/^x-/, ''), weight === undefined ? 1 : Number(weight));
   }
   // `*` matches only gzip, because an old client that sends it may not support zstd.

@@ -12,8 +12,8 @@ import type { ServerMetrics, Protocol } from '../metrics/server-metrics.ts';
 export interface ConnectionManagerOptions {
   readonly clock: Clock;
   readonly protocol: Protocol;
+  /** Maximum number of connections from one remote address, and from all addresses together. */
   readonly maxPerSource: number;
-  /** Maximum number of connections from all addresses together. */
   readonly maxTotal: number;
   readonly metrics: ServerMetrics;
 }

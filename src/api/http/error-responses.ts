@@ -11,9 +11,7 @@ export const describeUnsupportedSignal = (signal: string): string =>
     ? 'this server runs with --logs off, and stores traces only: set OTEL_LOGS_EXPORTER=none in the application, or send logs elsewhere'
     : 'Quorate does not store this signal: set OTEL_METRICS_EXPORTER=none in the application, or send this signal elsewhere';
 
-/**
- * Converts any thrown value to a `QuorateError`. An unexpected error is logged with its stack, and becomes `internal`.
- */
+/** Converts any thrown value to a `QuorateError`. An unexpected error is logged, and becomes `internal`. */
 export function asQuorateError(thrown: unknown, logger: Logger): QuorateError {
   if (thrown instanceof QuorateError) return thrown;
   const error = toError(thrown);
@@ -92,14 +90,14 @@ export const buildErrorBody = ({ code, message, details }: QuorateError, span: S
   error: { code, message, ...details, traceId: span?.traceId },
 });
 
-/**
- * Sends an error response. `formatBody` builds the body for a compatibility API; a string result is sent as plain text.
- */
+/** Builds the error body of a compatibility API. A string is sent as plain text. */
+type FormatErrorBody = (message: string, httpStatus: number) => object | string;
+
 export function sendError(
   reply: FastifyReply,
   thrown: unknown,
   logger: Logger,
-  formatBody?: (message: string, httpStatus: number) => object | string,
+  formatBody?: FormatErrorBody,
 ): FastifyReply {
   const error = asQuorateError(thrown, logger);
   const { http: httpStatus } = errorCodes[error.code];
@@ -113,6 +111,6 @@ export function sendError(
 
 /** Returns a Fastify error handler for a compatibility API. */
 export const createErrorHandler =
-  (logger: Logger, formatBody: (message: string, httpStatus: number) => object | string) =>
+  (logger: Logger, formatBody: FormatErrorBody) =>
   (thrown: unknown, _request: FastifyRequest, reply: FastifyReply): FastifyReply =>
     sendError(reply, thrown, logger, formatBody);

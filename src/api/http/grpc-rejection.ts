@@ -4,10 +4,8 @@
  */
 import { createServer, type IncomingHttpHeaders, type ServerHttp2Stream } from 'node:http2';
 import type { Socket } from 'node:net';
-import { failCall, canRespond } from '../otlp/grpc-framing.ts';
+import { failCall, canRespond, grpcStatusNames } from '../otlp/grpc-framing.ts';
 
-const unimplementedCode = 12;
-const unavailableCode = 14;
 /** An idle client is disconnected after this time. */
 const idleTimeoutMs = 5_000;
 
@@ -27,7 +25,7 @@ export function rejectGrpc(socket: Socket, firstBytes: Uint8Array, wrongPortMess
     stream.on('error', () => undefined);
     if (headers['content-type']?.startsWith('application/grpc') === true)
       failCall(stream, {
-        code: tempoHint === null ? unavailableCode : unimplementedCode,
+        code: grpcStatusNames.indexOf(tempoHint === null ? 'UNAVAILABLE' : 'UNIMPLEMENTED'),
         message: tempoHint ?? wrongPortMessage,
       });
     else if (canRespond(stream)) {

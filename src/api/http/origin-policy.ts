@@ -4,7 +4,7 @@
  * cross-origin requests that would change the cluster (CSRF). Clients other than browsers do not send these headers,
  * and are not restricted.
  */
-import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
 import { isIP } from 'node:net';
 import type { FastifyRequest } from 'fastify';
 import { errorCodes, QuorateError } from '../../common/errors.ts';
@@ -94,11 +94,11 @@ export class OriginPolicy {
 
   #requireTrustedOrigin(request: IncomingMessage, action: string): void {
     const { headers } = request;
-    const { origin, host } = headers;
+    const { origin } = headers;
     const fetchSite = headers['sec-fetch-site'];
     if (origin === undefined && (fetchSite === undefined || fetchSite === 'same-origin' || fetchSite === 'none'))
       return;
-    if (origin !== undefined && (this.#origins.has(origin) || isTrustedSameOrigin({ origin, host, fetchSite }))) return;
+    if (origin !== undefined && (this.#origins.has(origin) || isTrustedSameOrigin(origin, headers))) return;
     throw this.#createRejection(request, action);
   }
 
@@ -115,17 +115,11 @@ export class OriginPolicy {
   }
 }
 
-interface OriginHeaders {
-  readonly origin: string;
-  readonly host: string | undefined;
-  readonly fetchSite: string | string[] | undefined;
-}
-
 /**
  * Returns true if the page was served from the address that it is requesting. An attacker can point a host name at this
  * node (DNS rebinding), so only names that cannot be rebound are trusted: HTTPS hosts, `localhost` and IP addresses.
  */
-function isTrustedSameOrigin({ origin, host, fetchSite }: OriginHeaders): boolean {
+function isTrustedSameOrigin(origin: string, { host, 'sec-fetch-site': fetchSite }: IncomingHttpHeaders): boolean {
   if (!URL.canParse(origin)) return false;
   const url = new URL(origin);
   // Browsers omit Sec-Fetch-Site over plain HTTP, so compare Host instead. Over HTTPS, a proxy may have rewritten Host.

@@ -14,9 +14,7 @@ import { sendRawResponse } from './wrong-endpoint.ts';
 
 /** The TLS configuration for client connections. */
 export interface ClientTls {
-  /**
-   * Creates a server that does not listen, but performs the handshake on sockets emitted to it as `connection` events.
-   */
+  /** Creates a server that does not listen, but performs the handshake on the sockets of its `connection` events. */
   createServer(options: Pick<TlsOptions, 'ALPNProtocols' | 'handshakeTimeout'>): TlsServer;
   /** Whether plaintext connections are accepted too. */
   readonly allowsPlaintext: boolean;
@@ -54,9 +52,8 @@ export function requireTls(server: Server, tls: ClientTls, options: RequireTlsOp
     clock,
     idleTimeoutMs: limits.headersTimeoutMs,
     intercept: (socket, detectedProtocol) => {
-      if (detectedProtocol === 'tls')
-        clientAddress.run(socket.remoteAddress ?? '', () => tlsServer.emit('connection', socket));
-      else return !tls.allowsPlaintext && rejectPlaintext(socket, detectedProtocol, options);
+      if (detectedProtocol !== 'tls') return !tls.allowsPlaintext && rejectPlaintext(socket, detectedProtocol, options);
+      clientAddress.run(socket.remoteAddress ?? '', () => tlsServer.emit('connection', socket));
       return true;
     },
   });

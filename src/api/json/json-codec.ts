@@ -35,7 +35,7 @@ export class JsonCodec {
    */
   readonly #encoder: LazyThread;
   readonly #decoder: LazyThread;
-  /** The decoder's own queue is FIFO, so the exports of tenants wait here, where they take turns. */
+  /** Schedules the exports of different tenants fairly, which the decoder thread's FIFO queue would not. */
   readonly #decodeSemaphore: Semaphore;
 
   constructor(options: JsonCodecOptions) {
@@ -55,10 +55,7 @@ export class JsonCodec {
     return this.#encoder.getOrStart().encode(traces, options);
   }
 
-  /**
-   * Concatenates string pieces into chunks, on the main thread. `pieces` may yield without a value to let other work
-   * run.
-   */
+  /** Concatenates strings into chunks, on the main thread. `pieces` may yield without a value to let other work run. */
   async *toChunks(pieces: Iterator<string | void, void, void>): AsyncGenerator<string, void, void> {
     for (let isDone = false; !isDone;) {
       let chunk = '';
@@ -68,8 +65,8 @@ export class JsonCodec {
   }
 
   /**
-   * Returns the result of `decodeJsonExport`, or rejects with `JsonError`. `body` must not be used afterward. `tenant` is
-   * absent on a server without tenants.
+   * Returns the result of `decodeJsonExport`, or rejects with `JsonError`. `body` must not be used afterward. `tenant`
+   * is absent on a server without tenants.
    */
   async decode(
     body: Uint8Array,
@@ -106,6 +103,7 @@ function* fillChunk(
 /** A worker thread that starts on demand and stops when idle. */
 class LazyThread {
   readonly #options: JsonCodecOptions;
+  /** The Unix niceness by which the thread's priority is lowered. */
   readonly #nice: number;
   #thread: JsonThread | null = null;
   #wasUsed = false;
@@ -132,7 +130,7 @@ class LazyThread {
         'JSON worker thread failed and will be restarted: only requests in progress are affected',
       );
     };
-    const thread = new JsonThread(onFailure, { nice: this.#nice, url: this.#options.workerUrl });
+    const thread = new JsonThread(onFailure, this.#nice, this.#options.workerUrl);
     this.#thread = thread;
     this.#stopWhenIdle(thread);
     return thread;

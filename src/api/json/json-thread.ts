@@ -9,7 +9,6 @@ import { type DecodedExport, JsonError } from '../../otlp/json/json-decode.ts';
 import { jsonWorkerUrl } from '../../common/program-files.ts';
 import { PendingRequestTable } from '../../platform/pending-requests.ts';
 import {
-  type JsonChunk,
   type DecodeLimits,
   type JsonWorkerResponse,
   toTransferable,
@@ -18,10 +17,7 @@ import {
 } from './json-messages.ts';
 import type { JsonEncodeOptions } from '../../otlp/json/json-encode.ts';
 
-export interface JsonThreadOptions {
-  readonly nice?: number;
-  readonly url?: URL | undefined;
-}
+type WithoutId<Request> = Request extends { requestId: number } ? Omit<Request, 'requestId'> : never;
 
 /** Objects in the worker are short-lived, so a larger young generation would only waste memory. */
 const youngGenerationMb = 3;
@@ -34,7 +30,7 @@ export class JsonThread {
   #failure: Error | null = null;
 
   /** `onFailure` is called once if the thread exits unexpectedly. `nice` lowers the thread's priority on Linux. */
-  constructor(onFailure: (error: Error) => void, { nice = 0, url = jsonWorkerUrl }: JsonThreadOptions = {}) {
+  constructor(onFailure: (error: Error) => void, nice: number, url = jsonWorkerUrl) {
     this.#worker = new Worker(url, {
       name: 'json',
       workerData: { nice } satisfies WorkerData,
@@ -62,22 +58,19 @@ export class JsonThread {
    * Encodes TracesData as JSON, in chunks of UTF-8. The worker prepares the next chunk while the caller consumes the
    * current one. `traces` is transferred, and must not be used afterward.
    */
-  async *encode(traces: Uint8Array, options: JsonEncodeOptions = {}): AsyncGenerator<Uint8Array, void, void> {
+  async *encode(traces: Uint8Array, options: JsonEncodeOptions): AsyncGenerator<Uint8Array, void, void> {
     this.#lastStreamId += 1;
     const streamId = this.#lastStreamId;
     const bytes = toTransferable(traces);
-    let nextChunk = this.#requestChunk(
-      (requestId) => ({ kind: 'encode', requestId, streamId, traces: bytes, options }),
-      [bytes.buffer],
-    );
+    let nextChunk = this.#request('chunk', { kind: 'encode', streamId, traces: bytes, options }, [bytes.buffer]);
     this.#activeStreamCount += 1;
     let isLast = false;
     try {
       while (!isLast) {
-        const chunk = await nextChunk;
+        const { chunk } = await nextChunk;
         isLast = chunk.isLast;
         if (!isLast) {
-          nextChunk = this.#requestChunk((requestId) => ({ kind: 'more', requestId, streamId }));
+          nextChunk = this.#request('chunk', { kind: 'more', streamId }, []);
           // Avoid an unhandled rejection if the caller stops iterating here.
           nextChunk.catch(() => undefined);
         }
@@ -89,24 +82,11 @@ export class JsonThread {
     }
   }
 
-  /**
-   * Runs `decodeJsonExport` in the worker, and rejects with its `JsonError`. `body` is transferred, and must not be used
-   * afterward.
-   */
-  async decode(
-    body: Uint8Array,
-    { anyValueDepthMax }: DecodeLimits,
-    signal: Signal = 'traces',
-  ): Promise<DecodedExport> {
+  /** Runs `decodeJsonExport` in the worker, and rejects with its `JsonError`. `body` must not be used afterward. */
+  async decode(body: Uint8Array, { anyValueDepthMax }: DecodeLimits, signal: Signal): Promise<DecodedExport> {
     const bytes = toTransferable(body);
     const limits = { anyValueDepthMax };
-    const response = await this.#request(
-      (requestId) => ({ kind: 'decode', requestId, body: bytes, limits, signal }),
-      [bytes.buffer],
-    );
-    if (response.kind !== 'decoded')
-      throw createBugError(`Unexpected response from the JSON worker thread: ${response.kind}`);
-    return response.decoded;
+    return (await this.#request('decoded', { kind: 'decode', body: bytes, limits, signal }, [bytes.buffer])).decoded;
   }
 
   async close(): Promise<void> {
@@ -114,19 +94,18 @@ export class JsonThread {
     await this.#worker.terminate();
   }
 
-  async #requestChunk(
-    createMessage: (id: number) => JsonWorkerRequest,
-    buffers: ArrayBuffer[] = [],
-  ): Promise<JsonChunk> {
-    const response = await this.#request(createMessage, buffers);
-    if (response.kind !== 'chunk')
-      throw createBugError(`Unexpected response from the JSON worker thread: ${response.kind}`);
-    return response.chunk;
-  }
-
-  #request(createMessage: (id: number) => JsonWorkerRequest, buffers: ArrayBuffer[]): Promise<JsonWorkerResponse> {
-    if (this.#failure !== null) return Promise.reject(this.#failure);
-    return this.#pendingRequests.add((id) => this.#worker.postMessage(createMessage(id), buffers));
+  /** Sends `request` with a new ID, transfers `buffers`, and resolves with the response, which must be of `kind`. */
+  async #request<Kind extends JsonWorkerResponse['kind']>(
+    kind: Kind,
+    request: WithoutId<JsonWorkerRequest>,
+    buffers: ArrayBuffer[],
+  ): Promise<Extract<JsonWorkerResponse, { kind: Kind }>> {
+    if (this.#failure !== null) throw this.#failure;
+    const response: JsonWorkerResponse = await this.#pendingRequests.add((requestId) =>
+      this.#worker.postMessage({ ...request, requestId }, buffers),
+    );
+    if (response.kind === kind) return response as Extract<JsonWorkerResponse, { kind: Kind }>;
+    throw createBugError(`unexpected response from the JSON worker thread: ${response.kind}`);
   }
 
   #receive(message: JsonWorkerResponse): void {

@@ -5,7 +5,7 @@
  */
 import { getPriority, platform, setPriority } from 'node:os';
 import { parentPort, workerData } from 'node:worker_threads';
-import { createBugError } from '../../common/errors.ts';
+import { createBugError, toError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { type DecodedExport, decodeJsonExport, JsonError } from '../../otlp/json/json-decode.ts';
 import { streamTracesJson } from '../../otlp/json/json-encode.ts';
@@ -46,7 +46,7 @@ port.on('message', (message: JsonWorkerRequest) => {
   try {
     handleRequest(message);
   } catch (error) {
-    const { name, message: errorMessage } = error instanceof Error ? error : new Error(String(error));
+    const { name, message: errorMessage } = toError(error);
     const field = error instanceof JsonError ? error.field : null;
     post({ kind: 'failed', requestId: message.requestId, name, message: errorMessage, field }, []);
   }
@@ -55,8 +55,9 @@ port.on('message', (message: JsonWorkerRequest) => {
 function handleRequest(message: Exclude<JsonWorkerRequest, { kind: 'cancel' }>): void {
   const { requestId } = message;
   if (message.kind === 'decode') {
-    const { decoded, buffers } = prepareTransfer(decodeAndFree(message));
-    post({ kind: 'decoded', requestId, decoded }, buffers);
+    const decoded = decodeAndFree(message);
+    const request = toTransferable(decoded.request);
+    post({ kind: 'decoded', requestId, decoded: { ...decoded, request } }, [request.buffer]);
     return;
   }
   if (message.kind === 'encode') {
@@ -68,21 +69,17 @@ function handleRequest(message: Exclude<JsonWorkerRequest, { kind: 'cancel' }>):
 }
 
 /** Frees the input before the result is copied, because holding both would take twice the memory. */
-function decodeAndFree({
-  body,
-  limits: decodeLimits,
-  signal,
-}: Extract<JsonWorkerRequest, { kind: 'decode' }>): DecodedExport {
+function decodeAndFree(message: Extract<JsonWorkerRequest, { kind: 'decode' }>): DecodedExport {
   try {
-    return decodeJsonExport(body, decodeLimits, signal);
+    return decodeJsonExport(message.body, message.limits, message.signal);
   } finally {
-    freeBuffer(body);
+    freeBuffer(message.body);
   }
 }
 
 function encodeNextChunk(streamId: number): JsonChunk {
   const stream = streams.get(streamId);
-  if (stream === undefined) throw createBugError(`Unknown stream ${streamId} in the JSON worker thread`);
+  if (stream === undefined) throw createBugError(`unknown stream ${streamId} in the JSON worker thread`);
   let chunk = '';
   try {
     while (chunk.length < limits.jsonChunkBytes) {
@@ -108,12 +105,6 @@ function closeStream(streamId: number): void {
 
 function encodeUtf8(text: string): Uint8Array {
   return toTransferable(new TextEncoder().encode(text));
-}
-
-/** Moves the decoded request into a transferable buffer. */
-function prepareTransfer({ request, ...rest }: DecodedExport): { decoded: DecodedExport; buffers: ArrayBuffer[] } {
-  const bytes = toTransferable(request);
-  return { decoded: { request: bytes, ...rest }, buffers: [bytes.buffer] };
 }
 
 function post(message: JsonWorkerResponse, buffers: ArrayBuffer[]): void {

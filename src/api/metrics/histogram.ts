@@ -98,13 +98,9 @@ export function registerMetric(
 /** Registers a histogram whose series are read at each scrape. */
 export function registerHistogram(
   registry: Pick<Registry, 'registerMetric'>,
-  {
-    name,
-    help,
-    read: collect,
-  }: { readonly name: string; readonly help: string; readonly read: () => readonly Series[] },
+  { name, help, read }: Pick<MetricDescriptor, 'name' | 'help'> & { readonly read: () => readonly Series[] },
 ): void {
-  registerMetric(registry, { name, help, type: 'histogram' }, () => collect().flatMap(toSamples));
+  registerMetric(registry, { name, help, type: 'histogram' }, () => read().flatMap(toSamples));
 
   function toSamples({ labels, durations, exemplars }: Series): object[] {
     let count = 0;

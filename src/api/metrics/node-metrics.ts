@@ -1,6 +1,7 @@
 /**
- * The metrics of a node, other than request metrics: disk space, log writes, retention, packing, replication and repairs
- * (rules A5, E3, F4 and G3 in docs/protocol.md).
+ * The metrics of a node, other than request metrics: disk space, log writes, retention, packing, replication and
+ * repairs. Metric names are a compatibility contract: `uncopied` means unreplicated, and `hand_over` means leadership
+ * transfer. See rules A5, E3, F4 and G3 in docs/protocol.md.
  */
 import { spaceLevels } from '../../platform/disk-space.ts';
 import { transferReasons } from '../../replication/transport/transport.ts';

@@ -14,7 +14,7 @@
 import { limits } from '../../common/limits.ts';
 import { defaultTenant } from '../../common/tenants.ts';
 import { nsPerMsNumber } from '../../common/units.ts';
-import { traceIdBytes } from '../../otlp/constants.ts';
+import { spanKind, statusCode as statusCodes, traceIdBytes } from '../../otlp/constants.ts';
 import { readPeerAddress } from '../../otlp/peer-address.ts';
 import { readTenant } from '../../otlp/provenance.ts';
 import { readServiceName } from '../../otlp/span-fields.ts';
@@ -68,8 +68,6 @@ const edgeLabelNames = ['client', 'server', 'connection_type', 'tenant'];
 /** The values of Tempo's `connection_type` label. */
 type ConnectionType = '' | 'database' | 'messaging_system' | 'virtual_node';
 
-const errorStatusCode = 2;
-const kinds = { server: 2, client: 3, consumer: 5 } as const;
 /** The size of one generation in `#callers` and `#calleesByParent`, and the maximum number of pending calls. */
 const maxTrackedSpans = 100_000;
 /** How long a call waits for the callee's span. */
@@ -82,7 +80,7 @@ export interface ServiceGraphOptions {
   readonly metrics: Pick<ServerMetrics, 'registry' | 'registerCounter'>;
   /** Returns the current term if this node is the leader, and otherwise null. */
   readonly getLeaderTerm: () => Term | null;
-  /** A block can follow the tombstone of one of its traces, for example if it was acknowledged in AP mode. */
+  /** A block can follow the tombstone of one of its traces, for example if it was acknowledged in `ap` mode. */
   readonly isDeleted: (traceId: Uint8Array, tenant: string) => boolean;
   /** Overrides the number of spans in one generation, for tests. */
   readonly generationSize?: number;
@@ -93,7 +91,7 @@ export class ServiceGraph implements LogConsumer {
   readonly applied = null;
   readonly #options: ServiceGraphOptions;
   #lastLeaderTerm: Term | null = null;
-  /** Block payloads to count. Null marks a tombstone entry. */
+  /** Block payloads to count. Null marks a tombstone, whose entry kind is `erase`. */
   readonly #queue: (Uint8Array | null)[] = [];
   #queuedBytes = 0;
   #processingTask: Promise<void> | null = null;
@@ -107,10 +105,7 @@ export class ServiceGraph implements LogConsumer {
   readonly #callers: GenerationalMap<Caller>;
   /** Calls to addresses, oldest first. */
   readonly #pendingCalls: Caller[] = [];
-  /**
-   * The service that each caller reaches at an address, keyed by `toAddressKey`. Null if several services share the
-   * address.
-   */
+  /** The service that each caller reaches at an address, by `toAddressKey`. Null if several services share it. */
   readonly #serviceByAddress = new Map<string, string | null>();
   /** Callee spans that arrived before their parent. */
   readonly #calleesByParent: GenerationalMap<(CallSide & { readonly isConsumer: boolean })[]>;
@@ -182,9 +177,7 @@ export class ServiceGraph implements LogConsumer {
     }
   }
 
-  /**
-   * Resets all counters, as after a restart, because a label may contain a name that occurred only in deleted traces.
-   */
+  /** Resets all counters, as a restart does, because a label may contain a name that occurs only in deleted traces. */
   #reset(): void {
     for (const histogram of [this.#spanDurations, this.#serverDurations, this.#clientDurations, this.#failedCalls])
       histogram.clear();
@@ -210,8 +203,8 @@ export class ServiceGraph implements LogConsumer {
   #addSpan({ bytes, fields }: StoredSpan, { tenant, service }: SpanSource): void {
     const { kind, statusCode, attributes, traceIdOffset, spanIdOffset, parentSpanIdOffset } = fields;
     const durationMs = fields.durationNs / nsPerMsNumber;
-    const side = { tenant, service, durationMs, hasFailed: statusCode === errorStatusCode };
-    const addressBytes = kind === kinds.client ? readPeerAddress(bytes, fields) : new Uint8Array(0);
+    const side = { tenant, service, durationMs, hasFailed: statusCode === statusCodes.error };
+    const addressBytes = kind === spanKind.client ? readPeerAddress(bytes, fields) : new Uint8Array(0);
     const operation = decodeUtf8Range(bytes, fields.nameOffset, fields.nameOffset + fields.nameLength);
     const labels = [
       `SPAN_KIND_${(spanKinds[kind] ?? 'unspecified').toUpperCase()}`,
@@ -224,24 +217,19 @@ export class ServiceGraph implements LogConsumer {
     const isOverflowFull =
       isFull && !this.#spanDurations.canAdd([service, 'other', ...labels], 2 * limits.serviceGraphSeriesMax);
     this.#spanDurations.add(durationMs, isOverflowFull ? 'other' : service, isFull ? 'other' : operation, ...labels);
-    const database = kind === kinds.client ? readSystemName(bytes, attributes, systemKeys.database) : null;
+    const database = kind === spanKind.client ? readSystemName(bytes, attributes, systemKeys.database) : null;
     if (database !== null) this.#recordEdge(side, { ...side, service: database }, 'database');
     const key = toTenantSpanKey(tenant, computeSpanKey(bytes, traceIdOffset, spanIdOffset));
-    const seenAtMs = this.#options.clock.nowMs();
-    const caller: Caller = {
-      ...side,
-      address: decodeUtf8Range(addressBytes, 0, addressBytes.length),
-      state: 'open',
-      seenAtMs,
-    };
+    const address = decodeUtf8Range(addressBytes, 0, addressBytes.length);
+    const caller: Caller = { ...side, address, state: 'open', seenAtMs: this.#options.clock.nowMs() };
     this.#callers.set(key, caller);
     if (database === null && caller.address !== '') this.#pendingCalls.push(caller);
     for (const { isConsumer, ...callee } of this.#calleesByParent.get(key) ?? [])
       this.#pairSpans(caller, callee, isConsumer);
-    if ((kind !== kinds.server && kind !== kinds.consumer) || fields.isRoot(bytes)) return;
+    if ((kind !== spanKind.server && kind !== spanKind.consumer) || fields.isRoot(bytes)) return;
     const parentKey = toTenantSpanKey(tenant, computeSpanKey(bytes, traceIdOffset, parentSpanIdOffset));
     const parentSpan = this.#callers.get(parentKey);
-    const isConsumer = kind === kinds.consumer;
+    const isConsumer = kind === spanKind.consumer;
     if (parentSpan !== undefined) this.#pairSpans(parentSpan, side, isConsumer);
     else this.#calleesByParent.append(parentKey, { ...side, isConsumer });
   }
@@ -265,14 +253,9 @@ export class ServiceGraph implements LogConsumer {
   #flushUnpairedCalls(): void {
     const cutoffMs = this.#options.clock.nowMs() - pairingTimeoutMs;
     const firstUnexpiredIndex = this.#pendingCalls.findIndex(({ seenAtMs }) => seenAtMs > cutoffMs);
-    const expiredCalls = this.#pendingCalls.splice(
-      0,
-      Math.max(
-        firstUnexpiredIndex < 0 ? this.#pendingCalls.length : firstUnexpiredIndex,
-        this.#pendingCalls.length - maxTrackedSpans,
-      ),
-    );
-    for (const caller of expiredCalls) {
+    const expiredCount = firstUnexpiredIndex < 0 ? this.#pendingCalls.length : firstUnexpiredIndex;
+    const excessCount = this.#pendingCalls.length - maxTrackedSpans;
+    for (const caller of this.#pendingCalls.splice(0, Math.max(expiredCount, excessCount))) {
       if (caller.state !== 'open') continue;
       caller.state = 'counted';
       const service = this.#serviceByAddress.get(toAddressKey(caller)) ?? null;

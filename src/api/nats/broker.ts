@@ -37,10 +37,7 @@ export class NatsBroker {
     this.#sleeper = new Sleeper(options.clock);
   }
 
-  /**
-   * Runs `task`, and restarts it whenever it returns or fails. `failureMessage` describes the impact of a failure in
-   * the log.
-   */
+  /** Runs `task`, and restarts it whenever it returns or fails. A failure is logged with `failureMessage`. */
   start(failureMessage: string, task: () => Promise<void>): void {
     this.#runLoop = this.#run(failureMessage, task);
   }
@@ -99,8 +96,7 @@ export class NatsBroker {
   async close(): Promise<void> {
     this.isClosed = true;
     this.#sleeper.wake();
-    // Closing the connection aborts pending requests. Close again afterward, in case a connection was still being
-    // established.
+    // Closing the connection aborts pending requests. Close again afterward, in case the task was still connecting.
     await this.#connection?.close();
     await this.#runLoop;
     await this.#connection?.close();
@@ -111,9 +107,7 @@ async function readCredentials(path: string): Promise<Authenticator> {
   try {
     return parseNatsCredentials(decodeTextFile(await readFile(path)));
   } catch (error) {
-    throw new Error(`failed to load the --nats-credentials file ${path}: ${toError(error).message}`, {
-      cause: error,
-    });
+    throw new Error(`failed to load the --nats-credentials file ${path}: ${toError(error).message}`, { cause: error });
   }
 }
 

@@ -26,10 +26,7 @@ const pollIntervalMs = 250;
 interface EnsureConsumerOptions {
   readonly events: Pick<EventFeed, 'listAncestors'>;
   readonly clock: Clock;
-  /**
-   * Consumers that this node has seen in use. It never deletes them later, for example while their cluster is
-   * restarting.
-   */
+  /** Consumers that this node has seen in use. It never deletes them, because their cluster may only be restarting. */
   readonly activeConsumers: Set<string>;
 }
 

@@ -1,9 +1,9 @@
 /**
  * The leader publishes an event for each committed block to a JetStream stream (docs/events.md). The position is
  * recovered from the stream itself, and each publish is conditional on the sequence number of the previous message. Two
- * nodes that both believe they are the leader therefore cannot duplicate or reorder events:
+ * nodes that both believe they are the leader therefore cannot duplicate or reorder events.
  *
- *   the stream contains each event exactly once, in log order
+ * Invariant: the stream contains each event exactly once, in log order.
  */
 import {
   JetStreamApiCodes,
@@ -47,9 +47,7 @@ export class EventPublisher {
   /** The log index up to which events are published. Null unless this node is the leader. */
   #publishedIndex: LogIndex | null = null;
   readonly #scheduler: TurnScheduler;
-  /**
-   * The last page read. Reading takes long enough for another publisher to win the race, so a retry reuses the page.
-   */
+  /** The last page read. Reading takes long enough for another publisher to win the race, so a retry reuses it. */
   #cachedPage: (Awaited<ReturnType<EventFeed['read']>> & { readonly after: LogIndex }) | null = null;
 
   constructor(options: PublisherOptions) {
@@ -80,11 +78,8 @@ export class EventPublisher {
         // Another publisher won the race, or events were deleted. Read the end of the stream again.
         const isConflict =
           error instanceof JetStreamApiError && error.code === JetStreamApiCodes.StreamWrongLastSequence;
-        if (
-          !isConflict ||
-          clock.monotonicMs() - Math.max(startMs, this.#scheduler.lastPublishMs) >= contentionTimeoutMs
-        )
-          throw error;
+        const stalledMs = clock.monotonicMs() - Math.max(startMs, this.#scheduler.lastPublishMs);
+        if (!isConflict || stalledMs >= contentionTimeoutMs) throw error;
       }
   }
 
@@ -125,10 +120,7 @@ export class EventPublisher {
     }
   }
 
-  /**
-   * Handles a publish that was deduplicated: either another leader published the event, or it has since been deleted
-   * from the stream.
-   */
+  /** Rejects if a deduplicated event is missing because it was deleted from the stream after its first publication. */
   async #assertStored(manager: JetStreamManager, { id }: BlockEvent): Promise<void> {
     const streamEnd = await this.#reader.findEnd(manager);
     if (streamEnd === null || streamEnd.position >= (this.#options.events.parseId(id) ?? 0)) return;
@@ -160,8 +152,8 @@ export class EventPublisher {
 }
 
 /**
- * Shrinks an event to at most `maxBytes`. A block event first loses its trace IDs, then its services, and
- * then its list of tenants. A change event keeps only the beginning of its text. Throws if even the smallest form is too large.
+ * Shrinks an event to at most `maxBytes`. A block event first loses its trace IDs, then its services, and then its list
+ * of tenants. A change event keeps only the beginning of its text. Throws if even the smallest form is too large.
  */
 export function fitEventToSize({ json }: Pick<BlockEvent, 'json'>, maxBytes: number): string {
   const isWithinLimit = (text: string): boolean => Buffer.byteLength(text) <= maxBytes;

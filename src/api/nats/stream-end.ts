@@ -1,9 +1,9 @@
 /**
  * Finds the position from which this cluster resumes publishing. Each message lists the last event of every other
- * cluster that has published to the subject, so any of them can resume from the newest message:
+ * cluster that has published to the subject, so any of them can resume from the newest message.
  *
- *   the stream contains each event exactly once, even if clusters share the subject by mistake, or one is restored from
- *   another
+ * Invariant: the stream contains each event exactly once, even if clusters share the subject by mistake, or one is
+ * restored from another.
  */
 import type { JetStreamManager, StoredMsg, StreamInfo } from '@nats-io/jetstream';
 import type { Clock } from '../../platform/clock.ts';
@@ -42,6 +42,7 @@ const maxScannedMessages = 100_000;
 const scanBatchSize = 64;
 
 const getMessageId = (message: StoredMsg): string => message.header.get('Nats-Msg-Id');
+/** An event ID consists of the cluster epoch, which identifies the cluster, and a log index. */
 const parseEpoch = (id: string): string | undefined => /^([\da-f]{8})-\d+$/.exec(id)?.[1];
 
 export class SubjectReader {
@@ -56,10 +57,7 @@ export class SubjectReader {
     this.#options = options;
   }
 
-  /**
-   * Returns null during another cluster's turn. Rejects with an actionable error if the stream's configuration is
-   * unsuitable.
-   */
+  /** Returns null during another cluster's turn. Rejects if the stream's configuration is unsuitable. */
   async findEnd(manager: JetStreamManager): Promise<StreamEnd | null> {
     const { events, subject, scheduler } = this.#options;
     const name = await findStream(manager, subject);
@@ -89,15 +87,8 @@ export class SubjectReader {
     const ancestors = await events.listAncestors();
     const clusterId = /"source":"\/clusters\/([^"]+)"/.exec(newestEvent.string())?.[1] ?? id;
     const isAncestor = ancestors.has(parseEpoch(id) ?? '');
-    if (
-      !scheduler.isOurTurn({
-        sequence: newestEvent.seq,
-        cluster: clusterId,
-        isLegacy: otherClusters === '',
-        isAncestor,
-      })
-    )
-      return null;
+    const isLegacy = otherClusters === '';
+    if (!scheduler.isOurTurn({ sequence: newestEvent.seq, cluster: clusterId, isLegacy, isAncestor })) return null;
     const resolvePosition = (eventId: string): LogIndex | null => {
       const [epoch = '', index] = eventId.split('-');
       const lastSharedIndex = ancestors.get(epoch);

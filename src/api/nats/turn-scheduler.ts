@@ -1,8 +1,8 @@
 /**
  * Time-slices publishing when several clusters are misconfigured with the same NATS subject. The clusters take turns,
- * and log a warning that explains the fix. The invariant:
+ * and log a warning that explains the fix.
  *
- *   no cluster blocks another from publishing for longer than one turn
+ * Invariant: no cluster blocks another from publishing for longer than one turn.
  *
  * A cluster that runs version 0.3.0 does not take turns: it republishes its whole log after each event of another
  * cluster. This cluster therefore publishes only after such a cluster has been silent for a while, and the required
@@ -30,10 +30,7 @@ export const pauseMs = 200;
 
 export class TurnScheduler {
   readonly #options: { readonly clock: Clock; readonly logger: Logger; readonly subject: string };
-  /**
-   * The range of foreign events seen since this cluster last published, and when its wait began. Null if it is not
-   * waiting.
-   */
+  /** The foreign events seen since this cluster last published, and when it began to wait. Null if there are none. */
   #currentWait: { readonly firstSequence: number; lastSequence: number; sinceMs: number } | null = null;
   #legacySilenceMs = turnDurationMs / 2;
   /** When the current period of uninterrupted publishing started. */

@@ -1,16 +1,18 @@
 /** `grpc.health.v1.Health`: reports the node's readiness to load balancers and Kubernetes. */
 import type { ServerHttp2Stream } from 'node:http2';
-import { badRequest, QuorateError } from '../../common/errors.ts';
-import { makeTag, WireError, WireReader, wireTypes } from '../../otlp/wire.ts';
+import { QuorateError } from '../../common/errors.ts';
+import { defineMessage, scalarField } from '../../otlp/schema.ts';
+import { makeTag, wireTypes } from '../../otlp/wire.ts';
 import type { Clock } from '../../platform/clock.ts';
-import { startResponse, encodeGrpcFrame } from './grpc-framing.ts';
+import { getStringField } from '../json/json-fields.ts';
+import { decodeRequest, startResponse, encodeGrpcFrame } from './grpc-framing.ts';
 
 const servingStatus = { serving: 1, notServing: 2, serviceUnknown: 3 } as const;
 type ServingStatus = (typeof servingStatus)[keyof typeof servingStatus];
 
 /** How often `Watch` checks the node's readiness. */
 const pollIntervalMs = 250;
-const serviceTag = makeTag(1, wireTypes.bytes);
+const healthRequest = defineMessage('HealthCheckRequest', [scalarField(1, 'service', 'string')]);
 
 export interface HealthOptions {
   readonly clock: Clock;
@@ -60,26 +62,8 @@ function getServingStatus(service: string, { isReady, services }: HealthOptions)
   return isReady() ? servingStatus.serving : servingStatus.notServing;
 }
 
-/** HealthCheckRequest { service = 1 }. */
-function decodeServiceName(request: Uint8Array): string {
-  const reader = new WireReader(request);
-  let service = '';
-  try {
-    while (reader.offset < reader.end) {
-      const tag = reader.readTag();
-      if (tag === serviceTag) {
-        const endOffset = reader.readLength() + reader.offset;
-        service = Buffer.from(request.subarray(reader.offset, endOffset)).toString('utf8');
-        reader.offset = endOffset;
-      } else reader.skip(tag);
-    }
-  } catch (error) {
-    if (error instanceof WireError)
-      throw badRequest(`the health check request is not valid protobuf: ${error.message}`);
-    throw error;
-  }
-  return service;
-}
+const decodeServiceName = (request: Uint8Array): string =>
+  getStringField(decodeRequest(healthRequest, request), 'service');
 
 /** HealthCheckResponse { status = 1 }. */
 function encodeHealthResponse(status: ServingStatus): Uint8Array {

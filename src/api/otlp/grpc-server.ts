@@ -12,6 +12,7 @@ import {
 import { pipeline } from 'node:stream/promises';
 import { errorCodes, QuorateError } from '../../common/errors.ts';
 import { limits as fixedLimits } from '../../common/limits.ts';
+import { KiB } from '../../common/units.ts';
 import type { Signal } from '../../otlp/constants.ts';
 import { encodeExportResponse } from '../../otlp/responses.ts';
 import type { Clock } from '../../platform/clock.ts';
@@ -34,6 +35,7 @@ import {
   failCall,
   encodeGrpcFrame,
   canRespond,
+  grpcStatusNames,
   readMessagePrefix,
   parseGrpcTimeoutMs,
 } from './grpc-framing.ts';
@@ -41,7 +43,6 @@ import { checkHealth, type HealthOptions, type HealthWatch, watchHealth } from '
 import { type IncomingBody, readChunks, codingNames, parseContentCoding, readBody } from './request-body.ts';
 import { sendRawResponse } from '../http/wrong-endpoint.ts';
 
-const KiB = 1024;
 const traceService = 'opentelemetry.proto.collector.trace.v1.TraceService';
 const paths = {
   export: `/${traceService}/Export`,
@@ -59,11 +60,6 @@ export const methodRoles: Readonly<Record<string, Role>> = {
 };
 /** The OTLP services for the signals that a server may not accept. */
 const otherSignalPathPattern = /^\/opentelemetry\.proto\.collector\.(metrics|logs|profiles)\./;
-/** gRPC status names, indexed by status code. */
-const statusNames =
-  'OK CANCELLED UNKNOWN INVALID_ARGUMENT DEADLINE_EXCEEDED NOT_FOUND ALREADY_EXISTS PERMISSION_DENIED RESOURCE_EXHAUSTED FAILED_PRECONDITION ABORTED OUT_OF_RANGE UNIMPLEMENTED INTERNAL UNAVAILABLE DATA_LOSS UNAUTHENTICATED'.split(
-    ' ',
-  );
 const acceptedEncodings = `identity, ${codingNames}`;
 const readTimeoutMessage = 'query timed out: narrow the time range, or set a longer gRPC deadline';
 const deadlineExceededCode = 4;
@@ -80,6 +76,7 @@ const connectionWindowBytes = 1024 * KiB;
 const maxStreamId = 2 ** 31 - 1;
 /** Time allowed for calls that the client started before it received the GOAWAY. */
 const goawayGraceMs = 2_000;
+
 export interface GrpcServer {
   /** See `ConnectionManager.listen`. */
   listen(address: Address): Promise<Address>;
@@ -95,10 +92,7 @@ export interface GrpcOptions extends Omit<ServerOptions, 'corsOrigins'>, JaegerD
       call: { readonly principal: Principal; readonly signal: AbortSignal },
     ) => TraceReadApi;
   };
-  /**
-   * Handlers for exports of other signals, such as metrics, by method path. Each returns the response. Only a gateway
-   * has any.
-   */
+  /** A gateway's handlers for exports of other signals, such as metrics, by method path. Each returns the response. */
   readonly signals?: ReadonlyMap<string, (body: IncomingBody) => Promise<Uint8Array>>;
 }
 
@@ -166,10 +160,7 @@ export function createGrpcServer(options: GrpcOptions): GrpcServer {
   };
 }
 
-/**
- * Closes a session gracefully: serves the calls in flight, but accepts no new ones. The client reconnects for its next
- * call.
- */
+/** Closes a session gracefully: serves the calls in flight, and makes the client reconnect for its next call. */
 export function drainSession(session: ServerHttp2Session, clock: Clock): void {
   // The session was destroyed in this event loop iteration and has not emitted `close` yet. Its methods would throw.
   if (session.destroyed) return;
@@ -303,18 +294,13 @@ class GrpcCall {
       sendUnaryResponse(this.#stream, await handleSignal(await this.#openBody()));
       return;
     }
-    const healthOptions: HealthOptions = { clock, isReady: () => store.ready, services: [traceService] };
     if (this.#signal !== null) return this.#serveExport(this.#signal, principal);
     const method = jaegerMethods.get(path);
     if (method !== undefined) return this.#serveRead(method, principal);
     this.#admitHealthCall();
-    switch (path) {
-      case paths.check:
-        sendUnaryResponse(this.#stream, checkHealth(await this.#readSmallMessage(), healthOptions));
-        return;
-      case paths.watch:
-        return this.#serveWatch(healthOptions);
-    }
+    const healthOptions: HealthOptions = { clock, isReady: () => store.ready, services: [traceService] };
+    if (path === paths.watch) return this.#serveWatch(healthOptions);
+    sendUnaryResponse(this.#stream, checkHealth(await this.#readSmallMessage(), healthOptions));
   }
 
   /** Serves a server-streaming method that reads spans. */
@@ -323,16 +309,16 @@ class GrpcCall {
     tenants.countQuery(principal.tenants);
     const stream = this.#stream;
     const call = { ...describeClient(principal), address: this.#metadata.socket?.remoteAddress, request: this.#path };
-    let asked: Record<string, string> = {};
+    let parameters: Record<string, string> = {};
     const logRead = (status: number): void => {
       const wasCanceled = !stream.headersSent && (stream.closed || stream.destroyed);
-      audit.logGrpcRead({ ...call, asked, status: wasCanceled ? null : status });
+      audit.logGrpcRead({ ...call, asked: parameters, status: wasCanceled ? null : status });
     };
     // Disconnect a stalled client, which would otherwise hold its permit of the large-lookup semaphore indefinitely.
     stream.setTimeout(fixedLimits.answerStallMs, () => stream.close(constants.NGHTTP2_CANCEL));
     try {
       const request = await this.#readSmallMessage(maxQueryBytes);
-      asked = describeJaegerCall(this.#path, request);
+      parameters = describeJaegerCall(this.#path, request);
       const controller = new AbortController();
       stream.once('close', () => controller.abort(new QuorateError('unavailable', 'the call has ended')));
       const reads = store.getScopedReadApi(principal, { principal, signal: controller.signal });
@@ -356,10 +342,7 @@ class GrpcCall {
 
   async #serveExport(signal: Signal, principal: Principal): Promise<void> {
     const { ingestPipeline } = this.#options;
-    const client = {
-      address: this.#metadata.socket?.remoteAddress,
-      userAgent: this.#headers['user-agent'],
-    };
+    const client = { address: this.#metadata.socket?.remoteAddress, userAgent: this.#headers['user-agent'] };
     const body = await this.#openBody();
     const acknowledgement = await ingestPipeline.ingest({
       signal,
@@ -379,7 +362,7 @@ class GrpcCall {
     const { clock, metrics, selfTraces } = this.#options;
     const durationMs = clock.monotonicMs() - this.#startMs;
     const name = this.#path.slice(1);
-    const statusName = statusNames[status] ?? '';
+    const statusName = grpcStatusNames[status] ?? '';
     metrics.countExport('grpc', 'protobuf', code);
     metrics.recordGrpcCall(durationMs, name, statusName);
     const attributes = { 'rpc.response.status_code': statusName };
@@ -393,9 +376,7 @@ class GrpcCall {
     const name = this.#headers['grpc-encoding'];
     const coding = parseContentCoding(typeof name === 'string' ? name : undefined);
     // A compressed message cannot be decoded unless `grpc-encoding` names its compression.
-    if (coding === undefined || coding === null) {
-      throw new QuorateError('unsupported-encoding', `grpc-encoding must be one of ${codingNames}`);
-    }
+    if (coding == null) throw new QuorateError('unsupported-encoding', `grpc-encoding must be one of ${codingNames}`);
     return { source, coding, declaredBytes: length };
   }
 

@@ -78,6 +78,7 @@ export interface Acknowledgement {
 
 /** Only OTLP JSON has field names that can be misspelled. */
 const noFieldWarnings = { hint: null, ignoredKey: null };
+const hasFieldWarnings = ({ hint, ignoredKey }: DecodedExport): boolean => hint !== null || ignoredKey !== null;
 const noRejections: WalkedExport['rejected'] = { count: 0, firstMessage: null, countsByReason: new Map() };
 /** Translated spans take up to this many times the memory of their JSON. */
 const translationMemoryFactor = 8;
@@ -135,19 +136,14 @@ export class IngestPipeline {
       });
       reconcile(bytes.length);
       metrics.countReceivedBytes(protocol, { received: receivedBytes, inflated: bytes.length });
-      const decoded =
+      const decoded: DecodedExport & Partial<TranslatedExport> =
         translate !== undefined
           ? await this.#translate(bytes, reservation, translate)
           : encoding === 'json'
             ? await this.#decodeJson(bytes, reservation, signal, usage?.tenant)
             : { request: bytes, ...noFieldWarnings };
       if (signal === 'logs') return await this.#storeLogs(decoded, reservation, incoming, usage);
-      const {
-        request,
-        hint,
-        ignoredKey,
-        rejected: rejectedInTranslation = noRejections,
-      }: DecodedExport & Partial<TranslatedExport> = decoded;
+      const { request, hint, rejected: rejectedInTranslation = noRejections } = decoded;
       const result = await store.write(request, principal);
       metrics.countSpans(0, rejectedInTranslation.countsByReason);
       if (usage !== null) usage.spans.rejected += rejectedInTranslation.count;
@@ -155,7 +151,7 @@ export class IngestPipeline {
       // node, so this branch must not return the buffer to the pool.
       if ('rejectedSpans' in result) {
         // The node received protobuf, so it cannot report misspelled fields in the client's JSON.
-        const isEmptyWithWarnings = request.length === 0 && (hint !== null || ignoredKey !== null);
+        const isEmptyWithWarnings = request.length === 0 && hasFieldWarnings(decoded);
         if (rejectedInTranslation.count > 0)
           this.#warnAboutRejectedSpans(client, rejectedInTranslation.count, rejectedInTranslation.firstMessage);
         return {
@@ -173,7 +169,7 @@ export class IngestPipeline {
       const firstRejectionMessage = rejectedInTranslation.firstMessage ?? result.firstMessage;
       metrics.countSpans(acceptedCount, countsByReason);
       countUsage(usage, 'spans', result);
-      if (acceptedCount + rejectedCount === 0 && (request.length > 0 || hint !== null || ignoredKey !== null)) {
+      if (acceptedCount + rejectedCount === 0 && (request.length > 0 || hasFieldWarnings(decoded))) {
         const message = formatNoSpansMessage(decoded);
         metrics.countEmptyExport(protocol);
         this.#warn(client, 'received an export with no spans', { why: message });
@@ -212,11 +208,11 @@ export class IngestPipeline {
     usage: TenantUsage | null,
   ): Promise<Acknowledgement> {
     const { store, metrics } = this.#options;
-    const { request, hint, ignoredKey } = decoded;
+    const { request, hint } = decoded;
     if (store.writeLogs == null) throw createBugError('this server does not accept log records');
     this.#reserveForConversion(reservation, request.length, recordMemoryFactor);
     const result = await store.writeLogs(request, principal);
-    const isEmptyWithWarnings = request.length === 0 && (hint !== null || ignoredKey !== null);
+    const isEmptyWithWarnings = request.length === 0 && hasFieldWarnings(decoded);
     if ('rejectedSpans' in result)
       return {
         ...result,

@@ -1,6 +1,6 @@
 /**
- * `POST /v1/traces` and `POST /v1/logs`: OTLP over HTTP, in protobuf or JSON. Responses use the encoding of the request, and errors are
- * sent as google.rpc.Status.
+ * `POST /v1/traces` and `POST /v1/logs`: OTLP over HTTP, in protobuf or JSON. Responses use the encoding of the
+ * request, and errors are sent as google.rpc.Status.
  */
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
@@ -48,12 +48,11 @@ export async function otlpHttpRoutes(server: FastifyInstance, options: ServerOpt
       throw new QuorateError('method-not-allowed', `method not allowed: ${methodHints[signal]}`);
     }
     const encoding = parseEncoding(request.headers);
-    if (encoding === null) {
+    if (encoding === null)
       throw new QuorateError(
         'unsupported-media-type',
         'Content-Type must be application/x-protobuf or application/json',
       );
-    }
     const coding = parseContentCoding(request.headers['content-encoding']);
     if (coding === undefined) {
       void reply.header('accept-encoding', codingNames);
@@ -166,7 +165,7 @@ const getExportOrigin = ({ headers }: IncomingMessage): ExportOrigin => ({
   isSecondTry: headers[failoverHeader] !== undefined,
 });
 
-/** Returns true if the request has an exporter's content type, regardless of its path. */
+/** Returns true for OTLP protobuf, regardless of the path. JSON does not count, because other clients send it too. */
 export const hasExportContentType = (headers: IncomingHttpHeaders): boolean => parseEncoding(headers) === 'protobuf';
 
 export async function sendOtlpError(

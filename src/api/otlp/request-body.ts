@@ -7,6 +7,8 @@ import { pipeline } from 'node:stream/promises';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { constants, createGunzip, createInflate, createZstdDecompress } from 'node:zlib';
 import { badRequest, toError, QuorateError } from '../../common/errors.ts';
+import type { ClientLimits } from '../../common/limits.ts';
+import { KiB, MiB } from '../../common/units.ts';
 import { openSnappy } from './snappy-body.ts';
 
 export interface IncomingBody {
@@ -19,10 +21,7 @@ export interface IncomingBody {
   readonly fill?: (buffer: Uint8Array) => Promise<void>;
 }
 
-export interface BodyLimits {
-  readonly requestBytesMax: number;
-  readonly inflationRatioMax: number;
-}
+export type BodyLimits = Pick<ClientLimits, 'requestBytesMax' | 'inflationRatioMax'>;
 
 export interface DecompressedBody {
   readonly bytes: Uint8Array;
@@ -33,12 +32,7 @@ export interface DecompressedBody {
 /** Raises the memory reservation to `totalBytes`. Returns false if that much memory is not available. */
 export type ReserveMemory = (totalBytes: number) => boolean;
 
-const KiB = 1024;
-const MiB = 1024 * KiB;
-/**
- * The compression ratio limit does not apply up to this decompressed size, because small requests can be very
- * repetitive.
- */
+/** The compression ratio is not limited up to this decompressed size, because small requests can be very repetitive. */
 const ratioExemptBytes = MiB;
 /** The initial reservation for a body without a declared length. */
 export const defaultReservationBytes = 64 * KiB;
@@ -79,9 +73,7 @@ const codingsByName: Readonly<Record<string, ContentCoding>> = {
   'x-snappy-framed': 'snappy',
 };
 
-/**
- * Parses a Content-Encoding or grpc-encoding header. Returns undefined if it names an unknown coding, or more than one.
- */
+/** Parses a Content-Encoding or grpc-encoding header. Returns undefined for an unknown coding, or for several. */
 export function parseContentCoding(name: string | undefined): ContentCoding | undefined {
   const key = name?.trim().toLowerCase() ?? '';
   return Object.hasOwn(codingsByName, key) ? codingsByName[key] : undefined;
@@ -96,31 +88,24 @@ export async function readBody(
   limits: BodyLimits,
   reserve: ReserveMemory,
 ): Promise<DecompressedBody> {
-  const { requestBytesMax } = limits;
-  const countingSource = new CountingSource(body.source, requestBytesMax);
-  if (body.coding === null) {
-    const { declaredBytes } = body;
-    const bytes = await collectChunks(countingSource.iterateChunks(), { limits, reserve, declaredBytes });
-    return { bytes, receivedBytes: countingSource.byteCount };
+  if (body.coding === null || body.coding === 'snappy') {
+    const bytes = await collectChunks(body.source, { limits, reserve, declaredBytes: body.declaredBytes });
+    const receivedBytes = bytes.length;
+    return { bytes: body.coding === null ? bytes : await decompressSnappy(bytes, limits, reserve), receivedBytes };
   }
-  if (body.coding === 'snappy')
-    return readSnappy(countingSource, { limits, reserve, declaredBytes: body.declaredBytes });
+  const countingSource = new CountingSource(body.source, limits.requestBytesMax);
   const inflater = inflaters[body.coding]();
   let bytes = noBytes;
   // A failed pipeline waits for its source to end, which a stalled client may never do. This promise rejects
   // immediately instead.
   const { promise: abortPromise, reject: abort } = Promise.withResolvers<never>();
   try {
+    const collectOptions = { limits, reserve, declaredBytes: null, countingSource };
     const inflationTask = pipeline(
       countingSource.iterateChunks(),
       inflater,
-      async (inflatedChunks: AsyncIterable<Uint8Array>) => {
-        bytes = await collectChunks(inflatedChunks, {
-          limits,
-          reserve,
-          declaredBytes: null,
-          received: countingSource,
-        }).catch((error: unknown) => {
+      async (chunks: AsyncIterable<Uint8Array>) => {
+        bytes = await collectChunks(chunks, collectOptions).catch((error: unknown) => {
           abort(error);
           throw error;
         });
@@ -129,26 +114,28 @@ export async function readBody(
     await Promise.race([inflationTask, abortPromise]);
   } catch (error) {
     if (error instanceof QuorateError) throw error;
-    throw badRequest(
-      `the body is not valid ${body.coding}: ${toError(error).message}. Check that Content-Encoding matches the compression of the body`,
-    );
+    throw createCorruptBodyError(body.coding, error);
   }
   // Node.js silently stops after the first compressed stream, or at gzip padding. Data beyond that point was not read,
   // so it must not be acknowledged.
-  if (inflater.bytesWritten !== countingSource.byteCount) {
+  if (inflater.bytesWritten !== countingSource.byteCount)
     throw badRequest(
       `unexpected data after the end of the ${body.coding} stream: send one compressed stream per request`,
     );
-  }
   return { bytes, receivedBytes: countingSource.byteCount };
 }
 
-/**
- * A Snappy body starts with its decompressed size. The compressed and decompressed forms must fit in memory together.
- */
-async function readSnappy(countingSource: CountingSource, options: CollectOptions): Promise<DecompressedBody> {
-  const { limits, reserve } = options;
-  const compressedBytes = await collectChunks(countingSource.iterateChunks(), options);
+const createCorruptBodyError = (coding: string, cause: unknown): QuorateError =>
+  badRequest(
+    `the body is not valid ${coding}: ${toError(cause).message}. Check that Content-Encoding matches the compression of the body`,
+  );
+
+/** A Snappy body declares its decompressed size. The compressed and decompressed forms must fit in memory together. */
+async function decompressSnappy(
+  compressedBytes: Uint8Array,
+  limits: BodyLimits,
+  reserve: ReserveMemory,
+): Promise<Uint8Array> {
   try {
     const { rawBytes: decompressedSizeBytes, decompress } = openSnappy(
       Buffer.from(compressedBytes.buffer, compressedBytes.byteOffset, compressedBytes.length),
@@ -162,12 +149,9 @@ async function readSnappy(countingSource: CountingSource, options: CollectOption
     const bytes = new Uint8Array(decompressedSizeBytes);
     const job = decompress(bytes);
     while (job.next().done !== true) await nextTurn();
-    return { bytes, receivedBytes: countingSource.byteCount };
+    return bytes;
   } catch (error) {
-    if (!(error instanceof RangeError)) throw error;
-    throw badRequest(
-      `the body is not valid snappy: ${error.message}. Check that Content-Encoding matches the compression of the body`,
-    );
+    throw error instanceof RangeError ? createCorruptBodyError('snappy', error) : error;
   }
 }
 
@@ -176,7 +160,7 @@ interface CollectOptions {
   readonly reserve: ReserveMemory;
   readonly declaredBytes: number | null;
   /** Counts the compressed input if `source` is the output of a decompressor. */
-  readonly received?: CountingSource;
+  readonly countingSource?: CountingSource;
 }
 
 /** Counts the bytes of a source, and throws `too-large` above a limit. */
@@ -206,7 +190,7 @@ class CountingSource {
  */
 async function collectChunks(
   source: AsyncIterable<Uint8Array>,
-  { limits, reserve, declaredBytes, received: countingSource }: CollectOptions,
+  { limits, reserve, declaredBytes, countingSource }: CollectOptions,
 ): Promise<Uint8Array> {
   const { requestBytesMax } = limits;
   let buffer = noBytes;
@@ -276,15 +260,10 @@ export function createTooLargeError(maxBytes: number): QuorateError {
 }
 
 export function createAdmissionError(): QuorateError {
-  return new QuorateError('overloaded', 'too many requests in progress: retry later', {
-    limit: 'admissionBytesMax',
-  });
+  return new QuorateError('overloaded', 'too many requests in progress: retry later', { limit: 'admissionBytesMax' });
 }
 
-/**
- * Iterates over an incoming stream, and leaves it open if iteration stops early. Throws `unavailable` if the stream
- * fails.
- */
+/** Iterates over an incoming stream, and leaves it open if iteration stops early. Throws `unavailable` if it fails. */
 export async function* readChunks(stream: Readable): AsyncGenerator<Uint8Array, void, void> {
   try {
     yield* stream.iterator({ destroyOnReturn: false }) as AsyncIterable<Uint8Array>;

@@ -1,6 +1,7 @@
 /** The rates of one model in a LiteLLM price file, and the cost of a call at these rates. */
 import type { Price } from '../../common/api-types.ts';
 import type { BilledCall } from '../../otlp/agents/model-calls.ts';
+import { isObject } from '../json/json-fields.ts';
 
 export interface ModelRates {
   /** US dollars per token, by the field's name in the file. */
@@ -19,10 +20,6 @@ const fieldPattern = new RegExp(
   `^(?:${Object.values(rateFields).join('|')})(?:_above_([\\d.]+)k_tokens)?(?:_[a-z]+)?$`,
 );
 const standardServiceTiers = new Set(['auto', 'default', 'standard', 'standard_only', 'on_demand']);
-
-type Fields = Readonly<Record<string, unknown>>;
-
-const isObject = (value: unknown): value is Fields => typeof value === 'object' && value !== null;
 
 /** Returns null if the entry has no price for input tokens. */
 export function parseRates(entry: unknown): ModelRates | null {

@@ -6,6 +6,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { parseJsonFile } from '../../config/json-file.ts';
 import type { PricesResponse } from '../../common/api-types.ts';
 import type { BilledCall } from '../../otlp/agents/model-calls.ts';
+import { isObject } from '../json/json-fields.ts';
 import { WatchedFile, type WatchedFileOptions } from '../watched-file.ts';
 import { computeCost, getStandardPrice, type ModelRates, parseRates } from './model-rates.ts';
 import { PriceIndex } from './price-lookup.ts';
@@ -77,6 +78,6 @@ export class FilePriceList implements PriceList {
 }
 
 function requireObject(value: unknown): object {
-  if (typeof value === 'object' && value !== null && !Array.isArray(value)) return value;
+  if (isObject(value)) return value;
   throw new Error('expected a JSON object keyed by model name');
 }

@@ -24,23 +24,20 @@ export function traceLeaderChanges({ id, clock, cluster, tracer }: Options): () 
   const poll = (): void => {
     cancelTimer = clock.after(pollIntervalMs, poll);
     if ((cluster.replicaStatus?.term ?? 0) <= seenTerm) return;
-    for (const { atMs, term, leader, before: previousLeader, gapMs, why: transferReason } of cluster.history?.leaders ??
-      []) {
+    const leaderChanges = cluster.history?.leaders ?? [];
+    for (const { atMs, term, leader, before: previousLeader, gapMs, why: transferReason } of leaderChanges) {
       if (term <= seenTerm || atMs > clock.nowMs() - pollIntervalMs) continue;
       seenTerm = term;
-      // There is no gap if the cluster was just bootstrapped, or this node has just started.
+      // `gapMs` is how long nothing could be committed. It is null if the cluster or this node has just started.
       if (leader !== id || gapMs === null) continue;
-      const transferAttributes = {
+      const attributes = {
+        'quorate.leader': leader,
+        'quorate.term': term,
         ...(previousLeader !== null && { 'quorate.leader.before': previousLeader }),
         ...(transferReason !== null && { 'quorate.why': transferReason }),
       };
-      const attributes = { 'quorate.leader': leader, 'quorate.term': term, ...transferAttributes };
-      tracer.recordSpan({
-        name: transferReason === null ? 'election' : 'hand-over',
-        endMs: atMs,
-        durationMs: gapMs,
-        attributes,
-      });
+      const name = transferReason === null ? 'election' : 'hand-over';
+      tracer.recordSpan({ name, endMs: atMs, durationMs: gapMs, attributes });
     }
   };
   poll();

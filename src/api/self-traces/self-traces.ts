@@ -7,7 +7,7 @@
 import { randomBytes } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import { statusCode } from '../../otlp/constants.ts';
+import { spanKind, statusCode } from '../../otlp/constants.ts';
 import { limits } from '../../common/limits.ts';
 import { decodeJsonExport } from '../../otlp/json/json-decode.ts';
 import type { Clock } from '../../platform/clock.ts';
@@ -33,15 +33,13 @@ interface Options {
   /** Receives the spans as an OTLP protobuf export. */
   readonly write: (request: Uint8Array) => Promise<unknown>;
   /**
-   * Whether a span may join the trace in `traceparent`. The default is true. Spans that the node stores itself belong to
-   * the default tenant, which must neither learn another tenant's trace IDs nor get spans added to its traces by one.
+   * Whether a span may join the trace in `traceparent`. The default is true. The node stores its own spans in the
+   * default tenant. With tenants, joining would reveal their trace IDs there, and let them add spans to its traces.
    */
   readonly canJoinTraces?: () => boolean;
 }
 
 const flushIntervalMs = 1_000;
-const internalKind = 1;
-const serverKind = 2;
 
 export class SelfTracer {
   readonly #options: Options;
@@ -83,7 +81,7 @@ export class SelfTracer {
 
   /** Records an internal span in a new trace. */
   recordSpan(span: FinishedSpan): void {
-    this.#bufferSpan(span, createRootIds(), internalKind);
+    this.#bufferSpan(span, createRootIds(), spanKind.internal);
   }
 
   #createSpanIds(headers: IncomingHttpHeaders): SpanIds | null {
@@ -95,7 +93,7 @@ export class SelfTracer {
   #bufferSpan(
     { name, durationMs, attributes, failed = false, endMs: explicitEndMs }: FinishedSpan,
     ids: SpanIds,
-    kind = serverKind,
+    kind: number = spanKind.server,
   ): boolean {
     if (this.#spans.length === limits.selfSpansPerSecondMax) return false;
     const { clock } = this.#options;
@@ -141,10 +139,7 @@ const createRootIds = (): SpanIds => ({
   parentSpanId: '',
 });
 
-/**
- * Continues the caller's trace from `traceparent`, or starts a new one. Returns null if the caller's trace is not
- * sampled.
- */
+/** Continues the trace in `traceparent`, or starts a new one. Returns null if the caller's trace is not sampled. */
 function createSpanIds({ traceparent }: IncomingHttpHeaders): SpanIds | null {
   const [, traceId, parentSpanId, flags] =
     /^[\da-f]{2}-(?!0{32})([\da-f]{32})-(?!0{16})([\da-f]{16})-([\da-f]{2})/.exec(String(traceparent)) ?? [];

@@ -1,10 +1,9 @@
-/** Assembles the API of a node on top of an open store: the HTTP and gRPC servers, NATS, change alerts and self-tracing. */
+/** Assembles a node's API on top of an open store: the HTTP and gRPC servers, NATS, change alerts and self-tracing. */
 import type { ApiOptions } from '../api-options.ts';
 import { createGrpcServer } from '../otlp/grpc-server.ts';
 import { IngestPipeline } from '../otlp/ingest-pipeline.ts';
 import { JsonCodec } from '../json/json-codec.ts';
 import { ChangeAlerts } from '../changes/change-alerts.ts';
-import type { Webhook } from '../changes/webhook.ts';
 import { traceLeaderChanges } from '../self-traces/leader-spans.ts';
 import { SelfTracer } from '../self-traces/self-traces.ts';
 import { createServer } from '../node-routes.ts';
@@ -44,10 +43,13 @@ export async function startNodeApi(config: NodeConfig, deps: NodeApiDeps): Promi
   const { store } = deps;
   const { auditFile, webhook } = deps.resources;
   const nats = config.nats === null ? null : await startNats(config.nats, options, store.events);
-  const alerts = config.watchChanges || webhook !== null ? startChangeAlerts(options, store, webhook) : null;
+  const alertOptions = { ...options, changes: store.changes, publisher: store.changePublisher, webhook };
+  const alerts = config.watchChanges || webhook !== null ? new ChangeAlerts(alertOptions) : null;
   const servers = { http: await createServer(options), grpc: createGrpcServer(options) };
-  const closeServers = (): Promise<unknown> =>
-    Promise.all([servers.http.close(), servers.grpc.close(), nats?.close(), alerts?.close()]);
+  const closeServers = (): Promise<unknown> => {
+    alerts?.close();
+    return Promise.all([servers.http.close(), servers.grpc.close(), nats?.close(), webhook?.close()]);
+  };
   const addresses = await bindServers(servers, config, options).catch(async (error: unknown) => {
     await closeServers();
     throw error;
@@ -80,15 +82,9 @@ function createApiOptions(
       'Redactions applied before spans were stored, by type: attributes removed, attributes hashed or card numbers masked.',
       () => redactor.counts,
     );
-  const ingestPipeline = new IngestPipeline({
-    store,
-    json,
-    limits: config.limits,
-    metrics,
-    tenants: auth.tenants,
-    warnings,
-  });
-  const canJoinTraces = (): boolean => config.selfTraces !== 'self' || !auth.tenants.hasTenants;
+  const { tenants } = auth;
+  const ingestPipeline = new IngestPipeline({ store, json, limits: config.limits, metrics, tenants, warnings });
+  const canJoinTraces = (): boolean => config.selfTraces !== 'self' || !tenants.hasTenants;
   const write =
     config.selfTraces === null || config.selfTraces === 'self'
       ? (request: Uint8Array) => store.write(request)
@@ -97,18 +93,8 @@ function createApiOptions(
     config.selfTraces === null
       ? null
       : new SelfTracer({ clock, metrics, id: asNodeId(config.id), write, canJoinTraces });
-  const serverOptions = createServerOptions(config, {
-    audit,
-    auth,
-    clock,
-    ingestPipeline,
-    logger,
-    metrics,
-    random,
-    selfTraces,
-    tls,
-    warnings,
-  });
+  const serverDeps = { audit, auth, clock, ingestPipeline, logger, metrics, random, selfTraces, tls, warnings };
+  const serverOptions = createServerOptions(config, serverDeps);
   return {
     ...serverOptions,
     authorizer: withStrictTenants(serverOptions.authorizer),
@@ -145,18 +131,4 @@ async function startNats(
   const { ingest: subject } = config;
   const consumer = subject === null ? null : new ExportConsumer({ ...natsOptions, ingestPipeline, subject });
   return { close: () => Promise.all([publisher.close(), consumer?.close()]) };
-}
-
-function startChangeAlerts(
-  { clock, logger, metrics }: ApiOptions,
-  { changes, changePublisher: publisher }: TraceStore,
-  webhook: Webhook | null,
-): { readonly close: () => Promise<void> } {
-  const alerts = new ChangeAlerts({ changes, publisher, clock, logger, metrics, webhook });
-  return {
-    close: async () => {
-      alerts.close();
-      await webhook?.close();
-    },
-  };
 }

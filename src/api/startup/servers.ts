@@ -9,10 +9,9 @@ import { tenantHeaderAuthorizer } from '../auth/tenant-access.ts';
 import type { NodeConfig } from '../../config/node-config.ts';
 import { limits as fixedLimits } from '../../common/limits.ts';
 import type { Address } from '../../platform/pipe.ts';
-import { addJitter } from '../../platform/random.ts';
+import { addJitter, type Random } from '../../platform/random.ts';
 import { getOpenFileLimit } from '../../platform/real/open-files.ts';
 import type { HttpServer } from '../server.ts';
-import type { Random } from '../../platform/random.ts';
 
 type ServerConfig = Pick<NodeConfig, 'http' | 'grpc' | 'tls' | 'limits' | 'corsOrigins' | 'maxConnectionAgeMs'> &
   Partial<Pick<NodeConfig, 'trustsTenantHeader'>>;
@@ -43,10 +42,7 @@ export function createServerOptions(config: ServerConfig, { auth, random, ...dep
   };
 }
 
-/**
- * Binds both servers, and records the bound ports in `options.ports`. If this rejects, the caller must close the
- * servers.
- */
+/** Binds both servers, and records the bound ports in `options.ports`. On failure, the caller must close them. */
 export async function bindServers(
   servers: { readonly http: HttpServer; readonly grpc: GrpcServer },
   config: Pick<NodeConfig, 'http' | 'grpc'> & Partial<Pick<NodeConfig, 'toolPorts'>>,

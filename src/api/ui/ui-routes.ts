@@ -8,6 +8,7 @@ import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { QuorateError } from '../../common/errors.ts';
 import { builtUiUrl } from '../../common/program-files.ts';
 import type { ServerOptions } from '../api-options.ts';
+import { publicRoute } from '../auth/authorizer.ts';
 import { negotiateCoding } from '../http/compression.ts';
 import { noSuchPathError } from '../http/wrong-endpoint.ts';
 import { getContentSecurityPolicy } from './security-policy.ts';
@@ -26,8 +27,6 @@ const commonHeaders = {
 /** Asset names contain a content hash. */
 const immutableCacheControl = 'public, max-age=31536000, immutable';
 
-const publicRoute = { config: { role: 'open' } } as const;
-
 /**
  * The relative path to the assets from a page at `/ui`, `/ui/map` and `/ui/trace/ID`. From deeper pages, it resolves to
  * a path such as `/ui/compare/assets/`, so assets are served under every path.
@@ -36,6 +35,7 @@ const assetPrefixes = { mountPoint: './ui/', topLevel: './', nested: '../' } as 
 
 export async function uiRoutes(
   server: FastifyInstance,
+  // Tests override `folder`, the directory of the built UI.
   options: Pick<ServerOptions, 'warnings' | 'ports' | 'signInRoutes'> & { readonly folder?: string },
 ): Promise<void> {
   const files = await readBuiltFiles(options.folder ?? builtDirectory);

@@ -5,6 +5,7 @@ import { limits } from '../../common/limits.ts';
 import { asIndex, asNodeId, isNodeId, type LogIndex, modes, type NodeId } from '../../raft/types.ts';
 import { parseTicket } from '../admin/ticket.ts';
 import { parseDeletionCondition, parseDeletionRequest } from '../deletion/deletion-request.ts';
+import { isObject } from '../json/json-fields.ts';
 import { type RawParameters, parseTraceId } from '../query/parameters.ts';
 import { logIndexSchema, optionalBoolean, optionalString, timeFormats, validate } from './fields.ts';
 import type { RequestBody } from './route.ts';
@@ -29,10 +30,9 @@ const declareBody = <Schema extends z.ZodType, Value>(
   parse: (body: unknown, schema: Schema, nowMs: number) => Value,
 ): RequestBody<Value> => ({ schema, parse: (body, nowMs) => parse(body, schema, nowMs) });
 
-/** Checks only that `body` is an object without unknown keys, for bodies whose fields have error messages of their own. */
+/** Checks only that `body` is an object without unknown keys, so that its fields can have their own error messages. */
 function requireKnownKeys(body: unknown, { shape }: z.ZodObject, message: string): RawParameters {
-  const isObject = typeof body === 'object' && body !== null && !Array.isArray(body);
-  if (isObject && Object.keys(body).every((key) => Object.hasOwn(shape, key))) return body as RawParameters;
+  if (isObject(body) && Object.keys(body).every((key) => Object.hasOwn(shape, key))) return body;
   throw badRequest(message);
 }
 

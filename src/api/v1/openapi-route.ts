@@ -1,4 +1,4 @@
-/** Serves the OpenAPI document. It is built on the first request, so that the response schemas add nothing to startup. */
+/** Serves the OpenAPI document. It is built on the first request, so that its schemas do not slow startup. */
 import type { FastifyInstance } from 'fastify';
 import type { ApiOptions } from '../api-options.ts';
 import { createRouter } from './route.ts';

@@ -22,7 +22,6 @@ import {
   field,
   booleanField,
   nodeHeader,
-  optionalBoolean,
   optionalLogIndexField,
   optionalString,
   pathSegmentField,
@@ -53,7 +52,7 @@ const streamDefaults = { ...readDefaults, audit: { isTraced: false } } as const;
 const service = pathSegmentField('The name of the service.');
 const serviceFilter = stringField('Include only the spans of this service.');
 const listLimit = positiveIntegerField(100, 1_000, 'The maximum number of results.');
-/** Read by `getEventCursor` instead of the parser, because the `Last-Event-ID` header takes precedence. */
+/** Handlers read this parameter from the raw request, because the `Last-Event-ID` header takes precedence. */
 const eventCursor = stringField(
   'Resume after the event with this ID, or start at the oldest retained entry with `0`. By default, only new spans are reported. The `Last-Event-ID` header takes precedence.',
 );
@@ -364,10 +363,7 @@ export const readRoutes = {
         'Include only the spans of this service. Repeat the parameter for several services.',
         (value) => (value === undefined ? null : [value as string | string[]].flat()),
       ),
-      errors: field(optionalBoolean, 'Include only failed spans.', (value) => {
-        if (value === undefined || value === 'true' || value === 'false') return value === 'true';
-        throw badRequest('errors must be true or false');
-      }),
+      errors: strictBooleanField(false, 'Include only failed spans.'),
       after: eventCursor,
       timeout: field(
         z

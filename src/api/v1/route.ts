@@ -1,6 +1,6 @@
 /**
- * The declaration of a route, and its registration with Fastify. A declaration is the only source of a route's path, access rule,
- * parameters and response schema. The server, the gateway and the OpenAPI document all read it.
+ * The declaration of a route, and its registration with Fastify. A declaration is the only source of a route's path,
+ * access rule, parameters and response schema. The server, the gateway and the OpenAPI document all read it.
  */
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import type { z } from 'zod';
@@ -173,8 +173,8 @@ export function bindRequest<Declared extends Route>(
 }
 
 /**
- * Returns a typed view of `source`. Each parameter is parsed when it is read, and reading an invalid one throws `bad-request`. A
- * parameter that a request does not need, such as `hops` with `addresses=false`, is therefore never rejected.
+ * Returns a typed view of `source`. Reading a parameter parses it, and throws `bad-request` if it is invalid.
+ * A parameter that a request does not need, such as `hops` with `addresses=false`, is therefore never rejected.
  */
 export function bindParameters<Declared extends RouteFields>(
   fields: Declared,

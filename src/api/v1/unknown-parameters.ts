@@ -7,10 +7,7 @@ import type { FastifyInstance } from 'fastify';
 import { badRequest } from '../../common/errors.ts';
 import { findTypoCorrection } from '../../common/nearest-name.ts';
 
-/**
- * Generic parameters that some clients add to every request, such as the cache buster `_=1798552320`. None affects the
- * result.
- */
+/** Parameters without effect that some clients add to every request, such as the cache buster `_=1798552320`. */
 const ignoredPattern = /^(_.*|lastEventId|(access_?)?token)$/i;
 
 /** The names that other tools use for each parameter. */

@@ -4,11 +4,12 @@
  */
 import { randomInt } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
-import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
+import type { FastifyInstance, FastifyReply } from 'fastify';
 import * as client from 'openid-client';
 import { toError, QuorateError } from '../../../common/errors.ts';
 import { limits } from '../../../common/limits.ts';
 import { describeRequest, type AuditLog } from '../audit.ts';
+import { publicRoute } from '../authorizer.ts';
 import type { AccessDecision } from '../file-authorizer.ts';
 import type { User } from '../users.ts';
 import { RateLimiter } from './rate-limiter.ts';
@@ -25,7 +26,7 @@ export interface SignInRoutesOptions extends SignInOptions {
   readonly evaluateAccess: (user: User) => AccessDecision;
 }
 
-/** Long enough for users to find their second factor. */
+/** Long enough to complete multi-factor authentication. */
 const signInTimeoutMs = 10 * 60_000;
 /**
  * Multiplier of the rate limit for callbacks. Many users can share an address, but each callback costs a request to the
@@ -33,13 +34,12 @@ const signInTimeoutMs = 10 * 60_000;
  */
 const callbackRateLimitFactor = 10;
 /**
- * Number of cookies that the sign-ins in progress share. With one cookie per sign-in, abandoned sign-ins would
+ * Maximum number of cookies for sign-ins in progress. With a new cookie for each sign-in, abandoned ones would
  * accumulate until the browser's requests exceeded the header limit of a proxy.
  */
 const cookieSlotCount = 6;
 /** A longer return URL is dropped, because it would not fit in the cookie. */
 const maxReturnUrlLength = 1_500;
-const publicRoute = { config: { role: 'open' } } as const;
 
 /** The content of the cookie between the redirect to the issuer and the callback. The keys are serialized. */
 interface PendingSignIn {
@@ -55,6 +55,7 @@ export async function browserRoutes(server: FastifyInstance, options: SignInRout
   const { audit, clock, evaluateAccess, logger, signIn } = options;
   const rateLimiter = new RateLimiter(clock, limits.signInsPerMinuteMax * callbackRateLimitFactor);
 
+  // `to` is the URL to return to. With `other`, the provider lets the user choose another account.
   server.get<{ Querystring: { to?: unknown; other?: unknown } }>(
     '/sign-in',
     publicRoute,
@@ -99,7 +100,9 @@ export async function browserRoutes(server: FastifyInstance, options: SignInRout
     const context = requireSignInContext(signIn);
     const state = String(request.query.state);
     const name = getStateCookieName(context, state);
-    const pendingSignIn = await readPendingSignIn(request, name, context);
+    const pendingSignIn = (await context.sealer
+      .open('sign-in', readCookie(request.headers, name) ?? '', clock.nowMs())
+      .catch(() => null)) as PendingSignIn | null;
     if (pendingSignIn === null || (pendingSignIn.state ?? state) !== state)
       return sendMessagePage(reply, {
         status: 400,
@@ -108,8 +111,7 @@ export async function browserRoutes(server: FastifyInstance, options: SignInRout
           'This sign-in has expired or was not started in this browser. Allow cookies, and complete the sign-in within ten minutes.',
         link: { href: buildSignInUrl(context, ''), label: 'Sign in again' },
       });
-    const expiredCookie = { name, value: '', maxAgeSeconds: 0, sameSite: 'Lax' } as const;
-    void reply.header('set-cookie', formatSetCookie(expiredCookie, context.url));
+    void reply.header('set-cookie', formatSetCookie({ name, sameSite: 'Lax' }, context.url));
     try {
       rateLimiter.check(request);
       const configuration = await context.issuer.getConfiguration();
@@ -169,31 +171,13 @@ export async function browserRoutes(server: FastifyInstance, options: SignInRout
     const { url } = requireSignInContext(signIn);
     const user = await resolveSessionUser(request.headers);
     if (user != null) audit.logSignIn('out', user, request);
-    const expiredCookie = {
-      name: getCookieNames(url).session,
-      value: '',
-      maxAgeSeconds: 0,
-      sameSite: 'Strict',
-    } as const;
-    return reply
-      .headers({ 'set-cookie': formatSetCookie(expiredCookie, url), 'cache-control': 'no-store' })
-      .code(204)
-      .send();
+    const expiredCookie = formatSetCookie({ name: getCookieNames(url).session, sameSite: 'Strict' }, url);
+    return reply.headers({ 'set-cookie': expiredCookie, 'cache-control': 'no-store' }).code(204).send();
   });
 
   async function resolveSessionUser(headers: IncomingHttpHeaders): Promise<User | null | undefined> {
     const session = signIn.readSession(headers);
     return session === null ? null : signIn.resolveUser(session)?.catch(() => null);
-  }
-
-  async function readPendingSignIn(
-    { headers }: FastifyRequest,
-    name: string,
-    { sealer }: SignInContext,
-  ): Promise<PendingSignIn | null> {
-    const cookie = readCookie(headers, name);
-    if (cookie === null) return null;
-    return (await sealer.open('sign-in', cookie, clock.nowMs()).catch(() => null)) as PendingSignIn | null;
   }
 
   function sendFailure(reply: FastifyReply, thrown: unknown, context: SignInContext, returnUrl: string): FastifyReply {

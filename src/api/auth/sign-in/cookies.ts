@@ -19,14 +19,14 @@ export function getCookieNames(url: string): { readonly session: string; readonl
 
 export interface Cookie {
   readonly name: string;
-  /** Empty when the cookie is being deleted. */
-  readonly value: string;
-  readonly maxAgeSeconds: number;
+  /** Omit `value` and `maxAgeSeconds` to delete the cookie. */
+  readonly value?: string;
+  readonly maxAgeSeconds?: number;
   /** `Lax` cookies are also sent on navigation from another site, such as the redirect from an issuer. */
   readonly sameSite: 'Strict' | 'Lax';
 }
 
-export function formatSetCookie({ name, value, maxAgeSeconds, sameSite }: Cookie, url: string): string {
+export function formatSetCookie({ name, value = '', maxAgeSeconds = 0, sameSite }: Cookie, url: string): string {
   const { protocol, pathname } = new URL(url);
   const secure = protocol === 'https:' ? '; Secure' : '';
   return `${name}=${value}; Path=${pathname}; Max-Age=${Math.floor(maxAgeSeconds)}; HttpOnly; SameSite=${sameSite}${secure}`;

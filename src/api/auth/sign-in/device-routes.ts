@@ -7,6 +7,7 @@ import * as client from 'openid-client';
 import { badRequest, QuorateError } from '../../../common/errors.ts';
 import { limits } from '../../../common/limits.ts';
 import { describeRequest } from '../audit.ts';
+import { publicRoute } from '../authorizer.ts';
 import { formatAccessHint } from '../users.ts';
 import { RateLimiter } from './rate-limiter.ts';
 import { requireSignInContext, type SignInRoutesOptions } from './browser-routes.ts';
@@ -16,7 +17,7 @@ import { toDate } from './sealer.ts';
 
 /** Maximum duration of one poll request. The command then polls again. */
 const longPollMs = 20_000;
-const publicRoute = { config: { role: 'open' }, bodyLimit: 16_384 } as const;
+const routeOptions = { ...publicRoute, bodyLimit: 16_384 };
 
 export async function deviceRoutes(server: FastifyInstance, options: SignInRoutesOptions): Promise<void> {
   const { audit, clock, evaluateAccess, logger, signIn } = options;
@@ -26,7 +27,7 @@ export async function deviceRoutes(server: FastifyInstance, options: SignInRoute
   const shutdownController = new AbortController();
   server.addHook('preClose', async () => shutdownController.abort());
 
-  server.post('/sign-in/device', publicRoute, async (request, reply) => {
+  server.post('/sign-in/device', routeOptions, async (request, reply) => {
     rateLimiter.check(request);
     const context = requireSignInContext(signIn);
     const configuration = await context.issuer.getConfiguration();
@@ -56,11 +57,8 @@ export async function deviceRoutes(server: FastifyInstance, options: SignInRoute
     });
   });
 
-  /**
-   * Waits for the user to sign in. `session` is null if the user has not finished yet, in which case the command polls
-   * again.
-   */
-  server.post<{ Body: unknown }>('/sign-in/device/session', publicRoute, async (request, reply) => {
+  /** Waits for the user to sign in. If the user has not finished yet, `session` is null and the command polls again. */
+  server.post<{ Body: unknown }>('/sign-in/device/session', routeOptions, async (request, reply) => {
     const context = requireSignInContext(signIn);
     const { device = '' } = (request.body ?? {}) as { readonly device?: unknown };
     const grant =

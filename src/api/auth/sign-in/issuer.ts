@@ -19,12 +19,14 @@ import type { Logger } from '../../../common/logger.ts';
 import type { Clock } from '../../../platform/clock.ts';
 import { type Claims, getClaim, isEmailUnverified, type User, toClaimStrings } from '../users.ts';
 import { createOutboundFetch } from '../../../platform/real/outbound-fetch.ts';
+import { isObject } from '../../json/json-fields.ts';
 import { describeProviderError } from './provider-errors.ts';
 import { toDate } from './sealer.ts';
 
 export interface IssuerOptions {
   readonly clock: Clock;
   readonly logger: Logger;
+  /** Whether this is the first issuer in the `--oidc` file, which is the default for rules in the `--auth` file. */
   readonly isFirst: boolean;
   /** Null if users do not sign in with this issuer. */
   readonly signIn: Pick<SignInConfig, 'clientId' | 'clientAuth'> | null;
@@ -332,12 +334,9 @@ function withBasicAuthRetry(baseFetch: typeof fetch): typeof fetch {
   };
 }
 
-/**
- * Returns the group names in a claim, which may be a list or an object: Zitadel sends roles as the keys of an object.
- */
+/** Returns the group names in a claim. It is usually a list, but Zitadel sends roles as the keys of an object. */
 function listGroups(claim: unknown): string[] | null {
-  const isMap = typeof claim === 'object' && claim !== null && !Array.isArray(claim);
-  return isMap
+  return isObject(claim)
     ? Object.entries(claim).flatMap(([name, value]) =>
         value === true || (typeof value === 'object' && value !== null) ? [name] : [],
       )

@@ -6,10 +6,7 @@ import type { Clock } from '../../../platform/clock.ts';
 
 /** Maximum number of clients that are counted separately. All further clients share one counter. */
 const maxClients = 10_000;
-/**
- * The limit for one address, as a multiple of the limit for one client. All clients behind a proxy share the proxy's
- * address.
- */
+/** The limit for one address, as a multiple of the limit for one client, because a proxy serves many clients. */
 const clientsPerAddress = 20;
 
 export class RateLimiter {

@@ -1,4 +1,5 @@
 /** The entry point for `--oidc`. Without that flag, a node loads neither this module nor its libraries. */
+import type { ServerOptions } from '../../api-options.ts';
 import type { FileAuthorizer } from '../file-authorizer.ts';
 import type { UserResolver } from '../users.ts';
 import { WatchedFile, type WatchedFileOptions } from '../../watched-file.ts';
@@ -6,30 +7,32 @@ import { browserRoutes } from './browser-routes.ts';
 import { deviceRoutes } from './device-routes.ts';
 import { serveResourceMetadata } from './resource-metadata.ts';
 import { SignInService } from './sign-in.ts';
-import type { SignInPlugin } from './sign-in-plugin.ts';
+
+type SignInPlugin = NonNullable<ServerOptions['signInRoutes']>;
 
 export interface SignInSetup {
   readonly userResolver: UserResolver;
   readonly file: WatchedFile;
   /** Creates the sign-in routes, which use `authorizer` to evaluate a user's access. */
   readonly createRoutes: (authorizer: FileAuthorizer) => SignInPlugin;
-  /** Called when the file, or a file that it refers to, has changed. */
-  onChange: () => void;
 }
 
-/** Rejects with a one-line error if the file is invalid. An unreachable issuer is only logged. */
+/**
+ * Rejects with a one-line error if the file is invalid. An unreachable issuer is only logged. `onLoad` is called now,
+ * and whenever the file, or a file that it refers to, has changed.
+ */
 export async function openSignIn(
   path: string,
   options: Omit<WatchedFileOptions, 'flag' | 'load' | 'hasChanged'>,
+  onLoad: () => void,
 ): Promise<SignInSetup> {
   const signIn = new SignInService(options);
-  const callbacks: { onChange: () => void } = { onChange: () => undefined };
   const load = (content: string): void => {
     signIn.load(content);
-    callbacks.onChange();
+    onLoad();
   };
   const file = await WatchedFile.open(path, { ...options, flag: 'oidc', load, hasChanged: () => signIn.hasChanged() });
-  return Object.assign(callbacks, {
+  return {
     userResolver: signIn,
     file,
     createRoutes: (authorizer: FileAuthorizer): SignInPlugin => {
@@ -42,5 +45,5 @@ export async function openSignIn(
       // Disables plugin encapsulation, so that Fastify passes the root instance.
       return Object.assign(plugin, { [Symbol.for('skip-override')]: true });
     },
-  });
+  };
 }

@@ -117,15 +117,7 @@ export class SignInService implements UserResolver {
       throw new QuorateError('unauthenticated', 'the session has ended: sign in again');
     const { name, groupsClaim, groups, claims } = content as unknown as User;
     const expiresAtMs = content.exp * 1_000;
-    return {
-      name,
-      groupsClaim,
-      groups,
-      claims,
-      expiresAtMs,
-      issuer: issuer.config.issuer,
-      isFromFirstIssuer: true,
-    };
+    return { name, groupsClaim, groups, claims, expiresAtMs, issuer: issuer.config.issuer, isFromFirstIssuer: true };
   }
 
   async #verify(token: string): Promise<User> {
@@ -152,16 +144,12 @@ export class SignInService implements UserResolver {
     const secretPath = isFirst ? (signIn?.clientSecretFile ?? null) : null;
     // Read the token on every use, because Kubernetes rotates service account tokens every hour.
     const readToken = (): string | null => (tokenFile === null ? null : readSecret(tokenFile, 'tokenFile'));
+    // Fail the load if the file is unreadable.
     readToken();
     const clientSecret = secretPath === null ? null : readSecret(secretPath, 'clientSecretFile', secrets);
     const ca = caFile === null ? null : readSecret(caFile, 'caFile', secrets);
-    const settings = JSON.stringify([
-      config,
-      isFirst,
-      isFirst ? [signIn?.clientId, signIn?.clientAuth] : null,
-      clientSecret,
-      ca,
-    ]);
+    const clientSettings = isFirst ? [signIn?.clientId, signIn?.clientAuth] : null;
+    const settings = JSON.stringify([config, isFirst, clientSettings, clientSecret, ca]);
     const issuerOptions = { isFirst, signIn: isFirst ? signIn : null, readToken, clientSecret, ca };
     return [
       settings,

@@ -1,6 +1,6 @@
 /**
- * The response schemas of /api/v1. Each export becomes a component of the OpenAPI document. Servers never validate responses, and
- * load this module only to build that document. Import it with `import type` elsewhere.
+ * The response schemas of /api/v1. Each export becomes a component of the OpenAPI document. Servers never validate
+ * responses, and load this module only to build that document. Import it with `import type` elsewhere.
  */
 export * from './agents.ts';
 export * from './archive.ts';

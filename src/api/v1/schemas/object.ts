@@ -1,4 +1,4 @@
-/** Building blocks for response schemas, and the compile-time check of a schema against a type that another module owns. */
+/** Building blocks for response schemas, and the compile-time check of a schema against another module's type. */
 import { z } from 'zod';
 
 type Described = Readonly<Record<string, readonly [schema: z.ZodType, description: string]>>;
@@ -45,7 +45,7 @@ type Agreement<Type, Output> = [Difference<Paths<Type>, Paths<Output>>] extends 
     : { readonly rejectsValuesOf: Type }
   : { readonly differsInFields: Difference<Paths<Type>, Paths<Output>> };
 
-/** `schemaFor<Type>()(schema)` compiles only if both have the same fields at every depth, and the schema accepts every `Type`. */
+/** `schemaFor<Type>()(schema)` compiles only if both have the same nested fields, and the schema accepts any `Type`. */
 export const schemaFor =
   <Type>() =>
   <Schema extends z.ZodType>(schema: Schema & Agreement<Type, z.output<Schema>>): Schema =>

@@ -1,4 +1,4 @@
-/** The responses of aggregations and listings. Counts are not integers in the schemas, because a sample may scale them. */
+/** The responses of aggregations and listings. Counts are not declared as integers, because sampling may scale them. */
 import { z } from 'zod';
 import type { DurationHistogram } from '../../../common/duration-histogram.ts';
 import type { ChangesResponse, CountAccuracy, GroupsResponse, MapEdge, MapNode } from '../../../common/api-types.ts';
