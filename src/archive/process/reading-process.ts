@@ -15,7 +15,7 @@ import type {
   TraceLocation,
 } from '../archive-reader.ts';
 import { ArchiveTraceIndex } from './archive-trace-index.ts';
-import { WorkerClient } from './worker-rpc.ts';
+import { WorkerClient, type WorkerClientOptions } from './worker-rpc.ts';
 
 export type ReaderRequest =
   | { readonly kind: 'filter' | 'leaves' | 'verify' | 'inspect'; readonly file: ArchivedFile }
@@ -25,7 +25,7 @@ export type ReaderRequest =
 /** The subdirectory that holds sparse copies of files while DuckDB reads them. */
 export const searchDirectoryName = 'searches';
 
-export interface ReadingProcessOptions {
+export interface ReadingProcessOptions extends Pick<WorkerClientOptions, 'onCrash'> {
   /** A directory, or `s3://BUCKET/PREFIX`. */
   readonly location: string;
   /** The path of the DuckDB executable, or null to find one automatically. */
@@ -39,7 +39,7 @@ export class ReadingProcess implements ArchiveReader {
   readonly #worker: WorkerClient<ReaderRequest>;
   #isClosed = false;
 
-  constructor({ location, duckdb, directory }: ReadingProcessOptions) {
+  constructor({ location, duckdb, directory, onCrash }: ReadingProcessOptions) {
     this.#index = new ArchiveTraceIndex(join(directory, 'filters'), (file) => this.#request({ kind: 'filter', file }));
     this.#worker = new WorkerClient({
       entryPoint: archiveReaderUrl,
@@ -47,6 +47,7 @@ export class ReadingProcess implements ArchiveReader {
       nodeFlags: ['--max-semi-space-size=4'],
       toRequestError: (code, message) => new QuorateError(code, message),
       toExitError: () => new QuorateError('unavailable', 'the archive reader process exited: retry'),
+      onCrash,
     });
   }
 

@@ -44,6 +44,8 @@ export interface WorkerClientOptions {
   readonly toRequestError: (code: ErrorCode, message: string) => Error;
   /** Creates the error for requests that were pending when the process ended. */
   readonly toExitError: (reason: string) => Error;
+  /** Called if the process exits without having been stopped, before another one can start. */
+  readonly onCrash?: (() => void) | undefined;
 }
 
 interface RequestOptions<Source> {
@@ -109,7 +111,10 @@ export class WorkerClient<Request, Source = never> {
     // Use `on` rather than `once`: after a failed fork, every `send` emits an error too, and an unhandled error would
     // crash the node.
     child.on('error', ({ message }) => this.#detach(child, message));
-    child.once('exit', (code, signal) => this.#detach(child, signal ?? `exit code ${code}`));
+    child.once('exit', (code, signal) => {
+      if (child === this.#child) this.#options.onCrash?.();
+      this.#detach(child, signal ?? `exit code ${code}`);
+    });
     return child;
   }
 

@@ -12,7 +12,7 @@ import type { FileNameRange } from '../file-name.ts';
 import type { LocationControl, LocationRequest, OwnerClaim } from '../location-control.ts';
 import type { SweepTask } from '../sweep.ts';
 import type { BlockEntry } from './range-writer.ts';
-import { WorkerClient } from './worker-rpc.ts';
+import { WorkerClient, type WorkerClientOptions } from './worker-rpc.ts';
 import type { HeldTrace } from '../../store/log/hold-list.ts';
 
 type WriterCall =
@@ -36,7 +36,7 @@ export type BlockStreamSelector = 'blocks' | 'adjacent' | 'next';
 /** Resolves with the next batch of blocks, or with null at the end of the stream. */
 type BlockBatchReader = (source: BlockStreamSelector) => Promise<readonly BlockEntry[] | null>;
 
-export interface WritingProcessOptions {
+export interface WritingProcessOptions extends Pick<WorkerClientOptions, 'onCrash'> {
   /** A directory, or `s3://BUCKET/PREFIX`. */
   readonly location: string;
   /** A directory that only this node uses, for files that await upload. */
@@ -62,7 +62,7 @@ class WritingProcess implements ArchiveWorker {
   /** Whether the worker runs at the node's priority rather than below it. */
   #isUrgent = false;
 
-  constructor({ location, directory }: WritingProcessOptions) {
+  constructor({ location, directory, onCrash }: WritingProcessOptions) {
     this.#directory = directory;
     this.#worker = new WorkerClient({
       entryPoint: archiveWriterUrl,
@@ -70,6 +70,7 @@ class WritingProcess implements ArchiveWorker {
       nodeFlags: ['--max-semi-space-size=2', '--single-threaded-gc'],
       toRequestError: (_code, message) => new Error(message),
       toExitError: (reason) => new Error(`the archive writer process exited (${reason})`),
+      onCrash,
     });
   }
 
