@@ -1,6 +1,7 @@
 /**
- * Every writer of a file reads the same adjacent blocks, regardless of how far the log has been trimmed (rule J1).
- * Keeping those blocks must not block expiry indefinitely.
+ * The writer of an archive file also reads the blocks just before and after the file's range, because their spans can
+ * change how long a trace is kept. Every writer must read the same adjacent blocks, however far the log has been
+ * trimmed (rule J1 in docs/protocol.md). Keeping those blocks must not delay expiry indefinitely.
  */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';

@@ -31,7 +31,9 @@ const createFile = (name: string): ArchivedFile => ({
 });
 const createJournal = (...steps: readonly object[]): readonly JournalEntry[] =>
   steps.map((step, offset) => ({ epoch, to: 19, index: 100 + offset, ...step }) as JournalEntry);
+/** The journal entry that records the known file. */
 const written = { what: 'files', files: [createFile(knownName)] };
+/** The journal entry with which an earlier take-over dropped the known file, because it was missing. */
 const dropped = { what: 'adopt', names: [knownName], files: [] };
 
 function plan(
@@ -108,7 +110,7 @@ test.each<[string, Parameters<typeof plan>, Partial<ReturnType<typeof plan>>]>([
   expect(plan(...input)).toEqual({ adopted: [], removed: 0, missing: 0, ...expected });
 });
 
-test('a file without a record is not tied to this log, and does not expire early', () => {
+test('a file that is adopted without its metadata record gets no log range, and does not expire early', () => {
   const adoption = { name: newerName, renameTo: null, replaces: null, record: null };
   const file = buildAdoptedFile(adoption, {
     name: newerName,
@@ -119,7 +121,7 @@ test('a file without a record is not tied to this log, and does not expire early
   expect(file).toMatchObject({ first: 0, last: 0, cleanTo: 0, firstMs: dateMs, lastMs: dateMs + dayMs + 1_000 });
 });
 
-test.each([50, 900, 901])('a rewrite at entry %i of a file with revision 900 gets a higher revision', (cleanTo) => {
+test.each([50, 900, 901])('a purge through entry %i gives a file with revision 900 a higher revision', (cleanTo) => {
   expect(parseRevision(withRevision(withRevision(knownName, 900), cleanTo))).toBeGreaterThan(900);
 });
 
@@ -218,12 +220,13 @@ test.each([
 });
 
 test.for([
-  ['has the release', { epoch: 'aaaaaaaa', term: 3, index: 41 }, false],
-  ['has the release, and a later term', { epoch: 'aaaaaaaa', term: 4, index: 50 }, false],
+  // The hold was published at index 40. If the inherited log extends past that index, the hold has since been released.
+  ['includes its release', { epoch: 'aaaaaaaa', term: 3, index: 41 }, false],
+  ['includes its release, and ends in a later term', { epoch: 'aaaaaaaa', term: 4, index: 50 }, false],
   ['ends before the hold', { epoch: 'aaaaaaaa', term: 3, index: 39 }, true],
   ['comes from a deposed leader', { epoch: 'aaaaaaaa', term: 2, index: 90 }, true],
   ['comes from another cluster', { epoch: 'bbbbbbbb', term: 3, index: 41 }, true],
-] as const)('handles a published hold that this cluster lacks when the inherited log %s', ([, end, isAdded]) => {
+] as const)('adds a published hold unless it was released: the inherited log %s', ([, end, isAdded]) => {
   const hold = { traceId: '1'.repeat(32), ticket: 'case 12', sinceMs: 5, by: 'ada' };
   const { addedHolds } = planCompliance({
     publishedStates: [{ kind: 'holds', holds: [hold], asOf: { epoch: 'aaaaaaaa', term: 3, index: 40 } }],

@@ -125,6 +125,7 @@ test('a leader with an archive trims nothing before it has begun archiving', asy
     await cluster.runFor(1_000);
   }
   await cluster.runFor(5_000);
+  // `holdsBack` is false because the log has no `archive` entry yet that makes retention wait for the archive.
   expect(cluster.leader?.runningStore.archive.status).toMatchObject({ holdsBack: false });
   expect(cluster.leader?.runningStore.cluster.status.retention.trimmedTo).toBe(0);
 

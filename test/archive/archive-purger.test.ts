@@ -1,4 +1,7 @@
-/** Tests which entries the purger proposes for a given journal (rule J5). */
+/**
+ * Tests which entries the purger proposes for a given archive journal (rule J5 in docs/protocol.md). A `clean` entry
+ * records a purge, and `cleanTo` is the log index through which deletions have been purged.
+ */
 import { expect, test, vi } from 'vitest';
 import { ArchiveFileError } from '../../src/common/archive-faults.ts';
 import { UnindexedFilesError } from '../../src/archive/archive-reader.ts';
@@ -21,7 +24,7 @@ const deletionIndex = asIndex(10);
 const createCorruptionError = (files: readonly ArchivedFile[]): ArchiveFileError =>
   new ArchiveFileError(files.map(({ name }) => ({ name, problem: 'corrupt', reason: '' })));
 
-/** Rewrites every file, except that the first request for a file in `busy` fails. */
+/** Rewrites every file, except that a file in `busy` fails once, and a file in `corrupt` always fails. */
 class RewritingWorker extends MemoryWorker {
   readonly busy = new Set<string>();
   readonly corrupt = new Set<string>();
@@ -108,17 +111,20 @@ test('faulty files keep a deletion unfinished and are reported, while all other 
 test.each([
   { tenant: 'default', isBlocked: true },
   { tenant: 'prod', isBlocked: false },
-])('a faulty held copy of $tenant blocks a deletion only in that tenant', async ({ tenant, isBlocked }) => {
-  const copy = { name: toHeldCopyName('keep=1d/file', '0'.repeat(32), tenant), cleanTo: 0 } as ArchivedFile;
-  const entries = [{ what: 'expire', index: 9, names: [], held: [copy] }] as unknown as JournalEntry[];
-  const worker = new RewritingWorker();
-  worker.corrupt.add(copy.name);
-  const reader = { locateTrace: async () => [{ file: copy, groups: [0] }] };
-  const { purger, runStep } = createPurger(entries, { worker, reader });
+])(
+  'a faulty held copy in tenant $tenant blocks a deletion in the default tenant: $isBlocked',
+  async ({ tenant, isBlocked }) => {
+    const copy = { name: toHeldCopyName('keep=1d/file', '0'.repeat(32), tenant), cleanTo: 0 } as ArchivedFile;
+    const entries = [{ what: 'expire', index: 9, names: [], held: [copy] }] as unknown as JournalEntry[];
+    const worker = new RewritingWorker();
+    worker.corrupt.add(copy.name);
+    const reader = { locateTrace: async () => [{ file: copy, groups: [0] }] };
+    const { purger, runStep } = createPurger(entries, { worker, reader });
 
-  expect((await runStep())?.cleanTo).toBe(isBlocked ? undefined : deletionIndex);
-  expect(purger.failure !== null).toBe(isBlocked);
-});
+    expect((await runStep())?.cleanTo).toBe(isBlocked ? undefined : deletionIndex);
+    expect(purger.failure !== null).toBe(isBlocked);
+  },
+);
 
 test.each([
   { traceId: '0'.repeat(32), isBlocked: true },

@@ -1,3 +1,4 @@
+/** Tests the encoding of the payload of an `archive` entry. */
 import { expect, test } from 'vitest';
 import { asIndex, asTerm, type Entry, zeroHash } from '../../src/raft/types.ts';
 import { CorruptionError } from '../../src/store/storage-errors.ts';

@@ -281,6 +281,7 @@ test('a leader without --archive warns that expiry is blocked, until the archive
   }
   await cluster.writeFor(20, 10);
   const getStatus = (): ArchiveStatus | null => cluster.leader?.runningStore.archive.status ?? null;
+  // `place` is the node's --archive location, and `holdsBack` means that retention waits for the archive.
   expect(getStatus()).toMatchObject({ place: null, holdsBack: true });
   expect(getStatus()?.alarm).toContain('`quorate archive stop`');
   expect(getStatus()?.lagMs).toBeGreaterThan(5_000);
@@ -389,7 +390,7 @@ test('followers write files for a lagging archive, and a late or incorrect write
   expect(await worker.hasFiles(files)).toBe(true);
 });
 
-test('a file that was written in advance is not recorded for a range whose end a purge has moved', async () => {
+test('does not record a file that a follower has already written if a purge then moves the end of its range', async () => {
   const worker = new MemoryWorker();
   const cluster = new ArchivingCluster(worker, { tuning: { archiveRawBytesMax: 1_000, archiveSweepAfterMs: 20_000 } });
   await cluster.start(...cluster.nodes);
@@ -483,7 +484,7 @@ test('purges a deleted trace from all files, including one that a former leader 
 test.each([
   ['without retention rules', []],
   ['with retention rules', [{ service: '*', days: 7 }]],
-])('an idle leader %s reports the next file until it is due', async (_, keep) => {
+])('an idle leader %s reports when the next file is due, until it writes that file', async (_, keep) => {
   const cluster = new ArchivingCluster(new MemoryWorker(), {}, keep);
   await cluster.start(...cluster.nodes);
   await cluster.waitUntilCaughtUp();

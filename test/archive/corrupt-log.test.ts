@@ -36,14 +36,14 @@ test('reports an entry that is corrupt on all nodes, and lets an operator skip t
   expect(getStatus()?.lagMs).toBeGreaterThan(5_000);
 
   const expected = getStatus()?.archivedTo ?? node.runningStore.archive.status?.archivedTo;
-  if (expected === undefined) throw new Error('there is an archive');
+  if (expected === undefined) throw new Error('expected an archive status');
   await cluster.scheduler.complete(node.runningStore.archive.requestChange({ what: 'skip', expected }));
   await cluster.runFor(30_000);
   expect(getStatus()).toMatchObject({ failure: null, lagMs: 0 });
   expect([...worker.files.values()].flat().map(({ index }) => index)).toEqual([indexByTrace.get(3)]);
 });
 
-test("reads the file list from the log if the journal's copies are lost", async () => {
+test('reads the file list from the log if the separately stored journal entries are lost', async () => {
   // Verify almost none of the log at startup, which would load the entries into memory.
   const { cluster, worker } = await startCluster(1);
   await cluster.write(cluster.nodes[0], [1]);

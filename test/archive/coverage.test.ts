@@ -1,4 +1,7 @@
-/** An old file in the archive does not prove that all later spans are still there. */
+/**
+ * Tests finding the time since which the archive and the log together have every span. An old file does not prove that
+ * all later spans still exist, because newer files may have expired or been skipped.
+ */
 import { expect, test } from 'vitest';
 import { findCompleteFromMs } from '../../src/archive/coverage.ts';
 import { asIndex, emptyLog, zeroHash } from '../../src/raft/types.ts';

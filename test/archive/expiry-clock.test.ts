@@ -1,4 +1,7 @@
-/** A wrong wall clock must not delete the archive, even if no other clock can expose the error. */
+/**
+ * A wrong wall clock must not delete the archive, even if no other clock can expose the error. `advance` takes the
+ * monotonic time and the "safe time", which is the latest wall-clock time that `ClockGuard` allows expiry to use.
+ */
 import { expect, test } from 'vitest';
 import { ArchiveExpiryClock } from '../../src/archive/expiry-clock.ts';
 import { limits } from '../../src/common/limits.ts';

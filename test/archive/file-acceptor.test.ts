@@ -1,4 +1,7 @@
-/** Tests how an operator's request to accept a file is handed to the purger. */
+/**
+ * An operator can accept the current contents of an archive file that no longer matches its checksum. The request is
+ * handed to the purger, which replaces the file.
+ */
 import { expect, test } from 'vitest';
 import { FileAcceptor } from '../../src/archive/file-acceptor.ts';
 import { toParquetKey } from '../../src/archive/file-name.ts';

@@ -15,7 +15,7 @@ describe.each(['default', 'prod', 'logs-1.b', 'sixteen-letters_', 'b'.repeat(32)
   (tenant) => {
     const name = names.toHeldCopyName(source, traceId, tenant);
 
-    test('the name can be parsed, and fits the limit of file systems', () => {
+    test('the name can be parsed, and fits the 255-byte limit of file systems', () => {
       expect(names.parseHeldTrace(name)).toEqual(toHeldTrace(traceId, tenant));
       expect(names.parseFileRange(name)).toEqual({ epoch: '687f40c2', first: 1, last: 9, cleanTo: 12 });
       expect(names.toStem(names.toAdoptedName(name))).toBe(names.toHeldCopyName(`keep=30d/${range}`, traceId, tenant));
@@ -27,7 +27,7 @@ describe.each(['default', 'prod', 'logs-1.b', 'sixteen-letters_', 'b'.repeat(32)
       expect(maskLegalHoldFileNames(`${name}.parquet`)).toBe(`keep=hold/${range}-c000000000012-*.parquet`);
     });
 
-    test('a take-over holds the trace of an unknown copy, even if another tenant holds the same ID', () => {
+    test('a take-over adds a hold for a copy that has none, even if another tenant holds the same trace ID', () => {
       const { addedHolds } = planCompliance({
         publishedStates: [],
         holds: [{ traceId, tenant: 'other', ticket: 'case 12', sinceMs: 5, by: 'ada' }],

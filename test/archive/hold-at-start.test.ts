@@ -12,6 +12,7 @@ const newLeader = {
 const hold = { what: 'hold', traceId: '1'.repeat(32), ticket: 'case 12', by: 'ada', seen: emptyLog.index } as const;
 
 test('a hold waits for the archive to be initialized, and is rejected only if the leader has no --archive', async () => {
+  // The outcome `waits` makes the requesting node retry.
   expect(await proposeArchiveChange(newLeader, {} as Archiver, hold)).toMatchObject({ outcome: 'waits' });
   expect(await proposeArchiveChange(newLeader, null, hold)).toMatchObject({ outcome: 'refused', code: 'conflict' });
 });

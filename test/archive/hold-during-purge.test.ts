@@ -1,4 +1,4 @@
-/** Another `archive` entry is appended while a file is being rewritten without a deleted trace. */
+/** A purge must complete even if a hold appends another `archive` entry while the purge is rewriting a file. */
 import { expect, test } from 'vitest';
 import { hasTrace, MemoryWorker } from './memory-worker.ts';
 import { makeTraceId } from '../store/export-fixtures.ts';

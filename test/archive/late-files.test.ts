@@ -50,7 +50,7 @@ test('the entry that replaces one late file does not mark the other as purged', 
   await cluster.write(leader, [1, 2]);
   await cluster.scheduler.complete(uploaded.promise);
 
-  // The upload finishes before the `erase` entry is applied, so the log cannot record the files immediately.
+  // The upload finishes before the tombstone entry is applied, so the log cannot record the files immediately.
   const deletion = leader.runningStore.deletions.deleteTraces({
     traceIds: makeTraceId(1),
     spans: 1,

@@ -1,4 +1,7 @@
-/** A held trace stays in the archive until it is released, regardless of the retention rules. */
+/**
+ * A held trace stays in the archive until it is released, regardless of the retention rules. A span is "unprotected" if
+ * it is in the log but will not be in the archive, so that a hold cannot keep it from expiring.
+ */
 import { expect, test } from 'vitest';
 import { type FileContentKind, parseHeldTrace, parseHeldTraceId, toHeldCopyName } from '../../src/archive/file-name.ts';
 import { hasUnarchivedBlock } from '../../src/archive/legal-holds.ts';
@@ -170,7 +173,7 @@ test('rejects the holds of tenants until every node supports them', async () => 
   expect(listTickets(cluster.follower.runningStore.archive.holds)).toEqual(['a']);
 });
 
-test('marks journal entries once the cluster has had tenants', async () => {
+test('sets hasTenants in journal entries once the cluster has had tenants, even after they are removed', async () => {
   let hasTenants = false;
   const worker = new MemoryWorker();
   const archive = { location: 'memory', settings: { everyMs, keep: [] }, worker, hasTenants: () => hasTenants };
@@ -189,7 +192,7 @@ test('marks journal entries once the cluster has had tenants', async () => {
   expect(isMarked).toEqual([false, true, true]);
 });
 
-test('marks journal entries whose retention rules name a tenant, even before the cluster has tenants', async () => {
+test('sets hasTenants in journal entries whose retention rules name a tenant, even before the cluster has tenants', async () => {
   const worker = new MemoryWorker();
   const settings = { everyMs, keep: [{ service: '*', days: 2, tenant: 'prod' }] };
   const cluster = new HoldCluster(worker, { archive: { location: 'memory', settings, worker } });
@@ -283,7 +286,7 @@ test.each([
     (cluster: HoldCluster) => cluster.hold(1, 'case 12').then(() => archiveAndExpire(cluster)),
   ],
   ['was skipped', true, (cluster: HoldCluster) => skipNextRange(cluster)],
-])('a trace that %s has unprotected spans: %s', async (_, expected, prepare) => {
+])('for a trace that %s, hasUnprotectedSpans returns %s', async (_, expected, prepare) => {
   const cluster = new HoldCluster(new MemoryWorker(), { retention });
   await cluster.startAll();
   await cluster.write(cluster.nodes[0], [1]);
@@ -401,18 +404,21 @@ test.for([
   ],
   ['the log records of other traces are gone', false, 'clean', recordFile, spanFile, ['spans']],
   ['its file was rewritten', false, 'clean', spanFile, `${spanFile}-c000000000010`, ['spans']],
-] as const)('a trace is unprotected if %s: %s', async ([, expected, what, removedName, liveName, kinds]) => {
-  const entries = [
-    { what: 'files', index: 10, files: [removedName, liveName].map((name) => ({ name, first: 1, last: 9 })) },
-    { what, index: 11, names: [removedName], held: [], files: [] },
-  ] as unknown as JournalEntry[];
-  const reader = new FakeArchive([]);
-  reader.locateTrace = async (_, files) =>
-    files.filter(({ name }) => name !== unrelatedFile).map((file) => ({ file, groups: [0] }));
-  reader.readTrace = async () => [encodeSpansAsExport(encodeSpanFields())];
-  const blocks = { traceId: makeTraceId(1), blocks: [asIndex(5)], readBlockKinds: async () => new Set(kinds) };
-  expect(await hasUnarchivedBlock({ ...blocks, entries, reader })).toBe(expected);
-});
+] as const)(
+  'for a trace in the log, if %s, hasUnarchivedBlock returns %s',
+  async ([, expected, what, removedName, liveName, kinds]) => {
+    const entries = [
+      { what: 'files', index: 10, files: [removedName, liveName].map((name) => ({ name, first: 1, last: 9 })) },
+      { what, index: 11, names: [removedName], held: [], files: [] },
+    ] as unknown as JournalEntry[];
+    const reader = new FakeArchive([]);
+    reader.locateTrace = async (_, files) =>
+      files.filter(({ name }) => name !== unrelatedFile).map((file) => ({ file, groups: [0] }));
+    reader.readTrace = async () => [encodeSpansAsExport(encodeSpanFields())];
+    const blocks = { traceId: makeTraceId(1), blocks: [asIndex(5)], readBlockKinds: async () => new Set(kinds) };
+    expect(await hasUnarchivedBlock({ ...blocks, entries, reader })).toBe(expected);
+  },
+);
 
 test('the journal drops old hold records, and a restarted node still has all active holds', async () => {
   const cluster = new HoldCluster(new MemoryWorker());
@@ -430,10 +436,10 @@ test('the journal drops old hold records, and a restarted node still has all act
     await cluster.scheduler.complete(runningStore.archive.loadFiles());
     expect(listTickets(runningStore.archive.holds)).toEqual(remaining);
     // Records before the latest full list of holds have been dropped.
-    const copies = disk
+    const journalRecords = disk
       .entries('log')
       .filter(([key]) => parseEntryKey(key) === null && key.length === journalKey(asIndex(1)).length);
-    expect(copies.length).toBeLessThan(5);
+    expect(journalRecords.length).toBeLessThan(5);
   }
 });
 

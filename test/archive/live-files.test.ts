@@ -1,4 +1,8 @@
-/** Tests which files may still contain a deleted trace, according to the journal. */
+/**
+ * Tests which files may still contain a deleted trace, according to the archive journal. `cleanTo` is the purge
+ * watermark: the log index through which deletions have been purged. In a purge's progress, `files` have been
+ * rewritten, `left` are still to be checked, and `sinceMs` is the time of completion.
+ */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import {
@@ -78,7 +82,7 @@ test('the purger and the writer replay each version of the journal only once', (
   expect(poll([...entries, createPurgeEntry(70, 60, ['a'], createFile('b', 1, 60))])).toEqual([60, [], 'b']);
 });
 
-/** The definition of a deletion's progress, as a scan of the journal. */
+/** A naive reference implementation of `computePurgeProgress`. */
 function scanPurgeProgress(entries: readonly JournalEntry[], deletionIndex: number): ArchivePurgeProgress | null {
   const purges = entries.filter((entry) => entry.what === 'clean');
   const left = listLiveFiles(entries).filter((file) => {
@@ -118,7 +122,7 @@ test('the progress of every deletion matches a scan of the journal', () => {
   );
 });
 
-test('the progress of 10,000 deletions takes a few reads of each of 20,000 journal entries', () => {
+test('computes the progress of 10,000 deletions without rescanning the journal for each one', () => {
   const deletionCount = 10_000;
   let readCount = 0;
   const countReads: ProxyHandler<JournalEntry> = {

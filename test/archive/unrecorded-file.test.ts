@@ -12,7 +12,7 @@ test('a purge is not complete while an unrecorded file contains the deleted trac
   const write = worker.write.bind(worker);
   const writeSpy = vi.spyOn(worker, 'write').mockImplementation(async (task) => {
     await write(task);
-    throw new Error('the answer was lost');
+    throw new Error('the response was lost');
   });
   const archive = { location: 'memory', settings: { everyMs: 5_000, keep: [] }, worker };
   const cluster = new StoreCluster({ logVerifyBytes: 1e6, archive });
@@ -31,6 +31,7 @@ test('a purge is not complete while an unrecorded file contains the deleted trac
   const getProgress = () =>
     deletions.completedDeletions.map(({ index }) => node.runningStore.archive.getPurgeProgress(index))[0];
   await cluster.runFor(20_000);
+  // `sinceMs` is the time at which the purge was completed.
   expect([isStored(), getProgress()]).toMatchObject([true, { sinceMs: null }]);
   writeSpy.mockRestore();
   await cluster.runFor(90_000);

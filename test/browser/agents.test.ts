@@ -23,7 +23,7 @@ beforeAll(async () => {
 });
 afterAll(() => tearDown(browser, node));
 
-test('a story reports that it omits archived traces, and links back to the archive search', async () => {
+test('the story view reports that it omits archived traces, and links back to the archive search', async () => {
   const page = await browser.open(`${node.url}/ui/story`);
   const json = { turns: [], next: null, truncated: false, expired: true };
   await page.route('**/api/v1/turns?q=error', (route) => route.fulfill({ json }));
@@ -49,11 +49,12 @@ test("navigates from an agent's trace to its conversation, and on to all its tur
   await page.keyboard.press('End');
   const details = page.getByRole('complementary', { name: 'Span details' });
   await details.getByRole('heading', { name: 'response' }).waitFor();
+  // `r` toggles between the conversation and the waterfall.
   await page.keyboard.press('r');
   await page.getByRole('treeitem', { selected: true, name: /response/ }).waitFor();
   await page.keyboard.press('r');
 
-  // Find matches the original message, not its repetitions in the chat history.
+  // The in-page search matches the original message, not its repetitions in the chat history.
   await page.keyboard.press('/');
   await page.keyboard.type('too many');
   await page.keyboard.press('Enter');

@@ -1,4 +1,4 @@
-/** Tests what the web UI shows while nodes are down. */
+/** Tests what the web UI shows while nodes are down. ui/shortcuts.ts lists the keys that the tests press. */
 import { expect, onTestFinished, test } from 'vitest';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 import { TestCluster } from '../support/cluster.ts';
@@ -104,7 +104,7 @@ test('shows the outage and the new leader after a kill under load, and is operab
   });
   const { id: firstLeaderId } = await cluster.leader();
   const [pageNode, otherNode] = cluster.clientsExcept(firstLeaderId);
-  if (pageNode === undefined || otherNode === undefined) throw new Error('there are three nodes');
+  if (pageNode === undefined || otherNode === undefined) throw new Error('expected two followers');
   const traffic = startLoad(pageNode.url);
   onTestFinished(traffic.stop);
 
@@ -135,6 +135,7 @@ test('shows the outage and the new leader after a kill under load, and is operab
   await page.keyboard.press('Enter');
   await page.getByText(`${secondLeader.id} transferred leadership to ${transferTargetId} on request`).waitFor();
 
+  // `x` toggles a what-if failure of the selected node.
   await page.keyboard.press('x');
   await page.getByText('Blocked until the quorum is restored').waitFor();
   await page.keyboard.press('x');

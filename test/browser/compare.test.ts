@@ -38,6 +38,7 @@ test.each(['light', 'dark'] as const)(
     await page.getByRole('listitem').nth(3).waitFor();
     await page.keyboard.press('Enter');
     await page.getByRole('heading', { name: 'Pay' }).waitFor();
+    // `b` compares the trace with the median trace of its operation.
     await page.keyboard.press('b');
     await page.getByText('A was 465 ms slower than B, the median of 3').waitFor();
     await page.getByText(/root span attributes? differ/).click();

@@ -110,7 +110,7 @@ test.each(cases)('opens a trace with %s', async (_label, spans, rows) => {
   const items = page.getByRole('treeitem');
   await items.first().waitFor();
   await expect.poll(() => items.count()).toBeGreaterThanOrEqual(rows);
-  // Move down, then try the critical path, grouping, next error, aligned times and zoom to fit.
+  // Move down, then try the critical path, grouping, next error, clock skew adjustment and zoom, and move up again.
   for (const key of ['j', 'j', 'c', 'g', 'e', 't', 'f', 'k']) await page.keyboard.press(key);
   expect(await page.getByRole('heading', { level: 1 }).innerText()).not.toBe('');
   await page.goto(`${node.url}/ui/`);
@@ -163,6 +163,7 @@ test('shows log records with their span, or under a placeholder if the span is m
   await page.goto(`${node.url}/ui/?q=exception.type%3DOutOfMemory`);
   await page.getByRole('link', { name: /Log records only/ }).click();
   await page.getByRole('treeitem', { name: /missing span/ }).waitFor();
+  // The critical path, next error, zoom and flame graph must all tolerate a trace without spans.
   for (const key of ['j', 'c', 'c', 'e', 'f', 'v', 'v']) await page.keyboard.press(key);
   await expect.poll(() => details.innerText()).toContain('OutOfMemory');
   await page.goto(`${node.url}/ui/compare/${deriveTraceId('pay')}/${deriveTraceId('crash')}`);

@@ -78,7 +78,7 @@ test('opens a saved trace offline, and does not execute markup from its spans', 
   await saved.getByText(traceId).waitFor();
   for (const key of ['e', 'e']) await saved.keyboard.press(key);
   const details = saved.getByRole('complementary', { name: 'Span details' });
-  // The status message, the name, the attributes, and so on.
+  // The payload appears as text at least nine times: in the status message, the name, the attributes, and so on.
   await details.getByText(xssPayload).nth(8).waitFor();
   expect(await saved.locator('img').count()).toBe(0);
   expect(await saved.title()).toBe(`${xssPayload} · Quorate`);

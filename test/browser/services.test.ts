@@ -1,4 +1,7 @@
-/** End-to-end tests of the service list, the service page and the service map. */
+/**
+ * End-to-end tests of the service list, the service page and the service map. ui/shortcuts.ts lists the keys that the
+ * tests press.
+ */
 import type { Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { TestNode } from '../api/test-node.ts';

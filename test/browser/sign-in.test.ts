@@ -48,7 +48,7 @@ test('signs in, searches, restores the view after the session expires, reports r
   const traceRow = page.getByRole('listitem').filter({ hasText: 'POST /checkout' }).first();
   await page.getByText('Sign in to view this cluster.').waitFor();
   expect(await findAccessibilityViolations(page)).toEqual([]);
-  await saveScreenshots(page, 'asked');
+  await saveScreenshots(page, 'sign-in-prompt');
   await logIn();
   await traceRow.waitFor();
   expect(new URL(page.url()).search).toBe('?q=service:frontend');
@@ -58,7 +58,7 @@ test('signs in, searches, restores the view after the session expires, reports r
   );
   await page.getByText('ada@example.com').first().click();
   expect(await findAccessibilityViolations(page)).toEqual([]);
-  await saveScreenshots(page, 'who');
+  await saveScreenshots(page, 'user-menu');
 
   // Expire the session while the page is open.
   await page.context().clearCookies({ name: 'quorate-session' });
@@ -89,7 +89,7 @@ test('signs in, searches, restores the view after the session expires, reports r
   await page.getByLabel('User').waitFor();
 });
 
-/** Saves screenshots for manual review if `PICTURES` names a directory. */
+/** Saves screenshots for manual review if the environment variable `PICTURES` names a directory. */
 async function saveScreenshots(page: Page, name: string): Promise<void> {
   const directory = process.env['PICTURES'];
   if (directory === undefined) return;

@@ -59,6 +59,7 @@ test('sorts by duration across all matching traces, not only the newest page', a
 
 test('draws no conclusion about slow traces when there is no baseline', async () => {
   const page = await browser.open('about:blank');
+  // `inside` counts the slow traces, and `outside` the other traces, which form the baseline.
   const noBaseline = { query: 'root', inside: 18, outside: 0, differences: [], sampled: true };
   await page.route('**/traces/differences?*', (route) => route.fulfill({ json: noBaseline }));
   await page.goto(`${node.url}/ui/?why=slow`);

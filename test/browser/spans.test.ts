@@ -77,7 +77,7 @@ afterAll(async () => {
   await node.stop();
   logServer.close();
   // The browser itself logs an error when CORS blocks a response.
-  expect(browser.pageErrors.filter((complaint) => !complaint.includes('CORS policy'))).toEqual([]);
+  expect(browser.pageErrors.filter((error) => !error.includes('CORS policy'))).toEqual([]);
 });
 
 test('lists individual spans with custom columns, a CSV download and a shareable URL', async () => {

@@ -97,6 +97,8 @@ test('shows a loading message and then the detected changes, each linked to its 
       usualMs: 30,
     },
   };
+  // `looked` is the analyzed time range, `isReading` means that the scan is in progress, and `share` is the sample
+  // rate.
   const responses: ChangesResponse[] = [
     { changes: [], looked: null, isReading: true, share: 1 },
     { changes: [change], looked: { fromMs, toMs: Date.now() }, isReading: false, share: 0.5, unconfirmed: 1 },
@@ -133,7 +135,7 @@ test('hatches the uncounted part of the chart, and plots the listed traces as cl
   await page.getByRole('heading', { name: 'POST /order' }).first().waitFor();
 });
 
-test('groups traces by an attribute on g, and returns on Escape', async () => {
+test('opens the group-by table with the g key, and returns to the list with Escape', async () => {
   const page = await browser.open(`${node.url}/ui/`);
   await getTraceRows(page).first().waitFor();
   await page.keyboard.press('g');

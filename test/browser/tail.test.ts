@@ -23,6 +23,7 @@ test('streams new traces, buffers them while paused, and resumes on another node
   });
   const [{ id, url } = { id: '', url: '' }, otherNode = { url: '' }] = cluster.clients;
   const page = await browser.open(`${url}/ui/`);
+  // `4` opens the live tail, Space pauses it, and `r` resumes it.
   await page.keyboard.press('4');
   await page.getByText('appear here as soon as they are stored').waitFor();
   const rows = page.getByRole('listitem');

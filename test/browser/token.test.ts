@@ -63,5 +63,6 @@ test('prompts for a token once per tab, sends it in a header, and prompts again 
   await otherTab.keyboard.press('Enter');
   await otherTab.getByRole('heading', { name: 'No spans yet that you have access to' }).waitFor();
   expect(await otherTab.getByText(/checkout|frontend/).count()).toBe(0);
+  // No URL may contain a token, all of which start with `qrt_`.
   expect(requestedUrls.filter((url) => url.includes('qrt_'))).toEqual([]);
 });

@@ -1,4 +1,4 @@
-/** End-to-end tests of the trace list and its chart. */
+/** End-to-end tests of the trace list and its chart. ui/shortcuts.ts lists the keys that the tests press. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { DetectedChange } from '../../src/common/api-types.ts';
 import { TestNode } from '../api/test-node.ts';
@@ -11,7 +11,7 @@ const shop = createSampleShop(new SeededRandom(11));
 let node: TestNode;
 let browser: TestBrowser;
 
-/** Creates a call of this duration. Calls over one second fail, and all slow calls use a different card. */
+/** Creates a call of this duration. Calls over one second fail, and calls over 100 ms have `card=amex`. */
 const createCall = (selfMs: number): SampleCall => ({
   service: 'till',
   name: `Pay ${selfMs}`,
@@ -123,6 +123,7 @@ test('reaches every trace in the list by keyboard', async () => {
 });
 
 test('shows what slow traces have in common, and searches for that condition', async () => {
+  // `over` is in nanoseconds. 2^27 ns, or 134 ms, is the boundary between two rows of the chart.
   const page = await browser.open(`${node.url}/ui/?over=134217728`, 'light');
   await page.getByText('Those over 134 ms more often have card=amex: 5 of 5, compared with 0 of').waitFor();
   await page.keyboard.press('w');

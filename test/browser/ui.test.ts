@@ -1,4 +1,7 @@
-/** End-to-end tests of the web UI's main workflows, with a real node and a real browser. */
+/**
+ * End-to-end tests of the web UI's main workflows, with a real node and a real browser. ui/shortcuts.ts lists the keys
+ * that the tests press.
+ */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { TestNode } from '../api/test-node.ts';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';

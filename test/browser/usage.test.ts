@@ -22,8 +22,8 @@ test('navigates from the navigation bar to a conversation, a failing tool, and i
   expect(await emptyPage.getByRole('link', navLink).count()).toBe(0);
 
   const random = new SeededRandom(5);
-  for (const form of sdkFormatNames)
-    for (const { body } of new ConversationGenerator(form, random, {
+  for (const sdkFormat of sdkFormatNames)
+    for (const { body } of new ConversationGenerator(sdkFormat, random, {
       startMs: Date.now() - 600_000,
     }).generateAllTurns()) {
       const headers = { 'content-type': 'application/json' };
@@ -71,7 +71,7 @@ test('finds the conversations that contain a word', async () => {
   await page.close();
 });
 
-test('shows the same facts about a conversation whatever the search, filter or order, and the matching text', async () => {
+test("keeps a conversation's row the same for any search, filter or order, and highlights the matching text", async () => {
   const page = await browser.open(`${node.url}/ui/agents`);
   const rows = page.locator('tbody').getByRole('row');
   const readFacts = async (): Promise<string[]> => {

@@ -81,6 +81,7 @@ test('shows the stack trace first, with one line per frame', async () => {
   const collapsedHeight = await height();
   await panel.getByRole('button', { name: /^Show all/ }).click();
   await panel.getByRole('button', { name: 'Show less' }).waitFor();
+  // The stack trace has 61 lines, of which 12 are shown while it is collapsed.
   expect((await height()) / collapsedHeight).toBeCloseTo(61 / 12, 0);
   // A short attribute takes a single line.
   const attribute = await panel.getByRole('listitem').filter({ hasText: 'key.0' }).boundingBox();

@@ -1,8 +1,12 @@
-/** Lookups of traces that have partly or entirely expired from the log, and are completed from the archive. */
+/**
+ * Lookups of traces that have partly or entirely expired from the log, and are completed from the archive.
+ * `lacksArchive` marks a result as partial: the archive may have more spans, but could not be read.
+ */
 import { beforeEach, expect, test, vi } from 'vitest';
 import { ArchiveFileError } from '../../src/common/archive-faults.ts';
 import { UnindexedFilesError } from '../../src/archive/archive-reader.ts';
 import { mergeTraceSync } from '../../src/otlp/trace-merge.ts';
+import { runToCompletion } from '../../src/otlp/walk.ts';
 import { limits } from '../../src/common/limits.ts';
 import type { ServiceSet } from '../../src/otlp/services.ts';
 import { asIndex } from '../../src/raft/types.ts';
@@ -104,13 +108,6 @@ function lookUp({
   );
 }
 
-function runToCompletion<Result>(job: Iterator<void, Result, void>): Result {
-  for (;;) {
-    const step = job.next();
-    if (step.done === true) return step.value;
-  }
-}
-
 const listSpanNames = ({ trace }: TraceLookupPage): string[] =>
   (trace === null ? [] : decodeTrace(trace)).map(({ name }) => name.replace(/\.+$/, '')).toSorted();
 
@@ -129,7 +126,7 @@ test('returns only the visible spans to a restricted client, or no trace if ther
   expect(await lookUp({ trace: null, services: new Set(['mail']) })).toMatchObject({ trace: null, next: null });
 });
 
-test('does not read the archive for a trace that it lacks, or that is still complete in the log', async () => {
+test('reads no archive file if the trace is in none of them, or is still complete in the log', async () => {
   expect(await lookUp({ trace: null, traceId: traceIdB })).toMatchObject({ trace: null });
   expect(listSpanNames(await lookUp({ trace: encodeSpan('four'), firstIndexedEntry: 1 }))).toEqual(['four']);
   expect(archive.requests).toEqual([]);
@@ -194,13 +191,16 @@ test.each([
 test.each([
   ['the trace', traceIdA, true],
   ['another trace', traceIdB, undefined],
-])('if all files are required, an old held copy counts only for its own trace: %s', async (_, heldId, expected) => {
-  const name = toHeldCopyName('keep=1d/date=2026-12-17/687f40c2-1-2', Buffer.from(heldId).toString('hex'));
-  const file = { ...archive.archivedFiles[0], name } as ArchivedFile;
-  archive.locateTrace = () => Promise.reject(new UnindexedFilesError(new Error('the disk is full'), [], [file]));
-  const trace = encodeSpan('four', 'cart', 0, 7_200_000_000_000n);
-  expect((await lookUp({ trace, requiresAllFiles: true })).lacksArchive).toBe(expected);
-});
+])(
+  'if all files are required, an unindexed held copy affects only its own trace: a copy of %s',
+  async (_, heldId, expected) => {
+    const name = toHeldCopyName('keep=1d/date=2026-12-17/687f40c2-1-2', Buffer.from(heldId).toString('hex'));
+    const file = { ...archive.archivedFiles[0], name } as ArchivedFile;
+    archive.locateTrace = () => Promise.reject(new UnindexedFilesError(new Error('the disk is full'), [], [file]));
+    const trace = encodeSpan('four', 'cart', 0, 7_200_000_000_000n);
+    expect((await lookUp({ trace, requiresAllFiles: true })).lacksArchive).toBe(expected);
+  },
+);
 
 test("paginates a large trace, with the archive's pages before the log's", async () => {
   archive = createArchive(...['one', 'two', 'three'].map((name) => encodeSpan(name, 'cart', 5_000_000)));
@@ -299,7 +299,7 @@ test('does not count invisible spans toward the page size, or report them as arc
 test.each([
   ['a node without tenants', { services: null }],
   ['a client of another tenant', { services: null, tenants: new Set(['default', 'test']) }],
-])("a tenant's archived spans leave no sign in a lookup by %s", async (_, access) => {
+])("a tenant's archived spans do not affect a lookup by %s", async (_, access) => {
   const spans = ['one', 'two', 'three'].map((name) => encodeSpan(name, 'cart', 5_000_000));
   archive = createArchive(...spans.map((span) => addProvenance(span, { tenant: 'prod', writer: null })));
   const visibility = Visibility.forClient(access);

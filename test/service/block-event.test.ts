@@ -1,5 +1,6 @@
+/** Tests the event that subscribers receive for each committed block. */
 import { expect, test } from 'vitest';
-import { walkExportSync } from '../../src/otlp/walk.ts';
+import { runToCompletion, walkExportSync } from '../../src/otlp/walk.ts';
 import { realCodec as codec } from '../../src/platform/real/codec.ts';
 import { limits } from '../../src/common/limits.ts';
 import { asIndex, type Entry } from '../../src/raft/types.ts';
@@ -13,13 +14,6 @@ import {
   readTraceCounts,
 } from '../../src/service/block-event.ts';
 import { OtlpWorkload } from '../support/otlp-workload.ts';
-
-function runToCompletion<Result>(job: Generator<void, Result, void>): Result {
-  for (;;) {
-    const step = job.next();
-    if (step.done === true) return step.value;
-  }
-}
 
 interface EventData {
   readonly spans: number;

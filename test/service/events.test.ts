@@ -6,6 +6,7 @@ import { startReadyCluster } from './store-cluster.ts';
 test('caches the events of only the newest blocks, even if the blocks have few traces', async () => {
   const { eventTracesKept } = limits;
   onTestFinished(() => void Object.assign(limits, { eventTracesKept }));
+  // Each block counts as at least 64 traces, so the cache holds two blocks.
   Object.assign(limits, { eventTracesKept: 128 });
   const { cluster, leader } = await startReadyCluster(1_000);
   const feed = leader.runningStore.events;

@@ -1,4 +1,7 @@
-/** A read whose blocks move from the log to the archive returns its snapshot or fails (rules S3 and S4). */
+/**
+ * A read whose blocks move from the log to the archive either returns the data of its snapshot or fails (rules S3 and
+ * S4 in docs/protocol.md).
+ */
 import { expect, test, vi } from 'vitest';
 import { findOrderedTraces } from '../../src/api/query/ordered-traces.ts';
 import type { TraceLocation } from '../../src/archive/archive-reader.ts';
@@ -78,6 +81,7 @@ async function startCluster(tuning: Partial<Limits> = {}) {
       await cluster.runFor(1_000);
     }
   };
+  /** Expires the entry, and then enough later ones that the index no longer lists it among its expired windows. */
   const dropWindowOf = async (index: LogIndex): Promise<void> => {
     await expireThrough(index);
     await expireThrough(asIndex((await readBase()) + 5 * limits.indexExpiredWindows));

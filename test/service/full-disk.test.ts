@@ -1,4 +1,7 @@
-/** A disk that fills up under a running node, partly or completely (rules A5, G3). */
+/**
+ * A disk that fills up under a running node, partly or completely (rules A5 and G3 in docs/protocol.md). Titles cite
+ * test/sim/invariants.ts and test/raft/known-bugs.ts.
+ */
 import { describe, expect, test } from 'vitest';
 import { QuorateError } from '../../src/common/errors.ts';
 import { limits } from '../../src/common/limits.ts';
@@ -6,8 +9,9 @@ import { encodeTestExport } from '../store/export-fixtures.ts';
 import { type ClusterNode, startReadyCluster, type ClusterFixture } from './store-cluster.ts';
 
 const MiB = 2 ** 20;
-/** Free space between the two watermarks of the simulated disk. `reserveBytes` is below both. */
+/** With this much free space, a node rejects exports, but still appends replicated blocks. */
 const lowBytes = 50 * MiB;
+/** With this much free space, only the reserve is left, and a node appends no blocks at all. */
 const reserveBytes = 20 * MiB;
 
 /** Waits until every node has created its ballast file. */
@@ -45,7 +49,7 @@ describe('the ballast file', () => {
 });
 
 describe('a follower', () => {
-  test('with low space rejects exports, but still appends, votes and serves reads (invariant Z9)', async () => {
+  test('with low space rejects exports, but still appends entries and serves reads (invariant Z9)', async () => {
     const fixture = await startClusterWithBallast();
     const { cluster, leader, followers } = fixture;
     const [low, healthy] = followers;

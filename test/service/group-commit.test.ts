@@ -1,4 +1,7 @@
-/** Group commit: blocks that reach the leader while it is writing its log are replicated together (rule C7). */
+/**
+ * Group commit: blocks that reach the leader while it is writing its log are replicated together (rule C7 in
+ * docs/protocol.md).
+ */
 import { expect, test } from 'vitest';
 import { limits } from '../../src/common/limits.ts';
 import { encodeTestExport } from '../store/export-fixtures.ts';

@@ -55,7 +55,7 @@ const runEventLoop = async (count = 40): Promise<void> => {
   for (let turn = 0; turn < count; turn += 1) await new Promise((resolve) => setImmediate(resolve));
 };
 
-test('reports being behind while the oldest export has waited too long for a block', async () => {
+test('reports overload while the oldest export has waited too long for a block', async () => {
   const { clock, ingest, proposals } = setUp();
   const writes = Array.from({ length: limits.blocksInFlightMax + 3 }, async () => ingest.write(largeExport));
   await runEventLoop();
@@ -167,7 +167,7 @@ test('walks a large export in time slices, and a typical one synchronously', asy
   expect(slices()).toBeGreaterThan(5);
 });
 
-test('writes rollups into blocks as soon as the format level is raised (invariant U2)', async () => {
+test('writes rollups into blocks as soon as the format level is raised (invariant U2 in test/sim/invariants.ts)', async () => {
   const { ingest, proposals, payloads, cluster } = setUp();
   // The export must span several frames, because single-frame blocks have no summary.
   const spans = Array.from({ length: 20 }, () => encodeSpanFields(bytesField(5, 'n'.repeat(10_000))));
@@ -193,5 +193,6 @@ test('does not acknowledge a committed export while tombstones are being fetched
     return result;
   };
   expect(await write('committed')).toMatchObject({ code: 'unavailable' });
+  // `alone` means that the block is durable only in the local log.
   expect(await write('alone')).toMatchObject({ accepted: 1, mode: 'ap' });
 });

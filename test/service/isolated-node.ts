@@ -11,6 +11,7 @@ import { createTestConsumer } from '../support/log-consumer.ts';
 import { SimulatedMachine } from '../store/simulated-machine.ts';
 
 export const voters = ['n1#i1', 'n2#i2', 'n3#i3'].map((voter) => asReplicaId(voter));
+/** `promised` is the durable tail, and `own` is the end of the local log. */
 export const initialHardState: HardState = {
   clusterId: 'c1',
   incarnation: 'i1',

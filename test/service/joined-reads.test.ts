@@ -127,12 +127,16 @@ describe.each(Array.from({ length: isDeep ? 3 : 1 }, (_, run) => 100 * testSeed 
     readonly time: TimeRangeNs;
   }
 
-  /** `check` returns whether the result was not empty. */
-  async function runTrials(isRestrictable: boolean, check: (trial: Trial) => Promise<boolean>): Promise<void> {
+  /** Runs `check` on random inputs. It returns whether its query matched, which enough trials must do. */
+  async function runTrials(
+    includesRestrictedClients: boolean,
+    check: (trial: Trial) => Promise<boolean>,
+  ): Promise<void> {
     const random = new SeededRandom(seed + 1);
     let matchingCount = 0;
     for (let run = 0; run < queryCount; run += 1) {
-      const allowed: ServiceSet = isRestrictable && random.below(4) === 0 ? new Set(services.slice(1)) : null;
+      const allowed: ServiceSet =
+        includesRestrictedClients && random.below(4) === 0 ? new Set(services.slice(1)) : null;
       const fromNs = nowNs - BigInt(random.between(10, 31)) * nsPerMinute;
       const trial = {
         random,

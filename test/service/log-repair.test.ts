@@ -1,6 +1,7 @@
 /**
- * A corrupt entry inside the log is repaired from a peer by its hash. The node can still vote and lead (rule A4,
- * invariant X4).
+ * A corrupt entry inside the log is fetched from a peer and verified by its hash. Meanwhile, the node can still vote
+ * and lead (rule A4 in docs/protocol.md, and invariant X4 in test/sim/invariants.ts). The "verified tail" is the end of
+ * the log that a node checks at startup.
  */
 import { baseKey, entryKey } from '../../src/store/log/log-keys.ts';
 import { describe, expect, test } from 'vitest';

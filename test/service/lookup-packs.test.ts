@@ -1,3 +1,4 @@
+/** Tests how trace lookups open packs, and share a small pool of buffers for them. */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { asIndex, type LogIndex } from '../../src/raft/types.ts';

@@ -1,4 +1,7 @@
-/** Lookup of a trace by ID, in one response or in pages (rule D4). */
+/**
+ * Lookup of a trace by ID, in one response or in pages (rule D4). Rules are defined in docs/protocol.md, and invariants
+ * in test/sim/invariants.ts.
+ */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { limits } from '../../src/common/limits.ts';
@@ -317,7 +320,7 @@ describe('a trimmed log', () => {
 
   /**
    * Simulates bases that are installed from another node, which remove even pinned entries. Reading such an entry
-   * throws the result of `fail`.
+   * throws the result of `fail`. `bases` has the new base for each attempt of the lookup.
    */
   function mockMovingBase(
     fail: (index: LogIndex) => Error,

@@ -1,4 +1,7 @@
-/** A faulty disk can lose the base record of a trim that the index has already passed (rule F1). */
+/**
+ * A faulty disk can lose the base record of a trim that the index has already applied. The expired spans must not
+ * reappear (rule F1 in docs/protocol.md).
+ */
 import { expect, test } from 'vitest';
 import { createVoterConfiguration } from '../../src/raft/configuration.ts';
 import { asIndex, emptyLog, type Entry } from '../../src/raft/types.ts';
@@ -31,9 +34,9 @@ test('a node that lost the base record of a trim does not serve the expired span
 });
 
 test.each([
-  ['lost synced entries', 1, [2]],
-  ['lost nothing', 0, []],
-])('a log that %s searches for trims below the verified tail only if needed', async (_, lost, expected) => {
+  ['finds an old trim entry if synced entries were lost', 1, [2]],
+  ['does not search for old trim entries if nothing was lost', 0, []],
+])('opening a log %s', async (_, lost, expected) => {
   const machine = new SimulatedMachine(1);
   const entries: Entry[] = [];
   for (let index = 1; index <= 10; index += 1) {

@@ -1,4 +1,4 @@
-/** How a node that is catching up receives whole packs from the leader (rule P6). */
+/** How a node that is catching up receives whole packs from the leader (rule P6 in docs/protocol.md). */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { minFormatLevelForPackTransfer } from '../../src/raft/format-level.ts';
 import { spanIdsStream } from '../../src/store/packs/pack-constants.ts';

@@ -127,7 +127,7 @@ const createSearch = (traces: TraceCondition, time: TimeRangeNs, limit: number):
 const describeQuery = (traces: TraceCondition, { fromNs, toNs }: TimeRangeNs): string =>
   `${formatQuery({ traces, lastMs: null })} from ${fromNs} to ${toNs}`;
 
-/** Some seeds need extra queries before enough of them have matched. */
+/** Allows up to three times as many queries if too few have matched so far, as happens with some seeds. */
 const getRunCount = (count: number, hasEnoughMatches: boolean): number => (hasEnoughMatches ? count : 3 * count);
 
 async function compareLookups(pair: NodePair, random: SeededRandom): Promise<void> {

@@ -15,6 +15,7 @@ export async function startPackingCluster(
   const cluster = new StoreCluster({
     logVerifyBytes: 1,
     ...options,
+    // The negative minimum savings allow packs that are larger than the tiny entries of these tests.
     tuning: { packEntriesMax: 8, packPollMs: 100, packSavingsPercentMin: -1_000, ...options.tuning },
   });
   for (const node of cluster.nodes) {

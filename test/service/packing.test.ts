@@ -1,4 +1,6 @@
-/** When a cluster packs its log, and how packs interact with its other features (rules P1 to P5). */
+/**
+ * When a cluster packs its log, and how packs interact with its other features (rules P1 to P5 in docs/protocol.md).
+ */
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { recoverDirectory } from '../../src/cli/offline/recover-directory.ts';
 import { planRecovery } from '../../src/cli/offline/recovery-plan.ts';
@@ -69,7 +71,7 @@ describe('a faulty pack', () => {
   test.each([
     ['has wrong spans', storeWrongSpans],
     ['cannot be read', failAssembly],
-  ])('that %s stops packing on every node until it restarts, and loses nothing', async (_, plantBug) => {
+  ])('that %s makes each node stop packing until it restarts, without losing spans', async (_, plantBug) => {
     const cluster = await startPackingCluster({}, (node) => (node.packAfterMs = 2_000));
     const bug = plantBug();
     onTestFinished(() => bug.mockRestore());
@@ -317,8 +319,8 @@ test('with a zstd that compresses differently, packs verify and can repair a pee
 
 test.each(
   sampleCases(2, [
-    ['was upgraded after it stored them', formatsWithoutPacks],
-    ['was founded with packs', supportedFormatLevels],
+    ['was upgraded after it stored those entries', formatsWithoutPacks],
+    ['has supported packs from the start', supportedFormatLevels],
   ]),
 )('a joining node packs old entries while it catches up with a cluster that %s', async (_, formats) => {
   const [blockCount, blockBytes] = [20, 256 * KiB];

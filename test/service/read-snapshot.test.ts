@@ -1,4 +1,8 @@
-/** Paginated searches in ap mode cover the blocks that existed at their first page, wherever those are now (rule S3). */
+/**
+ * A paginated search in ap mode covers the blocks that existed at its first page, even if they have since moved from
+ * the local log to the Raft log (rule S3 in docs/protocol.md). A suffix of the page token, after `=`, records the end
+ * of the local log.
+ */
 import { describe, expect, test } from 'vitest';
 import { parseQuery } from '../../src/query/language/parse-query.ts';
 import type { SearchPageRequest } from '../../src/service/searches.ts';
@@ -16,7 +20,7 @@ const request: SearchPageRequest = {
   timeBudgetMs: 1_000,
 };
 
-/** Starts a cluster in ap mode. Trace 1 is in the Raft log, and then n1 is cut off from its peers. */
+/** Starts a cluster in ap mode. Traces 1 and 9 are in the Raft log, and n1 is cut off from its peers. */
 async function startCluster(): Promise<StoreCluster> {
   const archive = { location: 'memory', settings: { everyMs: 3_600_000, keep: [] }, worker: new MemoryWorker() };
   const cluster = await startPackingCluster({ archive }, (node) => {
@@ -80,7 +84,9 @@ describe.each<[string, Partial<SearchPageRequest>]>([
     return results;
   }
 
-  /** These spans would raise trace 1 above the first page, change the size of trace 2, and add traces 4 and 5. */
+  /**
+   * If a search included these spans, trace 1 would rank first, trace 2 would grow, and traces 4 and 5 would appear.
+   */
   async function writeLaterSpans(cluster: StoreCluster): Promise<void> {
     const [n1, n2] = cluster.nodes;
     await writeSpan(cluster, n1, 1, 100);

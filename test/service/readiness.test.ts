@@ -1,4 +1,7 @@
-/** A node is ready only once it has applied the entries that were committed while it was disconnected (bug d8). */
+/**
+ * A node is ready only once it has applied the entries that were committed while it was disconnected (bug d8). The bug
+ * IDs refer to bugs of other Raft implementations, which test/raft/known-bugs.ts lists.
+ */
 import { describe, expect, test } from 'vitest';
 import { type ClusterNode, startReadyCluster, createSingleSpanExport, type ClusterFixture } from './store-cluster.ts';
 

@@ -65,9 +65,10 @@ test.each(['1'.repeat(60), '1.'.repeat(60), '..'])(
   },
 );
 
-test('immediately rejects a token that refers to a group that the query does not have', () => {
+test('immediately rejects a token that refers to an operand that the query does not have', () => {
   const query = parseQuery('{error} {root}');
   const hash = crc32(Buffer.from(formatQuery(query)));
+  // The last field is the operand's index. See `encodePageToken` for the other fields.
   const after = Buffer.from(`1 ${hash} 1 0 1 1  1 9`).toString('base64url');
   expect(() => fixture.leader.runningStore.searches.readPage(createRequest({ query, after }), null)).toThrow(
     'invalid `after` cursor',

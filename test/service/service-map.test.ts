@@ -144,6 +144,7 @@ test('counts the calls and errors of each service behind a shared address exactl
     'proxy > failing': [50, 50],
     'proxy > canary': [1, 0],
   });
+  // `about` marks an edge whose counts are estimates.
   expect(map.edges.filter(({ about }) => about === true)).toEqual([]);
   expect(map.sample).toEqual({ spans: 400, of: 400 });
 });

@@ -81,7 +81,7 @@ test('in mode ap, a restarted node counts no span twice, even in its first respo
   }
 });
 
-/** Returns the accuracy that call rates and the span histogram report. */
+/** Returns the accuracy that call rates and the span histogram report: `all` if exact, or else bounds on the count. */
 async function getAccuracies(cluster: StoreCluster, { runningStore }: ClusterNode): Promise<unknown[]> {
   const rates = await awaitResult(cluster, runningStore.statistics.computeCallRates(null, allTime, serviceGrouping));
   const all = { kind: 'some', spans: { kind: 'and', operands: [] } } as const;
@@ -137,7 +137,7 @@ test('searches the index once for all resent blocks in a partly covered minute',
   expect(await countIndexSearches([2, 2, 3, 3])).toBe(withOneResentBlock);
 });
 
-test('counts an export that another cell may also have stored only in atMost', async () => {
+test('counts an export in atMost but not in atLeast if another cell may also have stored it', async () => {
   const cluster = await startCluster('cp');
   const [n1] = cluster.nodes;
   await write(cluster, n1, [1]);
@@ -145,7 +145,7 @@ test('counts an export that another cell may also have stored only in atMost', a
   expect(await getAccuracies(cluster, n1)).toEqual(twice({ atLeast: 1, atMost: 2 }));
 });
 
-test('in mode ap, counts an export that was sent to two nodes only in atMost, before and after replication', async () => {
+test('in mode ap, counts an export that two nodes received once in atLeast, before and after replication', async () => {
   const cluster = await startCluster('ap');
   const [n1, n2, n3] = cluster.nodes;
   await write(cluster, n1, [1, 2]);

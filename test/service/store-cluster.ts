@@ -41,10 +41,9 @@ export class ClusterNode {
   readonly logFields: object[] = [];
   store: TraceStore | null = null;
   failure: Error | null = null;
-  /**
-   * The format levels that the node's binary supports. This field and those through `members` take effect at the next
-   * start.
-   */
+
+  // The settings from `formats` to `members` take effect at the next start.
+  /** The format levels that the node's binary supports. */
   formats: FormatRange = supportedFormatLevels;
   /** The `--mode` flag. */
   mode: Mode | null = null;

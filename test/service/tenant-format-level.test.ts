@@ -1,4 +1,4 @@
-/** Nodes record no tenant or writer until every member can read them (rules B4 and C9). */
+/** Nodes record no tenant or writer until every member can read them (rules B4 and C9 in docs/protocol.md). */
 import { expect, test } from 'vitest';
 import { splitByScope } from '../../src/otlp/logs/scoped-spans.ts';
 import { type Provenance, readProvenance } from '../../src/otlp/provenance.ts';

@@ -40,10 +40,10 @@ async function readEventData(feed: EventFeed, afterIndex: LogIndex): Promise<obj
 test.each([
   ['a small block', 2],
   ['a block with a summary', 200],
-])('the event of %s covers the tenants of its subscriber', async (_, spanCount) => {
+])("the event of %s includes only the subscriber's tenants", async (_, spanCount) => {
   const afterIndex = store.events.appliedIndex;
   const name = 'x'.repeat(1_000);
-  // The first export occupies the log, so that the others wait for the same block.
+  // While the first export is being committed, the other two are batched into one block.
   const writes = [
     write('first', 1, `first of ${spanCount}`),
     write('prod', spanCount, name),
@@ -56,7 +56,7 @@ test.each([
     { tenant: 'prod', ...totals(spanCount) },
   ];
   const read = (...selected: string[]): Promise<object[]> => readEventData(getReadApi(...selected).events, afterIndex);
-  // NATS reads this feed. Reading it first caches the event of the whole block.
+  // The NATS publisher reads this unrestricted feed. Its cached event must not leak into the restricted reads below.
   expect((await readEventData(store.events, afterIndex)).at(-1)).toMatchObject({
     tenants: expect.arrayContaining(tenants),
   });

@@ -1,4 +1,8 @@
-/** Startup and failure handling of a single node: how far it trusts its own disk, and which peers it admits. */
+/**
+ * Startup and failure handling of a single node: how far it trusts its own disk, and which peers it admits. `promised`
+ * is the hard state's key for the durable tail. Titles cite docs/protocol.md, test/sim/invariants.ts and
+ * test/raft/known-bugs.ts.
+ */
 import { supportedFormatLevels } from '../../src/raft/format-level.ts';
 import { version } from '../../src/common/version.ts';
 import { describe, expect, test } from 'vitest';
@@ -155,7 +159,7 @@ describe('peer admission', () => {
     expect(await startAndGetCounter()).toBe(secondCounter + writesPerBoot - lostWrites);
   });
 
-  test('does not mistake a hello that a report of the same boot overtook for a disk rollback', async () => {
+  test('does not suspect a disk rollback if a hello arrives after a newer report from the same boot', async () => {
     const handlers = await startBootstrappedNode();
     handlers.onUp(hello('b1', 5));
     handlers.onMessage(hello('b1', 5), report(9));
@@ -177,7 +181,7 @@ describe('an index rebuild on a full disk', () => {
     await node.machine.wait(first.write(encodeSpansAsExport(encodeSpanFields())));
     await node.machine.wait(first.close());
     node.machine.crash('process');
-    /** Corrupts the index keys of one kind. Lookups read those of kind 1. */
+    /** Corrupts the index records whose keys have this type byte. Startup reads type 0, and lookups read type 1. */
     const damage = (kind: number): void => {
       const range = { gte: Uint8Array.of(0, 0, 0, 0, kind), lt: Uint8Array.of(0, 0, 0, 0, kind + 1) };
       for (let bit = 0; bit < 40; bit += 1) node.machine.disk.flipBit('index', range);

@@ -39,7 +39,7 @@ describe('quorum', () => {
     [[['n1', 'n2', 'n3', 'n4']], ['n1'], true, 0, 0],
     // Non-voters do not count.
     [threeVoters, ['n9'], true, 1, 0],
-    // Both may fail, because each voter set loses only one member.
+    // Losing both n3 and n4 keeps the quorum, because each voter set loses only one member.
     [jointVoters, ['n3', 'n4'], true, 0, 0],
     [jointVoters, ['n1', 'n3'], false, 0, 1],
     [[], [], false, 0, 0],
@@ -157,7 +157,7 @@ describe('timeline', () => {
     `);
   });
 
-  test('merges them even if the election was recorded before the failure', () => {
+  test('merges the failure and the election even if the election was recorded first', () => {
     const reordered = history.changes.map((change) => (change.to === 'down' ? { ...change, atMs: 9_013 } : change));
     const events = listClusterEvents({ ...history, changes: reordered }, 'n3', 'cp').map(({ text }) => text);
     expect(events.at(-1)).toBe('n1 became unreachable, and n2 was elected leader. Writes paused for 412 ms.');

@@ -66,6 +66,7 @@ describe.each(['light', 'dark'] as const)('in the %s theme', (theme) => {
     for (const [index, color] of colors.entries()) {
       for (const other of colors.slice(index + 1)) expect(distance(color, other)).toBeGreaterThan(0.075);
       expect(distance(color, readCssVariable('error'))).toBeGreaterThan(0.1);
+      // These CSS variables are the backgrounds of the page, of panels, and of the selected row.
       for (const background of ['ground', 'raised', 'chosen'])
         expect(contrast(color, readCssVariable(background))).toBeGreaterThan(3);
     }

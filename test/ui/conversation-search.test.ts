@@ -13,7 +13,7 @@ const createTrace = (start: number, conversation: string | null, turn: Partial<T
   turn: { agent: 'support', conversation, asked: '', first: 'Hi', failed: null, tokens: 10, cost: 1, ...turn },
 });
 
-/** Newest first. The failure and the word `money` are in different turns. */
+/** Newest first. `asked` is the user's prompt. The failure and the word `money` are in different turns. */
 const traces = [
   createTrace(6, 'a'),
   createTrace(5, 'b', { asked: 'money' }),

@@ -12,6 +12,7 @@ import {
 import type { UsageRow } from '../../ui/views/usage/usage-rows.ts';
 import { formatTurnTime } from '../../ui/views/usage/turn-time.tsx';
 
+/** `asked` is the prompt of this turn, and `first` is the first prompt in its chat history. */
 const turn: TurnOverview = {
   ...{ agent: 'support', conversation: 'c-17', asked: 'Fine.', first: 'Where is it?', failed: null, tokens: 100 },
   cost: 0.5,
@@ -19,8 +20,9 @@ const turn: TurnOverview = {
 const createTurnTrace = (traceId: string, overrides: Partial<TurnOverview> = {}) => ({
   ...{ traceId, startNs: '1797908928407550000', turn: { ...turn, ...overrides } },
 });
-const createUsageRow = (value: string, read: number, cost: number | null): UsageRow => ({
-  ...{ value, calls: 3, errors: 0, tookNs: 1, read, cached: 0, written: 0, cost, unpricedCalls: 0, overTime: null },
+const createUsageRow = (value: string, inputTokens: number, cost: number | null): UsageRow => ({
+  ...{ value, calls: 3, errors: 0, tookNs: 1, read: inputTokens, cached: 0, written: 0 },
+  ...{ cost, unpricedCalls: 0, overTime: null },
 });
 
 test('merges the traces of a conversation into one row, with its first message and last failure', () => {

@@ -9,6 +9,7 @@ import {
 } from '../../ui/views/traces/recent-changes.tsx';
 
 const nowMs = Date.UTC(2026, 11, 24, 3, 47, 9);
+/** `isReading` means that the node is still scanning the log. The tests add `looked`, the range scanned so far. */
 const response = { changes: [], share: 1, isReading: true };
 
 test('reports when change detection is lagging', () => {
@@ -43,7 +44,7 @@ test('lists the affected operations and alternative causes of a change', () => {
       usualMs: 1,
     },
   };
-  // Older versions do not send these fields.
+  // Older versions send neither `affects` nor `alternatives`.
   expect(describeChangeContext(change)).toBe('');
   const affects = ['GET /home', 'GET /cart'].map((operation) => ({ service: 'web', operation }));
   const cards = { attribute: null, caller: 'cards', spans: 213, of: 400, tookMs: 70.1 };

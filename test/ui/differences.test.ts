@@ -1,4 +1,7 @@
-/** Tests when a comparison between two sets of traces is large enough to report. */
+/**
+ * Tests when a comparison between two sets of traces is large enough to report. `inside` counts the traces of the
+ * selected group, and `outside` those of the baseline.
+ */
 import { expect, test } from 'vitest';
 import {
   type Difference,
@@ -24,6 +27,7 @@ test('retries on a busy node until enough traces have been compared', async () =
     return async () => (await fetchUntilConclusive(async () => responses.shift() as Differences)).inside;
   };
   expect(await withSampleSizes(5, 0, 12)()).toBe(12);
+  // There are at most four attempts.
   expect(await withSampleSizes(0, 1, 2, 3, 40)()).toBe(3);
   // With a baseline of only four traces, a difference may be due to chance.
   const smallBaseline = { query: '', inside: 16, outside: 4, differences: [reason], sampled: true };

@@ -67,7 +67,7 @@ const counts: MetricsResponse = {
     { labels: toLabels('cart', 'Expired'), samples: toSamples(2, 0) },
   ],
 };
-/** The first step of `counts` precedes the period that these cover. */
+/** The totals by message for the selected period, which excludes the first step of `counts`. */
 const messagesInPeriod: MetricsResponse = {
   series: [
     { labels: toLabels('payments', 'Timeout', 'no route'), value: 2 },

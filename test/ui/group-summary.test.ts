@@ -42,7 +42,7 @@ test('names no group whose median is higher by chance', () => {
   expect(findSlowGroup(createResponse(createGroup('elm', 600, 400), createGroup('oak', 5, 7)))).toBeNull();
 });
 
-test('judges an estimate by the number of sampled spans', () => {
+test('names a slow group from estimated counts only if enough spans were sampled', () => {
   const response = createResponse(createGroup('elm', 50_000, 0), createGroup('oak', 0, 200));
   expect(findSlowGroup({ ...response, counted: { share: 0.5 } })?.value).toBe('oak');
   expect(findSlowGroup({ ...response, counted: { share: 0.01 } })).toBeNull();

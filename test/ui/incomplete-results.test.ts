@@ -1,4 +1,6 @@
-/** Tests that a view does not claim that something is absent, or that a list is whole, after an incomplete search. */
+/**
+ * Tests that a view does not claim that something is absent, or that a list is complete, after an incomplete search.
+ */
 import { h } from 'preact';
 import { expect, test } from 'vitest';
 import { currentLocation } from '../../ui/router.ts';
@@ -20,6 +22,7 @@ test.each([
 
 test.each([
   [{}, true],
+  // `more` marks a map as incomplete, and `summarisedFrom` means that older spans have not been counted yet.
   [{ more: true }, false],
   [{ summarisedFrom: 1 }, false],
 ])('with an empty map and %j, claims that there were no spans: %s', async (coverage, isComplete) => {
@@ -30,7 +33,7 @@ test.each([
   expect((await describeMap('cart')) === 'cart was not seen today.').toBe(isComplete);
 });
 
-test('keeps the warning about an incomplete page of a story after the next page has loaded', async () => {
+test('the story view keeps the warning about an incomplete page after the next page has loaded', async () => {
   const createTurn = (traceId: string) => ({
     ...{ traceId, startNs: '1', durationNs: '1', root: null, spans: 1, errors: 0, steps: [] },
     tokens: { read: 0, cached: 0, written: 0 },

@@ -27,7 +27,7 @@ describe.each([false, true])('with isSpanList %s', (isSpanList) => {
     expect((await download([trace, trailer])).includes('incomplete')).toBe(isIncomplete);
   });
 
-  test('does not mark a file that reaches the row limit', async () => {
+  test('does not mark a file as incomplete if it reaches the row limit', async () => {
     const traces = Array.from({ length: 1_000 }, () => trace);
     expect(await download([...traces, { next: 'more' }])).not.toContain('incomplete');
   });

@@ -1,4 +1,7 @@
-/** Tests the per-operation comparison, which finds causes that are diluted across all operations. */
+/**
+ * Tests the per-operation comparison, which finds causes that are too diluted to stand out across all operations.
+ * `inside` counts the slow or failed traces, and `outside` counts the others, which form the baseline.
+ */
 import { expect, test } from 'vitest';
 import { mergeDurations, toSingleValueHistogram } from '../../src/common/duration-histogram.ts';
 import type { GroupsResponse } from '../../src/common/api-types.ts';

@@ -33,7 +33,7 @@ test.each([
   ['trace>2s last:1h', 'root trace>2s last:1h'],
   ['service:cart last:1h', 'service:cart last:1h'],
   ['{root} trace>2s', '{root} trace>2s'],
-])('rewrites %j to count the spans that match %j', (query, spanQuery) => {
+])("derives the chart's span query from %j as %j", (query, spanQuery) => {
   expect(ensureSpanCondition(query)).toBe(spanQuery);
   expect(() => parseQuery(spanQuery)).not.toThrow();
 });

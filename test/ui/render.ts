@@ -69,7 +69,7 @@ export function createPage(respond: (url: URL) => object | null, headers: Record
     requestCount += 1;
     const body = respond(new URL(path, 'http://node'));
     if (body === null) throw new TypeError('Failed to fetch');
-    // Unlike a real `Response`, this one is read within microtasks.
+    // A real `Response` can take several event loop turns to read, and `settleAfter` waits for only one.
     return { ok: true, headers: new Headers(headers), json: async () => body };
   });
   const renderRoot = (content: ComponentChild): void => render(content, root as unknown as Element);

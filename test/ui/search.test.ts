@@ -59,7 +59,7 @@ test('polls an empty result again, less often if the search was slow', async () 
   expect(currentSearch.value && getSearchPollMs(currentSearch.value)).toBeNull();
   await waitForSearch();
   const empty = currentSearch.value;
-  if (empty === null) throw new Error('there was a search');
+  if (empty === null) throw new Error('expected a current search');
   expect(getSearchPollMs(empty)).toBe(2_000);
   expect(getSearchPollMs({ ...empty, elapsedMs: 4_000 })).toBe(80_000);
   // A range with a fixed end is not polled.

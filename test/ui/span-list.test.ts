@@ -34,7 +34,7 @@ test('sorts spans across traces', () => {
   expect(getSpanIds(traces, 'longest')).toEqual(['3/90', '7/60', '5/20', '9/10']);
 });
 
-test('holds back a span that a later page could still precede', () => {
+test('omits a span while the next page could still have spans that sort before it', () => {
   const first = createRankedTrace('a', [9, 10], [3, 90]);
   const pages = [[first, createRankedTrace('b', [7, 60])], [createRankedTrace('c', [5, 20])]] as const;
   expect(getSpanIds(pages[0], 'newest', true)).toEqual(['9/10', '7/60']);

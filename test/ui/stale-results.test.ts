@@ -30,7 +30,7 @@ test.each([
   expect(await page.show(createView('second'))).not.toContain(text);
 });
 
-test('keeps the label of the period that the usage belongs to', async () => {
+test('keeps the label of the previous period above its usage if the request for a new period fails', async () => {
   const overTime = { calls: [0], errors: [0], tokens: [0], cost: [0] };
   const response = { usage: [], fromMs: 0, stepMs: 1, overTime, searchedTo: null };
   const page = createPage(({ searchParams }) => (searchParams.get('from') === 'now-1h/m' ? response : null));

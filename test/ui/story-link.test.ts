@@ -1,4 +1,4 @@
-/** The link from the trace list to the story view must select the same traces. */
+/** The story view shows the traces of a search in chronological order. The link to it must select the same traces. */
 import { expect, test } from 'vitest';
 import { buildStoryLink } from '../../ui/views/traces/list-tools.tsx';
 

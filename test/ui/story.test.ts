@@ -1,4 +1,7 @@
-/** Tests the summary of a four-turn conversation, built from a `GET /api/v1/turns` response. */
+/**
+ * Tests how the story view summarizes a four-turn conversation from a `GET /api/v1/turns` response. `rewritten` means
+ * that the agent changed the chat history, and `kept` only some `of` its earlier messages.
+ */
 import { expect, test } from 'vitest';
 import { ConversationReader } from '../../src/otlp/agents/conversation.ts';
 import { toTurnSteps } from '../../src/otlp/agents/turn.ts';

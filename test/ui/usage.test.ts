@@ -14,6 +14,7 @@ import {
 } from '../../ui/views/usage/usage-rows.ts';
 import { sortUsageRows } from '../../ui/views/usage/usage-table.tsx';
 
+/** `read` counts input tokens, including the `cached` ones, and `written` counts output tokens. */
 const noUsage = { calls: 0, read: 0, cached: 0, written: 0 };
 const call: ModelUsage = {
   ...{ value: 'support', model: 'opal-4', calls: 2, errors: 0, tookNs: 2e9 },

@@ -1,4 +1,7 @@
-/** Tests the local index from trace IDs to archive files and row groups. */
+/**
+ * Tests the local index from trace IDs to archive files and row groups. The index is built from the files' filters, and
+ * consists of sorted runs (`N.run`) and a manifest named `table`.
+ */
 import {
   copyFileSync,
   cpSync,
@@ -170,7 +173,7 @@ test('rebuilds a corrupt index, even during concurrent lookups', async () => {
 
 test('concurrent lookups fetch a filter once, and fail fast with the same error after a failure', async () => {
   let isDown = true;
-  const fixture = open('away', () => {
+  const fixture = open('unreachable', () => {
     if (isDown) throw new Error('the bucket cannot be reached');
   });
   const runLookups = (): Promise<PromiseSettledResult<string[]>[]> =>

@@ -16,7 +16,7 @@ import { createTestDirectory } from '../../support/fixtures.ts';
 import { bytesField, messageField } from '../../support/protobuf-writer.ts';
 import { buildBlock, toAsyncIterable } from './block-fixtures.ts';
 
-interface Shape {
+interface TraceShape {
   readonly spanCount: number;
   readonly attributeCount: number;
   readonly hasUniqueValues?: boolean;
@@ -30,7 +30,7 @@ const encodeAttribute = (field: number, key: string, value: string): Buffer =>
   messageField(field, [bytesField(1, key), messageField(2, [bytesField(1, value)])]);
 
 /** The first span is in trace B, and all others are in trace A. */
-function createExports(shape: Shape): Buffer[] {
+function createExports(shape: TraceShape): Buffer[] {
   const { spanCount, attributeCount, hasUniqueValues = false, resourceBytes = 10, hasUniqueResources = false } = shape;
   const encodeAttributes = (span: number): Buffer =>
     Buffer.concat(
@@ -60,7 +60,7 @@ function createExports(shape: Shape): Buffer[] {
   });
 }
 
-test.each<[string, Shape]>([
+test.each<[string, TraceShape]>([
   ['small spans', { spanCount: 100_000, attributeCount: 5 }],
   ['100 attributes per span', { spanCount: 12_000, attributeCount: 100 }],
   ['unique attribute values', { spanCount: 12_000, attributeCount: 100, hasUniqueValues: true }],

@@ -1,4 +1,7 @@
-/** Only the owner may change an archive or recreate a lost marker, and files can be adopted from their bytes. */
+/**
+ * Only the cluster that owns an archive may change it or recreate a lost ownership marker. A cluster that takes over
+ * can derive the metadata of a file from its contents.
+ */
 import { cpSync, globSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeEach, describe, expect, test } from 'vitest';
@@ -107,7 +110,7 @@ describe('a missing marker', () => {
   });
 });
 
-test('repeating a fence does not undo a later take-over, but a new request does', async () => {
+test('fencing is idempotent and can be reversed, but fails if the owner has changed since the request', async () => {
   await takeOver();
   await takeOver();
   await control.fence({ cluster: previous, from: successor, epochs: [] });
@@ -124,6 +127,7 @@ test('derives the record of a file from its bytes, even after a rename', async (
   const { latestNanos, ...contents } = await control.inspect({ name });
   expect(contents.tree).toBeDefined();
   expect(file).toMatchObject(contents);
+  // The timestamp column has microseconds, so the derived end of the time range is rounded up.
   expect(BigInt(latestNanos) - BigInt(file.latestNanos)).toBe(999n);
 });
 

@@ -27,7 +27,7 @@ test('a process that cannot start fails its task, and the next task starts a new
   }
 });
 
-test('writes and reads the archive even if processes may not change their priority, as under the systemd unit', async () => {
+test('the writer and reader start even if they may not change their priority, as under the systemd unit', async () => {
   const denySetPriority = `import os from 'node:os'; import { syncBuiltinESMExports } from 'node:module';
     os.setPriority = () => { throw new Error('EPERM') }; syncBuiltinESMExports();`;
   const writer = createWritingProcess({ location, directory: join(directory, 'scratch') });

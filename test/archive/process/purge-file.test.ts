@@ -42,7 +42,7 @@ const readAsText = (name: string): string => readFileSync(join(location, name), 
 
 test('rewrites a file under a new name, and the sweep deletes the old one', async () => {
   const [file] = await write(createEntry(1, 2, 3));
-  if (file === undefined) throw new Error('the block has spans');
+  if (file === undefined) throw new Error('expected an archive file');
   expect(readAsText(`spans/${file.name}.parquet`)).toContain('user2');
 
   const task = { file, cleanTo: asIndex(20) };
@@ -77,7 +77,7 @@ test('rewrites a file under a new name, and the sweep deletes the old one', asyn
 
 test('does not rewrite a corrupt or missing file', async () => {
   const [file] = await write(createEntry(1, 2), 12);
-  if (file === undefined) throw new Error('the block has spans');
+  if (file === undefined) throw new Error('expected an archive file');
   const path = join(location, `spans/${file.name}.parquet`);
   const bytes = readFileSync(path);
   bytes[60] = (bytes[60] ?? 0) ^ 1;
@@ -94,7 +94,7 @@ test('does not rewrite a corrupt or missing file', async () => {
 
 test('an accepted file that cannot be decoded fails with its cause, and leaves no temporary file', async () => {
   const [file] = await write(createEntry(1, 2), 13);
-  if (file === undefined) throw new Error('the block has spans');
+  if (file === undefined) throw new Error('expected an archive file');
   const path = join(location, `spans/${file.name}.parquet`);
   const bytes = readFileSync(path).fill(7, 4, 1_000);
   writeFileSync(path, bytes);
@@ -111,7 +111,7 @@ test('purges a manually rewritten file only after its exact contents are accepte
   const [file] = await write(createEntry(1, 2, 3), 14);
   // Overwrite the file with a longer one that lacks trace 2.
   const [replacement] = await write(createEntry(1, 3, 4, 5, 6), 14);
-  if (file === undefined || replacement === undefined) throw new Error('the blocks have spans');
+  if (file === undefined || replacement === undefined) throw new Error('expected two archive files');
   const task = {
     file,
     deletedTraces: [{ traceIds: Buffer.concat([toTraceId(1), toTraceId(2)]) }],
@@ -134,7 +134,7 @@ test('the sweep deletes a late copy of a held trace, unless a recorded file cont
       ...{ cluster: 'c1', isNewArchive: true, ...range, keep: [{ service: '*', days }] },
       ...{ readBlocks: () => toAsyncIterable([[createEntry(trace)]]), readAdjacentBlocks: () => toAsyncIterable([]) },
     });
-    if (file === undefined) throw new Error('the block has spans');
+    if (file === undefined) throw new Error('expected an archive file');
     await worker.copyTraces(file, [{ traceId: toTraceId(trace).toString('hex') }]);
     return file;
   };

@@ -45,7 +45,7 @@ const attribute = (number: number, key: string, value: string): Uint8Array =>
   field(number, field(1, key), field(2, field(1, value)));
 
 /** Returns the stored form of one LogRecord with these fields, from the service `scorer`. */
-function storeRecord(traceId: string, ...fields: readonly Uint8Array[]): Uint8Array {
+function encodeStoredRecord(traceId: string, ...fields: readonly Uint8Array[]): Uint8Array {
   const record = field(2, field(9, Buffer.from(traceId, 'hex')), ...fields);
   const scope = field(1, field(1, 'library'), field(2, '1.0'));
   const logs = field(1, field(1, attribute(1, 'service.name', 'scorer')), field(2, scope, record));
@@ -53,7 +53,7 @@ function storeRecord(traceId: string, ...fields: readonly Uint8Array[]): Uint8Ar
   return runToCompletion(translateLogs(logs, options)).request;
 }
 
-const keptRecord = storeRecord(
+const keptRecord = encodeStoredRecord(
   kept.traceId,
   // Severity number 17, and the flags 0x101.
   Uint8Array.of(0x10, 17, 0x45, 1, 1, 0, 0),
@@ -64,8 +64,8 @@ const keptRecord = storeRecord(
   field(10, Buffer.from(spanId, 'hex')),
   field(12, 'payment.exception'),
 );
-const secretRecord = storeRecord(deleted.traceId, field(5, field(1, 'hunter2')));
-const bareRecord = storeRecord(deleted.traceId, attribute(6, 'log.severity', 'mine'));
+const secretRecord = encodeStoredRecord(deleted.traceId, field(5, field(1, 'hunter2')));
+const bareRecord = encodeStoredRecord(deleted.traceId, attribute(6, 'log.severity', 'mine'));
 const mixedBlock = Buffer.concat([spans, keptRecord, secretRecord, bareRecord]);
 
 async function archive(body: Uint8Array, keep: readonly KeepRule[] = [], bucketStore?: ObjectStore) {
@@ -94,7 +94,7 @@ async function archive(body: Uint8Array, keep: readonly KeepRule[] = [], bucketS
 
 const expectedRecord = mergeTraceSync([keptRecord], Buffer.from(kept.traceId, 'hex'));
 
-test('records go to logs/ with the columns of otel_logs, and do not change the file of spans', async () => {
+test("records go to logs/ with the columns of ClickHouse's otel_logs table, and do not change the file of spans", async () => {
   const { files, recordFile, readRows, readTrace } = await archive(mixedBlock);
   expect(files).toEqual([...(await archive(spans)).files, recordFile]);
   expect(names.toParquetKey(recordFile.name)).toBe(
@@ -202,6 +202,7 @@ describe('in a versioned bucket', () => {
     const { latestNanos, ...contents } = await inspectFile(store, name);
     expect(contents.tree).toBeDefined();
     expect(recordFile).toMatchObject(contents);
+    // The timestamp column has microseconds, so the derived end of the time range is rounded up.
     expect(BigInt(latestNanos) - BigInt(recordFile.latestNanos)).toBe(999n);
   });
 

@@ -77,7 +77,7 @@ function createArchive() {
   return { directory, store, events, verifyingReader, reader, write, getPath };
 }
 
-describe('columns', () => {
+describe('the Tenant and Writer columns', () => {
   const [anonymous, prod, withWriter] = [
     encodeSpan('a'),
     encodeSpan('b', { tenant: 'prod' }),
@@ -231,13 +231,13 @@ describe('retention', () => {
 
   test.each(['range', 'adjacent blocks'])(
     'a span in the %s extends the retention of its trace only in its own tenant',
-    async (place) => {
+    async (source) => {
       const spans = ['prod', 'test'].map((tenant) => encodeSpan('a', { tenant }));
       const payment = encodeSpan('a', { tenant: 'prod', service: 'payment' });
-      const rangeSpans = place === 'range' ? [...spans, payment] : spans;
+      const rangeSpans = source === 'range' ? [...spans, payment] : spans;
       expect(await listRowsByPeriod('payment=400d,*=30d', rangeSpans, [payment])).toEqual({
         'keep=30d': ['a test'],
-        'keep=400d': place === 'range' ? ['a prod', 'a prod'] : ['a prod'],
+        'keep=400d': source === 'range' ? ['a prod', 'a prod'] : ['a prod'],
       });
     },
   );
@@ -263,10 +263,10 @@ describe('retention', () => {
       ],
     ],
     ['a@b=1d@default', [{ service: 'a@b', days: 1, tenant: 'default' }]],
-  ])('parses %s', (text, rules) => expect(parseKeepRules(text)).toStrictEqual(rules));
+  ])('parses the --archive-keep value %s', (text, rules) => expect(parseKeepRules(text)).toStrictEqual(rules));
 
   test.each(['*=1d@', '*=1d@*', '*=1d@a|b', '*=1d@a@b', '*=@a', '=1d@a', '*=1d@a,*=2d@a', '*=1d,*=2d'])(
-    'rejects %s',
+    'rejects the --archive-keep value %s',
     (text) => expect(parseKeepRules(text)).toBeInstanceOf(InvalidValue),
   );
 });

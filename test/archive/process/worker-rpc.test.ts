@@ -1,3 +1,4 @@
+/** Tests requests to a child process: streamed input, cancellation, and recovery from a crash. */
 import { afterAll, expect, test } from 'vitest';
 import { WorkerClient } from '../../../src/archive/process/worker-rpc.ts';
 import { QuorateError } from '../../../src/common/errors.ts';

@@ -99,12 +99,15 @@ test('a repeated task produces the same files, and retention rules assign whole 
 });
 
 deepTest("a task fails with a clear error if the archive's disk is not mounted or the log is unreadable", async () => {
-  const worker = createWritingProcess({ location: join(directory, 'away'), directory: join(directory, 'scratch') });
+  const worker = createWritingProcess({
+    location: join(directory, 'unmounted'),
+    directory: join(directory, 'scratch'),
+  });
   try {
     await expect(worker.write({ ...task, isNewArchive: false })).rejects.toThrow(
       'Mount its disk or check the location.',
     );
-    expect(readdirSync(directory)).not.toContain('away');
+    expect(readdirSync(directory)).not.toContain('unmounted');
     const readBlocks = async function* (): AsyncGenerator<readonly Entry[]> {
       yield [entries[0] as Entry];
       throw new Error('entry 6 is no longer in the log');
@@ -146,7 +149,7 @@ deepTest('hasFiles is true only if both the Parquet file and its filter are inta
 });
 
 if (process.platform === 'linux')
-  deepTest("an urgent task runs at the node's priority", async () => {
+  deepTest("an urgent task runs at the node's priority, and other tasks at niceness 10", async () => {
     const location = join(directory, 'priorities');
     const worker = createWritingProcess({ location, directory: join(directory, 'scratch') });
     const priorityOffsets: number[] = [];

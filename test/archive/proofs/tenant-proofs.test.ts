@@ -117,7 +117,7 @@ test('a held copy has only the spans of its tenant, with their writer', async ()
   ).toEqual(clients.map(({ tenant, writer }) => ({ tenant, writer })));
 });
 
-test("an expiring file takes its own unlisted copies with it, but not those from another tenant's file", async () => {
+test("expiring a file removes its unrecorded held copies, but not those made from another tenant's file", async () => {
   const [, prod, staging] = clients as [unknown, (typeof clients)[number], (typeof clients)[number]];
   const traces = [prod, staging].map(({ tenant }) => toHeldTrace(traceId, tenant));
   // Both files cover the same range, as files with different retention periods do.
@@ -167,7 +167,7 @@ test.each([
   { tenant: 'default', writer: 'shop' },
   { tenant: 'prod', writer: 'other' },
   { tenant: 'prod', writer: null },
-])('rejects a proof whose origin was changed to %o', async (provenance) => {
+])('rejects a proof whose provenance was changed to %o', async (provenance) => {
   const proof = decode(await prove('prod', [file]));
   const parts = proof.parts.map((part) => ({
     ...part,

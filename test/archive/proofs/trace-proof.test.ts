@@ -68,7 +68,7 @@ const write = async (first: number, bodies: readonly Uint8Array[]): Promise<Arch
   }));
   const range = { epoch, first: asIndex(first), last: asIndex(first + 9), keep: [], cleanTo: asIndex(0), proofs: true };
   const [file] = await writeRangeFiles(store, realCodec, { ...range, entries: () => toAsyncIterable(entries) });
-  if (file === undefined) throw new Error('there are spans');
+  if (file === undefined) throw new Error('expected an archive file');
   return file;
 };
 
@@ -86,6 +86,7 @@ const prove = async (trace: number): Promise<string> => {
   const archivedFiles = [early, later] as ArchivedFile[];
   return (await buildProof(getTraceId(trace), { files: archivedFiles, payloads, reader })).proof ?? '';
 };
+/** For each part of the proof, returns the entry count of the checkpoint that proves it, or undefined if none does. */
 const findProvingCheckpoints = (proof: string, ...lines: readonly string[]): (number | undefined)[] =>
   verifyProof(decodeProof(proof), parseCheckpoints(lines.join('\n'))).map(({ checkpoint }) => checkpoint?.entries);
 
@@ -152,16 +153,18 @@ test('the checkpoint exposes a forged proof whose checksum has been corrected', 
     'shorter path': withPart({ path: part.path.slice(1) }),
     file: withPart({ file: 1 }),
     entry: withPart({ entry: 1 }),
-    before: { before: { ...proof.before, hash: flip(proof.before.hash) } },
-    'number before': { before: { ...proof.before, entries: 0 } },
-    'named entry': { chain: forgeChain(0) },
+    'preceding chain hash': { before: { ...proof.before, hash: flip(proof.before.hash) } },
+    'preceding entry count': { before: { ...proof.before, entries: 0 } },
+    'entry that lists the file': { chain: forgeChain(0) },
     'other entry': { chain: forgeChain(2) },
   };
   const line = createCheckpoint(4);
   expect(findProvingCheckpoints(encodeProof(proof), line)).toEqual([4, 4]);
   const undetected = Object.entries(changes).filter(([, change]) => {
     try {
-      return findProvingCheckpoints(encodeProof({ ...proof, ...change }), line).every((since) => since !== undefined);
+      return findProvingCheckpoints(encodeProof({ ...proof, ...change }), line).every(
+        (entryCount) => entryCount !== undefined,
+      );
     } catch {
       return false;
     }

@@ -21,7 +21,7 @@ function createChange(calls: number, failed: number, key: string | null, operati
 const listAlternatives = (primary: CallChange, ...related: readonly CallChange[]): readonly (string | undefined)[] =>
   findAlternatives({ primary, related }).map(({ attribute, caller }) => attribute?.key ?? `from ${caller}`);
 
-test('lists a caller that has the same failures as a platform', () => {
+test('lists a caller that accounts for the same failures as the attribute app.platform', () => {
   const cards = createChange(400, 213, null, createOperation('cards', 'limits'));
   expect(findAlternatives({ primary: createChange(400, 213, 'app.platform'), related: [cards] })).toEqual([
     { caller: 'cards', attribute: null, spans: 213, of: 400, tookMs: 16 },

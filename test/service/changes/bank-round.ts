@@ -25,6 +25,7 @@ const tracesPerSecond = 30_000 / 7_200;
 /** An arbitrary time on a minute boundary. */
 export const roundStartMs = 29_000_000 * minuteMs;
 
+/** Each tenant with its relative share of the traffic. */
 const tenants = [
   ...['aurora', 'birch', 'cobalt', 'delta-savings', 'elm', 'fjord', 'granite', 'harbour', 'iris', 'juniper'],
   ...['kestrel', 'lumen', 'meridian', 'northwind', 'oak', 'piper', 'quartz', 'ridge', 'solstice', 'tundra'],
@@ -47,9 +48,13 @@ interface Caller {
 
 /** The faults that were injected. */
 export interface GroundTruth {
+  /** A call that becomes slower for one tenant. */
   readonly slow: Caller & { readonly tenant: string; readonly sinceMinute: number };
+  /** A version that starts to fail some calls. */
   readonly broken: { readonly service: string; readonly version: string; readonly sinceMinute: number };
+  /** A retry storm: the service `to` rejects half of the calls from this caller, which retries them. */
   readonly storm: Caller & { readonly to: string; readonly fromMinute: number; readonly untilMinute: number };
+  /** A query that starts to be repeated within each request. */
   readonly repeats?: { readonly service: string; readonly query: string; readonly sinceMinute: number };
 }
 
@@ -64,7 +69,9 @@ export class BankRound {
   readonly #extraLatencyMs: number;
   readonly #brokenFailureRate: number;
   readonly #stormCall: ServiceCall;
+  /** An N+1 query that is present throughout the round, and therefore is not a change. */
   readonly #repeatedQuery: { readonly step: LeafCall; readonly table: string };
+  /** The query of the `repeats` fault. */
   readonly #regression: { readonly step: LeafCall; readonly extraCalls: number } | null = null;
   readonly #driftByService = new Map<string, readonly number[]>();
 

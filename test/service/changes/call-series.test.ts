@@ -9,14 +9,14 @@ const range = { start: 29_968_179, end: 29_968_179 + 44 };
 const query = parseQuery('service:accounts k8s.pod.name=accounts-1').traces;
 
 interface NodeLimits {
-  /** The node times out after counting the newest spans of this period. */
+  /** Each request times out once the node has counted this much of the range, starting from its end. */
   readonly coveredMs?: number;
-  /** The node samples longer ranges. */
+  /** The node samples any range that is longer than this. */
   readonly maxExactMinutes?: number;
   readonly deadlineMs?: number;
 }
 
-/** Counts on a node with one span per second, on which each request takes a second. */
+/** Counts the spans of a mock node that stores one span per second, and takes a second to answer each request. */
 async function count({ coveredMs = Infinity, maxExactMinutes = Infinity, deadlineMs = Infinity }: NodeLimits) {
   const requestedSteps: number[] = [];
   const computeHistogram = async (_consistency: null, steps: TimeSteps) => {

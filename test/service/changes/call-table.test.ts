@@ -1,4 +1,7 @@
-/** The call table has a fixed size. It keeps the rows with the most calls, and their counts are exact. */
+/**
+ * The call table has a fixed size. It keeps the rows with the most calls, and their counts are exact. The frame sampler
+ * limits the rate of spans that reach the table.
+ */
 import { expect, test } from 'vitest';
 import { CallTable, retainedMinutes, type OperationLabels } from '../../../src/service/changes/call-table.ts';
 import { FrameSampler } from '../../../src/service/changes/frame-sampler.ts';
@@ -54,7 +57,7 @@ test('drops minutes that are older than the retention period', () => {
     table.coversMinute(startMinute),
     table.findFirstMinute(Visibility.all),
     table.findFirstMinute(Visibility.forServices(new Set())),
-  ]).toEqual([...[true, startMinute, startMinute + retainedMinutes]]);
+  ]).toEqual([true, startMinute, startMinute + retainedMinutes]);
   table.advanceTo(startMinute + retainedMinutes);
   expect([table.coversMinute(startMinute), table.findFirstMinute(Visibility.all)]).toEqual([
     false,

@@ -6,7 +6,7 @@ export const trafficMinutes = 40;
 export const faultMinute = 25;
 const requestsPerMinute = 24;
 
-/** What a request experiences. */
+/** The properties of a request on which a fault can depend. */
 export interface CartRequest {
   readonly minute: number;
   readonly version: string;
@@ -19,6 +19,7 @@ export interface CartFault {
   readonly queryFails?: boolean;
   readonly requestDelayMs?: number;
   readonly queryDelayMs?: number;
+  /** The number of database queries per request. Defaults to 2. */
   readonly queries?: number;
 }
 

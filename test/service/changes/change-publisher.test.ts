@@ -132,7 +132,7 @@ test('publishes nothing until all nodes support the entry format', async () => {
   expect(await publishOnAllNodes(cluster, [failing])).toEqual([]);
 });
 
-test.each(['appended', 'applied'])('stops publishing earlier changes once a deletion is %s', async (stage) => {
+test.each(['appended', 'applied'])('stops publishing changes that predate a deletion once it is %s', async (stage) => {
   const { cluster, leader } = await startReadyCluster(1_000);
   await publishOnAllNodes(cluster, []);
   const store = leader.runningStore;

@@ -28,7 +28,8 @@ const desk = createResource('desk', '7');
 const bureau = createResource('bureau', '3');
 
 /**
- * From `changeMinute` on, version 1.1 of the shop fails some calls, and one call of the desk is slow for one tenant.
+ * From `changeMinute` on, version 1.1 of the service `shop` fails some calls, and one outgoing call of the service
+ * `desk` is slow for one tenant.
  */
 const traces = Array.from({ length: minutes * callsPerMinute }, (_, index): WatchedSpan[][] => {
   const startMs = fromMs + (index * minuteMs) / callsPerMinute;

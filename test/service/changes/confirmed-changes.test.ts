@@ -1,4 +1,7 @@
-/** Every kind of change, from a backfill into a fresh node that receives no further traffic to its headline. */
+/**
+ * Backfills traffic with one fault into a fresh node, and checks the headline of the change that the node reports. In a
+ * change, `spans` counts the affected calls, and `of` the calls or requests among which they occurred.
+ */
 import { afterEach, expect, test, vi } from 'vitest';
 import type { ChangesResponse, DetectedChange } from '../../../src/common/api-types.ts';
 import { QuorateError } from '../../../src/common/errors.ts';
@@ -51,7 +54,8 @@ async function startNode() {
   };
 }
 
-const describe = (change: DetectedChange): string =>
+/** Returns the headline, followed by the minutes of the change as `start-end`, or as `start-` if it has not ended. */
+const describeChange = (change: DetectedChange): string =>
   `${formatChange(change)}, ${toMinute(Number(change.time.from) / 1e6)}-${change.untilMs === null ? '' : toMinute(change.untilMs)}`;
 
 const queries = 'SELECT items calls to db';
@@ -107,7 +111,7 @@ test.each<[string, (request: CartRequest) => CartFault | false]>([
   const { write, read } = await startNode();
   await write(generateCartTraffic(startMs, getFault));
   const { changes, unconfirmed } = await read();
-  expect({ headlines: changes.map(describe), unconfirmed }).toEqual({ headlines: [headline], unconfirmed: 0 });
+  expect({ headlines: changes.map(describeChange), unconfirmed }).toEqual({ headlines: [headline], unconfirmed: 0 });
   expect(changes[0]?.sinceMs.map(toMinute)).toEqual([faultMinute - 1, faultMinute + 1]);
 });
 
@@ -125,16 +129,19 @@ test.each([
 test.each<[string, CartFault]>([
   ['cart: error rate for tenant.id=elm rose from 0% to 100% (40 of 40 calls), 25-', { requestFails: true }],
   ['cart: p50 latency of GET /cart for tenant.id=elm rose from 30.0 ms to 330 ms, 25-', { requestDelayMs: 300 }],
-])('stops where it last saw %s, if later calls are too few to prove a recovery', async (headline, fault) => {
-  const { write, read } = await startNode();
-  const traces = generateCartTraffic(startMs, ({ tenant, minute }) => tenant === 'elm' && minute < 30 && fault);
-  const isLaterCall = ([request]: readonly WatchedSpan[]): boolean =>
-    request?.attributes.get('tenant.id') === 'elm' && toMinute(request.startMs) >= 30;
-  await write([...traces.filter((trace) => !isLaterCall(trace)), ...traces.filter(isLaterCall).slice(-2)]);
-  const { changes } = await read();
-  expect(changes.map(describe)).toEqual([headline]);
-  expect(changes).toMatchObject([{ of: 40, time: { to: `${startMs + 30 * minuteMs - 1}999999` } }]);
-});
+])(
+  'counts only up to the last affected minute if later calls are too few to prove a recovery: %s',
+  async (headline, fault) => {
+    const { write, read } = await startNode();
+    const traces = generateCartTraffic(startMs, ({ tenant, minute }) => tenant === 'elm' && minute < 30 && fault);
+    const isLaterCall = ([request]: readonly WatchedSpan[]): boolean =>
+      request?.attributes.get('tenant.id') === 'elm' && toMinute(request.startMs) >= 30;
+    await write([...traces.filter((trace) => !isLaterCall(trace)), ...traces.filter(isLaterCall).slice(-2)]);
+    const { changes } = await read();
+    expect(changes.map(describeChange)).toEqual([headline]);
+    expect(changes).toMatchObject([{ of: 40, time: { to: `${startMs + 30 * minuteMs - 1}999999` } }]);
+  },
+);
 
 const repeatedQueries = generateCartTraffic(startMs, () => ({ queries: 16 }), { hasGateway: false });
 const repeatedQueriesHeadline = `cart: ${queries} rose from 2 to 16 per request, 25-`;
@@ -154,7 +161,7 @@ test('reports the same change after a restart, and does not end it because traff
   await cluster.runFor(10 * minuteMs);
   await cluster.start(node);
   await cluster.waitUntilCaughtUp();
-  expect(changes.map(describe)).toEqual([repeatedQueriesHeadline]);
+  expect(changes.map(describeChange)).toEqual([repeatedQueriesHeadline]);
   expect((await read()).changes).toMatchObject(
     changes.map(({ spans, of, time }) => ({ spans, of, time, untilMs: null })),
   );
@@ -165,7 +172,7 @@ test('marks the counts as approximate if an export was resent', async () => {
   await write(repeatedQueries);
   await write(repeatedQueries.slice(-tracesPerExport));
   const { changes } = await read();
-  expect(changes.map(describe)).toEqual([`cart: ${queries} rose from 2 to about 16 per request, 25-`]);
+  expect(changes.map(describeChange)).toEqual([`cart: ${queries} rose from 2 to about 16 per request, 25-`]);
   expect(changes[0]?.counted).toEqual({ atLeast: 5_760, atMost: 5_760 + 16 * tracesPerExport });
 });
 
@@ -201,10 +208,10 @@ test('takes the start and the end from exact counts if the sample lacks the firs
     traces.map((trace) => trace.slice(0, 1)),
     isSeen,
   );
-  expect(changes.map(describe)).toEqual(['cart: error rate rose from 0% to 50% (180 of 360 calls), 25-']);
+  expect(changes.map(describeChange)).toEqual(['cart: error rate rose from 0% to 50% (180 of 360 calls), 25-']);
 });
 
-test('omits a change that it cannot count, says so, and reports it once it can', async () => {
+test('lists a change as unconfirmed while its calls cannot be counted, and reports it once they can', async () => {
   const { cluster, write, read } = await startNode();
   await write(repeatedQueries);
   const timeout = new QuorateError('unavailable', 'timed out');

@@ -1,4 +1,4 @@
-/** When a change began, and whether it has ended, according to exact per-minute counts. */
+/** Tests finding the episodes of a change in exact per-minute counts: when each began, and whether it has ended. */
 import { expect, test } from 'vitest';
 import type { ChangeKind } from '../../../src/service/changes/change-detection.ts';
 import {
@@ -20,7 +20,10 @@ function toSeries(phases: readonly Phase[]): RatioSeries {
   return new RatioSeries(column(1), column(2));
 }
 
-/** Describes each episode as `start-end` or `start-`. The detector suspects minutes 30 to 40. */
+/**
+ * Describes each episode as `start-end`, or as `start-` if it has not ended. The detector suspects minutes 30 to 40.
+ * `operationPhases` covers the whole operation if `phases` covers only one version.
+ */
 function find(kind: ChangeKind, phases: readonly Phase[], operationPhases?: readonly Phase[]): string[] {
   const series = toSeries(phases);
   const operationSeries = operationPhases === undefined ? series : toSeries(operationPhases);
@@ -56,7 +59,7 @@ test.each<[string, readonly Phase[], readonly string[]]>([
   ['is followed by no traffic', [healthy(30), failing(10), silent(20)], ['30-']],
   ['has returned', [healthy(30), failing(10), healthy(15), failing(5)], ['30-40', '55-']],
   ['follows an earlier incident', [healthy(5), failing(5), healthy(20), failing(30)], ['30-']],
-])('a rise in errors that %s', (_, phases, episodes) => {
+])('finds the episodes, if any, of a rise in errors that %s', (_, phases, episodes) => {
   expect(find('failed', phases)).toEqual(episodes);
 });
 
@@ -104,7 +107,7 @@ test.each<[string, readonly Phase[], readonly string[]]>([
     ],
     [],
   ],
-])('a rise in calls per request that %s', (_, phases, episodes) => {
+])('finds the episodes, if any, of a rise in calls per request that %s', (_, phases, episodes) => {
   expect(find('calls', phases)).toEqual(episodes);
 });
 
@@ -161,7 +164,7 @@ test.each<[string, readonly Phase[], number]>([
     42,
   ],
   ['have stopped', [silent(20)], 40],
-])('a change without an end is reported only as far as the evidence reaches if later calls %s', (_, later, end) => {
+])('limits the reported range of an unended change to the minutes that show it, if later calls %s', (_, later, end) => {
   const request = createRequest(toSeries([healthy(30), failing(10), ...later]));
   const episodes = findEpisodes(request)?.episodes ?? [];
   expect(episodes.map((episode) => ({ ...getReportedRange(request, episode), endRange: episode.endRange }))).toEqual([
@@ -173,7 +176,7 @@ test.each([
   ['all tenants', 15, true],
   ['that tenant alone', 3, false],
 ])(
-  'compares a low-traffic tenant with the others only during an incident that affects %s',
+  "determines whether other tenants share a low-traffic tenant's failures, in an incident that affects %s",
   (_, failedCalls, isShared) => {
     const request = createRequest(
       toSeries([

@@ -1,4 +1,7 @@
-/** The response of the change service while it rereads the log. */
+/**
+ * Tests the response of the change service while it rereads the log. `isReading` is true during the scan, and `looked`
+ * is the time range that has been analyzed.
+ */
 import { FilteredLog } from '../../../src/replication/filtered-log.ts';
 import { expect, test } from 'vitest';
 import type { NodeContext } from '../../../src/replication/log-group.ts';

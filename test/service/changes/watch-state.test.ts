@@ -41,7 +41,7 @@ function encodeBlock(spans: readonly TestSpan[]): Uint8Array {
   return builder.seal(1, nowMs).payload;
 }
 
-/** Returns the state after the block has been appended `times` times. */
+/** Appends the block `times` times, and returns the state once those spans have been counted. */
 function watchBlock(spans: readonly TestSpan[], times = 1): WatchState {
   const state = new WatchState(nowMs, emptyLog.index);
   const payload = encodeBlock(spans);

@@ -1,5 +1,6 @@
 /**
- * The watcher may report being up to date only after reading the published changes, or they would be published again.
+ * The watcher must not report that it is up to date before it has read the change events in the log. Otherwise, the
+ * node would publish those changes again.
  */
 import { expect, test } from 'vitest';
 import { ChangeWatcher } from '../../../src/service/changes/watcher.ts';
@@ -9,7 +10,7 @@ import { SimulatedMachine } from '../../store/simulated-machine.ts';
 
 const hourMs = 3_600_000;
 
-test('restarts when the log time jumps back, because a clock that was ahead made it skip published changes', async () => {
+test('rereads the log when its time jumps back, because a clock that was ahead may have hidden change events', async () => {
   const machine = new SimulatedMachine(1);
   const { clock, codec } = machine.platform;
   const log = {
@@ -39,6 +40,7 @@ test('restarts when the log time jumps back, because a clock that was ahead made
   expect(watcher.isUpToDate).toBe(false);
   await waitForRead();
   expect(watcher.isUpToDate).toBe(true);
+  // Each scan starts three hours before the log's time.
   expect(startHours).toEqual([97, 47]);
   await machine.wait(watcher.close());
 });

@@ -46,6 +46,7 @@ test('accepts a deletion on any node, and lists it on all nodes', async () => {
       .getNodeStatuses(deletion)
       .map(({ state }) => state)
       .toSorted((a, b) => a.localeCompare(b));
+  // `away` means that the node is disconnected, and `clean` that it has purged the traces.
   await cluster.runUntil(() => getStates(3).join(' ') === 'away clean clean');
   expect(() => getStates(4)).toThrow('deletion 4 not found');
 });

@@ -1,6 +1,6 @@
 /**
  * Deletions while nodes are down, lagging or partitioned, in both modes. Each node is either searched or reported as a
- * gap.
+ * gap in the deletion's coverage. `uncopied` lists the nodes that may have unreplicated spans.
  */
 import { expect, test } from 'vitest';
 import {

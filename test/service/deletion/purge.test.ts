@@ -1,6 +1,7 @@
 /**
  * Deleted traces are purged from the disks of all nodes, despite failures. The simulated disks are not compressed, so
- * the tests can search their raw bytes.
+ * the tests can search their raw bytes. A node's state is `clean` once it has purged the traces, and `away` while it is
+ * disconnected.
  */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { IndexScanner } from '../../../src/store/index/index-scanner.ts';
@@ -128,6 +129,7 @@ test('in mode ap, purges the local log before the node reports that it is clean'
   const [node] = cluster.nodes;
   await cluster.write(node, [...otherTraces, secretTrace]);
   await cluster.runFor(1_000);
+  // `log-own` is the store of the local log.
   expect(findStoresContaining(node, secretTrace)).toContain('log-own');
   await deleteSecret(cluster, node);
   await cluster.runUntil(() => areAllNodesClean(node));

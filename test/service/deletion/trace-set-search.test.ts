@@ -1,4 +1,7 @@
-/** The set search of a deletion must find the same traces, with the same totals, as the ranked search. */
+/**
+ * A deletion starts with the ordinary ranked search. If many traces match, it switches to the set search, which scans
+ * the log and returns traces in no particular order. Both must find the same traces, with the same totals.
+ */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { DeletionSearchPlan } from '../../../src/api/deletion/search-plan.ts';
@@ -249,6 +252,9 @@ test.for([
   ['{dump=/tok_[0-9a-f]+/} {error}', true],
   ['{dump=/tok_[0-9a-f]{24}/} {error}', false],
   ['!{dump!=/tok_[0-9a-f]{24}/}', false],
-] as const)('uses the set search for %s only if that cannot change the pattern-limit gap', ([where, expected]) => {
-  expect(canSearchAsSet(new DeletionSearchPlan(parseQuery(where), null).query.traces)).toBe(expected);
-});
+] as const)(
+  'uses the set search for %s only if it would report the same pattern-limit gap as the ranked search',
+  ([where, expected]) => {
+    expect(canSearchAsSet(new DeletionSearchPlan(parseQuery(where), null).query.traces)).toBe(expected);
+  },
+);

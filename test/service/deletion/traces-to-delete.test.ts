@@ -52,7 +52,7 @@ test('continues each page from the end of the previous one', async () => {
 });
 
 test('repeats a page with the archive if entries have expired meanwhile', async () => {
-  // The estimate is requested before the search, and after each page that did not include the archive.
+  // `needsArchive` is called before the search, and after each page that did not include the archive.
   const { searches, requests } = mockSearches(['a', 'b', 'c', 'd'], [0, 0, 1]);
   expect(await collectTraceIds(searches)).toEqual(['a', 'b', 'c', 'd']);
   expect(requests.map(({ after, archive }) => [after, archive !== undefined])).toEqual([

@@ -133,7 +133,7 @@ test('aligns the context of a call in both traces, and shows the caller where th
   expect(rows.span.map((span) => trace.startNs[span])).toEqual([0, 10e6]);
 });
 
-test('fits the time scale to the call, even if one trace lacks it', () => {
+test('uses the longer extent as the common time scale, but at most ten times the call if one trace lacks it', () => {
   expect(
     computeCommonExtentNs([
       { cursor: 1, extentNs: 50 },

@@ -4,6 +4,10 @@ import { decodeSpanDetails } from '../../../ui/trace/span-details.ts';
 import { parseAttributeCondition, diffAttributes, findReasons } from '../../../ui/views/compare/reasons.ts';
 import { createColumns } from '../trace/fixtures.ts';
 
+/**
+ * `inside` and `outside` count the slow and the other traces that match the condition. `also` lists conditions that
+ * match the same traces.
+ */
 const createDifference = (condition: string | null, inside = 29, outside = 2, also: string[] = []) => ({
   ...{ condition, inside, outside, also },
   ...{ only: `only ${condition}`, without: null },

@@ -7,6 +7,7 @@ import { describeEdgeFailures, describeHealthyEdges } from '../../../ui/views/ma
 import { countUnattributedCalls, dropApportionedErrors, type ServiceMap } from '../../../ui/views/map/service-map.ts';
 import { parseTestMap } from './fixtures.ts';
 
+/** Sets `about`, which marks an edge's counts as estimates. */
 const toEstimate = (map: ServiceMap): ServiceMap => ({
   ...map,
   edges: map.edges.map((edge) => ({ ...edge, about: true })),
@@ -44,7 +45,7 @@ test('blames a service behind a load balancer only if its errors were counted ex
   expect(dropApportionedErrors(map)).toEqual(map);
 });
 
-test('does not attribute the error of an estimate to unidentified callers', () => {
+test('reports calls from unidentified callers only if the edge counts are exact', () => {
   const { nodes, edges } = parseTestMap('web>bank:480');
   const map = { edges, nodes: nodes.map((node) => ({ ...node, otherCalls: 20 })) };
   expect(countUnattributedCalls(map, 'bank')).toBe(20);

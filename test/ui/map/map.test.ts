@@ -27,6 +27,7 @@ test("selects a service's neighbors within one or two hops, and finds the busies
     }),
   ).toBe('web');
   expect(findBusiestService({ nodes: [], edges: [] })).toBeNull();
+  // Edges with estimated counts (`about`) are used only if there are no exact ones.
   const estimatedEdges = parseTestMap('web>web:9000').edges.map((edge) => ({ ...edge, about: true as const }));
   expect(findBusiestService({ nodes, edges: [...shop.edges, ...estimatedEdges] })).toBe('cart');
   expect(findBusiestService({ nodes, edges: estimatedEdges })).toBe('web');
@@ -49,7 +50,7 @@ test('moves along and between edges with the arrow keys', () => {
   expect(move({ name: 'pay' }, 'left')).toMatchObject({ from: 'web', to: 'pay' });
   const siblings = [move({ name: 'pay' }, 'left', 'up'), move({ name: 'pay' }, 'left', 'down')];
   expect(siblings).toContainEqual({ from: 'app', to: 'pay', pivot: 'to' });
-  // The other edge lies in only one of the two directions, so the selection stays put in the other.
+  // `pay` has only two incoming edges, so one of the two keys leaves the selection unchanged.
   expect(siblings).toContainEqual({ from: 'web', to: 'pay', pivot: 'to' });
   expect(move({ name: 'gone' }, 'down')).toEqual({ name: 'gone' });
 });

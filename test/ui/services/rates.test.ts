@@ -49,7 +49,7 @@ test('does not show the current, partial minute as a drop in rate', () => {
   expect(early.durationMs).toBeGreaterThan(0);
 });
 
-const toRates = (...series: readonly RateSeries[]): SeriesSummary[] =>
+const toSummaries = (...series: readonly RateSeries[]): SeriesSummary[] =>
   series.map((item) => summarizeSeries(item, item.calls.length * minuteMs));
 
 test('blames a version only if it fails while the others do not', () => {
@@ -76,7 +76,7 @@ test('does not blame a new version for an outage that also hits the old one', ()
   expect(findFailingVersion([old, createSeries('2.0', [0, 500], [0, 100])])).toBeNull();
 });
 
-test('calls an error rate the highest only if all others are lower', () => {
+test('treats an error rate as the highest only if there are others, and all of them are lower', () => {
   const item = { failed: 90, total: 1_000 };
   expect(hasHighestErrorRate(item, [item, { failed: 1, total: 100 }, { failed: 0, total: 0 }])).toBe(true);
   expect(hasHighestErrorRate(item, [item, { failed: 1, total: 1 }])).toBe(false);
@@ -96,11 +96,11 @@ test('reports no slowdown if a few calls move the median of a bimodal latency', 
     ...createSeries('cache', Array<number>(8).fill(100), []),
     fineDurations: slowCounts.map((slow) => ({ longestNs: 2 ** 26, buckets: [335, 431], counts: [100 - slow, slow] })),
   };
-  expect(findLargestSlowdown(toRates(series))).toBeNull();
+  expect(findLargestSlowdown(toSummaries(series))).toBeNull();
 });
 
 test('ranks 400 failures in 1,000 calls above one failure in two', () => {
-  const [few, many, healthy] = toRates(
+  const [few, many, healthy] = toSummaries(
     createSeries('few', [2], [1]),
     createSeries('many', [1_000], [400]),
     createSeries('fine', [9_000], [0]),
@@ -108,7 +108,7 @@ test('ranks 400 failures in 1,000 calls above one failure in two', () => {
   expect(findMostFailing([few as SeriesSummary, many as SeriesSummary, healthy as SeriesSummary])?.name).toBe('many');
   expect(findMostFailing([few as SeriesSummary, healthy as SeriesSummary])?.name).toBe('few');
   // By raw rate, one failure in one call would outrank 9%.
-  const [single, ledger] = toRates(createSeries('one', [1], [1]), createSeries('ledger', [50_000], [4_500]));
+  const [single, ledger] = toSummaries(createSeries('one', [1], [1]), createSeries('ledger', [50_000], [4_500]));
   expect(findMostFailing([single as SeriesSummary, ledger as SeriesSummary])?.name).toBe('ledger');
   expect(findMostFailing([healthy as SeriesSummary])).toBeNull();
 });
@@ -127,7 +127,7 @@ test('detects a slowdown in the last quarter of the period, given enough calls',
   };
   expect(
     findLargestSlowdown(
-      toRates(
+      toSummaries(
         createSeries('same', Array<number>(8).fill(90), Array<number>(8).fill(0)),
         createSlowingSeries('slow', 90),
       ),
@@ -136,16 +136,16 @@ test('detects a slowdown in the last quarter of the period, given enough calls',
     name: 'slow',
     recentStepCount: 2,
   });
-  expect(findLargestSlowdown(toRates(createSlowingSeries('rare', 1)))).toBeNull();
+  expect(findLargestSlowdown(toSummaries(createSlowingSeries('rare', 1)))).toBeNull();
 });
 
 test.each([
-  [0, 0, '0'],
-  [0.004, 0, '<0.01'],
-  [1.4, 0, '1.40'],
-  [99.96, 0, '100'],
-  [12_345, 0, '12,345'],
-])('formats %d calls per second', (rate, _, text) => expect(formatRate(rate)).toBe(text));
+  [0, '0'],
+  [0.004, '<0.01'],
+  [1.4, '1.40'],
+  [99.96, '100'],
+  [12_345, '12,345'],
+])('formats %d calls per second as %s', (rate, text) => expect(formatRate(rate)).toBe(text));
 
 test.each([
   [1, 12, '8.3%'],

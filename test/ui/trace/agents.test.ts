@@ -1,4 +1,7 @@
-/** Tests the transcript of an agent's trace, which must be the same for every instrumentation SDK. */
+/**
+ * Tests the transcript of an agent's trace, which must be the same for every instrumentation SDK. In a transcript line,
+ * `who` is the speaker and `said` is the content. A step's `inside` is the index of its enclosing tool call, or -1.
+ */
 import { expect, test } from 'vitest';
 import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
 import type { AgentRun, LineContent } from '../../../ui/trace/agents/agent-run.ts';
@@ -16,8 +19,8 @@ import { createColumns } from './fixtures.ts';
 const startMs = 1_798_000_000_000;
 
 /** Returns the span columns of each of the four sample turns. */
-const createTurns = (form: SdkFormatName): SpanColumnTable[] =>
-  new ConversationGenerator(form, new SeededRandom(1), { startMs }).generateAllTurns().map(({ body }) => {
+const createTurns = (format: SdkFormatName): SpanColumnTable[] =>
+  new ConversationGenerator(format, new SeededRandom(1), { startMs }).generateAllTurns().map(({ body }) => {
     const columns = new SpanColumnTable();
     columns.addPage(decodeJsonExport(Buffer.from(JSON.stringify(body))).request);
     return columns;
@@ -25,7 +28,7 @@ const createTurns = (form: SdkFormatName): SpanColumnTable[] =>
 
 const requireRun = (columns: SpanColumnTable): AgentRun => {
   const run = buildAgentRun(columns, Infinity);
-  if (run === null) throw new Error('no agent took part');
+  if (run === null) throw new Error('expected a trace with agent spans');
   return run;
 };
 
@@ -84,8 +87,8 @@ test('nests a sub-agent under the tool call that invoked it', () => {
   `);
 });
 
-test.each(sdkFormatNames.filter((form) => form !== 'claude-code'))('produces the same transcript for %s', (form) => {
-  expect(createTurns(form).map((columns) => formatTranscript(requireRun(columns)))).toEqual(
+test.each(sdkFormatNames.filter((name) => name !== 'claude-code'))('produces the same transcript for %s', (format) => {
+  expect(createTurns(format).map((columns) => formatTranscript(requireRun(columns)))).toEqual(
     semconvRuns.map(formatTranscript),
   );
 });

@@ -31,11 +31,11 @@ test('reports the deepest failed call, preferring its exception to its status me
 test('blames the last of several failed calls', () => {
   const first = { ...quote, id: 3, to: 20, failed: 'first' };
   const last = { ...quote, id: 4, from: 30, failed: 'last' };
-  const deep = { ...quote, id: 6, parent: 5, from: 40, to: 95, failed: 'a try that was made again' };
+  const deep = { ...quote, id: 6, parent: 5, from: 40, to: 95, failed: 'an attempt that was retried' };
   expect(summarize(root, last, first)).toContain('last');
   expect(summarize(root, last, first, { ...quote, id: 5, to: 99 }, deep)).toContain('last');
-  // Some spans are not marked as failed, although a child was.
-  expect(summarize(root, { ...quote, id: 5 }, deep)).toContain('made again');
+  // If no direct child failed, the search descends through successful spans.
+  expect(summarize(root, { ...quote, id: 5 }, deep)).toContain('retried');
 });
 
 test('distinguishes a failed call within a successful trace from a failed trace', () => {

@@ -13,7 +13,7 @@ import { encodeAttribute } from '../../support/shop-model.ts';
 export interface SpanSpec {
   readonly id: number;
   readonly parent?: number;
-  /** The start time, in milliseconds since `originMs`. `to` is the end time. */
+  /** The start time, in milliseconds since `originMs`, or -Infinity for a missing timestamp. `to` is the end time. */
   readonly from: number;
   readonly to: number;
   readonly service?: string;

@@ -57,6 +57,7 @@ test('inserts a gap as a row among the calls, in time order', () => {
   );
   const path = computeCriticalPath(trace);
   const rows = buildRows(trace, { ...computeInitialExpansion(trace, path), gaps: findGaps(trace, path) });
+  // A row of size 0 is a gap, and its `span` is the span that contains the gap.
   expect([rows.span, rows.size, rows.depth]).toEqual([
     [0, 1, 0, 2],
     [1, 1, 0, 1],

@@ -60,12 +60,12 @@ test.each([
     [[toTimestampNs(0n), 'x']],
   ],
   [
-    'lines in an envelope that resembles a line',
+    'lines in a wrapper object that itself has a time and a message',
     `{"time":1,"message":"ok","logs":[{"time":${epochSeconds},"msg":"x"}]}`,
     [[toTimestampNs(0n), 'x']],
   ],
-  ['an empty envelope that resembles a line', '{"time":1,"message":"ok","logs":[]}', []],
-  ['such an envelope with untimed lines', '{"time":1,"message":"ok","logs":[{"msg":"x"}]}', [[null, 'x']]],
+  ['a wrapper object without lines', '{"time":1,"message":"ok","logs":[]}', []],
+  ['a wrapper object whose lines have no timestamps', '{"time":1,"message":"ok","logs":[{"msg":"x"}]}', [[null, 'x']]],
   ['shard failures without hits', '{"_shards":{"failures":[{"shard":0}]},"hits":{"hits":[]}}', []],
   ['lines after an empty array', '{"warnings":[],"logs":[{"msg":"x"}]}', [[null, 'x']]],
   [
@@ -121,7 +121,7 @@ test.each([
   [() => new Response('', { status: 401 }), 'https://node', { reason: 'loki:3100 returned HTTP 401.' }],
   [null, 'http://node', { reason: expect.stringContaining('CORS policy does not allow http://node') }],
   [null, 'https://node', { reason: expect.stringContaining('blocks HTTP requests to loki:3100') }],
-])('returns either the log lines or the reason for the failure', async (response, origin, expected) => {
+])('returns either the log lines or the reason for the failure (case %#)', async (response, origin, expected) => {
   vi.stubGlobal('fetch', async () => {
     if (response === null) throw new TypeError('Failed to fetch');
     return response();

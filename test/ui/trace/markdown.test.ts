@@ -62,7 +62,7 @@ test('highlights search matches', () => {
   expect(outline(renderMarkdown('My **money** back', /money/i))).toBe('p(My strong(mark(money)) back)');
 });
 
-test('declines text that is too long or nested too deeply', () => {
+test('returns null for text that is too long or nested too deeply', () => {
   expect([renderMarkdown('a '.repeat(10_000), null), renderMarkdown(`${'> '.repeat(100)}a`, null)]).toEqual([
     null,
     null,

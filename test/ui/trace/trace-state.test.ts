@@ -23,7 +23,7 @@ afterEach(() => {
 });
 
 function open(...spans: readonly SpanSpec[]): void {
-  const unused = async (): Promise<never> => Promise.reject(new Error('nothing is asked'));
+  const unused = async (): Promise<never> => Promise.reject(new Error('unexpected request to the worker'));
   state = new TraceState('1', {
     getDetails: unused,
     find: unused,

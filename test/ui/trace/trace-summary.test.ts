@@ -85,7 +85,7 @@ test('states whether the trace is complete', () => {
   expect(summarizeCompleteness(complete, source, false, 'utc').text).toBe('1 span loaded so far.');
 });
 
-test('summarizes a trace with more operations than a function call can take arguments', () => {
+test('summarizes a trace with 500,000 operations without overflowing the stack', () => {
   const trace = { ...createTrace({ id: 1, from: 0, to: 100 }), operationCount: 500_000 };
   expect(summarizeBottleneck(trace, computeCriticalPath(trace)).text).toMatch(/^100% /);
 });

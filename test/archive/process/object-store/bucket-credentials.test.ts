@@ -115,7 +115,7 @@ test('a failed renewal keeps the credentials until they expire, and a rotated to
   ]);
 });
 
-test('replaces credentials that the store rejects before they expire, even in a request that tolerates status 400', async () => {
+test('renews unexpired credentials that the store rejects, even during a request for which status 400 is not an error', async () => {
   const store = await open(sources['EKS Pod Identity']());
   await store.putBytes('key', Buffer.from('spans'));
   await store.remove('key');

@@ -125,7 +125,7 @@ test('deletes old versions from every page of the listing, even if one version i
 });
 
 test.for([403, 501])(
-  'a version listing that is rejected with %i is an error only if objects have versions',
+  'a version listing that is rejected with status %i is an error only if objects have versions',
   async (status) => {
     scriptedResponses = [{ status }, { status: 200 }];
     await store.removeVersions(isOld, 'new');

@@ -26,6 +26,7 @@ export interface MockRequest {
   readonly headers: IncomingHttpHeaders;
 }
 
+/** The XML element names (`root`, `id`, `next`) and query parameters (`selector`, `markers`) of each API. */
 const formats = {
   s3: {
     root: 'ListVersionsResult',

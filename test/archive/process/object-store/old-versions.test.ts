@@ -81,15 +81,15 @@ const failures: readonly (readonly [string, MockBucket['override'], string])[] =
 
 test.for(failures)('a deletion fails, and expiry continues with a warning, if %s', async ([, override, message]) => {
   const { bucket, store } = await createFilledBucket();
-  const selectors: string[] = [];
+  const deletedVersionIds: string[] = [];
   bucket.override = (request) => {
-    if (request.method === 'DELETE') selectors.push(...request.query.values());
+    if (request.method === 'DELETE') deletedVersionIds.push(...request.query.values());
     return override(request);
   };
   await expect(store.removeVersions(belongsToFileA, null)).rejects.toThrow(message);
   expect(await expire(store, 'a', 'b')).toContain(message);
   expect(['a', 'b'].map((name) => bucket.get(toParquetKey(name)))).toEqual([null, null]);
-  expect(selectors).not.toContain('');
+  expect(deletedVersionIds).not.toContain('');
 });
 
 test('expiry warns if listing versions is denied, but not if the store has no versioning', async () => {

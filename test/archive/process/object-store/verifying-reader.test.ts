@@ -94,7 +94,7 @@ const corruptions: readonly { name: string; problem: FileProblem; apply: (key: s
     apply: (key) => bucket.put(key, Buffer.concat([getStored(key), Buffer.of(0)])),
   },
   {
-    name: 'is replaced by a valid one',
+    name: 'is replaced by a shorter valid one',
     problem: 'truncated',
     apply: (key) => bucket.put(key, getStored(key.replace(file.name, otherFile.name))),
   },
@@ -159,7 +159,7 @@ describe.each(corruptions)('a filter that $name', ({ problem, apply }) => {
     expect(await copyHeld(open())).toMatchObject([{ spans: 2 }]);
   });
 
-  test("never gives a deletion or a proof Merkle leaves that differ from the log's record", async () => {
+  test('never supplies unverified Merkle leaves to a proof or a deletion', async () => {
     const leaves = await createReader(open()).readLeaves(file).catch(listSkippedFiles);
     const purged = await deleteFirst(open()).catch(listSkippedFiles);
     const fault = [{ name: toFilterKey(file.name), problem }];
@@ -247,7 +247,8 @@ describe('a file of many blocks', () => {
   });
 });
 
-describe('accepting a file', () => {
+// An operator can accept the current contents of a faulty file by their hash, or accept its loss with a null hash.
+describe('accepting a faulty file', () => {
   const accept = (
     target: ArchivedFile,
     sha256: string | null,
@@ -264,14 +265,14 @@ describe('accepting a file', () => {
     expect(await accept(file, otherFile.sha256, [third])).toMatchObject([{ spans: 4, tree: file.tree }]);
   });
 
-  test('as lost is rejected while it exists, or has a held trace', async () => {
+  test('rejects accepting its loss if it still exists or had a held trace', async () => {
     await expect(accept(file, null, [])).rejects.toThrow('has changed');
     bucket.put(toParquetKey(file.name), null);
     await expect(accept(file, null, [first])).rejects.toThrow('held trace');
     expect(await accept(file, null, [third])).toEqual([]);
   });
 
-  test('that is a held copy yields another held copy', async () => {
+  test('replaces a held copy with another held copy', async () => {
     const [copy] = (await copyHeld(open())) as [ArchivedFile];
     bucket.put(toFilterKey(copy.name), null);
     const [accepted] = (await accept(copy, copy.sha256, [first])) as [ArchivedFile];

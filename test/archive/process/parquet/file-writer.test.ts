@@ -39,7 +39,8 @@ test('reads each trace back byte for byte from the row groups that the filter re
   const workload = new OtlpWorkload({ seed: 7, batches: 4, spansPerBatch: 300, startMs: 1_797_516_000_000 });
   const bodies = [0, 1, 2, 3].map((n) => workload.body(n));
   const path = join(directory, 'all.parquet');
-  // The last block appears twice, as if a client had resent it. 200 of its spans are duplicates within one row group.
+  // The last block appears twice, as if a client had resent it. 200 of its 300 spans repeat within one row group,
+  // and are dropped.
   const blocks = [...bodies, bodies[3] as Buffer].map((body, n) => buildBlock(body, n));
   const written = await writeParquetFile(path, toSpanBatches(blocks), { maxGroupSpans: 500 });
   expect(written).toMatchObject({ spans: 1_300, bytes: readFileSync(path).length });

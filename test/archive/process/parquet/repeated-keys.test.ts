@@ -16,7 +16,7 @@ import { buildBlock, toSpanBatches } from '../block-fixtures.ts';
 const attribute = (field: number, key: string, value: string): Buffer =>
   messageField(field, [bytesField(1, key), messageField(2, [bytesField(1, value)])]);
 
-test('the maps of a file have unique keys, and lose no value', async () => {
+test('the attribute maps of a file have unique keys, and lose no value', async () => {
   const directory = createTestDirectory('repeated-keys');
   const path = join(directory, 'file.parquet');
   const event = messageField(11, [attribute(3, 'user', 'eve'), attribute(3, 'user', 'fay')]);
@@ -44,7 +44,7 @@ test('the maps of a file have unique keys, and lose no value', async () => {
   expect(mergeTraceSync([stored ?? Buffer.alloc(0)], traceIdA)).toEqual(mergeTraceSync([request], traceIdA));
 });
 
-test.each([1, 31, 32, 1_000])('renames a key that repeats the first of %i keys', (keyCount) => {
+test.each([1, 31, 32, 1_000])('renames a duplicate of the first key in a row with %i distinct keys', (keyCount) => {
   const column = new AttributeColumn();
   for (let key = 0; key <= keyCount; key += 1) column.keys.addString(`k${key % keyCount}`);
   column.endRow();
@@ -65,7 +65,7 @@ test('an error of the bundled DuckDB is reported with its reason', async () => {
 test.each([
   ['span-kind', Buffer.of(0x30, 6)],
   ['status', messageField(15, [Buffer.of(0x18, 5)])],
-] as const)('excluding the default %s selects a span with an unknown value', async (kind, field) => {
+] as const)('a query that excludes %s 0 matches a span whose enum value is unknown', async (kind, field) => {
   const directory = createTestDirectory(`unknown-${kind}`);
   const path = join(directory, 'file.parquet');
   await writeParquetFile(path, toSpanBatches([buildBlock(encodeSpansAsExport(encodeSpanFields(field)))]));

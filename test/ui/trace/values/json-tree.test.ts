@@ -5,7 +5,7 @@ import { JsonIndex, rootNode } from '../../../../ui/trace/values/json-index.ts';
 import { formatJsonPreview } from '../../../../ui/trace/values/preview.ts';
 import { getAutoExpandedNodes } from '../../../../ui/trace/values/auto-expand.ts';
 
-const toJsonText = (value: unknown): JsonIndex => JsonIndex.parse(JSON.stringify(value)) as JsonIndex;
+const toJsonIndex = (value: unknown): JsonIndex => JsonIndex.parse(JSON.stringify(value)) as JsonIndex;
 /** Labels each value by its key, or by the start of its source text if it has no key. */
 const getLabels = (json: JsonIndex, values: Iterable<number>): string[] =>
   Array.from(values, (value) => json.getKey(value) ?? json.getSource(value, 9));
@@ -14,17 +14,17 @@ const message = (role: string, content: string) => ({ role, parts: [{ type: 'tex
 const longText = 'Which ferry leaves after nine? '.repeat(30);
 
 test('expands two levels initially', () => {
-  const json = toJsonText({ a: { b: { c: { d: 1 } } }, e: [1, 2] });
+  const json = toJsonIndex({ a: { b: { c: { d: 1 } } }, e: [1, 2] });
   expect(getLabels(json, getAutoExpandedNodes(json, rootNode))).toEqual(['{"a":{"b"', 'a', 'e']);
 });
 
 test('expands the content of a single message immediately', () => {
-  const json = toJsonText([message('user', longText)]);
+  const json = toJsonIndex([message('user', longText)]);
   expect(getLabels(json, getAutoExpandedNodes(json, rootNode))).toContain('content');
 });
 
 test('collapses a long conversation to one row per message, and fully expands a message on click', () => {
-  const json = toJsonText(Array.from({ length: 40 }, (_, turn) => message('user', `${turn} ${longText}`)));
+  const json = toJsonIndex(Array.from({ length: 40 }, (_, turn) => message('user', `${turn} ${longText}`)));
   expect(getAutoExpandedNodes(json, rootNode)).toEqual([rootNode]);
   const [first = 0] = json.getChildren(rootNode);
   expect(formatJsonPreview(json, first)).toMatch(/^user · text · 0 Which ferry leaves/);
@@ -32,7 +32,7 @@ test('collapses a long conversation to one row per message, and fully expands a 
 });
 
 test('includes the keys in the preview of a nested object', () => {
-  const json = toJsonText({ usage: { input: 12, output: 40 } });
+  const json = toJsonIndex({ usage: { input: 12, output: 40 } });
   expect(formatJsonPreview(json, 1)).toBe('input: 12 · output: 40');
 });
 
