@@ -1,20 +1,33 @@
-/** Describes the accuracy of a span count that is based on a sample of whole traces. */
+/**
+ * The accuracy of a span count that is based on a sample of whole traces. The sample holds only matching traces, and
+ * their total number is unknown, so such a count cannot be scaled up to an estimate. It is a lower bound.
+ */
 import type { CountAccuracy } from '../../common/api-types.ts';
 import { sumCounts } from '../../query/counts.ts';
+import { getPrimarySpanCondition } from '../../query/language/query-rewrites.ts';
+import { everySpan, type SpanCondition, type TraceCondition } from '../../query/language/query.ts';
+import type { TimeSteps } from '../../query/scan/time-steps.ts';
+import type { Consistency } from '../../service/consistency.ts';
+import type { TraceReadApi } from '../../service/trace-store.ts';
 
 /**
- * `sampleCount` is the number of matching spans in the sample, which is a lower bound. `upperBound` counts the same
- * spans without the trace-level conditions. Returns both bounds or, if `upperBound` is itself an estimate, the sampled
- * fraction.
+ * `spanCount` is the number of matching spans in the sample. The upper bound counts the same spans without the
+ * trace-level conditions or, if those cannot all be counted, every span in the time range.
  */
-export function computeSampleAccuracy(
-  sampleCount: number,
-  upperBound: { readonly counts: readonly number[]; readonly counted: CountAccuracy },
-): CountAccuracy {
-  const upperBoundCount = sumCounts(upperBound.counts);
-  // An estimate is not a valid upper bound.
-  const isEstimate = typeof upperBound.counted === 'object' && 'share' in upperBound.counted;
-  return isEstimate
-    ? { share: Math.min(1, sampleCount / Math.max(1, upperBoundCount)) }
-    : { atLeast: sampleCount, atMost: upperBoundCount };
+export async function computeSampleAccuracy(
+  statistics: TraceReadApi['statistics'],
+  {
+    traces,
+    steps,
+    spanCount,
+  }: { readonly traces: TraceCondition; readonly steps: TimeSteps; readonly spanCount: number },
+  consistency: Consistency | null,
+): Promise<CountAccuracy> {
+  const countSpans = async (spans: SpanCondition) =>
+    (await statistics.computeHistogram(consistency, steps, { kind: 'some', spans })).result;
+  const primaryResult = await countSpans(getPrimarySpanCondition(traces));
+  const { counted, searchedTo } = primaryResult;
+  const isUpperBound = searchedTo === null && (counted === 'all' || 'atMost' in counted);
+  const { counts } = isUpperBound ? primaryResult : await countSpans(everySpan);
+  return { atLeast: spanCount, atMost: Math.max(spanCount, sumCounts(counts)) };
 }

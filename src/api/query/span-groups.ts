@@ -5,12 +5,8 @@
 import { computeQuantileNs } from '../../common/duration-histogram.ts';
 import type { GroupStatistics, GroupsResponse } from '../../common/api-types.ts';
 import { limits } from '../../common/limits.ts';
-import {
-  getPrimarySpanCondition,
-  hasOnlySpanConditions,
-  narrowQuery,
-  buildDurationCondition,
-} from '../../query/language/query-rewrites.ts';
+import { toMoreFlag } from '../../query/aggregate/merge.ts';
+import { hasOnlySpanConditions, narrowQuery, buildDurationCondition } from '../../query/language/query-rewrites.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
 import {
   parseGroupKey,
@@ -27,7 +23,6 @@ import {
 } from '../../query/aggregate/grouped-spans.ts';
 import type { SpanCondition, TraceCondition } from '../../query/language/query.ts';
 import { TraceSpanFeeder } from '../../query/aggregate/span-histogram.ts';
-import { sumCounts } from '../../query/counts.ts';
 import { sampleTraces } from '../../query/search/trace-sample.ts';
 import type { Consistency, AggregationResult } from '../../service/consistency.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
@@ -82,33 +77,19 @@ async function groupSampledTraces(
   consistency: Consistency | null,
 ): Promise<AggregationResult<SpanGroupsResult>> {
   const { steps } = groupRequest;
-  const { groupResult, isComplete, ...freshness } = await searches.withSearchView(
-    limits.sampleMs,
-    consistency,
-    async (options) => {
-      const aggregator = new GroupAggregator(groupRequest);
-      const feeder = new TraceSpanFeeder(traces, steps.time, aggregator);
-
-      const sample = await sampleTraces(
-        { traces, time: steps.time, maxTraces: limits.sampleTracesMax, visit: (trace) => feeder.add(trace) },
-        options,
-      );
-      return { groupResult: aggregator.result(1), isComplete: sample.isComplete };
-    },
-  );
-  const { hasMore, ...groups } = groupResult;
-  const coverage = { summarisedFrom: null, ...(hasMore ? ({ more: true } as const) : {}) };
-  if (isComplete) return { result: { ...groups, counted: 'all', ...coverage }, ...freshness };
-  // Ignoring the trace-level conditions gives an upper bound.
-  const { result } = await statistics.computeHistogram(consistency, steps, {
-    kind: 'some',
-    spans: getPrimarySpanCondition(traces),
-  });
-  const totals = [...groups.groups, groups.others, groups.without].map((group) => sumCounts(group?.calls ?? []));
-  return {
-    result: { ...groups, counted: computeSampleAccuracy(sumCounts(totals), result), ...coverage },
-    ...freshness,
-  };
+  const aggregator = new GroupAggregator(groupRequest);
+  const feeder = new TraceSpanFeeder(traces, steps.time, aggregator);
+  const { sample, ...freshness } = await searches.withSearchView(limits.sampleMs, consistency, async (options) => ({
+    sample: await sampleTraces(
+      { traces, time: steps.time, maxTraces: limits.sampleTracesMax, visit: (trace) => feeder.add(trace) },
+      options,
+    ),
+  }));
+  const counted = sample.isComplete
+    ? 'all'
+    : await computeSampleAccuracy(statistics, { traces, steps, spanCount: aggregator.spanCount }, consistency);
+  const { hasMore, ...groups } = aggregator.result(1);
+  return { result: { ...groups, counted, summarisedFrom: null, ...toMoreFlag(hasMore) }, ...freshness };
 }
 
 const withQuantiles = ({ fineDurations, ...series }: SpanSeries): Omit<GroupStatistics, 'query'> => ({

@@ -3,7 +3,7 @@
  */
 import type { FastifyInstance, FastifyReply } from 'fastify';
 import { mergeDurations, computeQuantileNs } from '../../common/duration-histogram.ts';
-import { getPrimarySpanCondition, hasOnlySpanConditions } from '../../query/language/query-rewrites.ts';
+import { hasOnlySpanConditions } from '../../query/language/query-rewrites.ts';
 import {
   addressGrouping,
   createCallGrouping,
@@ -124,13 +124,9 @@ export async function statisticsRoutes(
     void reply.headers(buildFreshnessHeaders(store.id, freshness));
     const { fromMs, stepMs } = effectiveSteps;
     if (sample.isComplete) return { fromMs, stepMs, ...histogram, counted: 'all' as const, searchedTo: null };
-    // Ignoring the trace-level conditions gives an upper bound.
-    const { result: upperBound } = await statistics.computeHistogram(consistency, steps, {
-      kind: 'some',
-      spans: getPrimarySpanCondition(traces),
-    });
-    const accuracy = computeSampleAccuracy(sumCounts(histogram.counts), upperBound);
-    return { fromMs, stepMs, ...histogram, counted: accuracy, searchedTo: null, sample: { traces: sample.traces } };
+    const spanCount = sumCounts(histogram.counts);
+    const counted = await computeSampleAccuracy(statistics, { traces, steps, spanCount }, consistency);
+    return { fromMs, stepMs, ...histogram, counted, searchedTo: null, sample: { traces: sample.traces } };
   });
 }
 

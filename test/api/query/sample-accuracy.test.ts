@@ -1,0 +1,50 @@
+/** Counts from a sample of whole traces are not scaled up, so they must be reported as lower bounds. */
+import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
+import type { GroupsResponse } from '../../../src/common/api-types.ts';
+import { limits } from '../../../src/common/limits.ts';
+import type { HistogramResult } from '../../../src/query/aggregate/span-histogram.ts';
+import { sumCounts } from '../../../src/query/counts.ts';
+import { sendSpans, toNs } from '../../support/json-spans.ts';
+import { TestNode } from '../test-node.ts';
+
+const traceCount = 2 * limits.sampleTracesMax;
+const { countedSpansMax } = limits;
+let node: TestNode;
+
+beforeAll(async () => {
+  node = await TestNode.start();
+  const attributes = [
+    { key: 'pool', value: { stringValue: 'a' } },
+    { key: 'tags', value: { arrayValue: { values: [{ stringValue: 'x' }, { stringValue: 'y' }] } } },
+  ];
+  const spans = Array.from({ length: traceCount }, (_, n) => {
+    const startNs = toNs(Date.now() - 600_000 + 1_000 * n);
+    return { trace: `t${n}`, id: 'a', startNs, endNs: startNs + 1n, fields: { attributes } };
+  });
+  await sendSpans(node.url, spans);
+});
+afterEach(() => void Object.assign(limits, { countedSpansMax }));
+afterAll(() => node.stop());
+
+async function fetchSample<Body>(path: string): Promise<Body> {
+  const response = await fetch(`${node.url}/api/v1/${path}q=${encodeURIComponent('{pool=a} !{error}')}`);
+  expect(response.status).toBe(200);
+  return (await response.json()) as Body;
+}
+
+describe.each([
+  ['can be counted', countedSpansMax],
+  ['are too many to count', 0],
+])('if the spans of the first condition %s', (_, maxSpans) => {
+  test('a histogram reports its total as the lower bound', async () => {
+    Object.assign(limits, { countedSpansMax: maxSpans });
+    const { counts, counted } = await fetchSample<HistogramResult>('traces/histogram?');
+    expect(counted).toEqual({ atLeast: sumCounts(counts), atMost: traceCount });
+  });
+
+  test.each(['pool', 'tags'])('groups by %s count each sampled span once in the lower bound', async (key) => {
+    Object.assign(limits, { countedSpansMax: maxSpans });
+    const { groups, counted } = await fetchSample<GroupsResponse>(`groups?by=${key}&`);
+    expect(counted).toEqual({ atLeast: sumCounts(groups[0]?.calls ?? []), atMost: traceCount });
+  });
+});
