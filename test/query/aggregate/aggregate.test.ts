@@ -11,6 +11,7 @@ import {
   type Grouping,
   createSingleServiceGrouping,
 } from '../../../src/query/aggregate/call-rates.ts';
+import { groupSpans } from '../../../src/query/aggregate/grouped-spans.ts';
 import { computeQuantileNs } from '../../../src/common/duration-histogram.ts';
 import { computeCompleteFromMs } from '../../../src/query/scan/rollups.ts';
 import type { RollupWindow } from '../../../src/query/read-view.ts';
@@ -355,6 +356,20 @@ describe('sampling', () => {
       counts,
       counted,
     });
+  });
+
+  test('a timeout in the middle of a round leaves the durations of the previous round intact', async () => {
+    const query = parseQuery('thread>=0').traces;
+    const request = { key: { field: 'status' }, steps: alignedSteps, limit: 10 } as const;
+    const groupWithin = async (clockReadCount: number) => {
+      let nowMs = 0;
+      const clock = { monotonicMs: () => (nowMs += limits.searchStreamMs / clockReadCount) };
+      return groupSpans(createTestView(largeWindows, { ...frozenClockPlatform, clock }), query, request);
+    };
+    const [atRoundStart, inRound] = [await groupWithin(1), await groupWithin(2)];
+    expect(inRound.counted).toEqual(atRoundStart.counted);
+    expect(inRound.groups.length).toBeGreaterThan(0);
+    expect(inRound.groups).toEqual(atRoundStart.groups);
   });
 
   test('returns complete counts for the newest steps on a timeout, instead of a smaller sample', async () => {
