@@ -178,7 +178,7 @@ export interface MapEdge {
    * the edge is derived from parent-child relationships in traces.
    */
   readonly query?: string;
-  /** True if the numbers are estimates. */
+  /** Present if the numbers are estimates ("about this many"). */
   readonly about?: true;
   readonly calls: number;
   readonly errors: number;

@@ -80,6 +80,13 @@ export function computeQuantileNs({ longestNs, buckets, counts }: DurationHistog
   return null;
 }
 
+/** Returns the latency fields of an API response. */
+export const summarizeDurations = (durations: DurationHistogram) => ({
+  longestNs: durations.longestNs,
+  p50Ns: computeQuantileNs(durations, 0.5),
+  p95Ns: computeQuantileNs(durations, 0.95),
+});
+
 /** Counts the durations that are certainly shorter than `ns`, namely those in lower buckets. */
 export function countShorterThan({ buckets, counts }: DurationHistogram, ns: number): number {
   const thresholdBucket = toFineBucket(ns);

@@ -47,14 +47,7 @@ export const getExportStatuses = (code: ErrorCode): { readonly http: number; rea
 
 export const isErrorCode = (value: string): value is ErrorCode => Object.hasOwn(errorCodes, value);
 
-interface QuorateErrorOptions {
-  readonly limit?: string | null;
-  readonly field?: string | null;
-  readonly details?: Readonly<Record<string, unknown>>;
-  readonly retryAfterSeconds?: number | null;
-  readonly client?: string | null;
-  readonly tenants?: readonly string[] | null;
-}
+type QuorateErrorOptions = Partial<Omit<QuorateError, keyof Error | 'code'>>;
 
 /** An error that is reported to the client, with a stable code and a message. */
 export class QuorateError extends Error {
@@ -70,39 +63,25 @@ export class QuorateError extends Error {
   readonly retryAfterSeconds: number | null;
   /** The name of the rejected client, for the audit log. Null if it is unknown or irrelevant. */
   readonly client: string | null;
-  /** For the audit log, the selected tenants if the client lacks its role in one of them. */
+  /** For the audit log: the tenants that the request selected, if the client lacks the required role in one of them. */
   readonly tenants: readonly string[] | null;
 
-  constructor(
-    code: ErrorCode,
-    message: string,
-    {
-      limit = null,
-      field = null,
-      details = {},
-      retryAfterSeconds = null,
-      client = null,
-      tenants = null,
-    }: QuorateErrorOptions = {},
-  ) {
+  constructor(code: ErrorCode, message: string, options: QuorateErrorOptions = {}) {
     super(message);
     this.code = code;
-    this.limit = limit;
-    this.field = field;
-    this.details = details;
-    this.retryAfterSeconds = retryAfterSeconds;
-    this.client = client;
-    this.tenants = tenants;
+    this.limit = options.limit ?? null;
+    this.field = options.field ?? null;
+    this.details = options.details ?? {};
+    this.retryAfterSeconds = options.retryAfterSeconds ?? null;
+    this.client = options.client ?? null;
+    this.tenants = options.tenants ?? null;
   }
 }
 
-/** Creates the error for an invalid request. */
 export const badRequest = (message: string, options: QuorateErrorOptions = {}): QuorateError =>
   new QuorateError('bad-request', message, options);
 
-/**
- * Creates the error for a state that only a bug in Quorate can cause. Its message asks the operator to report the bug.
- */
+/** Creates the error for a state that only a bug in Quorate can cause. */
 export function createBugError(description: string): Error {
   return new Error(`${description}. This is a bug in Quorate: please report it and include the log from this node.`);
 }

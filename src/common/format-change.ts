@@ -38,7 +38,10 @@ export function formatChangeHeadline(change: DetectedChange): ChangeHeadline {
   }
 }
 
-/** Returns an empty string for an event of an older version whose counts were partial or capped. */
+/**
+ * Example: ` from 0.2% to 5% (107 of 2,130 calls)`. Returns an empty string if the counts do not show the rise, as in
+ * events from older versions, whose counts could be partial or capped.
+ */
 function formatRise({ kind, spans, of, counted, usual, baseline }: DetectedChange): string {
   const isExact = counted === 'all';
   if (!(of > 0 && spans / of > usual) || (baseline === undefined && (!isExact || (kind === 'calls' && spans === of))))

@@ -647,110 +647,54 @@ export const defaultFreeSpaceThreshold: FreeSpaceThreshold = {
   bytes: limits.spaceLowBytesMax,
 };
 
-function assertOrdered(condition: boolean, message: string): void {
-  if (condition) return;
-  throw new Error(`inconsistent limits in src/common/limits.ts: ${message}`);
-}
-assertOrdered(
-  limits.heartbeatTicks * 3 <= limits.electionTicksMin,
-  'the minimum election timeout must be at least three heartbeats',
-);
-assertOrdered(
-  limits.electionTicksMin < limits.electionTicksMax,
-  'the maximum election timeout must exceed the minimum',
-);
-assertOrdered(
-  limits.electionTicksMax * limits.tickMs * 3 < limits.leaderlessMs,
-  'leaderlessMs must allow for an election and its retries',
-);
-assertOrdered(
-  limits.leaderlessMs < limits.writeDeadlineMs,
-  'a missing leader must be reported before the write deadline',
-);
-assertOrdered(
-  limits.requestBytesMax * 1.5 <= limits.admissionBytesMax,
-  'admissionBytesMax must have room for the largest request, as JSON and as protobuf',
-);
-assertOrdered(
-  limits.electionTicksMin * limits.tickMs * 2 < limits.shutdownTransferMs,
-  'shutdownTransferMs must allow a stopping leader to try a second transfer target',
-);
-assertOrdered(
-  limits.concurrentLookupReadsMax + 6 <= limits.threadPoolSize,
-  'lookups must leave six pool threads for the log, hard state, scrub and index',
-);
-assertOrdered(
-  limits.queueWaitMsMax * 4 < limits.writeDeadlineMs,
-  'an accepted export must have time to commit before the write deadline',
-);
-assertOrdered(limits.returnMsMin < limits.returnMsMax, 'returnMsMin must be below returnMsMax');
-assertOrdered(
-  limits.headersTimeoutMs < limits.requestTimeoutMs,
-  'headersTimeoutMs must be shorter than requestTimeoutMs',
-);
-assertOrdered(
-  limits.requestTimeoutMs < limits.idleTimeoutMs,
-  'a connection with a slow request must not count as idle',
-);
-assertOrdered(
-  limits.digestWaitMs < limits.idleTimeoutMs,
-  'a connection that waits for a digest must not count as idle',
-);
-assertOrdered(limits.valueBytesMax < limits.spanBytesMax, 'the largest attribute value must fit in a span');
-assertOrdered(
-  limits.spanBytesMax + limits.blockRawBytesTarget < limits.blockBytesMax,
-  'a full block and one more span must fit in a block',
-);
-assertOrdered(
-  2 * limits.spanBytesMax < limits.blockBytesMax,
-  'the largest span must fit in a block together with the largest resource and scope',
-);
-assertOrdered(limits.blockBytesMax < limits.frameBytesMax, 'a block must fit in a message');
-assertOrdered(limits.frameBytesMax < limits.bulkQueueBytesMax, 'a message must fit in a queue');
-assertOrdered(limits.pingMs * 2 < limits.controlSilenceMs, 'one lost ping must not close a connection');
-assertOrdered(
-  limits.writeDeadlineMs < limits.stopPatienceMs,
-  'a stopping node must wait for in-flight exports to complete',
-);
-assertOrdered(
-  (limits.memberSilenceMs + limits.memberAnswerMs) * 2 < limits.writeDeadlineMs,
-  'the write deadline must allow a retry on a second member',
-);
-assertOrdered(
-  limits.cellPatienceMs * 2 < limits.writeDeadlineMs,
-  'the write deadline must allow a retry on a second cell',
-);
-assertOrdered(
-  (limits.memberConnectionsMax + limits.memberStreamsMax + 1) * 2 <= limits.connectionsPerSourceMax,
-  'two gateways at one address must be able to connect to the same node',
-);
-assertOrdered(
-  limits.forwardRetryMs * 4 < limits.writeDeadlineMs,
-  'a lost forwarded export must be retried before the write deadline',
-);
-assertOrdered(limits.spaceLowBytesMin < limits.spaceLowBytesMax, 'spaceLowBytesMin must be below spaceLowBytesMax');
-assertOrdered(
-  limits.spaceReserveBytes < limits.spaceLowBytesMin,
-  'a node must reject exports before free space falls to the reserve',
-);
-assertOrdered(
-  limits.spaceReserveBytes <= limits.ballastBytes,
-  'the ballast must free enough space to open the data directory',
-);
-assertOrdered(
-  limits.blockBytesMax + limits.logBatchBytesMax < limits.spaceReserveBytes,
-  'the reserve must have room for the blocks that are being written when it is reached',
-);
-assertOrdered(
-  limits.repairRetryMs * limits.votersMax < limits.readDeadlineMs,
-  'a lookup must have time to request a corrupt entry from every node',
-);
-assertOrdered(
-  limits.concurrentRepairsMax * limits.blockBytesMax < limits.bulkQueueBytesMax,
-  'in-flight repair entries must fit in a queue',
-);
-assertOrdered(limits.indexExpiredWindows > 0, 'indexExpiredWindows must be at least 1');
-assertOrdered(
-  limits.indexCleanKeys > 0 && limits.indexCleanWindows > 0,
-  'indexCleanKeys and indexCleanWindows must be at least 1',
-);
+/** The relations that must hold between limits, keyed by their explanation. */
+const invariants = {
+  'the minimum election timeout must be at least three heartbeats':
+    limits.heartbeatTicks * 3 <= limits.electionTicksMin,
+  'the maximum election timeout must exceed the minimum': limits.electionTicksMin < limits.electionTicksMax,
+  'leaderlessMs must allow for an election and its retries':
+    limits.electionTicksMax * limits.tickMs * 3 < limits.leaderlessMs,
+  'a missing leader must be reported before the write deadline': limits.leaderlessMs < limits.writeDeadlineMs,
+  'admissionBytesMax must have room for the largest request, as JSON and as protobuf':
+    limits.requestBytesMax * 1.5 <= limits.admissionBytesMax,
+  'shutdownTransferMs must allow a stopping leader to try a second transfer target':
+    limits.electionTicksMin * limits.tickMs * 2 < limits.shutdownTransferMs,
+  'lookups must leave six pool threads for the log, hard state, scrub and index':
+    limits.concurrentLookupReadsMax + 6 <= limits.threadPoolSize,
+  'an accepted export must have time to commit before the write deadline':
+    limits.queueWaitMsMax * 4 < limits.writeDeadlineMs,
+  'returnMsMin must be below returnMsMax': limits.returnMsMin < limits.returnMsMax,
+  'headersTimeoutMs must be shorter than requestTimeoutMs': limits.headersTimeoutMs < limits.requestTimeoutMs,
+  'a connection with a slow request must not count as idle': limits.requestTimeoutMs < limits.idleTimeoutMs,
+  'a connection that waits for a digest must not count as idle': limits.digestWaitMs < limits.idleTimeoutMs,
+  'the largest attribute value must fit in a span': limits.valueBytesMax < limits.spanBytesMax,
+  'a full block and one more span must fit in a block':
+    limits.spanBytesMax + limits.blockRawBytesTarget < limits.blockBytesMax,
+  'the largest span must fit in a block together with the largest resource and scope':
+    2 * limits.spanBytesMax < limits.blockBytesMax,
+  'a block must fit in a message': limits.blockBytesMax < limits.frameBytesMax,
+  'a message must fit in a queue': limits.frameBytesMax < limits.bulkQueueBytesMax,
+  'one lost ping must not close a connection': limits.pingMs * 2 < limits.controlSilenceMs,
+  'a stopping node must wait for in-flight exports to complete': limits.writeDeadlineMs < limits.stopPatienceMs,
+  'the write deadline must allow a retry on a second member':
+    (limits.memberSilenceMs + limits.memberAnswerMs) * 2 < limits.writeDeadlineMs,
+  'the write deadline must allow a retry on a second cell': limits.cellPatienceMs * 2 < limits.writeDeadlineMs,
+  'two gateways at one address must be able to connect to the same node':
+    (limits.memberConnectionsMax + limits.memberStreamsMax + 1) * 2 <= limits.connectionsPerSourceMax,
+  'a lost forwarded export must be retried before the write deadline':
+    limits.forwardRetryMs * 4 < limits.writeDeadlineMs,
+  'spaceLowBytesMin must be below spaceLowBytesMax': limits.spaceLowBytesMin < limits.spaceLowBytesMax,
+  'a node must reject exports before free space falls to the reserve':
+    limits.spaceReserveBytes < limits.spaceLowBytesMin,
+  'the ballast must free enough space to open the data directory': limits.spaceReserveBytes <= limits.ballastBytes,
+  'the reserve must have room for the blocks that are being written when it is reached':
+    limits.blockBytesMax + limits.logBatchBytesMax < limits.spaceReserveBytes,
+  'a lookup must have time to request a corrupt entry from every node':
+    limits.repairRetryMs * limits.votersMax < limits.readDeadlineMs,
+  'in-flight repair entries must fit in a queue':
+    limits.concurrentRepairsMax * limits.blockBytesMax < limits.bulkQueueBytesMax,
+  'indexExpiredWindows must be at least 1': limits.indexExpiredWindows > 0,
+  'indexCleanKeys and indexCleanWindows must be at least 1': limits.indexCleanKeys > 0 && limits.indexCleanWindows > 0,
+};
+for (const [explanation, holds] of Object.entries(invariants))
+  if (!holds) throw new Error(`inconsistent limits in src/common/limits.ts: ${explanation}`);

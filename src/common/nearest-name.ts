@@ -17,14 +17,8 @@ export function findNearestName(name: string, knownNames: readonly string[]): st
 export function findTypoCorrection(name: string, knownNames: readonly string[]): string | undefined {
   // A transposition of adjacent letters counts as one typo.
   const isTransposition = (candidate: string): boolean => {
-    const firstDifference = [...name].findIndex((letter, index) => letter !== candidate[index]);
-    return (
-      name.slice(0, firstDifference) +
-        name.charAt(firstDifference + 1) +
-        name.charAt(firstDifference) +
-        name.slice(firstDifference + 2) ===
-      candidate
-    );
+    const offset = [...name].findIndex((letter, index) => letter !== candidate[index]);
+    return name.slice(0, offset) + name.charAt(offset + 1) + name.charAt(offset) + name.slice(offset + 2) === candidate;
   };
   const countTypos = (candidate: string): number => (isTransposition(candidate) ? 1 : editDistance(name, candidate));
   return knownNames.find((candidate) => countTypos(candidate) <= (Math.min(name.length, candidate.length) < 7 ? 1 : 2));

@@ -23,7 +23,7 @@ export const formatTenantHeader = (tenants: Iterable<string>): string => [...ten
 
 /** The response of `GET /api/v1/tenants`. */
 export interface TenantList {
-  /** The tenants that the client's entries name, without `anyTenant`. */
+  /** The tenants that the client has been granted by name, which excludes `anyTenant`. */
   readonly tenants: readonly string[];
   readonly canSelectAny: boolean;
   /** The tenants that a read with the same headers covers. Empty if they cannot be read together. */
